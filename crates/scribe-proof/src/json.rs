@@ -2,6 +2,7 @@
 
 use alloc::borrow::Cow;
 use alloc::string::String;
+use core::ops::Range;
 
 /// Most arrays and objects inside each other.
 const DEPTH_MAX: usize = 128;
@@ -25,6 +26,24 @@ pub(crate) enum Name<'a> {
     Element(usize),
 }
 
+/// The bytes with which the wanted names begin. It may also let other names pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Initials(u64);
+
+impl Initials {
+    pub(crate) const ALL: Initials = Initials(u64::MAX);
+    /// An escape may stand for any byte, and an empty name has only its closing quote.
+    pub(crate) const NONE: Initials = Initials(0).with(b'\\').with(b'"');
+
+    pub(crate) const fn with(self, byte: u8) -> Initials {
+        Initials(self.0 | 1 << (byte % 64))
+    }
+
+    pub(crate) fn has(self, byte: u8) -> bool {
+        self.0 >> (byte % 64) & 1 == 1
+    }
+}
+
 /// Reads one JSON text. Each method returns `None` if the text is no JSON.
 pub(crate) struct Scanner<'a> {
     text: &'a str,
@@ -40,37 +59,66 @@ impl<'a> Scanner<'a> {
     /// Reads a value. `part` reads each of its members or elements, by one call of `value` or `skip`.
     pub(crate) fn value(
         &mut self,
-        part: &mut dyn FnMut(&mut Self, Name<'a>) -> Option<()>,
+        part: &mut impl FnMut(&mut Self, Name<'a>) -> Option<()>,
     ) -> Option<Token<'a>> {
-        let close = match self.peek()? {
-            b'"' => return self.string().map(Token::Text),
+        self.value_by_initials(Initials::ALL, part)
+    }
+
+    /// As [`Self::value`], but it skips the members whose names have other initials.
+    #[inline]
+    pub(crate) fn value_by_initials(
+        &mut self,
+        initials: Initials,
+        part: &mut impl FnMut(&mut Self, Name<'a>) -> Option<()>,
+    ) -> Option<Token<'a>> {
+        let (bytes, mut at) = (self.text.as_bytes(), self.at);
+        let close = match next_byte(bytes, &mut at)? {
             b'{' => b'}',
             b'[' => b']',
-            _ => return self.word(),
+            _ => return self.skip(),
         };
-        (self.at, self.depth) = (self.at + 1, self.depth + 1);
-        if self.depth > DEPTH_MAX {
-            return None;
-        }
+        self.depth += 1;
+        let depth_left = DEPTH_MAX.checked_sub(self.depth)?;
+        at += 1;
         let mut count = 0;
-        while !self.eat(close) {
-            if count > 0 && !self.eat(b',') {
-                return None;
+        loop {
+            match next_byte(bytes, &mut at)? {
+                byte if byte == close => break,
+                b',' if count > 0 => at += 1,
+                _ if count > 0 => return None,
+                _ => {}
             }
-            let name = match close {
-                b']' => Name::Element(count),
-                _ => Name::Member(self.string().filter(|_| self.eat(b':'))?),
-            };
-            part(self, name)?;
             count += 1;
+            let name = if close == b']' {
+                Name::Element(count - 1)
+            } else {
+                let name = member_name(bytes, &mut at)?;
+                if !initials.has(*bytes.get(name.start)?) {
+                    at = value_end(bytes, at, depth_left)?;
+                    continue;
+                }
+                Name::Member(self.text.get(name)?)
+            };
+            self.at = at;
+            part(self, name)?;
+            at = self.at;
         }
+        self.at = at + 1;
         self.depth -= 1;
         Some(Token::Nested)
     }
 
     /// Reads a value, and passes over its parts.
     pub(crate) fn skip(&mut self) -> Option<Token<'a>> {
-        self.value(&mut |scanner, _| scanner.skip().map(drop))
+        let (bytes, mut start) = (self.text.as_bytes(), self.at);
+        let first = next_byte(bytes, &mut start)?;
+        self.at = value_end(bytes, start, DEPTH_MAX - self.depth)?;
+        match first {
+            b'"' => self.text.get(start + 1..self.at - 1).map(Token::Text),
+            b'{' | b'[' => Some(Token::Nested),
+            b'n' => Some(Token::Null),
+            _ => self.text.get(start..self.at).map(Token::Word),
+        }
     }
 
     /// Reads a value, and returns it as it is written.
@@ -82,72 +130,138 @@ impl<'a> Scanner<'a> {
 
     /// Whether only white space is left.
     pub(crate) fn is_at_end(&mut self) -> bool {
-        self.peek().is_none()
-    }
-
-    fn rest(&self) -> &'a [u8] {
-        &self.text.as_bytes()[self.at..]
-    }
-
-    /// The next byte after white space.
-    fn peek(&mut self) -> Option<u8> {
-        loop {
-            match *self.rest().first()? {
-                b' ' | b'\t' | b'\n' | b'\r' => self.at += 1,
-                byte => return Some(byte),
-            }
-        }
-    }
-
-    fn eat(&mut self, byte: u8) -> bool {
-        let is_next = self.peek() == Some(byte);
-        self.at += usize::from(is_next);
-        is_next
-    }
-
-    fn string(&mut self) -> Option<&'a str> {
-        if !self.eat(b'"') {
-            return None;
-        }
-        let start = self.at;
-        loop {
-            self.at += plain_length(self.rest());
-            self.at += match self.rest() {
-                [b'"', ..] => break,
-                [b'\\', b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', ..] => 2,
-                [b'\\', b'u', digits @ ..] => code_unit(digits).map(|_| 6)?,
-                _ => return None,
-            };
-        }
-        self.at += 1;
-        self.text.get(start..self.at - 1)
-    }
-
-    fn word(&mut self) -> Option<Token<'a>> {
-        let rest = self.rest();
-        let named =
-            ["null", "true", "false"].into_iter().find(|word| rest.starts_with(word.as_bytes()));
-        let length = named.map(str::len).or_else(|| number_length(rest))?;
-        let word = self.text.get(self.at..self.at + length)?;
-        self.at += length;
-        Some(if word == "null" { Token::Null } else { Token::Word(word) })
+        next_byte(self.text.as_bytes(), &mut self.at).is_none()
     }
 }
 
-/// Bytes before the first quote, backslash or control character. Most of a value is such bytes, so it looks at eight at once.
-fn plain_length(bytes: &[u8]) -> usize {
-    const ONES: u64 = u64::MAX / 255;
-    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES * 0x80);
-    let (words, tail) = bytes.as_chunks::<8>();
-    for (number, word) in words.iter().enumerate() {
-        let word = u64::from_le_bytes(*word);
-        let found =
-            below(word ^ (ONES * 0x22), 1) | below(word ^ (ONES * 0x5c), 1) | below(word, 0x20);
-        if found != 0 {
-            return 8 * number + found.trailing_zeros() as usize / 8;
+/// Moves `at` over white space, and returns the byte there.
+#[inline(always)]
+fn next_byte(bytes: &[u8], at: &mut usize) -> Option<u8> {
+    loop {
+        let byte = *bytes.get(*at)?;
+        if byte > b' ' || !matches!(byte, b' ' | b'\t' | b'\n' | b'\r') {
+            return Some(byte);
+        }
+        *at += 1;
+    }
+}
+
+/// Moves `at` over a name and its colon. Returns where the name's text is.
+#[inline(always)]
+fn member_name(bytes: &[u8], at: &mut usize) -> Option<Range<usize>> {
+    (next_byte(bytes, at)? == b'"').then_some(())?;
+    let start = *at + 1;
+    *at = string_end(bytes, start)?;
+    let name = start..*at - 1;
+    (next_byte(bytes, at)? == b':').then_some(())?;
+    *at += 1;
+    Some(name)
+}
+
+/// The end of the next value, which may have `depth_max` arrays and objects inside each other.
+#[inline(always)]
+fn value_end(bytes: &[u8], mut at: usize, depth_max: usize) -> Option<usize> {
+    match next_byte(bytes, &mut at)? {
+        b'"' => string_end(bytes, at + 1),
+        b'{' | b'[' => nested_end(bytes, at, depth_max),
+        _ => word_end(bytes, at),
+    }
+}
+
+/// The end of the array or object that begins at `at`. It accepts what [`Scanner::value`] accepts. A query passes over most
+/// of each event, so this is one loop, with no call for a member.
+#[inline(never)]
+fn nested_end(bytes: &[u8], mut at: usize, depth_max: usize) -> Option<usize> {
+    // One bit for each open value, the innermost lowest: 1 for an object.
+    let mut objects = 0_u128;
+    let mut depth = 0;
+    let mut has_name = false;
+    loop {
+        if has_name {
+            member_name(bytes, &mut at)?;
+        }
+        match next_byte(bytes, &mut at)? {
+            b'"' => at = string_end(bytes, at + 1)?,
+            open @ (b'{' | b'[') => {
+                if depth == depth_max {
+                    return None;
+                }
+                has_name = open == b'{';
+                objects = objects << 1 | u128::from(has_name);
+                depth += 1;
+                at += 1;
+                if !matches!(next_byte(bytes, &mut at)?, b'}' | b']') {
+                    continue;
+                }
+            }
+            _ => at = word_end(bytes, at)?,
+        }
+        loop {
+            has_name = objects & 1 == 1;
+            let byte = next_byte(bytes, &mut at)?;
+            at += 1;
+            if byte == b',' {
+                break;
+            }
+            if byte != if has_name { b'}' } else { b']' } {
+                return None;
+            }
+            objects >>= 1;
+            depth -= 1;
+            if depth == 0 {
+                return Some(at);
+            }
         }
     }
-    8 * words.len() + tail.iter().take_while(|byte| !matches!(byte, b'"' | b'\\' | ..0x20)).count()
+}
+
+/// The place after the closing quote of a string whose text begins at `at`.
+#[inline(always)]
+fn string_end(bytes: &[u8], at: usize) -> Option<usize> {
+    let at = plain_end(bytes, at);
+    if *bytes.get(at)? == b'"' { Some(at + 1) } else { escaped_string_end(bytes, at) }
+}
+
+fn escaped_string_end(bytes: &[u8], mut at: usize) -> Option<usize> {
+    loop {
+        at += match bytes.get(at..)? {
+            [b'"', ..] => return Some(at + 1),
+            [b'\\', b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', ..] => 2,
+            [b'\\', b'u', digits @ ..] => code_unit(digits).map(|_| 6)?,
+            _ => return None,
+        };
+        at = plain_end(bytes, at);
+    }
+}
+
+/// The end of the number, `true`, `false` or `null` that begins at `at`.
+fn word_end(bytes: &[u8], at: usize) -> Option<usize> {
+    let length = match bytes.get(at..)? {
+        [b'n', b'u', b'l', b'l', ..] | [b't', b'r', b'u', b'e', ..] => 4,
+        [b'f', b'a', b'l', b's', b'e', ..] => 5,
+        rest => number_length(rest)?,
+    };
+    Some(at + length)
+}
+
+/// The place of the first quote, backslash or control character from `at` on, or else the end. Most of a value is other
+/// bytes, so it looks at eight at once.
+#[inline(always)]
+fn plain_end(bytes: &[u8], mut at: usize) -> usize {
+    const ONES: u64 = u64::MAX / 255;
+    while let Some(word) = bytes.get(at..at + 8).and_then(<[u8]>::first_chunk) {
+        let word = u64::from_le_bytes(*word);
+        // With bit 1 flipped, the quote is 0x20, so one subtraction finds it and the control characters. A borrow can
+        // only mark a byte after one that is marked rightly.
+        let below = (word ^ (ONES * 0x02)).wrapping_sub(ONES * 0x21);
+        let backslash = (word ^ (ONES * 0x5c)).wrapping_sub(ONES);
+        let found = (below | backslash) & !word & (ONES * 0x80);
+        if found != 0 {
+            return at + found.trailing_zeros() as usize / 8;
+        }
+        at += 8;
+    }
+    at + bytes.iter().skip(at).take_while(|byte| !matches!(byte, b'"' | b'\\' | ..0x20)).count()
 }
 
 pub(crate) fn number_length(bytes: &[u8]) -> Option<usize> {
@@ -174,7 +288,7 @@ fn code_unit(bytes: &[u8]) -> Option<u32> {
 
 /// Decodes the escapes of a string that a [`Scanner`] has read. A lone surrogate becomes U+FFFD.
 pub(crate) fn decode(mut raw: &str) -> Cow<'_, str> {
-    if plain_length(raw.as_bytes()) == raw.len() {
+    if plain_end(raw.as_bytes(), 0) == raw.len() {
         return Cow::Borrowed(raw);
     }
     let unit_of = |text: &str| code_unit(text.strip_prefix("\\u")?.as_bytes());
@@ -207,7 +321,7 @@ pub(crate) fn decode(mut raw: &str) -> Cow<'_, str> {
 pub(crate) fn push_string(out: &mut String, mut text: &str) {
     out.push('"');
     loop {
-        let (plain, rest) = text.split_at(plain_length(text.as_bytes()));
+        let (plain, rest) = text.split_at(plain_end(text.as_bytes(), 0));
         out.push_str(plain);
         match rest.as_bytes().first() {
             None => break,
@@ -219,4 +333,68 @@ pub(crate) fn push_string(out: &mut String, mut text: &str) {
         text = &rest[1..];
     }
     out.push('"');
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    fn each_part(scanner: &mut Scanner<'_>) -> Option<()> {
+        scanner.value(&mut |scanner, _| each_part(scanner)).map(drop)
+    }
+
+    /// Where the first value ends. All ways to read must agree.
+    fn end_of(text: &str) -> Option<usize> {
+        let [mut skipping, mut reading, mut choosing] =
+            [0; 3].map(|_| Scanner::new(text.as_bytes()).unwrap());
+        let end = skipping.skip().map(|_| skipping.at);
+        assert_eq!(end, each_part(&mut reading).map(|()| reading.at), "{text}");
+        let only_a = Initials::NONE.with(b'a');
+        let chosen = choosing.value_by_initials(only_a, &mut |scanner, _| each_part(scanner));
+        assert_eq!(end, chosen.map(|_| choosing.at), "{text}");
+        end
+    }
+
+    #[test]
+    fn skipping_accepts_what_reading_accepts() {
+        let parts = ["{", "}", "[", "]", ",", ":", " ", r#""a""#, r#""b":"#, "-1"];
+        let mut valid = 0;
+        for count in 1..=5 {
+            for number in 0..parts.len().pow(count) {
+                let part = |place| parts[number / parts.len().pow(place) % parts.len()];
+                let middle: String = (0..count).map(part).collect();
+                for text in [alloc::format!("[{middle}]"), alloc::format!("{{{middle}}}")] {
+                    valid += usize::from(end_of(&text) == Some(text.len()));
+                }
+            }
+        }
+        // Python's `json` accepts as many of these texts.
+        assert_eq!(valid, 406);
+    }
+
+    #[test]
+    fn depth_counts_the_values_around_a_skipped_one() {
+        for (depth, is_allowed) in [(DEPTH_MAX, true), (DEPTH_MAX + 1, false)] {
+            let text =
+                alloc::format!(r#"{{"a":{}{}}}"#, "[".repeat(depth - 1), "]".repeat(depth - 1));
+            assert_eq!(end_of(&text).is_some(), is_allowed);
+            let mut scanner = Scanner::new(text.as_bytes()).unwrap();
+            let read = scanner.value(&mut |scanner, _| scanner.skip().map(drop));
+            assert_eq!(read.is_some(), is_allowed);
+        }
+    }
+
+    #[test]
+    fn each_pair_of_bytes_is_plain_or_not_at_each_place() {
+        let is_special = |byte: &u8| matches!(byte, b'"' | b'\\' | ..0x20);
+        for [first, second] in (0..=u16::MAX).map(u16::to_be_bytes) {
+            for at in [0, 3, 7, 15, 17] {
+                let mut bytes: Vec<u8> = alloc::vec![b'a'; 19];
+                (bytes[at], bytes[at + 1]) = (first, second);
+                assert_eq!(plain_end(&bytes, 0), bytes.iter().position(is_special).unwrap_or(19));
+            }
+        }
+    }
 }

@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::index::parse_decimal;
-use crate::json::{Name, Scanner, Token, decode};
+use crate::json::{Initials, Name, Scanner, Token, decode};
 
 /// A set of paths, by their numbers.
 pub(crate) type PathSet = u128;
@@ -70,22 +70,19 @@ impl Paths {
         self.dotted[progress.path].as_ref().map_or(&[], |path| &path.as_bytes()[progress.matched..])
     }
 
-    /// Whether the first byte of a name shows that no path leads through it. That spares most names their decoding.
-    fn is_passed_over(&self, from: usize, raw: &str) -> bool {
-        let differs = |first| {
-            self.open[from..]
-                .iter()
-                .all(|it| self.rest(*it).first().is_some_and(|next| next != first))
-        };
-        raw.as_bytes().first().is_some_and(|first| *first != b'\\' && differs(first))
+    /// The initials of the names through which the paths `open[from..]` can lead. That spares most names their decoding.
+    fn initials(&self, from: usize) -> Initials {
+        self.open[from..].iter().fold(Initials::NONE, |initials, progress| {
+            self.rest(*progress).first().map_or(Initials::ALL, |byte| initials.with(*byte))
+        })
     }
 
     /// Pushes what is left of the paths `open[from..]` after a name. Returns those that end before it.
-    fn enter(&mut self, from: usize, name: Name<'_>) -> PathSet {
+    fn enter(&mut self, from: usize, initials: Initials, name: Name<'_>) -> PathSet {
         let (to, mut below) = (self.open.len(), 0);
         match name {
             _ if from == to => {}
-            Name::Member(raw) if self.is_passed_over(from, raw) => {}
+            Name::Member(raw) if raw.bytes().next().is_some_and(|byte| !initials.has(byte)) => {}
             Name::Member(raw) => {
                 let name = decode(raw);
                 let name = name.as_bytes();
@@ -135,8 +132,10 @@ impl<V: FnMut(PathSet, Text<'_>)> Pass<'_, V> {
     /// Reads a value to which the paths `open[from..]` lead, and which lies `below` others.
     fn value(&mut self, scanner: &mut Scanner<'_>, from: usize, below: PathSet) -> Option<()> {
         let to = self.paths.open.len();
-        let token = scanner.value(&mut |scanner, name| {
-            let below = (below | self.paths.enter(from, name)) & !self.found.below;
+        let initials = self.paths.initials(from);
+        let wanted = if below == 0 && !self.wants_all { initials } else { Initials::ALL };
+        let token = scanner.value_by_initials(wanted, &mut |scanner, name| {
+            let below = (below | self.paths.enter(from, initials, name)) & !self.found.below;
             if self.paths.open.len() == to && below == 0 && !self.wants_all {
                 return scanner.skip().map(drop);
             }
