@@ -153,6 +153,18 @@ impl Frontier {
         Ok(Frontier { size: size.get(), peaks })
     }
 
+    /// The frontier with these [peaks](Self::peaks); `None` if a tree of this size has another number of them.
+    pub fn from_peaks(size: TreeSize, peaks: Vec<Hash>) -> Option<Frontier> {
+        let size = size.get();
+        (peaks.len() == size.count_ones() as usize && size < u64::MAX)
+            .then_some(Frontier { size, peaks })
+    }
+
+    /// The roots of the full subtrees that make up the tree, the largest first.
+    pub fn peaks(&self) -> &[Hash] {
+        &self.peaks
+    }
+
     /// Appends a leaf hash.
     ///
     /// # Panics

@@ -1,8 +1,10 @@
 //! What the other crates of the node need from this one, and do not re-export. No release promises these names.
 
+pub use crate::archive::ahead::{ReadAhead, SegmentPieces};
+pub use crate::archive::bucket::listing::PieceRun;
 pub use crate::archive::inner::{
-    archive_level, claim_at, complete_table, encode_table, known_bytes, load_table, places,
-    salvage, with_packing,
+    archive_level, claim_at, complete_table, encode_table, known_bytes, load_table, piece_runs,
+    places, salvage, with_packing,
 };
 pub use crate::archive::local_reads::without_archive;
 pub use crate::archive::note_text::ErasedNote;

@@ -322,7 +322,7 @@ pub const ARCHIVE_URL_LENGTH_MAX: usize = 4_096;
 pub const EVICTED_READS_MAX: u32 = 16;
 /// … within this time is fetched whole: the local disk is a cache of the archive.
 pub const EVICTED_READS_MS: u64 = 10 * 60 * 1_000;
-/// Pieces read ahead by a restore, in bytes …
+/// Pieces that a command reads ahead, in bytes …
 pub const ARCHIVE_READ_AHEAD_BYTES: u64 = 64 * MIB as u64;
 /// … and in number: a quiet ledger has many small ones.
 pub const ARCHIVE_READ_AHEAD_MAX: u64 = 64;

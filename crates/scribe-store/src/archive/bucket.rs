@@ -3,7 +3,7 @@
 mod encrypted;
 mod environment;
 mod folder;
-mod listing;
+pub(crate) mod listing;
 mod owner;
 mod packed;
 mod ranges;
@@ -47,6 +47,8 @@ pub use super::service::{BucketStats, Lock};
 
 /// Name of the object that says whose archive this is.
 pub const OWNER_NAME: &str = "ledger";
+/// Name of the note that a copy leaves for its next run. It is encrypted as the pieces are.
+pub(super) const COPIED_NAME: &str = "copied";
 /// Pieces whose [`Layout`] stays in memory, up to about 4 KiB each. Another one costs a read of its head.
 const HEADS_KEPT: usize = 4_096;
 
@@ -478,6 +480,12 @@ impl Bucket {
             self.table()
                 .read(Stored::new(place, meta.size, meta.e_tag.as_deref()), plain_length as u64);
         }
+    }
+
+    /// The table takes only the next piece of a segment, and responses arrive in any order. So their reader notes them again.
+    pub(super) fn note_in_order(&self, place: Place, found: &Rewritable) {
+        let stored = Stored::new(place, found.stored_length, found.version.e_tag.as_deref());
+        self.table().read(stored, found.bytes.len() as u64);
     }
 
     /// Bytes as the store has them.

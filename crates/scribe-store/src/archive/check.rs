@@ -59,7 +59,8 @@ pub async fn check_with_erasures(
     heads: Vec<(String, Checkpoint)>,
     mut progress: impl FnMut(u64, u64),
 ) -> Result<(CheckedArchive, ErasedValues), FetchError> {
-    let (mut pieces, mut first) = survey(bucket, owner, heads, &mut progress).await?;
+    let (mut pieces, mut first) =
+        survey(bucket, Seen::new(owner.cluster_id, None), heads, &mut progress).await?;
     if !first.has_marks && first.orders.erasures.newest_erase().is_none() {
         return Ok((CheckedArchive::of(&first), ErasedValues::default()));
     }
@@ -76,10 +77,10 @@ pub async fn check_with_erasures(
     }
 }
 
-/// The first walk. It leaves the values of filtered segments unchecked.
+/// The first walk, from `seen` on. It leaves the values of filtered segments unchecked.
 pub(super) async fn survey(
     bucket: &Bucket,
-    owner: &Owner,
+    mut seen: Box<Seen>,
     mut heads: Vec<(String, Checkpoint)>,
     mut progress: impl FnMut(u64, u64),
 ) -> Result<(Pieces, Box<Seen>), FetchError> {
@@ -92,9 +93,9 @@ pub(super) async fn survey(
         heads.push((name, shown.checkpoint().clone()));
     }
     let pieces = Pieces::list(bucket).await?;
-    let (total, mut seen) = (pieces.bytes_from(0), Seen::new(owner.cluster_id, None));
+    let total = pieces.bytes_from(0);
     seen.roots.extend(heads.iter().map(|(_, head)| (head.size, None)));
-    seen.roots.insert(TreeSize::EMPTY, Some(seen.tree.root()));
+    seen.roots.insert(seen.tree.size(), Some(seen.tree.root()));
     let seen = Walk::new(bucket, &pieces, seen).finish(|done| progress(done, total)).await?;
     for (name, head) in heads {
         let reason = match seen.roots.get(&head.size).copied().flatten() {

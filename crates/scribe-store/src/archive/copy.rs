@@ -11,8 +11,9 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use scribe_proof::erasure::InArchive;
 use scribe_proof::tile::TilePath;
 
-use super::bucket::{Bucket, BucketError, CHECKPOINT, Owner, PublicFile};
+use super::bucket::{Bucket, BucketError, CHECKPOINT, COPIED_NAME, Owner, PublicFile};
 use super::check::{CheckedArchive, expect_same, read_on, survey};
+use super::copy_note::{CopyNote, settings_of};
 use super::cursor::{Cursor, Place};
 use super::erase::{Eraser, erase_segment};
 use super::fetch::{FetchError, Pieces};
@@ -73,10 +74,13 @@ pub struct Copied {
     pub written: u64,
     /// Those that an earlier run has left.
     pub kept: u64,
+    /// Those of `kept` that were not read again: an earlier run has checked them, and both stores list them unchanged.
+    pub unread: u64,
 }
 
 /// Copies an archive: checks each piece, removes what its erasures cover, and writes it under the keys of `to`. With
 /// `public`, tiles and checkpoint follow. A repetition writes only what is missing, has an erased value, or is not packed as asked.
+/// Unless an erasure came since, it reads only what follows the sealed segments of the last run.
 /// `progress` gets the bytes done and the bytes in all.
 ///
 /// # Errors
@@ -90,27 +94,30 @@ pub async fn copy(
 ) -> Result<Copied, CopyError> {
     // Before the pieces: a running ledger adds them first.
     let checkpoint = from.read(CHECKPOINT).await?.filter(|_| public);
+    let level = from.owner_and_level().await?.map_or(FormatLevel::BASE, |(_, level)| level);
+    let settings = settings_of(from, owner, level, to);
+    let note = CopyNote::read(settings, [from, to]).await;
     // Before the long part, and before `to` is changed.
     let there = to.pieces_from(0).await?;
     to.owner().await?;
-    expect_part_of(&Pieces::list(from).await?, &there, to)?;
-    let level = from.owner_and_level().await?.map_or(FormatLevel::BASE, |(_, level)| level);
+    let pieces = Pieces::list(from).await?;
+    expect_part_of(&pieces, &there, to)?;
     to.claim_at(owner, level).await?;
-    let checked =
-        survey(from, owner, Vec::new(), |done, total| progress(Stage::Check, done, total));
-    let (mut pieces, mut first) = checked.await?;
-    let copied = loop {
-        if let Some((_, level)) = from.owner_and_level().await? {
-            to.raise(level).await?;
-        }
-        if first.orders.sealed.is_some() {
-            to.raise(Feature::ERASURE.level).await?;
-        }
-        match copy_log(from, owner, to, &pieces, &first, &mut progress).await {
-            Err(CopyError::Fetch(error)) => (pieces, first) = read_on(from, first, error).await?,
-            copied => break copied?,
-        }
+    let rest = match note.filter(|note| note.is_current([from, to])) {
+        // After any failure, the whole copy finds and names the cause.
+        Some(note) => copy_rest(from, owner, to, &note, &pieces, &mut progress).await.ok(),
+        None => None,
     };
+    let (copied, seen) = match rest {
+        Some(done) => done,
+        None => copy_whole(from, owner, to, &mut progress).await?,
+    };
+    // The copy is whole without its note, and a write-once store refuses a second one.
+    if to.runs().await.is_ok()
+        && let Some(note) = CopyNote::after(settings, &seen, [from, to])
+    {
+        let _ = to.replace(COPIED_NAME, note.encode().into()).await;
+    }
     if public {
         copy_tiles(from, to, &mut progress).await?;
     }
@@ -118,6 +125,59 @@ pub async fn copy(
         to.publish(CHECKPOINT, checkpoint, PublicFile::Checkpoint).await?;
     }
     Ok(copied)
+}
+
+async fn copy_whole(
+    from: &Bucket,
+    owner: &Owner,
+    to: &Bucket,
+    progress: &mut impl FnMut(Stage, u64, u64),
+) -> Result<(Copied, Box<Seen>), CopyError> {
+    let start = |judge| Seen::new(owner.cluster_id, judge);
+    let checked =
+        survey(from, start(None), Vec::new(), |done, total| progress(Stage::Check, done, total));
+    let (mut pieces, mut first) = checked.await?;
+    loop {
+        if let Some((_, level)) = from.owner_and_level().await? {
+            to.raise(level).await?;
+        }
+        if first.orders.sealed.is_some() {
+            to.raise(Feature::ERASURE.level).await?;
+        }
+        match copy_log(from, to, &pieces, &first, start, progress).await {
+            Err(CopyError::Fetch(error)) => (pieces, first) = read_on(from, first, error).await?,
+            copied => return Ok((copied?, first)),
+        }
+    }
+}
+
+/// Copies what follows the segments of the note. An erasure covers only earlier entries, so theirs cannot concern the
+/// rest. Fails if the rest has an erasure itself.
+async fn copy_rest(
+    from: &Bucket,
+    owner: &Owner,
+    to: &Bucket,
+    note: &CopyNote,
+    listed: &Pieces,
+    progress: &mut impl FnMut(Stage, u64, u64),
+) -> Result<(Copied, Box<Seen>), CopyError> {
+    let next = note.last.number + 1;
+    let bytes = listed.bytes_from(0) - listed.bytes_from(next);
+    let start = |judge| Seen::new(owner.cluster_id, judge).after(&note.last, &note.tree, bytes);
+    let checked =
+        survey(from, start(None), Vec::new(), |done, total| progress(Stage::Check, done, total));
+    let (pieces, first) = checked.await?;
+    // The next note takes its table from these later lists.
+    if first.has_marks || !note.is_current([from, to]) {
+        return Err(stopped(&"an erasure has changed it").into());
+    }
+    if let Some((_, level)) = from.owner_and_level().await? {
+        to.raise(level).await?;
+    }
+    let copied = copy_log(from, to, &pieces, &first, start, progress).await?;
+    to.add_keys_used(&note.key_ids);
+    let unread = listed.places().take_while(|place| place.segment < next).count() as u64;
+    Ok((Copied { kept: copied.kept + unread, unread, ..copied }, first))
 }
 
 /// Refuses a place to which nodes have written: their pieces end elsewhere, and copied ones would overlap them.
@@ -128,12 +188,13 @@ fn expect_part_of(pieces: &Pieces, there: &[(Place, u64)], to: &Bucket) -> Resul
     }
 }
 
+/// The second walk. `start` makes its beginning, as it made that of the first.
 async fn copy_log(
     from: &Bucket,
-    owner: &Owner,
     to: &Bucket,
     pieces: &Pieces,
     first: &Seen,
+    start: impl FnOnce(Option<Arc<Orders>>) -> Box<Seen>,
     progress: &mut impl FnMut(Stage, u64, u64),
 ) -> Result<Copied, CopyError> {
     let there = to.pieces_from(0).await?;
@@ -141,8 +202,8 @@ async fn copy_log(
     let orders = Arc::new(first.orders.clone());
     let average = first.bytes / (pieces.places().count() as u64).max(1);
     let at_once = (limits::ARCHIVE_READ_AHEAD_BYTES / average.max(1) / 2).clamp(2, AT_ONCE_MAX);
-    let mut walk = Walk::new(from, pieces, Seen::new(owner.cluster_id, Some(Arc::clone(&orders))));
-    let mut copied = Copied { archive: CheckedArchive::of(first), written: 0, kept: 0 };
+    let mut walk = Walk::new(from, pieces, start(Some(Arc::clone(&orders))));
+    let mut copied = Copied { archive: CheckedArchive::of(first), written: 0, kept: 0, unread: 0 };
     // Crash here: some pieces are there, maybe with gaps. The next run fills them.
     let mut running = tokio::task::JoinSet::new();
     loop {
@@ -272,8 +333,9 @@ pub async fn erase(
     owner: &Owner,
     mut progress: impl FnMut(Stage, u64, u64),
 ) -> Result<Erased, FetchError> {
+    let start = Seen::new(owner.cluster_id, None);
     let checked =
-        survey(bucket, owner, Vec::new(), |done, total| progress(Stage::Check, done, total));
+        survey(bucket, start, Vec::new(), |done, total| progress(Stage::Check, done, total));
     let Seen { orders, footers, cursor, .. } = *checked.await?.1;
     let (segments, size) =
         orders.sealed.map_or_else(Default::default, |(newest, size)| (newest as usize + 1, size));

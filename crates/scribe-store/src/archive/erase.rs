@@ -6,6 +6,7 @@ use std::path::Path;
 use bytes::Bytes;
 use scribe_proof::erasure::InArchive;
 
+use super::ahead::SegmentPieces;
 use super::bucket::{Bucket, BucketError};
 use super::cursor::{Cursor, Place};
 use super::fetch::FetchError;
@@ -41,9 +42,10 @@ pub async fn erase_segment(
 ) -> Result<InArchive, FetchError> {
     let mut cursor = Cursor::behind(previous, cluster_id);
     let (segment, mut outcome) = (cursor.place.segment, InArchive::Replaced);
+    let mut pieces = SegmentPieces::list(bucket, segment).await?;
     while cursor.place.segment == segment {
         let (from, name) = (cursor, cursor.place.name());
-        let found = bucket.read_to_rewrite(&name).await?;
+        let found = pieces.read(from.place).await?;
         let found = found.filter(|found| !found.bytes.is_empty());
         let found = found.ok_or_else(|| FetchError::missing(from.place))?;
         if found.may_keep_versions {

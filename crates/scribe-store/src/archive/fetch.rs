@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
 use tokio::sync::mpsc;
-use tokio_util::task::AbortOnDropHandle;
 
+use super::ahead::ReadAhead;
 use super::bucket::{Bucket, BucketError};
 use super::cursor::{Misfit, Place};
 use crate::limits;
@@ -121,6 +120,12 @@ impl Pieces {
         self.0.iter().map(|(place, _)| *place)
     }
 
+    /// All places in order, each with its piece's length.
+    pub(super) fn with_lengths(&self) -> impl Iterator<Item = (Place, u64)> + use<> {
+        let all = Arc::clone(&self.0);
+        (0..all.len()).map(move |at| all[at])
+    }
+
     fn from(&self, segment: u32) -> &[(Place, u64)] {
         let start = self.0.partition_point(|(place, _)| place.segment < segment);
         &self.0[start..]
@@ -132,27 +137,16 @@ impl Pieces {
         bucket: &Bucket,
         segment: u32,
     ) -> mpsc::Receiver<Result<(Place, Bytes), FetchError>> {
-        let pieces = self.from(segment).to_vec();
-        let average = self.bytes_from(segment) / (pieces.len() as u64).max(1);
-        let ahead = limits::ARCHIVE_READ_AHEAD_BYTES / average.max(1);
-        let ahead = ahead.clamp(2, limits::ARCHIVE_READ_AHEAD_MAX) as usize;
-        let (sender, receiver) = mpsc::channel(1);
         let bucket = bucket.clone();
+        let requests = self
+            .with_lengths()
+            .skip_while(move |(place, _)| place.segment < segment)
+            .map(move |(place, length)| (length, read(bucket.clone(), place, length)));
+        let mut reads = ReadAhead::new(limits::ARCHIVE_READ_AHEAD_BYTES, requests);
+        let (sender, receiver) = mpsc::channel(1);
         crate::world::task::spawn(async move {
-            // A task for each piece: it must go on while this one waits for the reader.
-            let reads = stream::iter(pieces).map(|(place, length)| {
-                AbortOnDropHandle::new(crate::world::task::spawn(read(
-                    bucket.clone(),
-                    place,
-                    length,
-                )))
-            });
-            let mut reads = std::pin::pin!(reads.buffered(ahead));
-            while let Some(read) = reads.next().await {
-                let read = read.unwrap_or_else(|error| {
-                    Err(BucketError { message: format!("a read stopped: {error}"), hint: None }
-                        .into())
-                });
+            while let Some(read) = reads.next().await.transpose() {
+                let read = read.unwrap_or_else(|stopped| Err(stopped.into()));
                 let failed = read.is_err();
                 if sender.send(read).await.is_err() || failed {
                     return;

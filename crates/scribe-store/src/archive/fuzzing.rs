@@ -44,6 +44,10 @@ pub fn archive_keys(data: &[u8]) {
     let _ = crate::store::pass::Pass::parse(data);
     let _ = crate::store::floors::parse(data);
     super::table::Table::default().load(&[data, &crc32c::crc32c(data).to_be_bytes()].concat());
+    let note = [b"SCRCOPY1", data].concat();
+    let _ = super::copy_note::CopyNote::parse(
+        &[&note[..], &crc32c::crc32c(&note).to_be_bytes()].concat(),
+    );
     if let Ok(keys) = ArchiveKey::parse_all(&String::from_utf8_lossy(data)) {
         let again: String = keys.iter().map(ArchiveKey::to_line).collect();
         assert_eq!(ArchiveKey::parse_all(&again), Ok(keys));

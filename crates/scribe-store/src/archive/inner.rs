@@ -1,5 +1,6 @@
 //! What a node needs of a bucket, and no release promises.
 
+use super::bucket::listing::PieceRun;
 use super::bucket::{Bucket, BucketError, Owner};
 use super::cursor::Place;
 use crate::ledger::level::FormatLevel;
@@ -40,6 +41,14 @@ pub async fn places(
     after: Option<Place>,
 ) -> Result<Vec<Place>, BucketError> {
     bucket.places(folder, after).await
+}
+
+/// The whole log as runs of pieces, in order.
+///
+/// # Errors
+/// The store refuses, or does not answer.
+pub async fn piece_runs(bucket: &Bucket) -> Result<Vec<PieceRun>, BucketError> {
+    bucket.runs().await
 }
 
 /// Stored and plain bytes of the pieces that this bucket has listed or read; `None` if it has missed some.

@@ -18,18 +18,21 @@
 //! | [`keyring`], `cipher` | the keys and the cipher of an encrypted archive |
 //! | [`source`] | the log that is archived |
 //! | [`upload`] | finds the end of the archive and goes on there |
+//! | `ahead` | keeps requests under way for each reader of many pieces |
 //! | [`fetch`] | reads the pieces back |
 //! | `past_gaps` | reads what is left of an archive that has lost pieces |
 //! | [`erase`] | replaces pieces that have erased values |
 //! | [`check`], `walk` | checks all of them |
-//! | [`copy`] | copies them, or erases in them, without a node |
+//! | [`copy`], `copy_note` | copies them, or erases in them, without a node |
 //! | [`progress`] | how far the archive is |
 //! | [`remote`] | files whose reads go to the archive: evicted segments |
 
+pub(crate) mod ahead;
 pub mod bucket;
 pub mod check;
 mod cipher;
 pub mod copy;
+mod copy_note;
 pub mod cursor;
 pub mod erase;
 pub mod fetch;

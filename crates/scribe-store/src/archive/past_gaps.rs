@@ -4,13 +4,14 @@
 use std::io;
 
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt as _};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
+use super::ahead::ReadAhead;
 use super::bucket::{Bucket, BucketError, Owner};
 use super::cursor::{Misfit, Place};
 use super::fetch::{FetchError, Pieces};
 use super::walk::stopped;
+use crate::limits;
 use crate::store::damage::corrupt;
 use crate::store::segment::format::{
     SEGMENT_HEADER_LENGTH, SealedSegment, SegmentHeader, is_footer,
@@ -20,11 +21,9 @@ use crate::store::view::reading::entry::entry_from;
 use crate::store::view::types::Entry;
 use crate::world::blocking;
 
-const PIECES_AHEAD: usize = 4;
-
 /// The entries of all intact frames of an archive, in order.
 pub struct IntactEntries {
-    pieces: BoxStream<'static, (Place, Result<Option<Bytes>, BucketError>)>,
+    pieces: ReadAhead<(Place, Result<Option<Bytes>, BucketError>)>,
     walk: Walk,
 }
 
@@ -38,9 +37,9 @@ impl IntactEntries {
     /// Reads these pieces. [`Pieces::list_with_gaps`] lists all.
     pub fn new(bucket: &Bucket, owner: &Owner, pieces: &Pieces) -> Self {
         let bucket = bucket.clone();
-        let read = stream::iter(Vec::from_iter(pieces.places())).map(move |place| {
+        let read = pieces.with_lengths().map(move |(place, length)| {
             let bucket = bucket.clone();
-            async move { (place, bucket.read(&place.name()).await) }
+            (length, async move { (place, bucket.read(&place.name()).await) })
         });
         let walk = Walk {
             cluster_id: owner.cluster_id,
@@ -49,7 +48,7 @@ impl IntactEntries {
             is_size_known: true,
             last: None,
         };
-        Self { pieces: read.buffered(PIECES_AHEAD).boxed(), walk }
+        Self { pieces: ReadAhead::new(limits::ARCHIVE_READ_AHEAD_BYTES, read), walk }
     }
 
     /// The entries of the next piece; `None` after the last piece.
@@ -57,7 +56,7 @@ impl IntactEntries {
     /// # Errors
     /// The store does not answer, or intact frames contradict each other.
     pub async fn read(&mut self) -> Result<Option<Vec<Entry>>, FetchError> {
-        let Some((place, read)) = self.pieces.next().await else { return Ok(None) };
+        let Some((place, read)) = self.pieces.next().await? else { return Ok(None) };
         let bytes = match read {
             Err(error) if error.is_damage() => None,
             read => read?,

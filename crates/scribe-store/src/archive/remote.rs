@@ -17,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant};
 
+use super::ahead::SegmentPieces;
 use super::bucket::{Bucket, BucketError};
 use super::cursor::{Cursor, Place, Unit};
 use super::fetch::FetchError;
@@ -227,15 +228,13 @@ impl Remote {
         take: fn(&mut T, u64, &Bytes) -> io::Result<()>,
     ) -> Result<T, FetchError> {
         let (mut end, mut places) = (0, Vec::new());
-        for place in self.bucket.places(&Place::folder(segment.number), None).await? {
-            if place.offset != end {
-                break;
-            }
-            let bytes = match self.bucket.read(&place.name()).await {
+        let mut pieces = SegmentPieces::list(&self.bucket, segment.number).await?;
+        while let Some(place) = pieces.next_place().filter(|place| place.offset == end) {
+            let bytes = match pieces.read(place).await {
                 Err(error) if error.is_damage() && damaged == Damaged::Salvage => {
                     Some(self.bucket.salvage(&place.name()).await?.ok_or(error)?)
                 }
-                read => read?,
+                read => read?.map(|found| found.bytes),
             };
             let bytes = bytes.ok_or_else(|| FetchError::missing(place))?;
             let length = bytes.len() as u64;

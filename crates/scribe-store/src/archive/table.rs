@@ -3,7 +3,7 @@
 //! While a list shows the same objects, each ends where the next begins, and no head must be read. A row has only a digest
 //! of them, because a quiet ledger makes half a million pieces a year. A row that does not fit the list means nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_proof::hash::sha256;
 
@@ -116,10 +116,8 @@ impl Table {
     }
 
     /// Forgets the segments that a list of the whole archive lacks.
-    pub(super) fn keep_listed(&mut self, before: &Self, all: &[Stored]) {
-        let is_listed =
-            |segment| all.binary_search_by_key(&segment, |piece| piece.place.segment).is_ok();
-        self.0.retain(|segment, row| is_listed(*segment) || *row != before.row(*segment));
+    pub(super) fn keep_listed(&mut self, before: &Self, listed: &BTreeSet<u32>) {
+        self.0.retain(|segment, row| listed.contains(segment) || *row != before.row(*segment));
     }
 
     /// The segments that have more pieces than their rows.
@@ -143,6 +141,14 @@ impl Table {
         }
         out.extend(crc32c::crc32c(&out).to_be_bytes());
         (self.0.values().map(|row| row.count).sum::<u64>() >= pieces_min).then_some(out)
+    }
+
+    /// The rows up to this segment; `None` unless each has all its pieces, and their ETags.
+    pub(super) fn encode_through(&self, last: u32) -> Option<Vec<u8>> {
+        let is_whole = |row: &Row| row.plain >= row.seen && row.digest != 0;
+        let rows = (0..=last)
+            .map(|segment| Some((segment, *self.0.get(&segment).filter(|row| is_whole(row))?)));
+        Self(rows.collect::<Option<_>>()?).encode(0)
     }
 
     /// Takes the encoded rows that know more than its own. Stops at damage.

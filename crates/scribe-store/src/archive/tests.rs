@@ -1,6 +1,7 @@
 //! Several uploaders, two histories of one ledger, and a store that loses answers: what was called archived is there, and
 //! the archive is one history.
 
+mod many;
 mod packed;
 
 use std::fmt;
@@ -48,7 +49,11 @@ struct Faulty {
     faults: AtomicU64,
     /// Whether it replaces an object when it is asked to create it.
     ignores_conditions: AtomicBool,
+    /// How it sorts a list, if not by name.
+    list_order: Mutex<Option<ListOrder>>,
 }
+
+type ListOrder = fn(&Path, &Path) -> std::cmp::Ordering;
 
 impl fmt::Display for Faulty {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -74,6 +79,7 @@ impl Faulty {
             chance: Mutex::new(SmallRng::seed_from_u64(seed)),
             faults: AtomicU64::new(15),
             ignores_conditions: AtomicBool::new(false),
+            list_order: Mutex::default(),
         }
     }
 
@@ -116,7 +122,14 @@ impl ObjectStore for Faulty {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.inner.list(prefix)
+        let listed = self.inner.list(prefix);
+        let Some(order) = *self.list_order.lock() else { return listed };
+        let sorted = async move {
+            let mut all: Vec<_> = listed.map(Result::unwrap).collect().await;
+            all.sort_by(|one, other| order(&one.location, &other.location));
+            futures::stream::iter(all).map(Ok)
+        };
+        futures::stream::once(sorted).flatten().boxed()
     }
 
     fn list_with_offset(

@@ -155,16 +155,17 @@ impl<S: Source> Uploader<S> {
     /// # Errors
     /// See [`UploadError`]. The piece before a gap must be from this log.
     pub async fn fill_gaps(source: S, bucket: Bucket, end: Place) -> Result<(), UploadError> {
-        let (pieces, sealed) = (bucket.pieces(LOG_PREFIX).await?, source.sealed());
+        let (runs, sealed) = (bucket.runs().await?, source.sealed());
         let (mut last, mut next) = (None, Place { segment: 0, offset: 0 });
         let mut outcome = Ok(());
-        for (place, length) in pieces.into_iter().filter(|(place, _)| *place < end) {
+        for run in runs.into_iter().filter(|run| run.first < end) {
+            let place = run.first;
             if next != place {
                 // Also behind a gap that stays: this disk may still have the later segments.
                 outcome =
                     outcome.and(Self::fill(last, place, source.clone(), bucket.clone()).await);
             }
-            (last, next) = (Some(place), Place { offset: place.offset + length, ..place });
+            (last, next) = (Some(run.last), run.end);
             let segment = sealed.get(place.segment as usize);
             if segment.is_some_and(|segment| segment.file_length == next.offset) {
                 next = Place { segment: place.segment + 1, offset: 0 };

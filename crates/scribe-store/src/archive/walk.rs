@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use scribe_proof::erasure::Erasure;
 use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind};
-use scribe_proof::tree::TreeBuilder;
+use scribe_proof::tree::{Frontier, TreeBuilder};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 
@@ -89,6 +90,10 @@ pub(super) struct Seen {
     /// Of a first walk. The footers lack their sparse tables.
     pub(super) orders: Orders,
     pub(super) footers: Vec<SealedSegment>,
+    /// The tree at the last footer.
+    pub(super) sealed_tree: Frontier,
+    /// Whether the walk has left out the first segments. It cannot judge an erasure then, and ends at one.
+    is_partial: bool,
     /// Whether a value or a fingerprint is gone.
     pub(super) has_marks: bool,
     /// Of a second walk.
@@ -109,12 +114,30 @@ impl Seen {
             bytes: 0,
             orders: Orders::default(),
             footers: Vec::new(),
+            sealed_tree: Frontier::new(),
+            is_partial: false,
             has_marks: false,
             judge,
             values: ErasedValues::default(),
             body: Sha256::new(),
             is_filtered: false,
         })
+    }
+
+    /// The same walk, begun after the segment `last`. `tree` and `bytes` are those at its end.
+    pub(super) fn after(
+        mut self: Box<Self>,
+        last: &SealedSegment,
+        tree: &Frontier,
+        bytes: u64,
+    ) -> Box<Self> {
+        self.cursor = Cursor::behind(Some(last), last.cluster_id);
+        self.tree = tree.clone().into();
+        self.sealed_tree = tree.clone();
+        self.footers = vec![last.clone()];
+        self.bytes = bytes;
+        self.is_partial = true;
+        self
     }
 
     fn piece(&mut self, place: Place, bytes: &Bytes) -> Result<(), FetchError> {
@@ -143,6 +166,7 @@ impl Seen {
             return Err("the segment's hash or root is not the one in its footer".to_owned());
         }
         if self.judge.is_none() {
+            self.sealed_tree.clone_from(self.tree.frontier());
             self.footers.push(SealedSegment { sparse: Arc::from([]), ..footer.clone() });
             let FullFilter { size, shared_below, swept_ms, .. } =
                 sealed_filter(&self.orders.erasures, &self.footers, footer.footer.end_size);
@@ -171,6 +195,9 @@ impl Seen {
             match Leaf::parse(bytes) {
                 Ok(leaf) if leaf.kind == LeafKind::Put => {
                     self.put(piece, index, leaf.key, batch.opening(slot).is_some())?;
+                }
+                Ok(leaf) if self.is_partial && Erasure::of_leaf(&leaf, index).is_ok() => {
+                    return Err(format!("entry {index} can concern segments that were not read"));
                 }
                 Ok(leaf) if self.judge.is_none() => self.orders.erasures.fold(index, &leaf),
                 _ => {}

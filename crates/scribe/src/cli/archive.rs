@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use scribe_client::wire::ArchiveRecord;
 use scribe_proof::{Checkpoint, SignedCheckpoint};
+use scribe_store::internal::ReadAhead;
 use serde::Serialize;
 
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
@@ -376,8 +377,19 @@ async fn first_unlocked(bucket: &Bucket) -> Result<String, Failure> {
     let now_ms = i64::try_from(World::real().now_ms()).unwrap_or(i64::MAX);
     let pieces = Pieces::list(bucket).await?;
     let mut first = (i64::MAX, String::new());
-    for name in pieces.places().map(|place| place.name()).chain([OWNER_NAME.to_owned()]) {
-        let lock = bucket.lock_of(&name).await?;
+    let places: Vec<_> = pieces.places().collect();
+    let bar = progress(Some(places.len() as u64 + 1), ProgressUnit::Objects)
+        .with_finish(indicatif::ProgressFinish::AndClear);
+    let names = places.into_iter().map(|place| place.name()).chain([OWNER_NAME.to_owned()]);
+    let bucket = bucket.clone();
+    let requests = names.map(move |name| {
+        let bucket = bucket.clone();
+        (0, async move { (bucket.lock_of(&name).await, name) })
+    });
+    let mut locks = ReadAhead::new(0, requests);
+    while let Some((lock, name)) = locks.next().await? {
+        bar.inc(1);
+        let lock = lock?;
         let until = lock.as_ref().and_then(|lock| lock.until.parse::<jiff::Timestamp>().ok());
         let Some((lock, until)) = lock.zip(until) else {
             return Err(Failure::verification(format!(

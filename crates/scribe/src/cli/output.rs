@@ -372,6 +372,7 @@ pub fn progress(total: Option<u64>, unit: ProgressUnit) -> ProgressBar {
         (ProgressUnit::Entries, true) => {
             "{bar:32} {human_pos} of {human_len} entries  {per_sec}  {eta} left  {msg}"
         }
+        (ProgressUnit::Objects, _) => "{bar:32} {human_pos} of {human_len} objects  {eta} left",
         (ProgressUnit::Entries, false) => "{spinner} {human_pos} entries  {per_sec}  {msg}",
     };
     // A wrong template leaves the default bar.
@@ -385,6 +386,7 @@ pub fn progress(total: Option<u64>, unit: ProgressUnit) -> ProgressBar {
 pub enum ProgressUnit {
     Bytes,
     Entries,
+    Objects,
 }
 
 pub fn show_kind(kind: Kind) -> &'static str {

@@ -322,6 +322,9 @@ async fn plain_archive_is_copied_under_a_key_and_the_node_follows_with_its_evict
     assert!(ok(&format!("archive copy {plain} {copy} {key}")).contains("0 were there"));
     std::fs::remove_file(home.join("copy/log/0000000001/0000000000")).unwrap();
     assert!(ok(&format!("archive copy {plain} {copy} {key}")).contains("\n1 objects written"));
+    let said = ok(&format!("archive copy {plain} {copy} {key}"));
+    assert!(said.contains("were not read again") && said.contains(&first), "{said}");
+    std::fs::remove_file(home.join("copy/copied")).unwrap();
     assert_eq!(
         (contents(&home.join("plain")), files(&home.join("copy"))),
         (before, files(&home.join("plain")))

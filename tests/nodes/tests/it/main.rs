@@ -2,6 +2,7 @@
 
 mod append;
 mod archive;
+mod archive_copy;
 mod archive_erasure;
 mod archive_losses;
 mod archive_packing;

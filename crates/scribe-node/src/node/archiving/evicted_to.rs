@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use crate::archive::cursor::LOG_PREFIX;
+use scribe_store::internal::piece_runs;
+
 use crate::archive::{Bucket, BucketError};
 use crate::keys::put_private;
 use crate::node::options::{NodeOptions, StartError};
@@ -36,10 +37,10 @@ pub(in crate::node) async fn lacking(
     bucket: &Bucket,
 ) -> Result<BTreeSet<u32>, BucketError> {
     let mut ends = BTreeMap::<u32, u64>::new();
-    for (place, length) in bucket.pieces(LOG_PREFIX).await? {
-        let end = ends.entry(place.segment).or_default();
-        if *end == place.offset {
-            *end += length;
+    for run in piece_runs(bucket).await? {
+        let end = ends.entry(run.first.segment).or_default();
+        if *end == run.first.offset {
+            *end = run.end.offset;
         }
     }
     let sealed = store.log().sealed();

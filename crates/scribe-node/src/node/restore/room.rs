@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use scribe_proof::hash::sha256;
-use scribe_store::internal::{PACKING, claim_at, stored_length};
+use scribe_store::internal::{PACKING, ReadAhead, SegmentPieces, claim_at, stored_length};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
@@ -13,6 +13,7 @@ use crate::archive::Bucket;
 use crate::archive::bucket::Owner;
 use crate::archive::cursor::{Cursor, Place, Unit};
 use crate::archive::fetch::FetchError;
+use crate::limits;
 use crate::node::archiving::evicted_to;
 use crate::node::options::{NodeOptions, StartError};
 use crate::store::Store;
@@ -118,9 +119,18 @@ impl Room {
         if segment.footer.level >= PACKING.level {
             new.raise(segment.footer.level).await?;
         }
-        for (place, bytes) in pieces {
-            new.create(&place.name(), bytes.clone()).await?;
-            if !new.holds(&place.name(), bytes.clone()).await? {
+        let bucket = new.clone();
+        let creations = Vec::from(pieces).into_iter().map(move |(place, bytes)| {
+            let new = bucket.clone();
+            (bytes.len() as u64, async move {
+                new.create(&place.name(), bytes.clone()).await?;
+                new.holds(&place.name(), bytes).await
+            })
+        });
+        // Crash here: the segment has gaps in the new archive, so the next run copies it again.
+        let mut creations = ReadAhead::new(limits::ARCHIVE_PIECE_LENGTH, creations);
+        while let Some(is_there) = creations.next().await? {
+            if !is_there? {
                 return Err(not_empty(new));
             }
         }
@@ -159,8 +169,9 @@ async fn read_again(
     sealed: &[SealedSegment],
 ) -> Result<Vec<(Place, Bytes)>, FetchError> {
     let (name, mut pieces, mut file) = (Place::folder(segment.number), Vec::new(), Vec::new());
-    for (place, _) in bucket.pieces(&name).await? {
-        let bytes = bucket.read(&place.name()).await?.ok_or_else(|| FetchError::missing(place))?;
+    let mut listed = SegmentPieces::list(bucket, segment.number).await?;
+    while let Some(place) = listed.next_place() {
+        let bytes = listed.read(place).await?.ok_or_else(|| FetchError::missing(place))?.bytes;
         file.extend_from_slice(&bytes);
         pieces.push((place, bytes));
     }

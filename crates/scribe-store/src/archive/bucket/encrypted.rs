@@ -8,6 +8,7 @@ use std::io::Read as _;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{Error, GetResult, GetResultPayload};
 
@@ -49,12 +50,18 @@ impl Bucket {
         self.known.keys_used.lock().clone()
     }
 
+    /// Adds the keys of objects that an earlier run has read.
+    pub(in crate::archive) fn add_keys_used(&self, ids: &BTreeSet<KeyId>) {
+        self.known.keys_used.lock().extend(ids);
+    }
+
     /// The keys that all pieces need. Needs none itself. One request for each piece.
     ///
     /// # Errors
     /// The store does not answer.
     pub async fn keys_needed(&self) -> Result<BTreeSet<KeyId>, BucketError> {
-        let heads = stream::iter(self.stored_pieces().await?).map(|place| self.head_at(place));
+        let places: Vec<Place> = self.pieces_with_heads().await?.try_collect().await?;
+        let heads = stream::iter(places).map(|place| self.head_at(place));
         let heads: Vec<_> = heads.buffer_unordered(HEADS_AT_ONCE).try_collect().await?;
         Ok(heads.into_iter().flatten().map(|head| head.key_id).collect())
     }
@@ -64,17 +71,23 @@ impl Bucket {
     /// # Errors
     /// The store does not answer.
     pub async fn newest_key(&self) -> Result<Option<KeyId>, BucketError> {
-        let Some(place) = self.stored_pieces().await?.pop() else { return Ok(None) };
+        let mut places = self.pieces_with_heads().await?;
+        let mut newest = None;
+        while let Some(place) = places.try_next().await? {
+            newest = newest.max(Some(place));
+        }
+        let Some(place) = newest else { return Ok(None) };
         Ok(self.head_at(place).await?.map(|head| head.key_id))
     }
 
-    /// The pieces that are long enough for a head, whatever the archive's form is.
-    async fn stored_pieces(&self) -> Result<Vec<Place>, BucketError> {
-        let pieces = self.list_stored(crate::archive::cursor::LOG_PREFIX, None).await?.into_iter();
-        Ok(pieces
-            .filter(|piece| piece.length >= HEAD_LENGTH as u64)
-            .map(|piece| piece.place)
-            .collect())
+    /// The pieces that are long enough for a head, whatever the archive's form is. They come in the store's order.
+    async fn pieces_with_heads(
+        &self,
+    ) -> Result<BoxStream<'_, Result<Place, BucketError>>, BucketError> {
+        let with_head = |name: String, length, _: Option<&str>| {
+            Place::parse(&name).filter(|_| length >= HEAD_LENGTH as u64)
+        };
+        self.each_object(crate::archive::cursor::LOG_PREFIX, None, with_head).await
     }
 
     async fn head_at(&self, place: Place) -> Result<Option<Head>, BucketError> {
@@ -92,7 +105,8 @@ impl Bucket {
 
     /// For an archive that has lost `ledger`.
     pub(super) async fn form_of_pieces(&self) -> Result<Option<Form>, BucketError> {
-        let Some(first) = self.stored_pieces().await?.into_iter().next() else { return Ok(None) };
+        let places: Vec<Place> = self.pieces_with_heads().await?.try_collect().await?;
+        let Some(first) = places.into_iter().min() else { return Ok(None) };
         let head = self.head_at(first).await?;
         Ok(Some(head.map_or(Form::Plain, |head| Form::Encrypted(head.cluster_id))))
     }
@@ -133,7 +147,7 @@ impl Bucket {
 
     /// The keys for an object, if it is an encrypted one.
     pub(super) async fn keys_for(&self, name: &str) -> Result<Option<&Keyring>, BucketError> {
-        if Place::parse(name).is_none() {
+        if Place::parse(name).is_none() && name != super::COPIED_NAME {
             return Ok(None);
         }
         self.form().await?;

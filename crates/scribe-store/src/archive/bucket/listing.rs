@@ -1,13 +1,44 @@
 //! Lists pieces. The store names their stored lengths, and only the plain ones show whether a piece is lost.
 
+use std::collections::BTreeSet;
+use std::future::ready;
 use std::sync::atomic::Ordering::Relaxed;
 
+use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{Bucket, BucketError};
 use crate::archive::cursor::{LOG_PREFIX, Place};
-use crate::archive::table::Stored;
+use crate::archive::table::{Stored, Table};
 use crate::limits;
+
+/// A list of the whole log is worked off after so many pieces, at the end of a segment.
+const BATCH_LENGTH: usize = if cfg!(test) { 4 } else { 4_096 };
+
+/// Pieces of one segment that follow each other without a gap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PieceRun {
+    /// Where its first piece begins.
+    pub first: Place,
+    /// Where its last piece begins.
+    pub last: Place,
+    /// The place after its last plain byte.
+    pub end: Place,
+}
+
+fn extend_runs(runs: &mut Vec<PieceRun>, pieces: Vec<(Place, u64)>) {
+    for (place, length) in pieces {
+        let end = Place { offset: place.offset + length, ..place };
+        match runs.last_mut() {
+            Some(run) if run.end == place => *run = PieceRun { last: place, end, ..*run },
+            _ => runs.push(PieceRun { first: place, last: place, end }),
+        }
+    }
+}
+
+fn stored_piece(name: String, length: u64, e_tag: Option<&str>) -> Option<Stored> {
+    Some(Stored::new(Place::parse(&name)?, length, e_tag))
+}
 
 impl Bucket {
     /// All pieces whose names begin with `folder`, in order, with their plain lengths in bytes. Other objects are left out.
@@ -42,6 +73,40 @@ impl Bucket {
         Ok(self.list_stored(folder, after).await?.iter().map(|piece| piece.place).collect())
     }
 
+    /// The whole log as runs, in order. Its memory follows the segments and gaps, and not the pieces.
+    pub(crate) async fn runs(&self) -> Result<Vec<PieceRun>, BucketError> {
+        let before = self.table().clone();
+        let mut listed = self.each_object(LOG_PREFIX, None, stored_piece).await?;
+        let mut runs = Vec::new();
+        let mut segments = BTreeSet::new();
+        let mut batch = Vec::<Stored>::new();
+        loop {
+            let next = listed.try_next().await?;
+            if next.is_none_or(|next| batch.last().is_none_or(|last| !last.is_beside(&next))) {
+                if next.is_some_and(|next| !segments.insert(next.place.segment)) {
+                    // This store mixes the segments, as a directory bucket of S3 does. Only its whole list can be sorted.
+                    runs.clear();
+                    extend_runs(&mut runs, self.pieces(LOG_PREFIX).await?);
+                    return Ok(runs);
+                }
+                if next.is_none() || batch.len() >= BATCH_LENGTH {
+                    batch.sort_unstable_by_key(|piece| piece.place);
+                    let at_once = limits::ARCHIVE_REQUESTS_AT_ONCE;
+                    extend_runs(
+                        &mut runs,
+                        self.plain_lengths(&before, &batch, None, at_once).await?,
+                    );
+                    batch.clear();
+                }
+            }
+            let Some(next) = next else { break };
+            batch.push(next);
+        }
+        self.table().keep_listed(&before, &segments);
+        runs.sort_unstable_by_key(|run| run.first);
+        Ok(runs)
+    }
+
     async fn list(
         &self,
         folder: &str,
@@ -50,6 +115,22 @@ impl Bucket {
     ) -> Result<Vec<(Place, u64)>, BucketError> {
         let before = self.table().clone();
         let listed = self.list_stored(folder, after).await?;
+        let pieces = self.plain_lengths(&before, &listed, after, at_once).await?;
+        if folder == LOG_PREFIX && after.is_none() {
+            let segments = listed.iter().map(|piece| piece.place.segment).collect();
+            self.table().keep_listed(&before, &segments);
+        }
+        Ok(pieces)
+    }
+
+    /// `listed` is sorted, and has all pieces of its segments after `after`. The table was `before` when the list began.
+    async fn plain_lengths(
+        &self,
+        before: &Table,
+        listed: &[Stored],
+        after: Option<Place>,
+        at_once: usize,
+    ) -> Result<Vec<(Place, u64)>, BucketError> {
         if !listed.is_empty() {
             self.form().await?;
         }
@@ -83,12 +164,9 @@ impl Bucket {
             if after.is_none_or(|after| after.segment < segment[0].place.segment) {
                 let sure = (first..first + segment.len())
                     .take_while(|at| doubtful.binary_search(at).is_err());
-                table.listed(&before, segment, sure.map(|at| pieces[at].1));
+                table.listed(before, segment, sure.map(|at| pieces[at].1));
             }
             first += segment.len();
-        }
-        if folder == LOG_PREFIX && after.is_none() {
-            table.keep_listed(&before, &listed);
         }
         Ok(pieces)
     }
@@ -98,21 +176,28 @@ impl Bucket {
         folder: &str,
         after: Option<Place>,
     ) -> Result<Vec<Stored>, BucketError> {
-        let piece = |name: String, length, e_tag: Option<&str>| {
-            Some(Stored::new(Place::parse(&name)?, length, e_tag))
-        };
-        let mut pieces = self.objects(folder, after, piece).await?;
+        let mut pieces = self.objects(folder, after, stored_piece).await?;
         pieces.sort_unstable_by_key(|piece| piece.place);
         Ok(pieces)
     }
 
     /// What `keep` makes of the name, the stored length and the ETag of each object in a folder.
-    pub(in crate::archive) async fn objects<T>(
+    pub(in crate::archive) async fn objects<T: Send + 'static>(
         &self,
         folder: &str,
         after: Option<Place>,
-        keep: impl Fn(String, u64, Option<&str>) -> Option<T>,
+        keep: fn(String, u64, Option<&str>) -> Option<T>,
     ) -> Result<Vec<T>, BucketError> {
+        self.each_object(folder, after, keep).await?.try_collect().await
+    }
+
+    /// As [`Bucket::objects`], as the pages of the list arrive.
+    pub(super) async fn each_object<'a, T: Send + 'static>(
+        &'a self,
+        folder: &'a str,
+        after: Option<Place>,
+        keep: fn(String, u64, Option<&str>) -> Option<T>,
+    ) -> Result<BoxStream<'a, Result<T, BucketError>>, BucketError> {
         self.expect_folder().await?;
         self.stats.lists.fetch_add(1, Relaxed);
         let path = self.path(folder);
@@ -120,17 +205,12 @@ impl Bucket {
             Some(after) => self.store.list_with_offset(Some(&path), &self.path(&after.name())),
             None => self.store.list(Some(&path)),
         };
-        let listed = listed.map_ok(|found| {
+        let kept = listed.try_filter_map(move |found| {
             let name = found.location.prefix_match(&self.prefix).map(|parts| {
                 parts.map(|part| part.as_ref().to_owned()).collect::<Vec<_>>().join("/")
             });
-            keep(name?, found.size, found.e_tag.as_deref())
+            ready(Ok(name.and_then(|name| keep(name, found.size, found.e_tag.as_deref()))))
         });
-        let kept = listed.try_collect::<Vec<_>>().await;
-        Ok(kept
-            .map_err(|error| self.failed("list", folder, &error))?
-            .into_iter()
-            .flatten()
-            .collect())
+        Ok(kept.map_err(move |error| self.failed("list", folder, &error)).boxed())
     }
 }

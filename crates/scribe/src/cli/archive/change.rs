@@ -89,6 +89,7 @@ struct ShownCopy {
     bytes: u64,
     objects_written: u64,
     objects_kept: u64,
+    objects_not_read: u64,
     key_ids: Vec<String>,
 }
 
@@ -126,7 +127,7 @@ pub(super) async fn copy(
         marked.map_err(|error| Failure::from(error).after(done))?;
     }
     // The copy is whole, also if its size cannot be listed now.
-    let is_listed = to.pieces_from(0).await.is_ok();
+    let is_listed = scribe_store::internal::piece_runs(&to).await.is_ok();
     match scribe_store::internal::known_bytes(&to).filter(|_| is_listed) {
         Some((stored, plain)) if stored < plain => say(format_args!(
             "note: its log is packed, and takes {stored} bytes in the store{}",
@@ -147,8 +148,14 @@ pub(super) async fn copy(
         from.url(),
         if moves { "" } else { "; --move makes them report the move" }
     ));
+    let unread = match copied.unread {
+        0 => String::new(),
+        count => format!(
+            " ({count} of them were not read again: both stores list them as an earlier copy checked them)"
+        ),
+    };
     let text = format!(
-        "{url} holds {} entries of {}, {} bytes; root hash {}\n{} objects written, {} were there; {}\nnext: set `archive` \
+        "{url} holds {} entries of {}, {} bytes; root hash {}\n{} objects written, {} were there{unread}; {}\nnext: set `archive` \
          to it on each node and restart them, then check it (docs/archive.md, Copy an archive)",
         archive.size,
         owner.origin,
@@ -165,6 +172,7 @@ pub(super) async fn copy(
         bytes: archive.bytes,
         objects_written: copied.written,
         objects_kept: copied.kept,
+        objects_not_read: copied.unread,
         key_ids: key_ids(&to),
     };
     output.print(text, &shown)
