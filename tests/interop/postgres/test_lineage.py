@@ -94,7 +94,8 @@ def test_lineage_records_the_rows_of_partitions(_: ExitStack, shop: Shop) -> Non
 
 def test_lineage_suspects_a_partition_with_new_bounds_only_if_a_row_differs(_: ExitStack, shop: Shop) -> None:
     begin(shop, EVENTS)
-    again = "BEGIN; ALTER TABLE events DETACH PARTITION two; {} ALTER TABLE events ATTACH PARTITION two FOR VALUES IN (2, 3); COMMIT"
+    again = """BEGIN; ALTER TABLE events DETACH PARTITION two; {}
+        ALTER TABLE events ATTACH PARTITION two FOR VALUES IN (2, 3); COMMIT"""
     shop.sql(again.format(""))
     assert "an operator must decide" in shop.refusal("compare", code=3) and shop.metric("hidden_change") == 0
     shop.same()
@@ -105,7 +106,8 @@ def test_lineage_suspects_a_partition_with_new_bounds_only_if_a_row_differs(_: E
 def test_lineage_completes_a_row_that_is_updated_right_after_its_partition_came(_: ExitStack, shop: Shop) -> None:
     begin(shop, EVENTS + "ALTER TABLE events ADD large text")
     shop.sql(f"""CREATE TABLE three (LIKE events); INSERT INTO three VALUES (3, 3, 'loaded', {LARGE});
-        BEGIN; ALTER TABLE events ATTACH PARTITION three FOR VALUES IN (3); UPDATE events SET note = 'paid' WHERE id = 3; COMMIT""")
+        BEGIN; ALTER TABLE events ATTACH PARTITION three FOR VALUES IN (3);
+        UPDATE events SET note = 'paid' WHERE id = 3; COMMIT""")
     shop.same()
     assert len(shop.row("public.events/3/3")["large"]) == 16_000
 
@@ -114,11 +116,12 @@ def test_lineage_keeps_the_default_of_a_new_partition_from_the_other_rows(_: Exi
     begin(shop, EVENTS)
     for day, is_column_known in (3, True), (4, False):
         add = f"ALTER TABLE events ADD source{day} text;"
-        shop.sql(f"CREATE TABLE import{day} (LIKE events); INSERT INTO import{day} VALUES ({day}, {day}, 'loaded');")
         if is_column_known:
             shop.sql(add)
             shop.same()
-        shop.sql(f"""BEGIN; {"" if is_column_known else add} ALTER TABLE import{day} ADD source{day} text DEFAULT 'import';
+        shop.sql(f"""BEGIN; {"" if is_column_known else add} CREATE TABLE import{day} (LIKE events);
+            ALTER TABLE import{day} DROP source{day}; INSERT INTO import{day} VALUES ({day}, {day}, 'loaded');
+            ALTER TABLE import{day} ADD source{day} text DEFAULT 'import';
             ALTER TABLE events ATTACH PARTITION import{day} FOR VALUES IN ({day}); COMMIT""")
         shop.same()
         assert shop.row(f"public.events/{day}/{day}")[f"source{day}"] == "import"
@@ -301,7 +304,7 @@ def test_lineage_leaves_unchecked_work_on_partitions_to_an_operator(_: ExitStack
     shop.sql("""ALTER TABLE events ALTER note TYPE text USING CASE id WHEN 9 THEN 'hidden' ELSE note END;
         UPDATE events SET id = id WHERE id = 9""")
     (finding,) = shop.compare()
-    assert "a column was rewritten" in finding
+    assert "a column may have been rewritten" in finding
     shop.sql("BEGIN; DROP TABLE one; ALTER TABLE events DROP CONSTRAINT events_pkey, ADD PRIMARY KEY (day, id); COMMIT")
     shop.same()
 
