@@ -1,4 +1,4 @@
-// Reads a file in pieces, and unpacks gzip on the way. Other packed forms are only recognised.
+// Reads a file in pieces, and unpacks gzip on the way. Other packed forms and other kinds of files are only recognised.
 
 const PACKED = { gzip: /^1f8b/, zip: /^504b(0304|0506)/, zstd: /^28b52ffd/, xz: /^fd377a585a/, bzip2: /^425a683.3141/,
   "7z": /^377abcaf271c/, rar: /^526172211a07/, tar: /^.{514}7573746172(00|202000)/ };
@@ -60,4 +60,16 @@ export async function unpackedStart(file, length) {
     if (!(error instanceof UnpackError)) throw error;
   }
   return text;
+}
+
+/**
+ * Says what a file is, if `scribe verify` reads it and this page does not. Such a file is no sign of a change.
+ * @param {Blob} file
+ */
+export async function otherKind(file) {
+  const [first, second] = new Uint8Array(await file.slice(0, 2).arrayBuffer());
+  if (first + second === 0xff + 0xfe) return "is saved as UTF-16";
+  const [line] = (await unpackedStart(file, 65536)).trimStart().split("\n", 1);
+  const isErasures = /^\{.*"(erasure|leaf_base64)"\s*:/.test(line) && !line.includes('"scribe_evidence"');
+  return isErasures ? "is a file of `scribe forget`, or a list of erasures" : undefined;
 }

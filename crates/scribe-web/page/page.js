@@ -312,6 +312,7 @@
   async function check(run) {
     const evidence = await evidenceFile();
     const packed = !evidence && files.receipt && await packing(files.receipt);
+    const kind = await otherKind(files.receipt || new Blob([at("receipt").value]));
     const valueHint = await unpackHint(files.value);
     const [receipt, trustText] = [evidence || packed || await read("receipt"), await read("trust")];
     if (run !== runs) return; // something else is being checked by now
@@ -321,6 +322,7 @@
     // The field is in sight as long as it holds something.
     at("value").closest(".field").toggleAttribute("data-filled", Boolean(valueFile));
     hide();
+    if (kind) return verdict("unreadable", "Not checked", `This ${kind}, which this page does not read.`, "Check it with `scribe verify`.");
     if (packed) return notUnpacked(files.receipt, packed);
     const mistake = evidence && readQuery();
     showMistake(mistake);

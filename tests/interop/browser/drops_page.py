@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import json
 import lzma
 import pathlib
 import zipfile
@@ -55,6 +56,11 @@ def check(page: Any, directory: pathlib.Path, receipt: dict[str, str]) -> None:
     for path in (zipped, write("good.xz", lzma.compress(good.read_bytes())), write("cut.gz", packed.read_bytes()[:-4]),
                  write("more.gz", packed.read_bytes() + other.read_bytes())):
         drop([path], "unreadable", "Unpack it", target="[data-field=receipt]")
+
+    # `scribe verify` reads these, so they are no sign of a change.
+    order = json.dumps({"erasure": pathlib.Path(receipt["receipt"]).read_text(), "partial": True}).encode()
+    for path in (write("T-17.jsonl", order + b"\n" + order), write("wide.evidence", good.read_text().encode("utf-16"))):
+        drop([path], "unreadable", "Not checked", "scribe verify", target="[data-field=receipt]")
 
     # A value is its bytes, and is never unpacked.
     page.paste("trust", receipt["trust"])
