@@ -1,4 +1,4 @@
-// Reads a file in pieces, and unpacks gzip on the way. Other packed forms and other kinds of files are only recognised.
+// Undoes what happens to a file on its way: gzip, and the text forms of Windows. Other forms are only recognised.
 
 const PACKED = { gzip: /^1f8b/, zip: /^504b(0304|0506)/, zstd: /^28b52ffd/, xz: /^fd377a585a/, bzip2: /^425a683.3141/,
   "7z": /^377abcaf271c/, rar: /^526172211a07/, tar: /^.{514}7573746172(00|202000)/ };
@@ -72,4 +72,19 @@ export async function otherKind(file) {
   const [line] = (await unpackedStart(file, 65536)).trimStart().split("\n", 1);
   const isErasures = /^\{.*"(erasure|leaf_base64)"\s*:/.test(line) && !line.includes('"scribe_evidence"');
   return isErasures ? "is a file of `scribe forget`, or a list of erasures" : undefined;
+}
+
+/**
+ * A key or policy without what Windows and mail add: UTF-16, a byte order mark and CRLF.
+ * @param {Uint8Array | null} bytes
+ */
+export function plainText(bytes) {
+  if (!bytes) return null;
+  const encoding = bytes[0] + bytes[1] !== 0xff + 0xfe ? "utf-8" : bytes[0] === 0xff ? "utf-16le" : "utf-16be";
+  try {
+    return new TextEncoder().encode(new TextDecoder(encoding, { fatal: true }).decode(bytes).replaceAll("\r\n", "\n"));
+  } catch {
+    // The verifier says which byte is no text.
+    return bytes;
+  }
 }

@@ -314,7 +314,7 @@
     const packed = !evidence && files.receipt && await packing(files.receipt);
     const kind = await otherKind(files.receipt || new Blob([at("receipt").value]));
     const valueHint = await unpackHint(files.value);
-    const [receipt, trustText] = [evidence || packed || await read("receipt"), await read("trust")];
+    const [receipt, trustText] = [evidence || packed || await read("receipt"), plainText(await read("trust"))];
     if (run !== runs) return; // something else is being checked by now
     document.querySelector("main").toggleAttribute("data-evidence", Boolean(evidence));
     const keyText = at("key").value;

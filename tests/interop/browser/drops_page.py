@@ -62,6 +62,11 @@ def check(page: Any, directory: pathlib.Path, receipt: dict[str, str]) -> None:
     for path in (write("T-17.jsonl", order + b"\n" + order), write("wide.evidence", good.read_text().encode("utf-16"))):
         drop([path], "unreadable", "Not checked", "scribe verify", target="[data-field=receipt]")
 
+    drop([good], "valid")
+    for encoding in "utf-8", "utf-8-sig", "utf-16":
+        page.drop([write(f"{encoding}.txt", policy.replace("\n", "\r\n").encode(encoding))], "[data-field=trust]")
+        page.expect(f"a policy with CRLF in {encoding}", "valid")
+
     # A value is its bytes, and is never unpacked.
     page.paste("trust", receipt["trust"])
     proof, value = pathlib.Path(receipt["receipt"]), pathlib.Path(receipt["value"])
