@@ -119,6 +119,8 @@ pub(crate) struct Layout {
     pub is_partitioned: bool,
     /// Rows may have come or gone with a partition.
     pub is_repartitioned: bool,
+    /// A new partition may have replaced a former one.
+    pub may_be_swapped: bool,
     /// The database no longer keeps `key` unique.
     pub is_key_outdated: bool,
     /// The cells of the key to which the rows will move. Some may be there already.

@@ -131,6 +131,9 @@ pub(crate) struct Work {
     /// The ledger may still have rows of a former partition.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_partition: bool,
+    /// One of `attached` has come back after it was detached.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_returned_partition: bool,
     /// A column may have been rewritten while a partition sent no old rows. A change without its old row can cover that,
     /// if it commits before this place. The place is open until each partition sends old rows.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -103,6 +103,20 @@ def test_lineage_suspects_a_partition_with_new_bounds_only_if_a_row_differs(_: E
     assert "someone may have changed" in shop.refusal("compare", code=3)
 
 
+def test_lineage_records_a_month_that_is_swapped_and_forgives_no_other(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS + "INSERT INTO events VALUES (3, 2, 'same'), (4, 2, 'left')")
+    shop.same()
+    swap = """BEGIN; CREATE TABLE {0} (LIKE events); INSERT INTO {0} VALUES (2, 2, '{0}'), (3, 2, 'same');
+        DROP TABLE {1}; ALTER TABLE events ATTACH PARTITION {0} FOR VALUES IN (2); {2} COMMIT"""
+    shop.sql(swap.format("corrected", "two", ""))
+    shop.same()
+    assert shop.history("public.events/2/2", "note") == ["copy new", "detach new", "gone", "attach corrected"]
+    assert shop.history("public.events/3/2", "note") == ["copy same"] and shop.row("public.events/4/2") is None
+    hide = "ALTER TABLE events ALTER note TYPE text USING CASE day WHEN 1 THEN 'hidden' ELSE note END;"
+    shop.sql(swap.format("again", "corrected", hide))
+    assert shop.compare() == ["public.events/1/1   differs in note"]
+
+
 def test_lineage_completes_a_row_that_is_updated_right_after_its_partition_came(_: ExitStack, shop: Shop) -> None:
     begin(shop, EVENTS + "ALTER TABLE events ADD large text")
     shop.sql(f"""CREATE TABLE three (LIKE events); INSERT INTO three VALUES (3, 3, 'loaded', {LARGE});

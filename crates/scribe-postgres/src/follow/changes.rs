@@ -312,11 +312,9 @@ impl<'a> RowChange<'a> {
             return step;
         }
         let mut unseen = |what: String| {
-            step.findings.push(Finding::new(
-                "row",
-                key,
-                format!("{what}, before {}", origin.commit),
-            ));
+            let finding = Finding::new("row", key, format!("{what}, before {}", origin.commit));
+            // The stream does not say whether the row is in the new partition.
+            step.findings.push(Finding { needs_decision: self.layout.may_be_swapped, ..finding });
             origin.row(key.as_str(), self.layout, old, "unseen")
         };
         let mut entry = match differences.map(|all| (self.layout.unexplained(&all), all)) {

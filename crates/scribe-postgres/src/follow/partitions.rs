@@ -1,7 +1,7 @@
 //! Records the rows that have come or gone with a partition, as the stream records `INSERT` and `TRUNCATE`.
 //!
-//! It reads no partition that has stayed, and changes no row that both sides have. So a row that is missing from such a
-//! partition, or that has other values, remains a difference for `compare`.
+//! It reads no partition that has stayed. So a row that is missing from such a partition, or that has other values, remains
+//! a difference for `compare`. It replaces a stored row only where a new partition has taken the place of a former one.
 
 use scribe_client::Client;
 
@@ -84,13 +84,20 @@ impl PartitionRecorder<'_> {
     ) -> Result<u64> {
         let Some(condition) = &self.bounds.attached else { return Ok(0) };
         snapshot.read_where(&table.catalog, self.layout, condition, false).await?;
+        let PartitionRecorder { origin, layout, .. } = *self;
+        let replaced = |new: &Entry, stored: &str| {
+            let new_row = new.value.as_ref().filter(|_| layout.may_be_swapped)?;
+            let differences = layout.differences(&layout.stored_cells(new_row), stored);
+            (!layout.unexplained(&differences).is_empty())
+                .then(|| origin.again(new.key.clone(), layout, stored, "detach"))
+        };
         let mut count = 0;
         while let Some(row) = snapshot.next_row(self.layout).await? {
             if unlisted.push(self.origin.row(self.layout.key(&row), self.layout, &row, "attach")) {
-                count += unlisted.write(self.client, writer).await?;
+                count += unlisted.write_or_replace(self.client, writer, &replaced).await?;
             }
         }
-        count += unlisted.write(self.client, writer).await?;
+        count += unlisted.write_or_replace(self.client, writer, &replaced).await?;
         writer.send_copies(0).await?;
         Ok(count)
     }

@@ -70,6 +70,16 @@ impl Unlisted {
 
     /// Copies those that are neither stored nor erased, and returns their number.
     pub(super) async fn write(&mut self, client: &Client, writer: &mut Writer) -> Result<u64> {
+        self.write_or_replace(client, writer, &|_, _| None).await
+    }
+
+    /// As [`Self::write`]. If `replaced` makes a last version of a stored row, that row leaves, and the new one takes its key.
+    pub(super) async fn write_or_replace(
+        &mut self,
+        client: &Client,
+        writer: &mut Writer,
+        replaced: &dyn Fn(&Entry, &str) -> Option<Entry>,
+    ) -> Result<u64> {
         self.keep_erased(client).await?;
         if self.may_return_erased {
             let keys = Vec::from_iter(self.entries.iter().map(|entry| &entry.key[..]));
@@ -82,10 +92,16 @@ impl Unlisted {
             let keys: Vec<&[u8]> = self.entries.iter().map(|entry| &entry.key[..]).collect();
             let found = values.first(client, &keys, None).await?;
             for (entry, value) in self.entries.drain(..found.len()).zip(found) {
-                if value == Value::Absent {
-                    writer.copy(vec![entry]).await?;
-                    written += 1;
-                }
+                let step = match value.into_text() {
+                    Value::Absent => vec![entry],
+                    Value::Present(stored) => {
+                        let Some(last) = replaced(&entry, &stored) else { continue };
+                        vec![last, Entry::tombstone(entry.key.clone()), entry]
+                    }
+                    Value::Erased(_) => continue,
+                };
+                writer.copy(step).await?;
+                written += 1;
             }
         }
         self.bytes = 0;

@@ -65,7 +65,16 @@ impl Table {
             self.work.attached.insert(oid);
             has_returned |= self.work.detached.remove(&oid);
         }
+        self.work.has_returned_partition |= has_returned;
         has_returned
+    }
+
+    /// Whether a new partition may have taken the place of a former one, with other values at the same keys. A partition
+    /// that has come back must still have the values that the ledger has.
+    pub(crate) fn may_have_swapped_partition(&self) -> bool {
+        self.work.has_lost_partition
+            && !self.work.attached.is_empty()
+            && !self.work.has_returned_partition
     }
 
     /// Whether rows may have come or gone with a partition, and the ledger does not have that yet.
