@@ -62,9 +62,9 @@ impl ForgetOrder {
     fn run(&mut self, life: &mut Life<'_>, held: Option<&str>) -> Done {
         let (reference, own) = (&self.reference, prefix(self.person));
         let wait = if life.can_finish() { "20s" } else { "1ms" };
-        let user = self.person + 100;
+        let (user, own_key) = (self.person + 100, own.trim_end_matches('/'));
         let forget = format!(
-            "forget {reference} --prefix {own} --in {STREAM} --filter user={user} --keep-undecided --wait {wait} --yes --json {SOCKET}"
+            "forget {reference} --prefix {own} --key {own_key} --in {STREAM} --filter user={user} --keep-undecided --wait {wait} --yes --json {SOCKET}"
         );
         let confirm = format!("erasure confirm {reference} --below {} {SOCKET}", u64::MAX);
         maybe_crash(life, &forget)?;
@@ -92,6 +92,7 @@ impl ForgetOrder {
         let is_named = |secret: &&mut Secret| {
             secret.fate == Fate::Kept
                 && (secret.key.starts_with(&own)
+                    || secret.key == own_key
                     || secret.key == STREAM && secret.person == self.person)
         };
         let (staying, going): (Vec<_>, Vec<_>) = life
