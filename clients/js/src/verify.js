@@ -488,7 +488,11 @@ export function parseReceipt(text) {
  * `contentType` and `metadata` are proved only together with the value, and null without it. Numbers above 2^53 are not
  * exact: see `Number.isSafeInteger`. `steps` lists what was checked.
  */
-export async function verifyReceipt(text, trust, { key, value } = {}) {
+export async function verifyReceipt(text, trust, options = {}) {
+  let { key, value, ...others } = options;
+  // A mistyped name, or a value in place of the options, would skip the check of the value.
+  const [other] = value === undefined ? Object.keys(others) : [];
+  if (other !== undefined) throw new TypeError(`the options are { key, value }, found ${typeof options === 'string' ? 'text' : `the name ${visible(other)}`}`);
   if (key !== undefined) key = toBytes(key, 'a key');
   if (value !== undefined) value = toBytes(value, 'a value');
   const { index, leafBytes, leaf, opening, hashes, checkpoint } = parseReceipt(text), { size, rootHash, origin } = checkpoint;

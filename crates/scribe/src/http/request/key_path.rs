@@ -45,7 +45,7 @@ pub fn split(rest: &str) -> Result<(&str, KeyResource), ApiError> {
         _ => Err(ApiError::no_such_path(format!(
             "/v1/keys/{{key}}/{suffix} is not a route; after a key only /history and /receipt are"
         ))
-        .hint("a slash inside a key is written %2F, for example /v1/keys/a%2Fb")),
+        .hint("a slash inside a key is written %2F, for example /v1/keys/a%2Fb; a proxy must not decode it, as nginx does if proxy_pass has a path")),
     }
 }
 
