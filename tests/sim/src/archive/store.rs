@@ -71,8 +71,8 @@ pub(super) struct State {
     versions: BTreeMap<String, u64>,
     /// Whether an object was lost or changed since the operator last looked.
     unmended: bool,
-    /// By machine and segment: the bytes from its start on that the machine has read back unchanged.
-    read_back: BTreeMap<(u64, u32), u64>,
+    /// By machine and segment: where the bytes begin and end that the machine has read back unchanged, in any order.
+    read_back: BTreeMap<(u64, u32), BTreeSet<(u64, u64)>>,
     /// Largest size that a node has called archived.
     called: TreeSize,
     /// Checkpoints of the restored node. They may cover its own write, which the lost ledger never had.
@@ -188,10 +188,7 @@ impl State {
             return;
         };
         let end = place.offset + self.pieces.get(&place).map_or(0, Bytes::len) as u64;
-        let read = self.read_back.entry((by, place.segment)).or_default();
-        if place.offset <= *read {
-            *read = end.max(*read);
-        }
+        self.read_back.entry((by, place.segment)).or_default().insert((place.offset, end));
     }
 
     /// Names, lengths and ETags of the objects below a folder, in order.
@@ -390,6 +387,8 @@ impl Store {
 
     /// Bytes from the start of a segment on that a machine has read back unchanged.
     pub fn read_back(&self, machine: u64, segment: u32) -> u64 {
-        self.lock().read_back.get(&(machine, segment)).copied().unwrap_or_default()
+        let state = self.lock();
+        let ranges = state.read_back.get(&(machine, segment)).into_iter().flatten();
+        ranges.fold(0, |read, (start, end)| if *start <= read { read.max(*end) } else { read })
     }
 }
