@@ -81,8 +81,8 @@ impl Table {
             let column = &mut self.columns[at];
             // The default says what the stored rows have, so it must be of a partition whose rows the ledger had.
             let is_foreign = new.missing_in.is_some_and(|oid| self.work.attached.contains(&oid));
-            let is_known = !column.kind.is_empty();
-            if !is_foreign && !(is_known && found.facts.is_partitioned) {
+            let keeps_default = found.facts.is_partitioned && !column.kind.is_empty();
+            if !is_foreign && !keeps_default {
                 column.missing = new.missing.clone().or(column.missing.take());
             }
             if follows_gap
