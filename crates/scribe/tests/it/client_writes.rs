@@ -103,17 +103,28 @@ async fn follower_tells_each_principal_what_its_own_first_request_did() {
     let first = ann.transaction(both).idempotency_key("r").send().await.unwrap();
     let conflict = bob.put("orders/1", "b").if_absent().idempotency_key("r").send().await;
     assert_eq!(conflict.unwrap_err().code(), Some(ErrorCode::ConditionFailed));
-    for (client, outcome, index) in
-        [(ann, Outcome::Written, Some(first.entries[1].index)), (bob, Outcome::NotWritten, None)]
+    let written = (Outcome::Written, Some(first.entries[1].index));
+    let not_written = (Outcome::NotWritten, None);
+    for (client, of_same_keys, of_other_keys) in
+        [(ann, written, (Outcome::Unknown, None)), (bob, not_written, not_written)]
     {
-        let transaction = client.transaction(vec![Operation::put("orders/3", "c")]);
-        for error in [
-            client.put("orders/1", "c").idempotency_key("r").send().await.unwrap_err(),
-            client.delete("orders/1").idempotency_key("r").send().await.unwrap_err(),
-            transaction.idempotency_key("r").send().await.unwrap_err(),
+        let same_keys = vec![Operation::put("orders/2", "c"), Operation::put("orders/1", "c")];
+        let same_keys = client.transaction(same_keys).idempotency_key("r");
+        let other_keys = client.transaction(vec![Operation::put("orders/3", "c")]);
+        for (error, expected) in [
+            (same_keys.send().await.unwrap_err(), of_same_keys),
+            (
+                client.put("orders/1", "c").idempotency_key("r").send().await.unwrap_err(),
+                of_other_keys,
+            ),
+            (
+                client.delete("orders/1").idempotency_key("r").send().await.unwrap_err(),
+                of_other_keys,
+            ),
+            (other_keys.idempotency_key("r").send().await.unwrap_err(), of_other_keys),
         ] {
             assert_eq!(error.code(), Some(ErrorCode::IdempotencyMismatch));
-            assert_eq!((error.outcome(), error.index()), (outcome, index), "{error}");
+            assert_eq!((error.outcome(), error.index()), expected, "{error}");
         }
     }
 }
