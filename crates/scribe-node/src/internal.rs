@@ -333,7 +333,7 @@ pub async fn learn_erasures(node: &Node) -> bool {
 
 pub use crate::node::writing::replay::{FirstWrite, WrittenKey};
 
-/// What this writer's first request with this idempotency key has done, beside a second one that writes these keys.
+/// Looks up this writer's first request with this idempotency key. `second` has the keys of the refused request.
 pub fn first_write<'a>(
     node: &'a Node,
     key: &'a str,

@@ -252,7 +252,7 @@ fn plain_end(bytes: &[u8], mut at: usize) -> usize {
     while let Some(word) = bytes.get(at..at + 8).and_then(<[u8]>::first_chunk) {
         let word = u64::from_le_bytes(*word);
         // With bit 1 flipped, the quote is 0x20, so one subtraction finds it and the control characters. A borrow can
-        // only mark a byte after one that is marked rightly.
+        // mark a wrong byte, but only after a true match. So the first mark is always right.
         let below = (word ^ (ONES * 0x02)).wrapping_sub(ONES * 0x21);
         let backslash = (word ^ (ONES * 0x5c)).wrapping_sub(ONES);
         let found = (below | backslash) & !word & (ONES * 0x80);

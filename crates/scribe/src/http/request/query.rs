@@ -404,7 +404,7 @@ impl WriteHeaders {
     }
 }
 
-/// A proxy may drop a header in silence, and the entry would lack that metadata for good. One that adds a pair does no harm.
+/// A proxy may drop a header in silence, and the entry would lack that metadata for good. A proxy may add pairs.
 fn expect_all_pairs(sent: &HeaderValue, found: usize) -> Result<(), ApiError> {
     let sent = parse_number("Scribe-Metadata-Count", sent.to_str().unwrap_or(""))?;
     if found as u64 >= sent {
