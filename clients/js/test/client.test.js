@@ -139,6 +139,7 @@ test('[PROOF-1] text is verified as UTF-8, also if it is empty', async () => {
   fake.append(toBytes('ä'), toBytes('paid'));
   assert.equal(await step({ key: 'ä', value: 'paid' }, 0), 'value');
   assert.deepEqual([await step({ key: 'ä', vaule: 'paid' }, 0), await step('paid', 0)], ['TypeError', 'TypeError']);
+  assert.equal(await step({ key: 'ä', note: 'mine' }, 0), 'valid');
   assert.equal(await step({ key: 'ä', value: 'paid' }, 1), 'valid');
   assert.equal(await step({ value: '' }, 1), 'value');
   assert.equal(await step({ key: '' }, 1), 'key');
