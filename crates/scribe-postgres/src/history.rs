@@ -63,6 +63,7 @@ impl fmt::Display for RowVersion {
             ("author", "role"),
             ("origin", "origin"),
             ("migration", "migration of"),
+            ("may-include", "these changes may include"),
             ("former-key", "from"),
             ("next-key", "to"),
         ] {

@@ -234,44 +234,48 @@ impl Values {
         Ok(values)
     }
 
-    /// The places of those keys whose newest version is a tombstone, after a value that is erased.
-    pub(crate) async fn erased_and_deleted(
+    /// For each key: whether its newest put is erased, also if tombstones follow. `None` if it has no put.
+    pub(crate) async fn are_last_puts_erased(
         &mut self,
         client: &Client,
-        keys: &[&[u8]],
-    ) -> Result<Vec<usize>> {
-        let has_value = |entry: Option<WithErasure<EntryView>>| {
-            entry.and_then(|entry| entry.version.value).is_some_and(|value| !is_stand_in(&value))
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<Option<bool>>> {
+        type Found = Option<WithErasure<EntryView>>;
+        let tombstone = |entry: &Found| {
+            let version = &entry.as_ref()?.version;
+            (version.kind == Kind::Delete).then_some(version.index)
         };
-        let mut places = Vec::new();
-        let mut first = 0;
-        while first < keys.len() {
-            let latest = self.entries(client, &keys[first..], None).await?;
-            let tombstones = Vec::from_iter(latest.into_iter().map(|entry| {
-                entry
-                    .filter(|entry| entry.version.kind == Kind::Delete)
-                    .map(|entry| entry.version.index)
-            }));
-            let Some(&oldest) = tombstones.iter().flatten().min() else {
-                first += tombstones.len();
-                continue;
-            };
-            // One request rules most keys out: an erasure of a row takes its earlier versions, too.
-            let earlier =
-                self.entries(client, &keys[first..first + tombstones.len()], Some(oldest)).await?;
-            for (entry, tombstone) in earlier.into_iter().zip(tombstones) {
-                if tombstone.is_some() && !has_value(entry) {
-                    let last = self
-                        .entries(client, &keys[first..=first], tombstone)
-                        .await?
-                        .pop()
-                        .flatten();
-                    places.extend((last.is_some() && !has_value(last)).then_some(first));
+        let has_value = |entry: &Found| {
+            let version = entry
+                .as_ref()
+                .filter(|entry| entry.erased_by.is_none())
+                .map(|entry| &entry.version);
+            version.is_some_and(|it| {
+                it.kind != Kind::Delete && !it.value.as_deref().is_some_and(is_stand_in)
+            })
+        };
+        let mut all = Vec::new();
+        while all.len() < keys.len() {
+            let rest = &keys[all.len()..];
+            let latest = self.entries(client, rest, None).await?;
+            // One request rules most deleted keys out: an erasure of a row takes its earlier versions, too.
+            let mut earlier = Vec::new();
+            if let Some(oldest) = latest.iter().filter_map(tombstone).min() {
+                earlier = self.entries(client, &rest[..latest.len()], Some(oldest)).await?;
+            }
+            let count = if earlier.is_empty() { latest.len() } else { earlier.len() };
+            for (at, mut entry) in latest.into_iter().enumerate().take(count) {
+                if tombstone(&entry).is_some() && has_value(&earlier[at]) {
+                    entry = earlier[at].take();
                 }
-                first += 1;
+                while let Some(index) = tombstone(&entry) {
+                    entry =
+                        self.entries(client, &rest[at..=at], Some(index)).await?.pop().flatten();
+                }
+                all.push(entry.is_some().then(|| !has_value(&entry)));
             }
         }
-        Ok(places)
+        Ok(all)
     }
 
     /// The latest versions of the first keys.

@@ -131,9 +131,9 @@ pub(crate) struct Work {
     /// The ledger may still have rows of a former partition.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_partition: bool,
-    /// One of `attached` has come back after it was detached.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_returned_partition: bool,
+    /// The OIDs of the partitions that have left, until that is recorded. If one comes back meanwhile, the ledger has its rows.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub leaving: BTreeSet<u32>,
     /// A column may have been rewritten while a partition sent no old rows. A change without its old row can cover that,
     /// if it commits before this place. The place is open until each partition sends old rows.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -303,7 +303,7 @@ impl Schema {
                 self.tables.push(table);
             }
         }
-        self.link_absorbed(&absorbed);
+        self.link_absorbed(&absorbed, catalog);
         for folder in self.exclude_in_heirs(known, catalog) {
             let message = "it inherits an excluded column, which the ledger no longer gets";
             findings.push(about_table(&folder, message).for_operator());

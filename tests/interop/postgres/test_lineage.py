@@ -117,6 +117,44 @@ def test_lineage_records_a_month_that_is_swapped_and_forgives_no_other(_: ExitSt
     assert shop.compare() == ["public.events/1/1   differs in note"]
 
 
+def test_lineage_judges_each_partition_of_one_script_by_itself(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS)
+    shop.same()
+    script = """BEGIN; CREATE TABLE {0} (LIKE events); INSERT INTO {0} VALUES (2, 2, '{0}');
+        ALTER TABLE events DETACH PARTITION {1}; ALTER TABLE events ATTACH PARTITION {0} FOR VALUES IN (2);
+        ALTER TABLE events DETACH PARTITION rest; {2} ALTER TABLE events ATTACH PARTITION rest DEFAULT; COMMIT"""
+    shop.sql(script.format("corrected", "two", ""))
+    assert "no row differs now" in shop.refusal("compare", code=3)
+    shop.sql("ALTER TABLE events DETACH PARTITION corrected; ALTER TABLE events ATTACH PARTITION two FOR VALUES IN (2)")
+    assert "no row differs now" in shop.refusal("compare", code=3) and shop.row("public.events/2/2")["note"] == "new"
+    shop.sql(script.format("again", "two", "UPDATE rest SET note = 'hidden';"))
+    assert [line for line in shop.compare() if "differs in" in line] == ["public.events/9/9   differs in note"]
+
+
+def test_lineage_marks_an_update_that_may_include_a_swap(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS)
+    shop.same()
+    shop.sql("""BEGIN; CREATE TABLE corrected (LIKE events); INSERT INTO corrected VALUES (2, 2, 'corrected'); DROP TABLE two;
+        ALTER TABLE events ATTACH PARTITION corrected FOR VALUES IN (2); UPDATE events SET id = id; COMMIT""")
+    shop.same()
+    marked = [one["key"] for one in shop.entries("public.") if "source-may-include" in one.get("metadata", {})]
+    assert marked == [f"{shop.name}/public.events/2/2"]
+
+
+def test_lineage_leaves_a_month_out_that_was_followed_while_it_was_loaded(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS)
+    shop.sql("CREATE TABLE three (LIKE events INCLUDING ALL); INSERT INTO three VALUES (3, 3, 'loaded')")
+    for step in "SELECT", "ALTER TABLE events ATTACH PARTITION three FOR VALUES IN (3)", "ALTER TABLE events DETACH PARTITION three":
+        shop.sql(step)
+        shop.setup(flags=("--schema=public",))
+        shop.same()
+    shop.sql("UPDATE three SET note = 'archived'")
+    shop.same()
+    shop.sql("DROP TABLE three")
+    shop.same()
+    assert "archived" not in str(shop.entries())
+
+
 def test_lineage_completes_a_row_that_is_updated_right_after_its_partition_came(_: ExitStack, shop: Shop) -> None:
     begin(shop, EVENTS + "ALTER TABLE events ADD large text")
     shop.sql(f"""CREATE TABLE three (LIKE events); INSERT INTO three VALUES (3, 3, 'loaded', {LARGE});
@@ -306,6 +344,27 @@ def test_lineage_keeps_a_forgotten_row_out_of_a_partition_that_returns(stack: Ex
     shop.sql("ALTER TABLE events ATTACH PARTITION one FOR VALUES IN (1)")
     assert erased_rows(shop, code=3) == 1 and "hunter" not in str(shop.entries())
     assert shop.row("public.events/1/1")["note"] == "new"
+
+
+def test_lineage_keeps_a_forgotten_row_out_of_each_later_month(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    begin(shop, EVENTS + "INSERT INTO events VALUES (7, 2, 'hunter'); CREATE SCHEMA kept")
+    for copy in "a", "b", "c":
+        shop.sql(f"""CREATE TABLE kept.{copy} (LIKE events INCLUDING ALL); ALTER TABLE kept.{copy} REPLICA IDENTITY FULL;
+            INSERT INTO kept.{copy} TABLE two""")
+    shop.sql("DELETE FROM events WHERE id = 7")
+    shop.same()
+    forget(shop, "T-1", f"--in={shop.name}/public.events/", "--filter=id=7")
+    for former, copy in ("two", "kept.a"), ("kept.a", "kept.b"):
+        shop.sql(f"""BEGIN; DROP TABLE {former}; ALTER TABLE events ATTACH PARTITION {copy} FOR VALUES IN (2);
+            DELETE FROM events WHERE id = 7; COMMIT""")
+        shop.same()
+        assert "hunter" not in str(shop.entries())
+    shop.sql("ALTER TABLE events RENAME TO old; CREATE TABLE events (LIKE old INCLUDING ALL) PARTITION BY LIST (day)")
+    shop.setup("events")
+    shop.same()
+    shop.sql("ALTER TABLE events ATTACH PARTITION kept.c FOR VALUES IN (2)")
+    assert erased_rows(shop) == 1 and "hunter" not in str(shop.entries())
 
 
 def test_lineage_leaves_unchecked_work_on_partitions_to_an_operator(_: ExitStack, shop: Shop) -> None:

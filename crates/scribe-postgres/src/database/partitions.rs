@@ -12,26 +12,32 @@ use crate::error::Result;
 /// Conditions on a table's columns, in SQL. `None` if there is no such partition.
 #[derive(Deserialize)]
 pub(crate) struct PartitionBounds {
-    /// The row belongs to a new partition.
-    pub attached: Option<String>,
+    /// The row belongs to a new partition that may have taken the place of a former one.
+    pub replacing: Option<String>,
+    /// It belongs to any other new partition.
+    pub added: Option<String>,
     /// It belongs to one that was there before. A default partition does not count: it takes the range of each that leaves.
     stayed: Option<String>,
 }
 
 impl Snapshot {
-    /// The table must be held.
+    /// `replacing` are some of `attached`. The table must be held.
     pub(crate) async fn partition_bounds(
         &mut self,
         facts: &Facts,
         attached: &BTreeSet<u32>,
+        replacing: &BTreeSet<u32>,
     ) -> Result<PartitionBounds> {
-        let attached = Vec::from_iter(attached.iter().map(u32::to_string)).join(",");
+        let [attached, replacing] = [attached, replacing]
+            .map(|oids| Vec::from_iter(oids.iter().map(u32::to_string)).join(","));
         let sql = format!(
-            "SELECT string_agg(bound, ' OR ') FILTER (WHERE is_new) AS attached,
+            "SELECT string_agg(bound, ' OR ') FILTER (WHERE may_replace) AS replacing,
+                string_agg(bound, ' OR ') FILTER (WHERE is_new AND NOT may_replace) AS added,
                 string_agg(bound, ' OR ') FILTER (WHERE NOT is_new AND NOT is_default) AS stayed
             FROM pg_partition_tree({}::oid) AS leaf, LATERAL (
                 SELECT '(' || coalesce(pg_get_partition_constraintdef(leaf.relid), 'true') || ')' AS bound,
                     bool_or(above.relid::oid = ANY ('{{{attached}}}'::oid[])) AS is_new,
+                    bool_or(above.relid::oid = ANY ('{{{replacing}}}'::oid[])) AS may_replace,
                     bool_or(above.relid::oid IN (SELECT partdefid FROM pg_partitioned_table)) AS is_default
                 FROM pg_partition_ancestors(leaf.relid) AS above) AS part
             WHERE leaf.isleaf",

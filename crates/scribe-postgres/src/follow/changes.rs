@@ -207,6 +207,12 @@ impl<'a> RowChange<'a> {
         keys
     }
 
+    /// The key of its old row, if that has come with a partition: the ledger has no value there.
+    pub(super) fn attached_key(&self, known: &Known) -> Option<&str> {
+        let is_absent = |key: &&str| known.get(key.as_bytes()) == Some(&Value::Absent);
+        self.old_key.as_deref().filter(|_| self.layout.is_repartitioned).filter(is_absent)
+    }
+
     /// The old row, if the stream has all its columns. A partition with another replica identity than its root sends
     /// only its key, but marked as a whole row.
     fn whole_old(&self) -> Option<&'a [Cell]> {
@@ -382,8 +388,14 @@ impl<'a> RowChange<'a> {
         }
         let is_update = self.old_key.is_some() || self.change.old.cells().is_some();
         let operation = if is_update { "update" } else { "insert" };
-        let entry =
+        let mut entry =
             origin.row(key.as_str(), self.layout, filled.as_ref().unwrap_or(new), operation);
+        if self.layout.may_be_swapped && self.lacks_old_row() && current.is_some() {
+            // The stored row may be that of the former partition, and nothing shows what the new one had.
+            entry
+                .metadata
+                .insert("source-may-include".to_owned(), "a swap of its partition".to_owned());
+        }
         step.entries.push(match &self.old_key {
             Some(former) if former != key => entry.with_link(FORMER_KEY, former),
             _ => entry,

@@ -2,6 +2,7 @@
 
 use super::batch::{Entry, Metadata};
 use super::changes::{BAD_BYTES, Origin, bad_bytes_warning};
+use super::erased_rows::ErasedRows;
 use super::moves::Mover;
 use super::options::Follower;
 use super::partitions::PartitionRecorder;
@@ -96,7 +97,9 @@ pub(super) async fn copy_rows(
     let progress = |doing: &str| Progress::new(say, format!("{doing} {}", table.folder), estimate);
     let mut partitions = None;
     if table.is_repartitioned() && !table.is_dropped && !table.wants_all_rows() {
-        let bounds = snapshot.partition_bounds(&table.catalog, &table.work.attached).await?;
+        let bounds = snapshot
+            .partition_bounds(&table.catalog, &table.work.attached, &table.replacing_partitions())
+            .await?;
         partitions = Some(PartitionRecorder { client, origin, layout: &layout, bounds });
     }
     let mut gone = 0;
@@ -121,8 +124,9 @@ pub(super) async fn copy_rows(
                 .record_detached(&moved, snapshot, writer, &mut progress("listing"))
                 .await?;
         }
-        let mut unlisted = Unlisted::new(&layout, &table.work.replaces, name);
-        unlisted.may_return_erased = ledger::may_have_erasures(client).await?;
+        let mut erased = ErasedRows::new(&layout, &table.work.replaces, name);
+        erased.asks_own_keys = ledger::may_have_erasures(client).await?;
+        let unlisted = Unlisted::new(&layout, erased);
         let come = partitions.record_attached(table, unlisted, snapshot, writer).await?;
         say(&format!(
             "partitions of {}: {} attached, {} detached",
@@ -168,11 +172,11 @@ async fn write_differences(
     let mut progress = Progress::new(say, format!("{doing} {}", table.folder), estimate);
     let (mut written, mut has_bad_bytes) = (0, false);
     let replaced = if has_new_keys { &table.work.replaces[..] } else { &[] };
+    let mut erased = ErasedRows::new(layout, replaced, name);
+    erased.asks_own_keys = table.wants_all_rows();
     let mut unlisted =
-        ledger::may_have_erasures(client).await?.then(|| Unlisted::new(layout, replaced, name));
-    if let Some(unlisted) = &mut unlisted {
-        unlisted.may_return_erased = table.wants_all_rows();
-    }
+        ledger::may_have_erasures(client).await?.then(|| Unlisted::new(layout, erased));
+    let mut overwritten = 0;
     while let Some(Pair { key, row, value, .. }) = pairs.next().await? {
         let mut step = match &row {
             Some(row) => {
@@ -197,6 +201,7 @@ async fn write_differences(
         } else if !step.is_empty() {
             writer.copy(step).await?;
             written += 1;
+            overwritten += u64::from(row.is_some());
         }
     }
     if let Some(unlisted) = &mut unlisted {
@@ -209,6 +214,15 @@ async fn write_differences(
         counted(progress.rows, "row"),
         counted(written, "key")
     ));
+    if unlisted.is_some() && overwritten > 0 && table.wants_all_rows() {
+        say(&format!(
+            "warning: {} of {} got other values, and the ledger has erasures. If the database is restored from before a row was \
+             anonymized, that person is stored again\n\
+             hint: anonymize such rows again, wait for `compare`, and repeat their `scribe forget`; `scribe erasure list` has the orders",
+            counted(overwritten, "row"),
+            table.folder
+        ));
+    }
     if !is_first && !layout.migrating().is_empty() {
         options.metrics.counts().migrated += written;
     }

@@ -15,6 +15,7 @@
 mod batch;
 mod changes;
 mod copy;
+mod erased_rows;
 pub(crate) mod metrics;
 mod moves;
 pub(crate) mod options;

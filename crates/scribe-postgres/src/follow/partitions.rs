@@ -82,22 +82,26 @@ impl PartitionRecorder<'_> {
         snapshot: &mut Snapshot,
         writer: &mut Writer,
     ) -> Result<u64> {
-        let Some(condition) = &self.bounds.attached else { return Ok(0) };
-        snapshot.read_where(&table.catalog, self.layout, condition, false).await?;
         let PartitionRecorder { origin, layout, .. } = *self;
-        let replaced = |new: &Entry, stored: &str| {
-            let new_row = new.value.as_ref().filter(|_| layout.may_be_swapped)?;
-            let differences = layout.differences(&layout.stored_cells(new_row), stored);
-            (!layout.unexplained(&differences).is_empty())
-                .then(|| origin.again(new.key.clone(), layout, stored, "detach"))
-        };
         let mut count = 0;
-        while let Some(row) = snapshot.next_row(self.layout).await? {
-            if unlisted.push(self.origin.row(self.layout.key(&row), self.layout, &row, "attach")) {
-                count += unlisted.write_or_replace(self.client, writer, &replaced).await?;
+        for (condition, may_replace) in
+            [(&self.bounds.added, false), (&self.bounds.replacing, true)]
+        {
+            let Some(condition) = condition else { continue };
+            snapshot.read_where(&table.catalog, layout, condition, false).await?;
+            let replaced = |new: &Entry, stored: &str| {
+                let new_row = new.value.as_ref().filter(|_| may_replace)?;
+                let differences = layout.differences(&layout.stored_cells(new_row), stored);
+                (!layout.unexplained(&differences).is_empty())
+                    .then(|| origin.again(new.key.clone(), layout, stored, "detach"))
+            };
+            while let Some(row) = snapshot.next_row(layout).await? {
+                if unlisted.push(origin.row(layout.key(&row), layout, &row, "attach")) {
+                    count += unlisted.write_or_replace(self.client, writer, &replaced).await?;
+                }
             }
+            count += unlisted.write_or_replace(self.client, writer, &replaced).await?;
         }
-        count += unlisted.write_or_replace(self.client, writer, &replaced).await?;
         writer.send_copies(0).await?;
         Ok(count)
     }

@@ -1,6 +1,6 @@
 //! One connection's life: events become entries, round by round.
 
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::batch::{Entry, Metadata};
 use super::changes::{BAD_BYTES, Known, Origin, RowChange, Step, bad_bytes_warning};
+use super::erased_rows::ErasedRows;
 use super::metrics::now_us;
 use super::options::Follower;
 use super::start::{Started, broken, with_slot_hint};
@@ -19,9 +20,10 @@ use crate::database::server::pulse;
 use crate::database::snapshot::Snapshot;
 use crate::database::stream::{Held, Stream};
 use crate::error::{Error, ErrorKind, Result};
-use crate::ledger::{self, Keys, Value, Values};
+use crate::ledger::{self, Erased, Keys, Value, Values};
 use crate::lsn::Lsn;
 use crate::position::{COMPARED, Commit, Compared, POSITION, Place, REPAIR, SCHEMA};
+use crate::row::Layout;
 
 /// Commits that arrive within this time share one transaction of the ledger.
 const ROUND: Duration = Duration::from_millis(25);
@@ -54,6 +56,8 @@ pub(super) struct Session<'a> {
     writer: Writer,
     tables: Tables<'a>,
     known: Known,
+    /// For keys without a value in `known`: whether their row was erased.
+    were_erased: HashMap<Vec<u8>, bool>,
     values: Values,
     open: Option<Open>,
     expected: Option<Commit>,
@@ -85,6 +89,7 @@ impl<'a> Session<'a> {
             writer,
             tables: Tables::new(follower, sql, schema),
             known: Known::new(),
+            were_erased: HashMap::new(),
             values: Values::new(),
             open: None,
             expected,
@@ -413,6 +418,9 @@ impl<'a> Session<'a> {
             if let Some(row) = &mut row {
                 self.fetch(row.keys()).await?;
                 row.choose_keys(&self.known);
+                if let Some((key, layout)) = row.attached_key(&self.known).zip(layout.as_deref()) {
+                    self.recall_erasure(key.into(), change.oid, layout).await?;
+                }
                 step = if is_first {
                     let check = row.check(&self.known, self.origin()?);
                     let open = self.open.as_mut().ok_or_else(no_transaction)?;
@@ -451,6 +459,29 @@ impl<'a> Session<'a> {
         Ok(true)
     }
 
+    /// Lets the key of a row that has come with a partition count as erased, if it was erased before its tombstone. Asks
+    /// about the changes that wait, too.
+    async fn recall_erasure(&mut self, key: Vec<u8>, oid: u32, layout: &Layout) -> Result<()> {
+        let Follower { client, name, .. } = *self.follower;
+        if !self.were_erased.contains_key(&key) {
+            let waiting = self.queue.iter().filter_map(|(event, _)| match event {
+                Event::Change(change) if change.oid == oid => {
+                    RowChange::new(layout, change)?.attached_key(&self.known).map(Vec::from)
+                }
+                _ => None,
+            });
+            let keys = Vec::from_iter([key.clone()].into_iter().chain(waiting).take(KEYS_GET_MAX));
+            let replaced =
+                self.tables.schema.table(oid).map_or(&[][..], |table| &table.work.replaces);
+            let erased = ErasedRows::new(layout, replaced, name).among(client, &keys).await?;
+            self.were_erased.extend(keys.into_iter().zip(erased));
+        }
+        if self.were_erased.get(&key) == Some(&true) {
+            self.known.insert(key, Value::Erased(Erased { index: 0, by: None, is_deleted: true }));
+        }
+        Ok(())
+    }
+
     /// Reads the values of `keys`, and in the same request those for the changes that wait.
     async fn fetch(&mut self, mut keys: Vec<String>) -> Result<()> {
         if keys.iter().all(|key| self.known.contains_key(key.as_bytes())) {
@@ -469,6 +500,7 @@ impl<'a> Session<'a> {
             }
         }
         self.known.clear();
+        self.were_erased.clear();
         while self.known.len() < needed {
             let rest = &keys[self.known.len()..];
             let values = self.values.first(self.follower.client, rest, None).await?;

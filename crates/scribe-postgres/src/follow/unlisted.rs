@@ -4,36 +4,24 @@ use scribe_client::Client;
 use scribe_client::wire::KEYS_GET_MAX;
 
 use super::batch::{BYTES_MAX, Entry};
+use super::erased_rows::ErasedRows;
 use super::writer::Writer;
 use crate::error::Result;
 use crate::ledger::{Value, Values};
-use crate::name::Name;
-use crate::row::{KEY_LENGTH_MAX, Layout};
+use crate::row::Layout;
 
 /// Rows whose keys are not in the ledger's list. An erasure may have deleted them, and then they must stay out.
 pub(super) struct Unlisted {
     entries: Vec<Entry>,
     bytes: usize,
-    prefix_length: usize,
-    /// The prefixes of the tables that this one replaces, the newest first.
-    replaced: Vec<String>,
-    /// The value for a row that is erased there.
+    erased: ErasedRows,
+    /// The value for a row that is erased.
     stand_in: String,
-    /// A deleted key may be of a row that was erased, and now comes back with its partition or with a backup.
-    pub may_return_erased: bool,
 }
 
 impl Unlisted {
-    /// `replaced` has the folders of the tables that this one replaces, the oldest first.
-    pub(super) fn new(layout: &Layout, replaced: &[String], name: &Name) -> Unlisted {
-        Unlisted {
-            entries: Vec::new(),
-            bytes: 0,
-            prefix_length: layout.prefix.len(),
-            replaced: replaced.iter().rev().map(|folder| name.key(&format!("{folder}/"))).collect(),
-            stand_in: layout.stand_in(),
-            may_return_erased: false,
-        }
+    pub(super) fn new(layout: &Layout, erased: ErasedRows) -> Unlisted {
+        Unlisted { entries: Vec::new(), bytes: 0, erased, stand_in: layout.stand_in() }
     }
 
     /// Returns whether it is full.
@@ -41,31 +29,6 @@ impl Unlisted {
         self.bytes += entry.value.as_ref().map_or(0, String::len);
         self.entries.push(entry);
         self.entries.len() >= KEYS_GET_MAX || self.bytes > BYTES_MAX
-    }
-
-    /// An erased row must not come back because its table was rebuilt. The newest table that has its key decides.
-    async fn keep_erased(&mut self, client: &Client) -> Result<()> {
-        let (mut open, mut values) = (self.entries.iter_mut().collect::<Vec<_>>(), Values::new());
-        for prefix in &self.replaced {
-            let former =
-                |entry: &Entry| [prefix.as_bytes(), &entry.key[self.prefix_length..]].concat();
-            let mut asked;
-            (asked, open) = open
-                .into_iter()
-                .partition::<Vec<_>, _>(|entry| former(entry).len() <= KEY_LENGTH_MAX);
-            while !asked.is_empty() {
-                let keys: Vec<Vec<u8>> = asked.iter().map(|entry| former(entry)).collect();
-                let found = values.first(client, &keys, None).await?;
-                for (entry, value) in asked.drain(..found.len()).zip(found) {
-                    match value.into_text() {
-                        Value::Erased(_) => entry.value = Some(self.stand_in.clone()),
-                        Value::Absent => open.push(entry),
-                        Value::Present(_) => {}
-                    }
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Copies those that are neither stored nor erased, and returns their number.
@@ -80,11 +43,12 @@ impl Unlisted {
         writer: &mut Writer,
         replaced: &dyn Fn(&Entry, &str) -> Option<Entry>,
     ) -> Result<u64> {
-        self.keep_erased(client).await?;
-        if self.may_return_erased {
-            let keys = Vec::from_iter(self.entries.iter().map(|entry| &entry.key[..]));
-            for at in Values::new().erased_and_deleted(client, &keys).await? {
-                self.entries[at].value = Some(self.stand_in.clone());
+        let keys = Vec::from_iter(self.entries.iter().map(|entry| entry.key.clone()));
+        for (entry, is_erased) in
+            self.entries.iter_mut().zip(self.erased.among(client, &keys).await?)
+        {
+            if is_erased {
+                entry.value = Some(self.stand_in.clone());
             }
         }
         let (mut values, mut written) = (Values::new(), 0);

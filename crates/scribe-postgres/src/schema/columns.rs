@@ -234,7 +234,7 @@ impl Table {
             is_deferrable: self.was_deferrable,
             is_partitioned: self.catalog.is_partitioned,
             is_repartitioned: self.is_repartitioned(),
-            may_be_swapped: self.may_have_swapped_partition(),
+            may_be_swapped: !self.replacing_partitions().is_empty(),
             is_key_outdated: self.key != self.catalog.primary_key,
             next_key: new_key().filter(|_| self.traces_move() && !self.may_keys_collide()),
             prefers_next_key: self.prefers_new_key(),

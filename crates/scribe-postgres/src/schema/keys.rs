@@ -102,7 +102,7 @@ impl Table {
         self.work.moves = false;
         self.work.began_with_new_key = false;
         self.work.has_lost_partition = false;
-        self.work.has_returned_partition = false;
+        self.work.leaving.clear();
         self.work.attached.clear();
     }
 }

@@ -1,6 +1,8 @@
 //! Partitions come and go without a change in the stream. The schema notes that, and `follow/partitions.rs` records their
 //! rows. Pure.
 
+use std::collections::BTreeSet;
+
 use super::{Schema, Table};
 use crate::database::catalog::{Catalog, Facts};
 use crate::row::escaped;
@@ -31,15 +33,28 @@ impl Schema {
     }
 
     /// Lets each root know the folders of the followed tables that have become its partitions, so that erased rows stay out.
-    pub(super) fn link_absorbed(&mut self, absorbed: &[u32]) {
+    pub(super) fn link_absorbed(&mut self, absorbed: &[u32], catalog: &Catalog) {
         for &oid in absorbed {
-            let Some(partition) = self.table(oid).cloned() else { continue };
+            let Some(place) = self.tables.iter().position(|table| table.catalog.oid == oid) else {
+                continue;
+            };
+            let partition = self.tables[place].clone();
             let folder = &partition.folder;
-            for root in self.tables.iter_mut().filter(|root| root.catalog.has_partition(oid)) {
+            let roots = self
+                .tables
+                .iter_mut()
+                .enumerate()
+                .filter(|(_, root)| root.catalog.has_partition(oid));
+            for (root_place, root) in roots {
                 // The application reads the root. The name that made room for it is not expected once it is detached.
                 let name = partition.catalog.full_name();
                 if partition.has_had(&root.catalog.full_name()) && *folder != escaped(&name) {
                     self.chosen.names.remove(&name);
+                } else if root_place < place && catalog.wishes.unnamed.contains(&oid) {
+                    // Nor is a month that `setup --schema` saw while it was loaded. An older table stays expected: else a new
+                    // root could take any table out.
+                    self.chosen.names.remove(&name);
+                    self.chosen.left_out.insert(name);
                 }
                 if root.folder != *folder && !root.work.replaces.contains(folder) {
                     root.work.replaces.push(folder.clone());
@@ -59,22 +74,21 @@ impl Table {
         for oid in old.partition_oids().filter(|oid| !has_stayed(oid)) {
             self.work.has_lost_partition = true;
             self.work.detached.insert(oid);
+            self.work.leaving.insert(oid);
         }
         let mut has_returned = false;
         for oid in new.partition_oids().filter(|oid| !has_stayed(oid)) {
             self.work.attached.insert(oid);
             has_returned |= self.work.detached.remove(&oid);
         }
-        self.work.has_returned_partition |= has_returned;
         has_returned
     }
 
-    /// Whether a new partition may have taken the place of a former one, with other values at the same keys. A partition
-    /// that has come back must still have the values that the ledger has.
-    pub(crate) fn may_have_swapped_partition(&self) -> bool {
-        self.work.has_lost_partition
-            && !self.work.attached.is_empty()
-            && !self.work.has_returned_partition
+    /// The new partitions that may have taken the place of a former one, with other values at the same keys. A partition
+    /// that has come back before its rows were deleted must still have the values that the ledger has.
+    pub(crate) fn replacing_partitions(&self) -> BTreeSet<u32> {
+        let new = self.work.attached.difference(&self.work.leaving);
+        new.filter(|_| self.work.has_lost_partition).copied().collect()
     }
 
     /// Whether rows may have come or gone with a partition, and the ledger does not have that yet.

@@ -415,7 +415,8 @@ async fn compare(arguments: Compare) -> Result<(), Failure> {
         )
     } else if first.new_findings > 0 {
         Failure::verification("an operator must decide: no row differs now, but were the findings above planned work?")
-            .hint(format!("a new start or copy takes rows as they are, also a hidden change. `scribe query {name}/ '@meta.source-operation:repair*'` lists those rows"))
+            .hint(format!("a new start, a copy or a partition brings rows as they are, also a hidden change. `scribe query {name}/ \
+                           '@meta.source-operation:repair* OR @meta.source-operation:*tach' --from 1d` lists those of the last day"))
             .hint(format!("once this result is recorded, these findings are no longer new. {findings}"))
     } else {
         return unprinted.into_inner().map_or(Ok(()), Err);
