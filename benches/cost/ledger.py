@@ -1,6 +1,7 @@
 """A node with an archive that takes the trail, and what it spends on that."""
 
 import contextlib
+import copy
 import http.client
 import os
 import re
@@ -13,6 +14,7 @@ from pathlib import Path
 
 import trail
 from rig import Failed, Scribe
+from rig.nodes import Serving
 from rig.packed import is_packed
 
 STREAM = "audit/k8s"
@@ -29,10 +31,19 @@ class Ledger:
         self.home, self.events, self.node = home, 0, self.scribe.serve()
         self.archive_all()
 
+    def start(self) -> None:
+        self.node = self.scribe.serve()
+
+    def beside(self, node: Serving) -> "Ledger":
+        """The same ledger, as another node answers."""
+        other = copy.copy(self)
+        other.node = node
+        return other
+
     def restart(self) -> None:
         """Empties the node's caches."""
         self.node.stop()
-        self.node = self.scribe.serve()
+        self.start()
         self.archive_all()
 
     def wait(self, what: str, condition: Callable[[], object]) -> None:

@@ -194,7 +194,7 @@ tests:
       - { series: 'scribe_certificate_expires_timestamp_seconds{job="scribe",instance="a"}', values: 1209690x2 }
     alert_rule_test: [{ alertname: ScribeCertificateExpires, eval_time: 1m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeCertificateExpires",alertstate="firing"})', eval_time: 2m, exp_samples: [{ value: 1, labels: '{}' }] }]
-  - name: ScribeLedgerNearsItsLimit, at half of it
+  - name: ScribeLedgerNearsItsLimit, at 100,000 segments
     interval: 1m
     input_series:
       - { series: 'scribe_sealed_segments{job="scribe",instance="a"}', values: 99999 99999 100000 }

@@ -342,3 +342,8 @@ pub fn first_write<'a>(
 ) -> futures::future::BoxFuture<'a, Option<FirstWrite>> {
     Box::pin(node.inner.writing.first_write(key, writer, second))
 }
+
+/// The node's store, for tests of what it reads.
+pub fn store_of(node: &Node) -> &crate::store::Store {
+    &node.base().store
+}

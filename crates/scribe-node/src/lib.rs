@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod consensus;
 pub mod internal;
 pub mod node;
+mod progress_log;
 pub mod publisher;
 pub mod sequencer;
 

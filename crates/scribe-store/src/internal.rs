@@ -10,6 +10,7 @@ pub use crate::archive::local_reads::without_archive;
 pub use crate::archive::note_text::ErasedNote;
 pub use crate::archive::notes::{mark_moved, moved_to};
 pub use crate::archive::past_gaps::{IntactEntries, last_archived};
+pub use crate::archive::scrub::{check_archived, save_scrub_position, scrub_position};
 pub use crate::ledger::erasures::compact::CompactErasures;
 pub use crate::pack::file::open_plain;
 #[cfg(feature = "fuzzing")]
@@ -19,8 +20,8 @@ pub use crate::store::order::packing::{has_run_to_pack, pack_run};
 pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};
 pub use crate::store::pass::Pass;
 pub use crate::store::view::selecting::backlog::Backlog;
+pub use crate::store::view::selecting::page::{Selected, Selection, Visitor};
 pub use crate::store::view::selecting::picker::Stretch;
-pub use crate::store::view::selecting::select::{Selected, Selection};
 #[cfg(feature = "fuzzing")]
 pub use crate::store::view::selecting::summary::fuzz as summary_bytes;
 pub use crate::world::task::spawn;
@@ -58,6 +59,22 @@ pub fn segment_bytes_max(log: &Log) -> u64 {
 pub fn stored_length(log: &Log, segment: &SealedSegment) -> u64 {
     log.stored_length(segment)
 }
+
+/// Bytes of the sealed segments that are not evicted, without packing.
+pub fn plain_bytes_here(log: &Log) -> u64 {
+    log.plain_bytes_here()
+}
+
+/// One of [`Log::sealed_records`] with its sparse table. Blocks.
+pub fn with_sparse_table(log: &Log, segment: &SealedSegment) -> SealedSegment {
+    log.with_sparse_table(segment)
+}
+
+/// The file in which an eviction notes that an erasure need not read a segment.
+pub const STRAY_FREE_NAME: &str = crate::store::paths::STRAY_FREE_NAME;
+
+/// The file of [`save_scrub_position`].
+pub const ARCHIVE_SCRUB_NAME: &str = crate::store::paths::ARCHIVE_SCRUB_NAME;
 
 /// The file of [`Pass::save`].
 pub const PASS_NAME: &str = crate::store::paths::PASS_NAME;
@@ -145,18 +162,18 @@ pub fn read_versions(
     store.0.many(wanted).filter_map(Result::transpose)
 }
 
-/// Visits the next versions of some keys, from the front of `left`, and takes their leaves off. Ends when `visit` returns
-/// `false`, or after one page's work; that takes at least one leaf off. Blocks.
+/// Visits the next versions of some keys, from the front of `left`, and takes their leaves off. Ends when the visitor
+/// says so, or after one page's work; that takes at least one leaf off. Blocks.
 ///
 /// # Errors
-/// What the key index, the disk or the archive cannot read; the first error of `visit`.
+/// What the key index, the disk or the archive cannot read; the first error of the visitor.
 pub fn select(
     store: &Store,
     selection: &Selection<'_>,
     left: &mut Stretch,
-    visit: &mut dyn FnMut(Selected) -> io::Result<bool>,
+    visitor: &mut impl Visitor,
 ) -> io::Result<()> {
-    store.select(selection, left, visit)
+    store.select(selection, left, visitor)
 }
 
 /// The folder of [`ensure_summary`].

@@ -69,7 +69,7 @@ pub const REPLICATION_BYTES_MAX: usize = 4 * MIB;
 pub const PEER_CONTROL_LENGTH_MAX: usize = MIB;
 /// The list of sealed segments offered as a snapshot: some hundred bytes for each segment.
 pub const SNAPSHOT_OFFER_LENGTH_MAX: usize = 96 * MIB;
-/// Segments in a snapshot offer: 12 TiB of frames.
+/// Segments in one snapshot offer: 12 TiB of frames. Only a member of an earlier release gets the whole list in one.
 pub const SNAPSHOT_SEGMENTS_MAX: usize = 200_000;
 /// From so many sealed segments on, a node warns that it nears [`SNAPSHOT_SEGMENTS_MAX`].
 pub const SEGMENTS_WARNED: usize = SNAPSHOT_SEGMENTS_MAX / 2;

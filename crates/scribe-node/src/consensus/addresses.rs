@@ -30,7 +30,8 @@ pub(crate) struct Addresses {
     believed: Arc<RwLock<BTreeMap<NodeId, Believed>>>,
     /// Has the newest membership, even before it is committed: a new address is needed to commit it.
     metrics: Arc<OnceLock<Metrics>>,
-    /// The leader whose snapshot this node installs. The memberships on the way may be older than that leader.
+    /// The leader whose snapshot this node installs. The memberships on the way may be older than that leader, or than its
+    /// address.
     sender: Arc<RwLock<Option<(NodeId, PeerAddress)>>>,
 }
 
@@ -64,7 +65,7 @@ impl Addresses {
     pub(super) fn get(&self, id: NodeId) -> Option<PeerAddress> {
         let (replicated, begun) = self.replicated(id);
         let believed = self.believed.read().get(&id).cloned();
-        choose(believed, replicated, begun).or_else(|| self.of_sender(id))
+        self.of_sender(id).or_else(|| choose(believed, replicated, begun))
     }
 
     /// Knows a leader while this node receives its snapshot.

@@ -128,8 +128,7 @@ pub fn snapshot_offer(data: &[u8]) {
         return;
     };
     assert!(segments.len() <= limits::SNAPSHOT_SEGMENTS_MAX);
-    let manifest = SnapshotManifest { segments: Arc::new(segments.clone()) };
-    let written = messages::encode_snapshot_offer(&vote, &raft_addr, &manifest).concat();
+    let written = messages::encode_snapshot_offer(&vote, &raft_addr, &segments).concat();
     let read =
         messages::decode_snapshot_offer(written.into()).expect("what was written can be read");
     assert_eq!(read.0, vote);
@@ -138,7 +137,7 @@ pub fn snapshot_offer(data: &[u8]) {
     assert_eq!(read.2.len(), segments.len());
     let same = read.2.iter().zip(&segments).all(|(a, b)| a.is_same(b));
     assert!(same);
-    let meta = manifest.meta();
+    let meta = SnapshotManifest { segments: Arc::new(segments.clone()) }.meta();
     let last = segments.last().map(|segment| segment.last_log_id);
     if JUDGE.snapshot(&vote, &segments, None).is_ok() {
         assert!(last.is_some_and(|last| last.term <= vote.leader_id.term));
@@ -281,11 +280,11 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     };
     for (name, count) in [("none", 0), ("one", 1), ("two", 2), ("three", 3)] {
         let manifest = SnapshotManifest { segments: Arc::new((0..count).map(summary).collect()) };
-        let offer = messages::encode_snapshot_offer(&elected, "n2:7001", &manifest).concat();
+        let offer =
+            messages::encode_snapshot_offer(&elected, "n2:7001", &manifest.segments).concat();
         add("snapshot_offer", name, offer);
     }
-    let mut many =
-        messages::encode_snapshot_offer(&vote, "", &SnapshotManifest::default()).concat();
+    let mut many = messages::encode_snapshot_offer(&vote, "", &[]).concat();
     many.extend([0x1a, 0].repeat(40));
     add("snapshot_offer", "empty-summaries", many);
     made

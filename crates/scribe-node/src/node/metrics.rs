@@ -117,9 +117,8 @@ pub fn render(node: &Node) -> String {
 }
 
 fn sealed_bytes(out: &mut String, node: &Node) {
-    let (log, sealed) = (node.base().store.log(), node.base().store.log().sealed());
-    let here = sealed.iter().filter(|segment| !log.is_evicted(segment.number));
-    let plain: u64 = here.map(|segment| segment.file_length).sum();
+    let log = node.base().store.log();
+    let plain = scribe_store::internal::plain_bytes_here(log);
     let stored = log.sealed_bytes_here();
     metric(out, "scribe_sealed_stored_bytes Bytes that sealed segments take on this disk", stored);
     metric(out, "scribe_sealed_plain_bytes Bytes of the same segments without packing", plain);
@@ -209,7 +208,17 @@ fn archive(out: &mut String, node: &Node) {
         );
     }
     if let Some((evicted, reads)) = node.evicted() {
+        let scrub = node.inner.archiving.scrub_findings();
+        let damaged = scrub.damaged.lock().len() as u64;
         for (head, value) in [
+            (
+                "scribe_archive_scrubbed_segments_total Segments that the scrub has read from the archive, and found good",
+                load(&scrub.good_segments),
+            ),
+            (
+                "scribe_archive_damaged_segments Segments whose copy in the archive the scrub has found damaged",
+                damaged,
+            ),
             (
                 "scribe_evicted_segments Sealed segments whose entries are read from the archive",
                 evicted as u64,

@@ -136,7 +136,7 @@ impl Node {
         inner.upgrade().map(|inner| Node { inner })
     }
 
-    fn base(&self) -> &base::Base {
+    pub(crate) fn base(&self) -> &base::Base {
         &self.inner.base
     }
 
@@ -206,7 +206,7 @@ impl Node {
 
     /// Number of sealed segments.
     pub fn sealed_segments(&self) -> usize {
-        self.base().store.log().sealed().len()
+        self.base().store.log().sealed_records().len()
     }
 
     /// The sealed segments, oldest first. They are identical on every node.

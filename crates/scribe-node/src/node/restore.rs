@@ -297,7 +297,7 @@ fn finish(store: &Store, address: PeerAddress) -> io::Result<End> {
     let term = last.map_or(0, |last: LogId| last.term).max(voted) + 1;
     // The frame that ended a segment may be lost. From log entries, a new member would then make other files, so it must
     // get the files themselves.
-    if let Some(sealed) = store.log().sealed().last() {
+    if let Some(sealed) = store.log().sealed_records().last() {
         store.log().purge(sealed.last_log_id)?;
     }
     let (node_id, frames) = consensus::only_member(last, term, address)?;

@@ -144,7 +144,7 @@ fn newest_mark(store: &Store) -> io::Result<u64> {
         frame.count > 0 && frame.takes_leaves(TreeSize::new(before))
     };
     // Writes must not wait for the archive.
-    let sealed = log.sealed();
+    let sealed = log.sealed_records();
     let evicted = sealed.iter().rfind(|segment| log.is_evicted(segment.number));
     let first = evicted.map_or(0, |segment| segment.last_log_id.index.0 + 1);
     let (mut end, mut step) = (applied.last_log_id.map_or(0, |id| id.index.0 + 1), 1);

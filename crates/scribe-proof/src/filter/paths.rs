@@ -83,6 +83,8 @@ impl Paths {
         match name {
             _ if from == to => {}
             Name::Member(raw) if raw.bytes().next().is_some_and(|byte| !initials.has(byte)) => {}
+            Name::Member(raw) if (from..to).all(|at| parts_from(raw, self.rest(self.open[at]))) => {
+            }
             Name::Member(raw) => {
                 let name = decode(raw);
                 let name = name.as_bytes();
@@ -119,6 +121,12 @@ impl Paths {
         }
         below
     }
+}
+
+/// Whether a name differs from a path before its first escape, and before either ends. Then it needs no decoding.
+fn parts_from(raw: &str, path: &[u8]) -> bool {
+    let mut pairs = raw.bytes().zip(path);
+    pairs.find(|(own, other)| *own == b'\\' || own != *other).is_some_and(|(own, _)| own != b'\\')
 }
 
 struct Pass<'a, V> {

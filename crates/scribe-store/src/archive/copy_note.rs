@@ -104,3 +104,47 @@ fn tables_through(last: &SealedSegment, [from, to]: [&Bucket; 2]) -> Option<[Vec
     let of_copy = to.table().encode_through(last.number)?;
     Some([of_source, of_copy])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::hex;
+
+    #[test]
+    fn note_has_its_byte_map_and_notices_each_flipped_bit() {
+        // A footer of level 1 whose numbers are all zero, at the root hash of one leaf.
+        let (root, mut footer) = (Hash([3; 32]), [0; 256]);
+        footer[..8].copy_from_slice(b"SCRFOOT1");
+        footer[135] = 1;
+        footer[136..168].copy_from_slice(&root.0);
+        footer[242] = 1;
+        let crc = crc32c::crc32c(&footer[..244]);
+        footer[244..].copy_from_slice(&[&crc.to_be_bytes()[..], b"SCRFEND1"].concat());
+        let last = SealedSegment::parse_footer(&footer).unwrap();
+        let tree = Frontier::from_peaks(last.footer.end_size, vec![root]).unwrap();
+        let key_ids = [KeyId(0x0102_0304)].into();
+        let note = CopyNote {
+            settings: Hash([9; 32]),
+            last,
+            tree,
+            key_ids,
+            tables: [vec![0xaa], vec![0xbb; 2]],
+        };
+        let bytes = note.encode();
+        let expected = format!(
+            "534352434f505931{}000001080000000000000100{}00000020{}000000040102030400000001aa00000002bbbb",
+            "09".repeat(32),
+            hex(&footer),
+            "03".repeat(32)
+        );
+        assert_eq!(hex(&bytes[..bytes.len() - 4]), expected);
+        assert_eq!(CopyNote::parse(&bytes).unwrap().encode(), bytes);
+        for bit in 0..8 * bytes.len() {
+            let mut flipped = bytes.clone();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert!(
+                CopyNote::parse(&flipped).is_none() && CopyNote::parse(&bytes[..bit / 8]).is_none()
+            );
+        }
+    }
+}

@@ -23,6 +23,7 @@
 //! | `past_gaps` | reads what is left of an archive that has lost pieces |
 //! | [`erase`] | replaces pieces that have erased values |
 //! | [`check`], `walk` | checks all of them |
+//! | `scrub` | checks one segment against a node's own record |
 //! | [`copy`], `copy_note` | copies them, or erases in them, without a node |
 //! | [`progress`] | how far the archive is |
 //! | [`remote`] | files whose reads go to the archive: evicted segments |
@@ -47,6 +48,7 @@ pub(crate) mod notes;
 pub(crate) mod past_gaps;
 pub mod progress;
 pub mod remote;
+pub(crate) mod scrub;
 mod service;
 pub mod settings;
 pub mod source;

@@ -294,8 +294,8 @@ impl Remote {
         let cursor = Cursor::behind(segment.before(&own.sealed()), segment.cluster_id);
         let read =
             self.fetch(segment, Damaged::Refuse, (own, cursor), |(own, cursor), offset, bytes| {
-                let (from, sealed) = (*cursor, own.sealed());
-                let segment = &sealed[from.place.segment as usize];
+                let from = *cursor;
+                let segment = own.sealed()[from.place.segment as usize].clone();
                 let checked = cursor.advance(bytes, false, |_, _, unit| match unit {
                     // A copy for reading may have got filtered frames, and then has sealed them with another hash.
                     Unit::Footer(found)

@@ -26,7 +26,7 @@ pub trait Source: Clone + Send + Sync + 'static {
     /// Id of the ledger, in each segment.
     fn cluster_id(&self) -> [u8; 16];
 
-    /// The sealed segments, oldest first.
+    /// The sealed segments, oldest first. Evicted ones may lack their sparse tables.
     fn sealed(&self) -> Arc<Vec<SealedSegment>>;
 
     /// How much of a segment can be archived now. The length never shrinks, and only an erasure changes committed bytes.
@@ -62,7 +62,7 @@ impl Source for Store {
     }
 
     fn sealed(&self) -> Arc<Vec<SealedSegment>> {
-        self.log().sealed()
+        self.log().sealed_records()
     }
 
     fn committed(&self, segment: u32) -> Committed {
@@ -70,7 +70,7 @@ impl Source for Store {
         let applied = self.applied().last_log_id;
         let unsealed = applied.and_then(|last| self.log().unsealed_end(segment, last.index));
         // In this order, because the sealer may finish between the two looks.
-        match self.log().sealed().get(segment as usize) {
+        match self.log().sealed_records().get(segment as usize) {
             Some(sealed) => Committed { length: sealed.file_length, whole: true },
             None => Committed { length: unsealed.map_or(0, u64::from), whole: false },
         }

@@ -87,6 +87,13 @@ impl Suspects {
         self.damaged.lock().contains_key(&number) || self.waiting.borrow().contains(&number)
     }
 
+    /// The segments that are damaged or wait for a check.
+    pub(crate) fn all(&self) -> Vec<u32> {
+        let mut all = Vec::from_iter(self.damaged.lock().keys().copied());
+        all.extend(self.waiting.borrow().iter());
+        all
+    }
+
     /// Why segment `number` is damaged, if it is known to be.
     pub(crate) fn damage_of(&self, number: u32) -> Option<String> {
         self.damaged.lock().get(&number).cloned()

@@ -38,23 +38,26 @@ impl Store {
     }
 
     /// The sealed segments that the erasures from leaf `from` up to `below` may change: those with newly covered puts,
-    /// those with idempotency keys that go, and those that no pass has read for void frames and refusals. Both sizes come from [`Store::sealed_erasures`].
+    /// those with idempotency keys that go, and those that neither a pass nor an eviction has read for void frames and
+    /// refusals. Both sizes come from [`Store::sealed_erasures`].
     ///
     /// # Errors
     /// What the key index cannot read.
     pub fn segments_to_erase(&self, from: TreeSize, below: TreeSize) -> io::Result<Vec<u32>> {
         let mut covered = self.covered(from, below)?;
-        // Without an earlier pass, all segments are read.
+        // Without an earlier pass, each segment with a covered put or a shared idempotency key is listed anyway.
         if !from.is_empty() {
             covered.add(&self.of_erased_streams(from, below)?);
             covered.add(&self.swept(from, below)?);
         }
         let number = |size: TreeSize| Some(self.0.sealed_segment_of(size.last_index()?)?.number);
         let (read, last) = (number(from), number(below));
-        let sealed = self.log().sealed();
-        let listed = sealed.iter().filter(|SealedSegment { number, footer, .. }| {
+        let sealed = self.log().sealed_records();
+        let stray_free = self.stray_free_segments(sealed.len());
+        let listed = sealed.iter().filter(|segment @ SealedSegment { number, footer, .. }| {
             let has_covered = || covered.any_in(footer.start_size.get()..footer.end_size.get());
-            Some(*number) <= last && (Some(*number) > read || has_covered())
+            let may_have_strays = || Some(*number) > read && !stray_free.has(segment);
+            Some(*number) <= last && (may_have_strays() || has_covered())
         });
         Ok(listed.map(|segment| segment.number).collect())
     }
@@ -66,7 +69,7 @@ impl Store {
     /// Kind `InvalidData` if the segment is damaged; it is queued for its repair. Kind `StorageFull` if the copy does not fit.
     pub fn erase_in_segment(&self, number: u32, below: TreeSize) -> io::Result<(u64, bool)> {
         let inner = &*self.0;
-        let sealed = inner.log.sealed();
+        let sealed = inner.log.sealed_records();
         let segment = {
             // Also waits for a repair that has filtered by older erasures, and is about to bring the file back.
             let _held = inner.working()?;
@@ -138,7 +141,7 @@ impl Store {
             newest.and_then(|newest| all.time_of(*newest)).unwrap_or(0)
         })?;
         let (sealed, of_erased_streams) =
-            (inner.log.sealed(), self.of_erased_streams(from, below)?);
+            (inner.log.sealed_records(), self.of_erased_streams(from, below)?);
         let (shared_below, swept_ms) = self.with_erasures(|all| {
             let FullFilter { shared_below, swept_ms, .. } = sealed_filter(all, &sealed, below);
             (shared_below, swept_ms)

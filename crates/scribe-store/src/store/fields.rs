@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use scribe_proof::LeafKind;
+use scribe_proof::erasure::Keys;
 use scribe_proof::field_index::{Declaration, FieldRecord, IndexState, Indexes, Rule};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::INDEX_SUBTYPE;
@@ -19,6 +21,7 @@ use super::order::{Erasing, Leaves, Sorted, Sorter, TakeLeaf};
 use super::paths::FIELDS_DIR;
 use super::system_entries::system_entries;
 use super::view::Store;
+use super::view::index::ScanRange;
 use super::view::types::{Covered, Entry};
 use crate::codec::Hex;
 use crate::ledger::erasures::compact::CompactErasures as _;
@@ -166,6 +169,13 @@ impl Leaves for Records<'_> {
         let end = entries.last().ok_or_else(|| not_applied(leaves.end))?.index.get() + 1;
         self.index.read_size.store(end, Ordering::Relaxed);
         Ok(end)
+    }
+
+    fn evicted_record_bytes(&self, leaves: Range<u64>) -> u64 {
+        let Keys { start, end, .. } = self.index.rule.keys();
+        let length = FieldRecord::erased(LeafIndex::FIRST, 0).to_bytes().len() as u64;
+        let amount = |_: &[u8], kind| if kind == LeafKind::Put { length } else { 0 };
+        self.store.sum_if_evicted(&ScanRange { start, end }, leaves, amount)
     }
 
     fn erasing(&self) -> Option<&dyn Erasing> {

@@ -41,6 +41,7 @@ pub mod paths;
 pub mod progress;
 mod rewrite;
 pub mod segment;
+mod stray_free;
 mod system_copies;
 pub mod system_entries;
 pub mod view;

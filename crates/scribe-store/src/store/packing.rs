@@ -38,8 +38,9 @@ pub fn pack_ahead(store: &Store) -> io::Result<()> {
 fn waiting(store: &Store, count: usize) -> Option<u32> {
     let log = store.log();
     // Followers and most readers want the newest ones.
-    let count = count.min(log.sealed().len().saturating_sub(limits::SEGMENTS_KEPT_AS_LOG));
-    log.unpacked(count as u32).into_iter().rev().find(|number| !log.suspects().has(*number))
+    let count = count.min(log.sealed_records().len().saturating_sub(limits::SEGMENTS_KEPT_AS_LOG));
+    std::iter::successors(log.newest_unpacked(count as u32), |number| log.newest_unpacked(*number))
+        .find(|number| !log.suspects().has(*number))
 }
 
 /// Packs the segment from [`next_to_pack`], unless that would save little. Returns the plain bytes that it has read.
@@ -51,7 +52,7 @@ pub fn pack_segment(store: &Store, number: u32) -> io::Result<u64> {
 }
 
 fn pack_if_worth_it(store: &Store, number: u32) -> io::Result<u64> {
-    let (log, sealed) = (store.log(), store.log().sealed());
+    let (log, sealed) = (store.log(), store.log().sealed_records());
     let Some(segment) = sealed.get(number as usize).filter(|_| !log.is_evicted(number)) else {
         return Ok(0);
     };

@@ -49,6 +49,12 @@ pub const ERASED_NAME: &str = "erased";
 /// How far a running pass of erasure has come, in the data directory.
 pub(crate) const PASS_NAME: &str = "erasing.pass";
 
+/// Which segments an erasure need not read for strays, in the data directory.
+pub(crate) const STRAY_FREE_NAME: &str = "stray-free";
+
+/// Where the scrub of the archive continues, in the data directory.
+pub(crate) const ARCHIVE_SCRUB_NAME: &str = "archive-scrub";
+
 /// How far the logs of the other members reach, in the data directory.
 pub(crate) const FLOORS_NAME: &str = "floors";
 

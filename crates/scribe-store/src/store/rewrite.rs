@@ -60,7 +60,7 @@ impl View {
         next: impl Fn(&mut Frames<'_>) -> Result<Option<Copied>, CheckError>,
         judge: impl Fn(&PlacedFrame) -> Result<(), CheckError>,
     ) -> Result<SealedSegment, CheckError> {
-        let (sealed, name) = (self.log.sealed(), Path::new(ERASING_NAME));
+        let (sealed, name) = (self.log.sealed_records(), Path::new(ERASING_NAME));
         let (previous, path) = (segment.before(&sealed), self.directory.join(name));
         let file = self.working().and_then(|_held| self.log.disk().open(&path, Open::CREATE))?;
         let mut writer = Writer::new(&*file, segment.file_length, packing)?;

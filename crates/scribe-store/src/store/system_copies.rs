@@ -56,6 +56,10 @@ impl Store {
     /// archive.
     pub fn evict(&self, segment: u32) -> io::Result<()> {
         write_copy(self, segment, &read_segment(self, segment)?)?;
+        let record = self.log().sealed_record(segment);
+        if let Some(Err(error)) = record.map(|record| self.look_for_strays(&record)) {
+            tracing::warn!(segment, %error, "cannot look for strays: the next erasure may read this segment from the archive");
+        }
         // Crash here: a copy beside the segment. The next eviction replaces it.
         // An erasure must not bring the file back between the two steps of an eviction.
         let _held = self.0.working()?;
@@ -69,8 +73,7 @@ fn path_of(store: &Store, segment: u32) -> PathBuf {
 
 /// The system leaves of a sealed segment, from its frames.
 fn read_segment(store: &Store, segment: u32) -> io::Result<Leaves> {
-    let sealed = store.log().sealed();
-    let sealed = sealed.get(segment as usize);
+    let sealed = store.log().sealed_record(segment);
     let footer = &sealed.ok_or_else(|| invalid(format!("segment {segment} is not sealed")))?.footer;
     let (first, mut below) = (footer.start_size.next_index(), footer.end_size);
     let mut leaves = Leaves::new();
@@ -89,10 +92,9 @@ fn read_segment(store: &Store, segment: u32) -> io::Result<Leaves> {
 /// The records of a copy, up to the first one that is cut off.
 fn read_copy(store: &Store, segment: u32) -> io::Result<Leaves> {
     let file = store.log().disk().open(&path_of(store, segment), Open::READ)?;
-    let sealed = store.log().sealed();
     // A copy is shorter than its segment.
     let length =
-        file.len()?.min(sealed.get(segment as usize).map_or(0, |sealed| sealed.file_length));
+        file.len()?.min(store.log().sealed_record(segment).map_or(0, |sealed| sealed.file_length));
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(&mut bytes, 0)?;
     let bytes = Bytes::from(bytes);

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
 use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
 use super::common::serving::archive::{open_existing, warn_if_moved};
-use super::output::{Failure, Output, ProgressUnit, progress, say};
+use super::output::{Failure, Output, ProgressUnit, long_progress, say};
 use crate::archive::Bucket;
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
 use crate::archive::check::{ErasedValues, check_with_erasures};
@@ -314,7 +314,7 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
         let text = format!("{url} is empty, and can hold an archive");
         return output.print(text, &Checked { url, ..Checked::default() });
     };
-    let bar = progress(Some(0), ProgressUnit::Bytes);
+    let bar = long_progress(0, ProgressUnit::Bytes);
     let shown = bar.clone();
     let checked = check_with_erasures(bucket, &owner, demands.checkpoints, move |done, total| {
         shown.set_length(total);
@@ -378,7 +378,7 @@ async fn first_unlocked(bucket: &Bucket) -> Result<String, Failure> {
     let pieces = Pieces::list(bucket).await?;
     let mut first = (i64::MAX, String::new());
     let places: Vec<_> = pieces.places().collect();
-    let bar = progress(Some(places.len() as u64 + 1), ProgressUnit::Objects)
+    let bar = long_progress(places.len() as u64 + 1, ProgressUnit::Objects)
         .with_finish(indicatif::ProgressFinish::AndClear);
     let names = places.into_iter().map(|place| place.name()).chain([OWNER_NAME.to_owned()]);
     let bucket = bucket.clone();

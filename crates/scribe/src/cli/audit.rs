@@ -1,6 +1,7 @@
 //! `scribe audit`: reads and checks a whole ledger.
 
 mod evidence;
+mod since;
 
 use std::path::{Path, PathBuf};
 
@@ -12,9 +13,11 @@ use super::args::{OutputArgs, SOCKET_SCHEME, TrustArgs, expect_listener};
 use super::common::files::read_signed;
 use super::common::searching::search::counted;
 use super::common::verifying::trust::{nothing_trusted, or_variables, trusted_policy};
-use super::output::{Exit, Failure, Output, ProgressUnit, progress, say};
+use super::output::{Exit, Failure, Output, ProgressUnit, long_progress, say};
 use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Finding};
 use crate::world::blocking;
+
+const NOTHING_TRUSTED: &str = "note: no --vkey or --policy: signatures were checked against nothing you trust, only the hashes were";
 
 /// Check every entry and hash of a node, a data directory or a tile directory
 ///
@@ -39,6 +42,9 @@ use crate::world::blocking;
 #[command(after_help = "Example: check a node with the key you know and a checkpoint you kept
   $ scribe audit http://127.0.0.1:8001 --vkey ledger.vkey --checkpoint checkpoint-2030-01-31.txt
 
+Example: each night, check only the entries that are new since the last run
+  $ scribe audit http://127.0.0.1:8001 --policy policy.txt --since audited.txt --advance
+
 Example: check the data directory of a stopped node, and what it signed last
   $ scribe audit ./scribe-data --key-dir ./scribe-keys --checkpoint kept.txt --vkey ledger.vkey
 
@@ -60,6 +66,12 @@ pub struct Arguments {
     /// File with an older checkpoint that you kept: the ledger must extend it
     #[arg(long, value_name = "FILE")]
     checkpoint: Option<PathBuf>,
+    /// Read only the entries after the checkpoint in this file, from a running node; the result names the checks that this omits
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["checkpoint", "key_dir", "skip_index", "evidence"])]
+    since: Option<PathBuf>,
+    /// After a good audit, replace the file of --since by the checkpoint that was audited, so that the next run leaves no gap
+    #[arg(long, requires = "since")]
+    advance: bool,
     /// Key directory of the stopped node: the ledger must contain the tree head that was signed last
     #[arg(long, value_name = "DIR")]
     key_dir: Option<PathBuf>,
@@ -100,6 +112,9 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         skip_index: arguments.skip_index,
     };
     let audited = locate(&arguments).map_err(failure)?;
+    if let Some(path) = &arguments.since {
+        return since::run(&arguments, path, audited, options.policy.as_ref()).await;
+    }
     if let Some(path) = &arguments.evidence {
         let of_file = trusted_policy(None, arguments.evidence_policy.as_deref())?;
         if of_file.is_some() && options.policy.is_none() {
@@ -114,7 +129,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         };
         let claim =
             evidence::read(path, of_file.as_ref().or(options.policy.as_ref())).map_err(hinted)?;
-        let bar = progress(Some(0), ProgressUnit::Entries);
+        let bar = long_progress(0, ProgressUnit::Entries);
         let text = evidence::wording(&claim);
         let (tell, policy) = (teller(&bar), options.policy);
         let outcome =
@@ -132,9 +147,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
             "note: no signature was checked, because there is no checkpoint; --checkpoint FILE gives one",
         );
     } else if !report.signatures.trusted {
-        say(
-            "note: no --vkey or --policy: signatures were checked against nothing you trust, only the hashes were",
-        );
+        say(NOTHING_TRUSTED);
     }
     Ok(())
 }
@@ -218,7 +231,7 @@ async fn audit(audited: Audited, options: AuditOptions) -> Result<AuditReport, A
         Audited::Live(_) => ProgressUnit::Entries,
         _ => ProgressUnit::Bytes,
     };
-    let bar = progress(Some(0), unit);
+    let bar = long_progress(0, unit);
     let tell = teller(&bar);
     let outcome = match audited {
         Audited::Live(client) => audit::live::audit(&client, &options, &tell).await,

@@ -382,6 +382,31 @@ pub fn progress(total: Option<u64>, unit: ProgressUnit) -> ProgressBar {
     bar
 }
 
+/// As [`progress`], for work that can take hours. Without a terminal, as in a job's log, it prints a line twice a minute.
+pub(crate) fn long_progress(total: u64, unit: ProgressUnit) -> ProgressBar {
+    const INTERVAL: std::time::Duration = std::time::Duration::from_secs(30);
+    let bar = progress(Some(total), unit);
+    let weak = bar.downgrade();
+    let print = move || loop {
+        std::thread::sleep(INTERVAL);
+        let Some(bar) = weak.upgrade().filter(|bar| !bar.is_finished()) else { return };
+        say(progress_line(bar.position(), bar.length().unwrap_or(0), bar.eta()));
+    };
+    if !io::stderr().is_terminal() {
+        // Without the thread, only the lines are missing.
+        let _ = std::thread::Builder::new().name("progress".to_owned()).spawn(print);
+    }
+    bar
+}
+
+fn progress_line(done: u64, total: u64, left: std::time::Duration) -> String {
+    if done == 0 || total == 0 {
+        return "progress: nothing is finished yet".to_owned();
+    }
+    let percent = 100.0 * done as f64 / total as f64;
+    format!("progress: {percent:.1} %, about {} left", indicatif::HumanDuration(left))
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProgressUnit {
     Bytes,

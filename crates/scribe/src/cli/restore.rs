@@ -15,7 +15,7 @@ use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
 use super::common::serving::archive::{open_existing, warn_if_moved};
 use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
-use super::output::{Failure, Output, ProgressUnit, progress, say, shell_word, show_time};
+use super::output::{Failure, Output, ProgressUnit, long_progress, say, shell_word, show_time};
 use super::settings::Config;
 use crate::archive::Bucket;
 use crate::archive::cursor::LOG_PREFIX;
@@ -204,7 +204,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     // Before the entries are listed: the ledger may be alive, and sign more meanwhile.
     let (signed, by) = known_outside(&config, &bucket, note.as_deref()).await?;
     let pieces_before = places(&bucket, LOG_PREFIX, None).await?.len();
-    let bar = progress(Some(0), ProgressUnit::Bytes);
+    let bar = long_progress(0, ProgressUnit::Bytes);
     let mut kept_bytes = None;
     let restored = restore_with_erasures(
         &options,

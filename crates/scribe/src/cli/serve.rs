@@ -106,6 +106,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let options_of_node = options.clone();
     let archive_keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
     let node = start_node(options).await?;
+    node.scrub_archive(config.archive_scrub());
     if config.http_tls_auto {
         // Only now: a node joins with an empty key directory.
         http_options.tls = Some(own_certificate(&config, &http_options.http_addr)?);

@@ -84,6 +84,55 @@ async fn each_layout_of_keys_gives_its_versions_in_order_from_both_ends() {
     assert!(refusal.problem(400, "invalid_argument")["detail"].to_string().contains("10000"));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn idle_cores_change_no_page() {
+    let ledger = TestLedger::start_with(|options| {
+        (options.segment_leaves_max, options.segment_bytes_max) = (9_000, 8 << 20);
+    })
+    .await;
+    let event = |n: u64| match n % 1_000 {
+        0 => put("e/a", "no JSON"),
+        1 => put("e/gone", "{}"),
+        _ => put("e/a", &json!({"n": n % 10, "user": n % 7, "at": 1_770_000_000 + n}).to_string()),
+    };
+    for thousand in 0..36 {
+        append_all(&ledger.node, (1_000 * thousand..1_000 * thousand + 1_000).map(event)).await;
+    }
+    crate::audit_erasures::order(
+        &ledger.node,
+        scribe::node::Order::Erase {
+            keys: scribe_proof::erasure::Keys::one(b"e/gone"),
+            indexes: None,
+            ground: scribe_proof::erasure::Ground::Request,
+            below: None,
+            tombstones: false,
+        },
+    )
+    .await;
+    let server = TestServer::over(&ledger.node).await;
+    // The node takes other cores only once it has seen that no client writes, so the first answer is made on one core in part.
+    for _ in 0..3 {
+        let question =
+            "prefix=e/&filter=n:7&time=at&count_by=user&chart=true&limit=0&oldest_first=true";
+        let first = page(&server, question, None).await;
+        // A page has 32,768 versions, and 16 erased ones count as one.
+        let results = || (0..32_799).filter(|n| n % 10 == 7);
+        let tally = first.counts.tally();
+        assert_eq!(
+            (tally.results, tally.unreadable + tally.erased),
+            (results().count() as u64, 66)
+        );
+        let grouped = first.groups.unwrap().values.iter().map(|group| group.count).sum::<u64>();
+        let chart = first.chart.unwrap();
+        let charted = chart.bars.iter().map(|(_, count)| count).sum::<u64>();
+        assert_eq!((grouped, charted, chart.step_ms), (tally.results, tally.results, 600_000));
+        let listed =
+            page(&server, "prefix=e/&filter=n:7&limit=1000&oldest_first=true", None).await.entries;
+        let start = listed[0].entry.index - 7;
+        assert!(listed.iter().map(|it| it.entry.index - start).eq(results().take(1_000)));
+    }
+}
+
 fn summaries(ledger: &TestLedger) -> Vec<std::path::PathBuf> {
     let files = std::fs::read_dir(ledger.options.data_dir.join("summaries")).into_iter().flatten();
     files.map(|file| file.unwrap().path()).filter(|path| !path.ends_with("checked")).collect()

@@ -83,6 +83,7 @@ mod member;
 mod missing_value;
 mod monitor;
 mod next_year;
+mod old_ledger;
 mod packing;
 mod process_load;
 mod processes;

@@ -30,8 +30,8 @@ use crate::observers::later;
 use crate::observers::source::{Hashed, Page, SourceError, WrongEntry, opened, shows_no_values};
 use crate::world::blocking;
 
-const ENTRIES: &str = "/v1/entries";
-const CHECKPOINT: &str = "/checkpoint";
+pub(super) const ENTRIES: &str = "/v1/entries";
+pub(super) const CHECKPOINT: &str = "/checkpoint";
 /// Roots that are kept to tell where a wrong root began: 2.5 MiB.
 const MARKS_MAX: usize = 1 << 16;
 
@@ -145,7 +145,7 @@ async fn read_on(
 }
 
 /// The erasure that a node names for a missing value, from its receipt.
-async fn later_erasure(
+pub(super) async fn later_erasure(
     client: &Client,
     policy: Option<&Policy>,
     by: u64,
@@ -250,7 +250,7 @@ pub(super) fn values(
     Ok(())
 }
 
-fn wrong_entry(wrong: WrongEntry) -> Finding {
+pub(super) fn wrong_entry(wrong: WrongEntry) -> Finding {
     Finding::new(ENTRIES, wrong.reason).entry(wrong.index).key(&wrong.key)
 }
 
@@ -332,9 +332,9 @@ async fn read(
     Ok(ledger)
 }
 
-type Coming = tokio::task::JoinHandle<Result<Page, AuditError>>;
+pub(super) type Coming = tokio::task::JoinHandle<Result<Page, AuditError>>;
 
-fn fetch(client: &Client, from: u64, size: TreeSize) -> Coming {
+pub(super) fn fetch(client: &Client, from: u64, size: TreeSize) -> Coming {
     let client = client.clone();
     spawn(async move {
         let page = Page::read(&client, TreeSize::new(from), size, shows_no_values).await;

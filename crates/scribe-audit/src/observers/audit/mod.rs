@@ -30,6 +30,7 @@ mod parallel;
 mod roots;
 mod scratch;
 pub(crate) mod signed;
+pub(crate) mod since;
 mod sorter;
 pub mod tiles;
 mod values;

@@ -27,12 +27,16 @@ fn failed(error: &dyn std::fmt::Display) -> AnswerError {
 impl ConsensusNode {
     /// Whether [`Self::answer`] answers this kind of message.
     pub const fn answers(kind: u8) -> bool {
-        matches!(kind, kind::APPEND..=kind::RESTORE)
+        matches!(kind, kind::APPEND..=kind::SNAPSHOT_PAGE)
     }
 
     /// Whether a node that is not a member gets an answer. Never for entries, or for what only a leader may say.
     pub const fn is_for_non_members(kind: u8) -> bool {
-        Self::answers(kind) && !matches!(kind, kind::SEGMENT | kind::READ_INDEX | kind::RESTORE)
+        Self::answers(kind)
+            && !matches!(
+                kind,
+                kind::SEGMENT | kind::SNAPSHOT_PAGE | kind::READ_INDEX | kind::RESTORE
+            )
     }
 
     /// Longest body of a message of this kind. A longer one is refused before memory is reserved.
@@ -40,7 +44,7 @@ impl ConsensusNode {
         match kind {
             // One frame of any size, or one read of the log, which may exceed its target a little.
             kind::APPEND => limits::REPLICATION_BYTES_MAX + 2 * limits::FRAME_PART_LENGTH_MAX,
-            kind::SNAPSHOT => limits::SNAPSHOT_OFFER_LENGTH_MAX,
+            kind::SNAPSHOT | kind::SNAPSHOT_END => limits::SNAPSHOT_OFFER_LENGTH_MAX,
             _ => limits::PEER_CONTROL_LENGTH_MAX,
         }
     }
@@ -117,7 +121,10 @@ impl ConsensusNode {
                 }
                 Ok(messages::encode_transfer_response(&answer))
             }
-            kind::SNAPSHOT => self.receive_snapshot(judge, body, progress).await,
+            kind::SNAPSHOT | kind::SNAPSHOT_END => {
+                self.receive_snapshot(judge, body, progress).await
+            }
+            kind::SNAPSHOT_PAGE => Ok(self.snapshot_page(body)?),
             kind::SEGMENT => {
                 let request = SegmentRequest::decode(body).map_err(MalformedMessage::from)?;
                 self.segment_bytes(sender, request).await

@@ -1,7 +1,7 @@
 //! Fetches the sealed segments that this node lacks, when a leader offers a snapshot.
 //!
-//! A snapshot is a list of sealed segments ([`crate::consensus::SnapshotManifest`]). The receiver compares it with
-//! its own list, fetches the missing files piece by piece, checks each, and only then lets the Raft core install the
+//! A snapshot is a list of sealed segments ([`crate::consensus::SnapshotManifest`]). The leader offers its last
+//! page, and the receiver asks for the pages back to the end of its own list. It compares the two, fetches the missing files piece by piece, checks each, and only then lets the Raft core install the
 //! list. An interrupted fetch goes on where it ended, also after a restart. The store writes and checks the files
 //! ([`crate::store::incoming`]). A node with `archive_keep` installs each segment by itself, and evicts in between.
 
@@ -13,14 +13,17 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::VoteOf;
+use prost::Message as _;
 use tokio::time::Instant;
 
 use super::judge::{AnswerError, Judge};
-use super::messages::{self, SegmentRequest, kind};
+use super::messages::{self, SegmentRequest, SnapshotPageRequest, kind};
+use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{Lane, ProgressHandle};
 use crate::consensus::raft::log_store::to_raft_id;
 use crate::consensus::{ConsensusNode, NodeId, SnapshotManifest, TypeConfig};
 use crate::limits;
+use crate::progress_log::ProgressLog;
 use crate::store::Missing;
 use crate::store::segment::format::SealedSegment;
 
@@ -28,8 +31,8 @@ use crate::store::segment::format::SealedSegment;
 pub(crate) const PIECES_IN_FLIGHT: usize = 8;
 /// Interval at which the leader learns that this node is still working.
 const TICK: Duration = Duration::from_secs(1);
-/// Interval between two log lines about progress.
-const LOG_EVERY: Duration = Duration::from_secs(5);
+/// Most segments of one install. Their footers are in memory together, and in one record of the MANIFEST.
+const INSTALLED_AT_ONCE: usize = if cfg!(feature = "simulation") { 5 } else { 4_096 };
 
 fn failed(error: impl std::fmt::Display) -> AnswerError {
     AnswerError::Failed(error.to_string())
@@ -56,8 +59,7 @@ struct Fetching<'a> {
     address: String,
     progress: &'a ProgressHandle,
     started: Instant,
-    /// When the progress was logged last.
-    said: Instant,
+    log: ProgressLog,
     total: u64,
     /// Only these bytes are paced: the limit protects the leader.
     from_leader: u64,
@@ -65,8 +67,8 @@ struct Fetching<'a> {
 
 impl<'a> Fetching<'a> {
     fn new(leader: NodeId, address: String, progress: &'a ProgressHandle) -> Self {
-        let now = Instant::now();
-        Self { leader, address, progress, started: now, said: now, total: 0, from_leader: 0 }
+        let log = ProgressLog::begin();
+        Self { leader, address, progress, started: Instant::now(), log, total: 0, from_leader: 0 }
     }
 }
 
@@ -106,9 +108,10 @@ impl ConsensusNode {
         // One at a time: a leader that timed out and offers again waits here for its first offer.
         let _receiving = self.receiving.lock().await;
         let _known = self.addresses.receive_from(sender, address.clone());
+        let mut fetching = Fetching::new(sender, address, progress);
+        let segments = self.with_earlier_pages(&fetching, segments).await?;
         // Also compares the list with this node's own segments, so it is called even if nothing is missing.
         let missing = self.missing(&segments).await?;
-        let mut fetching = Fetching::new(sender, address, progress);
         if !self.has_end_of(&segments) {
             fetching.total = bytes_left(&missing);
         }
@@ -126,16 +129,22 @@ impl ConsensusNode {
             segments.last().is_some_and(|last| bound.applies(fetching.total, last))
         });
         // Each beginning of the list is a snapshot, too. So a node with a bound installs one segment after the other.
-        let first_end = match (&bound, missing.first()) {
-            (Some(_), Some(first)) => first.segment.number as usize + 1,
-            _ => segments.len(),
-        };
+        let step = if bound.is_some() { 1 } else { INSTALLED_AT_ONCE };
+        let place_of = |number: usize| segments.partition_point(|it| (it.number as usize) < number);
+        let first_end = missing
+            .first()
+            .map_or(segments.len(), |first| place_of(first.segment.number as usize + step));
+        drop(missing);
+        if bound.is_none() {
+            self.expect_room(fetching.total).await?;
+        }
         if let Some(last) = segments.last().filter(|_| first_end < segments.len()) {
             scribe_store::internal::await_segment(&self.store, last);
         }
         let mut answer = own;
-        for end in first_end..=segments.len() {
-            let list = &segments[..end];
+        for end in (first_end..segments.len()).step_by(step).chain([segments.len()]) {
+            // A step must not work on all segments before it.
+            let list = &segments[place_of(self.newest_sealed() as usize).min(end - 1)..end];
             if !self.has_end_of(list) {
                 self.fetch_segments(&mut fetching, list, bound.as_deref()).await?;
             } else if end < segments.len() {
@@ -167,6 +176,54 @@ impl ConsensusNode {
             );
         }
         Ok(messages::encode_snapshot_answer(&answer))
+    }
+
+    /// The number of this node's last sealed segment; also 0 without one.
+    fn newest_sealed(&self) -> u32 {
+        self.store.log().sealed_records().last().map_or(0, |last| last.number)
+    }
+
+    /// The leader's list from this node's last sealed segment on. That segment's root hash shows whether they have diverged.
+    async fn with_earlier_pages(
+        &self,
+        fetching: &Fetching<'_>,
+        offered: Vec<SealedSegment>,
+    ) -> Result<Vec<SealedSegment>, AnswerError> {
+        let (mut list, mut first) = (Vec::new(), self.newest_sealed());
+        let end = offered.first().map_or(0, |segment| segment.number);
+        while first < end {
+            let request = messages::parts(&SnapshotPageRequest { first });
+            let body = self
+                .call_leader(fetching.leader, &fetching.address, kind::SNAPSHOT_PAGE, request)
+                .await?;
+            let page = messages::decode_snapshot_page(body)?;
+            let before = list.len();
+            list.extend(
+                page.into_iter()
+                    .zip(first..end)
+                    .map_while(|(it, number)| (it.number == number).then_some(it)),
+            );
+            if list.len() == before {
+                return Err(failed(format!(
+                    "node {} does not list its segment {first}",
+                    fetching.leader
+                )));
+            }
+            first += (list.len() - before) as u32;
+            fetching.progress.tick();
+        }
+        list.extend(offered);
+        Ok(list)
+    }
+
+    /// Answers a request for a page of the list of sealed segments.
+    pub(crate) fn snapshot_page(&self, body: Bytes) -> Result<Vec<Bytes>, MalformedMessage> {
+        let first = SnapshotPageRequest::decode(body)?.first as usize;
+        let sealed = self.store.log().sealed_records();
+        let rest = sealed.get(first..).unwrap_or_default();
+        Ok(messages::encode_snapshot_page(
+            &rest[..rest.len().min(messages::SNAPSHOT_PAGE_SEGMENTS)],
+        ))
     }
 
     /// If the log has the last entry of a snapshot, commits up to that entry as a heartbeat would, and waits for the sync.
@@ -204,6 +261,19 @@ impl ConsensusNode {
         blocking(move || staging.missing(&list)).await
     }
 
+    async fn expect_room(&self, needed: u64) -> Result<(), AnswerError> {
+        let free = self.store.log().free_bytes();
+        if needed == 0 || free >= needed.saturating_add(limits::DISK_RESERVE_BYTES) {
+            return Ok(());
+        }
+        // Deletes what was fetched before: the log needs the room.
+        self.missing(&[]).await?;
+        Err(failed(format!(
+            "{needed} bytes of segments do not fit: {free} are free, {} of them are kept back",
+            limits::DISK_RESERVE_BYTES
+        )))
+    }
+
     /// Fetches and checks every missing segment of a list: from the archive what it gives, the rest from the leader.
     async fn fetch_segments(
         &self,
@@ -212,15 +282,8 @@ impl ConsensusNode {
         bound: Option<&dyn DiskBound>,
     ) -> Result<(), AnswerError> {
         let mut missing = self.missing(list).await?;
-        let (needed, free) = (bytes_left(&missing), self.store.log().free_bytes());
-        if needed > 0 && free < needed.saturating_add(limits::DISK_RESERVE_BYTES) {
-            // Deletes what was fetched before: the log needs the room.
-            self.missing(&[]).await?;
-            return Err(failed(format!(
-                "{needed} bytes of segments do not fit: {free} are free, {} of them are kept back",
-                limits::DISK_RESERVE_BYTES
-            )));
-        }
+        let needed = bytes_left(&missing);
+        self.expect_room(needed).await?;
         if let Some(bound) = bound {
             for wanted in &missing {
                 if !ticking(fetching.progress, bound.fetch(wanted)).await {
@@ -268,11 +331,31 @@ impl ConsensusNode {
     fn note_fetched(&self, fetching: &mut Fetching<'_>, bytes: u64) {
         self.catch_up.fetched(bytes);
         fetching.progress.tick();
-        if fetching.said.elapsed() >= LOG_EVERY {
-            fetching.said = Instant::now();
-            let (done, total) = self.catch_up.bytes();
-            tracing::info!(leader = fetching.leader, done, total, "fetching segments");
+        let (done, total) = self.catch_up.bytes();
+        if let Some(seconds_left) = fetching.log.due(done, total) {
+            tracing::info!(
+                leader = fetching.leader,
+                done,
+                total,
+                seconds_left,
+                "fetching segments"
+            );
         }
+    }
+
+    async fn call_leader(
+        &self,
+        leader: NodeId,
+        address: &str,
+        kind: u8,
+        parts: Vec<Bytes>,
+    ) -> Result<Bytes, AnswerError> {
+        let Some(pool) = &self.transport.pool else {
+            return Err(failed("this node runs alone"));
+        };
+        pool.call(leader, address, Lane::Bulk, kind, parts, self.transport.progress())
+            .await
+            .map_err(failed)
     }
 
     pub(crate) async fn fetch_piece(
@@ -283,9 +366,6 @@ impl ConsensusNode {
         offset: u64,
         any_copy: bool,
     ) -> Result<(u64, Bytes), AnswerError> {
-        let Some(pool) = &self.transport.pool else {
-            return Err(failed("this node runs alone"));
-        };
         let request = SegmentRequest {
             number,
             offset,
@@ -293,11 +373,8 @@ impl ConsensusNode {
             doubted: false,
             any_copy,
         };
-        let wait = self.transport.progress();
-        let bytes = pool
-            .call(leader, address, Lane::Bulk, kind::SEGMENT, messages::parts(&request), wait)
-            .await
-            .map_err(failed)?;
+        let bytes =
+            self.call_leader(leader, address, kind::SEGMENT, messages::parts(&request)).await?;
         if bytes.is_empty() {
             return Err(failed(format!("segment {number} ends at byte {offset} on node {leader}")));
         }

@@ -15,7 +15,6 @@ use scribe_proof::index::LeafIndex;
 pub(crate) use crate::cluster::messages::parts;
 use crate::cluster::messages::{MalformedMessage, check_count, malformed};
 use crate::consensus::raft::log_store::{entry_of, frame_of, to_raft_id, to_store_id};
-use crate::consensus::raft::state_machine::SnapshotManifest;
 use crate::consensus::raft::type_config::TypeConfig;
 use crate::limits;
 use crate::store::segment::format::SealedSegment;
@@ -39,7 +38,14 @@ pub mod kind {
     pub const READ_INDEX: u8 = 0x07;
     /// Ask the leader how far this node must resync.
     pub const RESTORE: u8 = 0x08;
+    /// Offer a snapshot by the last page of its list.
+    pub(crate) const SNAPSHOT_END: u8 = 0x09;
+    /// Read an earlier page of that list.
+    pub(crate) const SNAPSHOT_PAGE: u8 = 0x0a;
 }
+
+/// Segments in one page of a snapshot's list: about 30 kB. The simulated ledgers are short, and must have pages, too.
+pub(crate) const SNAPSHOT_PAGE_SEGMENTS: usize = if cfg!(feature = "simulation") { 2 } else { 64 };
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct VoteMessage {
@@ -166,6 +172,20 @@ pub(crate) struct SnapshotOffer {
     /// Summaries of the sealed segments, oldest first.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub segments: Vec<Bytes>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SnapshotPageRequest {
+    /// The number of the page's first segment.
+    #[prost(uint32, tag = "1")]
+    pub first: u32,
+}
+
+/// Has the field of a [`SnapshotOffer`], and the same decoder.
+#[derive(Clone, PartialEq, Message)]
+struct SnapshotPage {
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    segments: Vec<Bytes>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -464,13 +484,21 @@ pub(crate) fn decode_append_response(
 pub(crate) fn encode_snapshot_offer(
     vote: &VoteOf<TypeConfig>,
     raft_addr: &str,
-    manifest: &SnapshotManifest,
+    segments: &[SealedSegment],
 ) -> Vec<Bytes> {
     parts(&SnapshotOffer {
         vote: vote_message(vote),
         raft_addr: raft_addr.to_owned(),
-        segments: manifest.segments.iter().map(SealedSegment::encode_summary).collect(),
+        segments: segments.iter().map(SealedSegment::encode_summary).collect(),
     })
+}
+
+pub(crate) fn encode_snapshot_page(segments: &[SealedSegment]) -> Vec<Bytes> {
+    parts(&SnapshotPage { segments: segments.iter().map(SealedSegment::encode_summary).collect() })
+}
+
+pub(crate) fn decode_snapshot_page(body: Bytes) -> Result<Vec<SealedSegment>, MalformedMessage> {
+    decode_snapshot_offer(body).map(|(_, _, segments)| segments)
 }
 
 pub(crate) fn decode_snapshot_offer(

@@ -43,7 +43,7 @@ pub struct LogStore {
 impl LogStore {
     /// Over an open log.
     pub fn new(log: Log) -> Self {
-        let sealed = log.sealed().last().map(|segment| segment.last_log_id);
+        let sealed = log.sealed_records().last().map(|segment| segment.last_log_id);
         // Sealed entries are applied, so a start need not read them, and damage there must not stop it. But the
         // newest sealed segments stay readable as entries, for followers a little behind, and openraft asks where
         // their terms change. If they cannot be read, everything sealed counts as purged and is sent as files.
@@ -65,7 +65,7 @@ impl LogStore {
             Err(error) => {
                 tracing::error!(%error, "cannot read sealed log entries; followers get them as files");
                 let unpurged = |segment: &&SealedSegment| kept < Some(segment.last_log_id);
-                for segment in log.sealed().iter().filter(unpurged) {
+                for segment in log.sealed_records().iter().filter(unpurged) {
                     log.suspect_at(segment.first_log_index);
                 }
                 (kept.max(sealed), Vec::new())
@@ -412,7 +412,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             *purged = (*purged).max(Some(id));
         }
         // On disk, the watermark never passes the sealed segments. Losing it costs nothing.
-        let sealed = self.log.sealed().last().map(|segment| segment.last_log_id);
+        let sealed = self.log.sealed_records().last().map(|segment| segment.last_log_id);
         match sealed {
             Some(sealed) => self.log.purge(sealed.min(to_store_id(&id))),
             None => Ok(()),

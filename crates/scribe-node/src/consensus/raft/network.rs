@@ -34,13 +34,14 @@ use super::pipeline::{Outcome, Pipeline, Reply, WaitingReads};
 use super::state_machine::SnapshotManifest;
 use super::type_config::TypeConfig;
 use crate::cluster::address::PeerAddress;
-use crate::cluster::messages::MalformedMessage;
+use crate::cluster::messages::{MalformedMessage, code};
 use crate::cluster::peer::{CallError, Lane, PeerTimeouts, Pool, RefusalCode, Wait};
 use crate::consensus::addresses::Addresses;
 use crate::consensus::peers::judge;
 use crate::consensus::peers::messages::{self, AppendAbilities, kind};
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
+use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::LogIndex;
 
 /// The connections of this node to its peers.
@@ -197,6 +198,34 @@ impl Network {
             .map_err(|error| Failure::Call(self.factory.transport.note_removal(error)))
     }
 
+    /// Offers the last page of a list of segments. The peer asks for the earlier pages that it needs. A member of an earlier
+    /// release does not know that message, and gets the whole list.
+    async fn offer_snapshot(
+        &self,
+        vote: &VoteOf<TypeConfig>,
+        segments: &[SealedSegment],
+    ) -> Result<Bytes, Failure> {
+        let transport = &self.factory.transport;
+        let offer = |kind, segments| {
+            let parts = messages::encode_snapshot_offer(vote, &transport.own_raft_addr, segments);
+            // Meanwhile the peer fetches segments and reports progress.
+            self.call(Lane::Bulk, kind, parts, transport.progress())
+        };
+        let last_page =
+            &segments[segments.len().saturating_sub(messages::SNAPSHOT_PAGE_SEGMENTS)..];
+        if last_page.len() < segments.len() {
+            match offer(kind::SNAPSHOT_END, last_page).await {
+                // A new member knows no sender yet, and refuses an unknown message for that reason.
+                Err(Failure::Call(CallError::Remote {
+                    code: code::MALFORMED | code::REFUSED,
+                    ..
+                })) => {}
+                answer => return answer,
+            }
+        }
+        offer(kind::SNAPSHOT, segments).await
+    }
+
     /// Checks the vote in an answer. A bad one makes the whole answer malformed.
     fn check_vote(
         &self,
@@ -305,11 +334,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             let text = "a snapshot without segments cannot be sent".to_owned();
             return Err(StreamingError::Unreachable(Unreachable::from_string(text)));
         }
-        let own_address = &self.factory.transport.own_raft_addr;
-        let parts = messages::encode_snapshot_offer(&vote, own_address, &snapshot.snapshot);
-        // Meanwhile the peer fetches segments and reports progress.
-        let wait = self.factory.transport.progress();
-        let call = self.call(Lane::Bulk, kind::SNAPSHOT, parts, wait);
+        let call = self.offer_snapshot(&vote, &snapshot.snapshot.segments);
         let answer = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
             answer = call => answer,

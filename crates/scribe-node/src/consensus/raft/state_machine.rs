@@ -28,7 +28,8 @@ use crate::world::blocking;
 #[derive(Debug, Clone)]
 pub struct StateMachine {
     store: Store,
-    /// The last snapshot built or installed, shared with all clones.
+    /// The last snapshot built or installed, shared with all clones. It lists only the segments that were not sealed here
+    /// then: while the log's own list is held, each seal copies it.
     snapshot: Arc<Mutex<Option<Snapshot>>>,
 }
 
@@ -40,7 +41,7 @@ const APPLY_BYTES_MAX: usize = 4 * crate::limits::MIB;
 /// fetches and checks the files before it installs the list. Later entries are replicated one by one.
 #[derive(Debug, Clone, Default)]
 pub struct SnapshotManifest {
-    /// Every sealed segment, oldest first.
+    /// The sealed segments, oldest first. A list to install may leave out the first ones, which the node has.
     pub segments: Arc<Vec<SealedSegment>>,
 }
 
@@ -58,6 +59,11 @@ impl SnapshotManifest {
             last_membership: stored_membership(&last.footer.membership)?,
         })
     }
+}
+
+/// Those of these segments that come after the first `count` of the ledger.
+fn after(segments: &[SealedSegment], count: usize) -> &[SealedSegment] {
+    &segments[segments.partition_point(|segment| (segment.number as usize) < count)..]
 }
 
 fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembershipOf<TypeConfig>> {
@@ -189,7 +195,7 @@ impl StateMachine {
     }
 
     fn newest_snapshot(&self) -> io::Result<Snapshot> {
-        let manifest = SnapshotManifest { segments: self.store.log().sealed() };
+        let manifest = SnapshotManifest { segments: self.store.log().sealed_records() };
         let applied = self.store.applied();
         let meta = if manifest.segments.is_empty() && applied.tree_size == TreeSize::EMPTY {
             // Only openraft's conformance suite needs this snapshot without segments: it purges entries that were
@@ -202,6 +208,12 @@ impl StateMachine {
             manifest.meta()?
         };
         Ok(openraft::Snapshot { meta, snapshot: manifest })
+    }
+
+    fn remember(&self, meta: &SnapshotMetaOf<TypeConfig>, segments: &[SealedSegment]) {
+        let unsealed = after(segments, self.store.log().sealed_records().len());
+        let snapshot = SnapshotManifest { segments: Arc::new(unsealed.to_vec()) };
+        *self.snapshot.lock() = Some(openraft::Snapshot { meta: meta.clone(), snapshot });
     }
 
     /// Applies the frames of this node's own log up to the end of another node's sealed segment.
@@ -333,7 +345,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             self.install(snapshot.segments.clone()).await?;
         }
-        *self.snapshot.lock() = Some(openraft::Snapshot { meta: meta.clone(), snapshot });
+        self.remember(meta, &snapshot.segments);
         Ok(())
     }
 
@@ -346,7 +358,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         if newest.meta.last_log_id > built.meta.last_log_id {
             return Ok(Some(newest));
         }
-        Ok(Some(built))
+        let mut segments = newest.snapshot.segments;
+        let unsealed = after(&built.snapshot.segments, segments.len());
+        if !unsealed.is_empty() {
+            Arc::make_mut(&mut segments).extend_from_slice(unsealed);
+        }
+        Ok(Some(openraft::Snapshot { meta: built.meta, snapshot: SnapshotManifest { segments } }))
     }
 }
 
@@ -356,7 +373,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     /// A snapshot up to the last sealed segment. Before the first one it is empty, which openraft takes for none.
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let snapshot = self.newest_snapshot()?;
-        *self.snapshot.lock() = Some(snapshot.clone());
+        self.remember(&snapshot.meta, &snapshot.snapshot.segments);
         Ok(snapshot)
     }
 }

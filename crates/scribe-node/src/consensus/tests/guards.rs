@@ -300,7 +300,7 @@ async fn snapshot_that_ends_inside_the_log_holds_up_no_later_entry() {
     // The follower gets all entries, but its response is lost. So the leader offers a snapshot.
     follower.append(3, None, entries, None).await.unwrap();
     let vote = Vote::new_committed(3, 2);
-    let offer = messages::encode_snapshot_offer(&vote, "", &built.snapshot);
+    let offer = messages::encode_snapshot_offer(&vote, "", &built.snapshot.segments);
     let body = follower.call(Lane::Bulk, kind::SNAPSHOT, offer).await.unwrap();
     assert_eq!(messages::decode_snapshot_answer(&body).unwrap().vote, vote);
     wait_applied(&store, built.meta.last_log_id).await;

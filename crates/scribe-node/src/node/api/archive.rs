@@ -8,6 +8,7 @@ use scribe_proof::index::TreeSize;
 use crate::archive::bucket::BucketStats;
 use crate::archive::keyring::KeyId;
 use crate::archive::remote::RemoteStats;
+use crate::node::archiving::scrub::ScrubArchive;
 use crate::node::{
     AdminError, ArchiveError, ArchiveFacts, ArchiveStatus, MemberStatus, Node, Published,
 };
@@ -31,6 +32,14 @@ impl Node {
     /// Segments whose frames are in the archive alone, and counters of their reads; `None` without an archive.
     pub fn evicted(&self) -> Option<(usize, &RemoteStats)> {
         self.inner.archiving.evicted()
+    }
+
+    /// Makes this node read and check the whole archive once in each `period`, until it stops. Damage shows in
+    /// [`Node::archive_status`]. Call it once. Without an archive, it does nothing.
+    pub fn scrub_archive(&self, period: Duration) {
+        if !period.is_zero() && self.evicted().is_some() {
+            self.start_in(|node| &node.inner.archiving, ScrubArchive::new(period));
+        }
     }
 
     /// Waits until the archive holds the first `size` leaves.

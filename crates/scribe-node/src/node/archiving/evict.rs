@@ -21,6 +21,7 @@ use crate::limits;
 use crate::node::archiving::evicted_to;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 use crate::node::base::tasks::resume_panic;
+use crate::progress_log::ProgressLog;
 use crate::publisher::sorting::Sorting;
 use crate::store::segment::format::SealedSegment;
 use crate::store::{Missing, Repair, Store};
@@ -126,7 +127,8 @@ impl DiskBound for Eviction {
             evictor.archive.background.run(async move { remote.stage(staging, moved).await });
         let Ok(staged) = staged.await.map_err(resume_panic) else { return false };
         // Nothing is checked of a segment that this node has sealed meanwhile.
-        let is_checked = wanted.have == 0 && evictor.store.log().sealed().len() <= number as usize;
+        let is_checked =
+            wanted.have == 0 && evictor.store.log().sealed_records().len() <= number as usize;
         match &staged {
             Ok(()) if is_checked => drop(evictor.just_read.insert(number, Instant::now())),
             Ok(()) => {}
@@ -160,7 +162,12 @@ impl Evictor {
     async fn make_room(&mut self, more_bytes: u64) -> bool {
         let Some(keep_bytes) = self.archive.options.keep_bytes else { return true };
         let keep_bytes = keep_bytes.saturating_sub(more_bytes);
-        for segment in self.without_unindexed(self.due(keep_bytes)).await {
+        let due = self.without_unindexed(self.due(keep_bytes)).await;
+        let (total, mut log) = (due.len() as u64, ProgressLog::begin());
+        for (done, segment) in (0..).zip(due) {
+            if let Some(seconds_left) = log.due(done, total) {
+                tracing::info!(done, total, seconds_left, "evicting segments");
+            }
             // An archive that another copy has taken may be replaced by an empty one. One that loses objects gets no more
             // only copies.
             let unsafe_now = self.archive.is_taken() || self.archive.has_gap();
@@ -202,7 +209,7 @@ impl Evictor {
         }
         let archived = self.archive.size();
         // A snapshot purges the newest ones, too. A start and a new leader read them, also while the store is away.
-        let newest = log.sealed().len().saturating_sub(limits::SEGMENTS_KEPT_AS_LOG);
+        let newest = log.sealed_records().len().saturating_sub(limits::SEGMENTS_KEPT_AS_LOG);
         for segment in log.evictable() {
             if bytes <= keep_bytes {
                 break;
@@ -283,16 +290,12 @@ impl Evictor {
         if log.evicted_segments() == 0 || self.pauses() {
             return;
         }
-        let sealed = log.sealed();
-        let mut evicted = sealed.iter().rev().filter(|segment| {
-            log.is_evicted(segment.number) && !self.damaged.contains_key(&segment.number)
-        });
-        let Some(segment) =
-            evicted.find(|segment| wanted.is_none_or(|wanted| wanted == segment.number))
-        else {
-            return;
-        };
-        let (number, length) = (segment.number, segment.file_length);
+        let count = log.sealed_records().len() as u32;
+        let mut numbers = wanted.map_or(0..count, |wanted| wanted..wanted + 1);
+        let found =
+            numbers.rfind(|number| log.is_evicted(*number) && !self.damaged.contains_key(number));
+        let Some(number) = found else { return };
+        let length = log.sealed_records()[number as usize].file_length;
         let fits = match wanted {
             Some(_) => keep_bytes >= SEGMENTS_KEPT_MIN * length && self.make_room(length).await,
             // Twice: the next sealed segment must not push it out again.
@@ -356,7 +359,7 @@ impl Evictor {
     /// `None` if the segment is here, or if the disk has no room for it and for the next segment of the writers.
     async fn begin_fetch(&self, number: u32) -> Option<Repair> {
         let log = self.store.log();
-        let length = log.sealed().get(number as usize)?.file_length;
+        let length = log.sealed_records().get(number as usize)?.file_length;
         if !log.is_evicted(number)
             || log.free_bytes() < self.reserve_bytes.saturating_add(2 * length)
         {

@@ -43,7 +43,7 @@ pub(in crate::node) async fn lacking(
             *end = run.end.offset;
         }
     }
-    let sealed = store.log().sealed();
+    let sealed = store.log().sealed_records();
     let evicted = sealed.iter().filter(|segment| store.log().is_evicted(segment.number));
     let lacking = evicted.filter(|segment| ends.get(&segment.number) != Some(&segment.file_length));
     Ok(lacking.map(|segment| segment.number).collect())

@@ -7,6 +7,7 @@ pub(super) mod follow;
 pub(super) mod keys;
 pub(super) mod mirror;
 pub(super) mod reach;
+pub(super) mod scrub;
 mod settings;
 pub(super) mod status;
 mod table;
@@ -48,6 +49,7 @@ struct State {
     needed_key: Mutex<Option<KeyId>>,
     unreadable: Arc<Mutex<upload::Unreadable>>,
     probes: reach::StoreProbes,
+    scrub: scrub::ScrubFindings,
     /// When this node last had all of the archive that it follows.
     followed_at: Mutex<Instant>,
     /// How often readers have asked for a look at that archive before its time, and how many of these wishes are met.
@@ -73,6 +75,7 @@ impl Archiving {
             needed_key: Mutex::default(),
             unreadable: Arc::default(),
             probes: reach::StoreProbes::default(),
+            scrub: scrub::ScrubFindings::default(),
             followed_at: Mutex::new(Instant::now()),
             looks_asked: watch::Sender::new(0),
             looks_done: watch::Sender::new(0),

@@ -50,7 +50,10 @@ impl Archiving {
             url: archive.options.bucket.url().to_owned(),
             size: archive.size(),
             behind_ms: waits.as_millis() as u64,
-            problem: differs.or_else(|| archive.problem()).or_else(|| self.damage_in_archive()),
+            problem: differs
+                .or_else(|| archive.problem())
+                .or_else(|| self.damage_in_archive())
+                .or_else(|| self.state.scrub.problem()),
             taken: archive.is_taken(),
             incomplete: archive.has_gap(),
         })

@@ -175,8 +175,8 @@ impl Duty<Node> for Purge {
 
     async fn step(&mut self, node: &Node) -> Step {
         let (log, consensus) = (node.base().store.log(), &node.base().consensus);
-        if let Some(warning) = size_warning(log.sealed().len(), &mut self.warned) {
-            tracing::warn!(hint = "begin another ledger: see docs/performance.md", "{warning}");
+        if let Some(warning) = size_warning(log.sealed_records().len(), &mut self.warned) {
+            tracing::warn!(hint = "upgrade each member; see docs/cost.md", "{warning}");
         }
         if let Some(due) = log.purge_due()
             && consensus.metrics().purged.map(|id| id.index) < Some(due.index.0)
@@ -189,12 +189,12 @@ impl Duty<Node> for Purge {
     }
 }
 
-/// A warning for each percent that a ledger nears its largest size. `warned` is the percent of the last one.
+/// A warning for each percent that a ledger nears the longest list of an older member. `warned` is the percent of the last one.
 fn size_warning(segments: usize, warned: &mut usize) -> Option<String> {
     let most = limits::SNAPSHOT_SEGMENTS_MAX;
     let percent = segments * 100 / most;
     (segments >= limits::SEGMENTS_WARNED && std::mem::replace(warned, percent) < percent).then(
-        || format!("the ledger has {segments} segments; with more than {most}, no node can join"),
+        || format!("the ledger has {segments} segments; with more than {most}, no node of 0.1.2 or older can join"),
     )
 }
 

@@ -233,7 +233,7 @@ impl Repairer {
 
     /// Updates the progress: `done` bytes of the segment in repair.
     fn show(&self, damaged: &BTreeSet<u32>, done: u64) {
-        let sealed = self.store.log().sealed();
+        let sealed = self.store.log().sealed_records();
         let lengths = damaged.iter().filter_map(|number| sealed.get(*number as usize));
         let total: u64 = lengths.map(|segment| segment.file_length).sum();
         self.stats.total_bytes.store(total, Ordering::Relaxed);

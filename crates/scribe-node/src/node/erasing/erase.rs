@@ -28,6 +28,7 @@ use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::source::Source as _;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::progress_log::ProgressLog;
 use crate::store::segment::format::SealedSegment;
 
 /// How often a duty looks while it has nothing to do.
@@ -114,7 +115,7 @@ impl Erasing {
                 let _ = self.base.slowly(move |store| pass.save(store)).await;
                 true
             };
-            self.each_segment(finished, pass, below, erase, note)
+            self.each_segment("this node", finished, pass, below, erase, note)
                 .await
                 .map_err(io::Error::other)?;
             self.proofs.erase_in_indexes(below).await?;
@@ -148,6 +149,7 @@ impl Erasing {
         N: Future<Output = bool>,
     >(
         &self,
+        location: &str,
         finished: &Mutex<Finished>,
         pass: Pass,
         below: TreeSize,
@@ -158,20 +160,29 @@ impl Erasing {
             *finished.lock() = Finished { erasures: (pass.from, below), ..Finished::default() };
         }
         let left = self.base.slowly(move |store| pass.left(store, below)).await.map_err(text)?;
-        let outcome =
-            || finished.lock().segments.values().copied().max().unwrap_or(InArchive::NoArchive);
+        let mut outcome =
+            finished.lock().segments.values().copied().max().unwrap_or(InArchive::NoArchive);
         let mut problems = Vec::new();
+        let (mut done, mut log) = (0, ProgressLog::begin());
         for (place, number) in left.iter().copied().enumerate() {
             if problems.len() == FAILURES_MAX || finished.lock().segments.contains_key(&number) {
                 continue;
             }
             finished.lock().left = left.len() - place;
+            let total = done + (left.len() - place) as u64;
+            if let Some(seconds_left) = log.due(done, total) {
+                tracing::info!(done, total, seconds_left, "erasing in the segments of {location}");
+            }
+            done += 1;
             match erase(number).await {
-                Ok(outcome) => drop(finished.lock().segments.insert(number, outcome)),
+                Ok(own) => {
+                    finished.lock().segments.insert(number, own);
+                    outcome = outcome.max(own);
+                }
                 Err(problem) => problems.push(problem),
             }
             if let Some(next) = left.get(place + 1).filter(|_| problems.is_empty())
-                && !note(Pass { below, next: *next, ..pass }, outcome()).await
+                && !note(Pass { below, next: *next, ..pass }, outcome).await
             {
                 return Err(
                     "the archive has changed during the pass, which begins again".to_owned()
@@ -179,7 +190,7 @@ impl Erasing {
             }
         }
         finished.lock().left = 0;
-        problems.into_iter().next().map_or(Ok(outcome()), Err)
+        problems.into_iter().next().map_or(Ok(outcome), Err)
     }
 
     async fn erase_in_archive(&self) -> Result<(), String> {
@@ -188,7 +199,8 @@ impl Erasing {
             *state.lock() = None;
             return Ok(());
         };
-        let (below, sealed) = (store.sealed_erasures().map_err(text)?, store.log().sealed());
+        let (below, sealed) =
+            (store.sealed_erasures().map_err(text)?, store.log().sealed_records());
         let known = state.lock().filter(|known| known.term == term);
         // The upload lists the archive again when it finds that the store has lost something.
         let listed = self.archiving.archive().and_then(|archive| *archive.listed.lock());
@@ -225,7 +237,9 @@ impl Erasing {
         };
         let rewritten = || self.state.stats.archive_rewritten_bytes.load(Ordering::Relaxed);
         let before = rewritten();
-        let outcome = self.each_segment(&self.state.in_archive, pass, below, erase, note).await?;
+        let outcome = self
+            .each_segment("the archive", &self.state.in_archive, pass, below, erase, note)
+            .await?;
         if note(Pass::behind(below), outcome).await {
             // The first look at a new copy of the archive replaces nothing, and earns no rest.
             self.state.in_archive.lock().ended = (rewritten() > before).then(Instant::now);

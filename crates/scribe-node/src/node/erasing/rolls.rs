@@ -37,7 +37,7 @@ impl Erasing {
     /// How long the erasures in the segment that takes new frames still wait for a roll; `None` if it has none.
     pub(super) fn roll_wait(&self) -> io::Result<Option<Duration>> {
         let (store, now_ms) = (&self.base.store, self.base.ledger_time_ms());
-        let (open_from, sealed) = (store.open_segment_start(), store.log().sealed());
+        let (open_from, sealed) = (store.open_segment_start(), store.log().sealed_records());
         store.with_erasures(|all| {
             let waiting = all.orders_from(open_from.next_index()).iter();
             let mut waiting = waiting.filter(|order| order.erasure.erases()).peekable();

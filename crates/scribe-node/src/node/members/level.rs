@@ -87,7 +87,7 @@ impl Members {
                 );
                 // A joining node learns from a footer that it may pack. If this roll is lost, the next seal says it.
                 if feature.level == PACKING.level
-                    && self.base.store.log().sealed().len() > limits::SEGMENTS_KEPT_AS_LOG
+                    && self.base.store.log().sealed_records().len() > limits::SEGMENTS_KEPT_AS_LOG
                 {
                     self.base.consensus.propose(Proposal::Roll, term).await.result().await;
                 }

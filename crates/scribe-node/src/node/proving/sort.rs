@@ -66,6 +66,10 @@ impl Leaves for Limited<'_> {
         self.source.scan_records(leaves, out)
     }
 
+    fn evicted_record_bytes(&self, leaves: Range<u64>) -> u64 {
+        self.source.evicted_record_bytes(leaves)
+    }
+
     fn erasing(&self) -> Option<&dyn Erasing> {
         self.source.erasing()
     }

@@ -12,7 +12,7 @@ use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
 use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyValues, Undecided};
-use scribe_store::internal::{CompactErasures as _, Selected, Selection, Stretch, select};
+use scribe_store::internal::{CompactErasures as _, Selected, Selection, Stretch, Visitor, select};
 use tokio::time::Instant;
 
 use super::Reading;
@@ -141,11 +141,18 @@ impl Bars {
     fn add(&mut self, ms: u64, count: u64) {
         *self.counts.entry(ms - ms % self.step_ms()).or_default() += count;
         if self.counts.len() > BARS_MAX && self.step + 1 < STEPS_MS.len() {
-            self.step += 1;
-            std::mem::take(&mut self.counts)
-                .into_iter()
-                .for_each(|(ms, count)| self.add(ms, count));
+            self.lengthen(self.step + 1);
         }
+    }
+
+    fn lengthen(&mut self, step: usize) {
+        self.step = step;
+        std::mem::take(&mut self.counts).into_iter().for_each(|(ms, count)| self.add(ms, count));
+    }
+
+    fn add_all(&mut self, other: Bars) {
+        self.lengthen(self.step.max(other.step));
+        other.counts.into_iter().for_each(|(ms, count)| self.add(ms, count));
     }
 }
 
@@ -239,23 +246,69 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
     };
     page.leaves_before = leaves.end - leaves.start;
     let mut left = Stretch { leaves, newest_first: wanted.newest_first };
-    let (mut judge, mut refusal, mut listed_bytes) = (Judge::new(query), None, 0);
-    // The events of a stream mostly have the same metadata.
-    let mut metadata = (Bytes::new(), Metadata::default());
-    let ground_of = |by: LeafIndex| {
-        store.with_erasures(|all| match all.entry(by).map(|entry| entry.erasure.action) {
-            Some(Action::Erase { ground, .. }) => ground,
-            _ => Ground::Request,
-        })
-    };
-    let gone = |ground| if ground == Ground::Lost { Content::Lost } else { Content::Erased };
-    // The search by time may ask the archive, so it waits for the first erased version.
-    let mut early_end = None;
-    let mut visit = |selected| {
+    let mut builder = PageBuilder::new(store, wanted, page);
+    let expected = if wanted.limit == 0 { usize::MAX } else { wanted.limit };
+    let selection =
+        Selection { keys: &wanted.keys(), query, expected, reads_erased: wanted.reads_erased() };
+    select(store, &selection, &mut left, &mut builder).map_err(ReadError::from)?;
+    let PageBuilder { mut page, judge, refusal, .. } = builder;
+    page.tally.add(judge.tally());
+    page.left = left.leaves;
+    refusal.map_or(Ok(page), |refusal| Err(refusal.into()))
+}
+
+/// A page while its versions are judged.
+struct PageBuilder<'a> {
+    store: &'a Store,
+    wanted: &'a PageWanted,
+    /// Its tally has only what forks have counted.
+    page: Page,
+    judge: Judge,
+    refusal: Option<TooManyValues>,
+    listed_bytes: usize,
+    /// The events of a stream mostly have the same metadata.
+    metadata: (Bytes, Metadata),
+    /// The search by time may ask the archive, so it waits for the first erased version.
+    early_end: Option<u64>,
+}
+
+impl<'a> PageBuilder<'a> {
+    fn new(store: &'a Store, wanted: &'a PageWanted, page: Page) -> Self {
+        let judge = Judge::new(&wanted.query);
+        Self {
+            store,
+            wanted,
+            page,
+            judge,
+            refusal: None,
+            listed_bytes: 0,
+            metadata: Default::default(),
+            early_end: None,
+        }
+    }
+
+    /// Whether the page has room for more, after so many more listed versions with so many bytes.
+    fn has_room_after(&self, count: usize, bytes: usize) -> bool {
+        self.page.listed.len() + count < self.wanted.limit.max(1)
+            && self.listed_bytes + bytes < limits::PAGE_BYTES_MAX
+    }
+}
+
+impl Visitor for PageBuilder<'_> {
+    fn visit(&mut self, selected: Selected) -> io::Result<bool> {
+        let PageBuilder { store, wanted, page, judge, metadata, early_end, .. } = self;
+        let query = &wanted.query;
+        let ground_of = |by: LeafIndex| {
+            store.with_erasures(|all| match all.entry(by).map(|entry| entry.erasure.action) {
+                Some(Action::Erase { ground, .. }) => ground,
+                _ => Ground::Request,
+            })
+        };
+        let gone = |ground| if ground == Ground::Lost { Content::Lost } else { Content::Erased };
         let entry = match selected {
             Selected::Entry(entry) => entry.with_value()?,
             Selected::Erased { index, by } => {
-                let end = match early_end {
+                let end = match *early_end {
                     Some(end) => end,
                     None => *early_end.insert(size_before(store, query.early_before_ms())?),
                 };
@@ -271,7 +324,8 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
             (_, Some(ground)) => gone(ground),
             (Some(private), _) if leaf.kind == LeafKind::Put => {
                 if metadata.0 != private.metadata {
-                    metadata = (private.metadata.clone(), entry.metadata()?);
+                    // A slice would keep the reader from using its memory again.
+                    *metadata = (Bytes::copy_from_slice(&private.metadata), entry.metadata()?);
                 }
                 Content::Value(&private.value, &metadata.1)
             }
@@ -284,26 +338,40 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
         }
         if judged.outcome == Outcome::Result {
             let count = |field: &Field| page.groups.count(field.texts(&version)).err();
-            refusal = query.count_by.as_ref().and_then(count);
+            self.refusal = query.count_by.as_ref().and_then(count);
             if let Some(event_ms) = judged.event_ms.filter(|_| wanted.has_chart) {
                 page.bars.add(event_ms, 1);
             }
         }
         if wanted.lists(judged.outcome) {
             page.listed.push((copy_of(&entry), judged, code_of(&content, judged.outcome)));
-            listed_bytes += entry.byte_length();
+            self.listed_bytes += entry.byte_length();
         }
-        let is_full =
-            page.listed.len() >= wanted.limit.max(1) || listed_bytes >= limits::PAGE_BYTES_MAX;
-        Ok(!is_full && refusal.is_none())
-    };
-    let expected = if wanted.limit == 0 { usize::MAX } else { wanted.limit };
-    let selection =
-        Selection { keys: &wanted.keys(), query, expected, reads_erased: wanted.reads_erased() };
-    select(store, &selection, &mut left, &mut visit).map_err(ReadError::from)?;
-    page.tally = judge.tally().clone();
-    page.left = left.leaves;
-    refusal.map_or(Ok(page), |refusal| Err(refusal.into()))
+        Ok(self.has_room_after(0, 0) && self.refusal.is_none())
+    }
+
+    fn fork(&self) -> Self {
+        Self { early_end: self.early_end, ..Self::new(self.store, self.wanted, Page::default()) }
+    }
+
+    fn join(&mut self, fork: Self) -> bool {
+        let later = fork.page;
+        let mut groups = self.page.groups.clone();
+        groups.without += later.groups.without;
+        let add = |(value, count): (&str, u64)| groups.add(value.to_owned(), count);
+        if !self.has_room_after(later.listed.len(), fork.listed_bytes)
+            || later.groups.sorted().into_iter().try_for_each(add).is_err()
+        {
+            return false;
+        }
+        self.page.groups = groups;
+        self.page.listed.extend(later.listed);
+        self.page.tally.add(fork.judge.tally());
+        self.page.erased.add(later.erased);
+        self.page.bars.add_all(later.bars);
+        self.listed_bytes += fork.listed_bytes;
+        true
+    }
 }
 
 /// An entry from the store holds its neighbours in memory, and a copy does not.

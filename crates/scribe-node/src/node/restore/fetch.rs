@@ -103,7 +103,7 @@ pub(super) async fn expect_same_job(
     bucket: &Bucket,
     until: Until,
 ) -> Result<(), RestoreError> {
-    let sealed = store.log().sealed();
+    let sealed = store.log().sealed_records();
     let Some(last) = sealed.last() else { return Ok(()) };
     let other = |reason| RestoreError::OtherRestore {
         path: store.directory().display().to_string(),
@@ -141,7 +141,7 @@ pub(super) async fn fetch(
 ) -> Result<Fetched, RestoreError> {
     // Frames behind the sealed segments may be those of an earlier restore, which the archive does not have.
     cut_open(store.log()).await.context("restore into", store.directory())?;
-    let sealed = store.log().sealed();
+    let sealed = store.log().sealed_records();
     let first = sealed.len() as u32;
     let (pieces, gap) = Pieces::list_to_gap(bucket, first).await?;
     let mut done: u64 = sealed.iter().map(|segment| segment.file_length).sum();
@@ -157,6 +157,7 @@ pub(super) async fn fetch(
     let mut read = pieces.read(bucket, first);
     let mut segment: Vec<(Place, Bytes)> = Vec::new();
     let mut cursor = Cursor::behind(sealed.last(), store.log().identity().cluster_id);
+    drop(sealed);
     let stop = loop {
         progress(done, total);
         let missing = Stop::Broken(FetchError::missing(cursor.place));
@@ -261,7 +262,7 @@ fn good_part(
 }
 
 async fn cut_open(log: &Log) -> io::Result<()> {
-    let sealed = log.sealed().last().map(|sealed| sealed.last_log_id);
+    let sealed = log.sealed_records().last().map(|sealed| sealed.last_log_id);
     if log.last() == sealed {
         return Ok(());
     }
@@ -273,8 +274,7 @@ async fn cut_open(log: &Log) -> io::Result<()> {
 /// Installs a sealed segment as a node does that is far behind: every byte is checked on the way.
 fn install(store: &Store, footer: &SealedSegment, pieces: &[(Place, Bytes)]) -> io::Result<()> {
     let staging = store.staging();
-    let mut list = store.log().sealed().to_vec();
-    list.push(footer.clone());
+    let list = [footer.clone()];
     for missing in staging.missing(&list)? {
         for (place, bytes) in pieces {
             let end = place.offset + bytes.len() as u64;
@@ -290,7 +290,7 @@ fn install(store: &Store, footer: &SealedSegment, pieces: &[(Place, Bytes)]) -> 
 
 /// Appends the frames of the segment that was not sealed yet. The caller has checked the pieces.
 fn append_all(log: &Log, pieces: &[(Place, Bytes)], cut: bool) -> io::Result<()> {
-    let mut cursor = Cursor::behind(log.sealed().last(), log.identity().cluster_id);
+    let mut cursor = Cursor::behind(log.sealed_records().last(), log.identity().cluster_id);
     let (mut frames, mut waiting) = (Vec::new(), 0);
     for (_, bytes) in pieces {
         let mut appended = Ok(());

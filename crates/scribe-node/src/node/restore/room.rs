@@ -5,7 +5,9 @@ use std::io;
 
 use bytes::Bytes;
 use scribe_proof::hash::sha256;
-use scribe_store::internal::{PACKING, ReadAhead, SegmentPieces, claim_at, stored_length};
+use scribe_store::internal::{
+    PACKING, ReadAhead, SegmentPieces, claim_at, stored_length, with_sparse_table,
+};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
@@ -59,7 +61,7 @@ impl Room {
         new: &Bucket,
         owner: &Owner,
     ) -> Result<Self, RestoreError> {
-        let (sealed, mut copied) = (store.log().sealed(), BTreeMap::<u32, u64>::new());
+        let (sealed, mut copied) = (store.log().sealed_records(), BTreeMap::<u32, u64>::new());
         for (place, length) in new.pieces_from(0).await? {
             *copied.entry(place.segment).or_default() += length;
         }
@@ -180,7 +182,9 @@ async fn read_again(
     let store = store.clone();
     let is_same =
         blocking::run(move || match file.split_at_checked(segment.body_length as usize) {
-            Some((body, footer)) if footer == segment.encode_footer() => {
+            Some((body, footer))
+                if footer == with_sparse_table(store.log(), &segment).encode_footer() =>
+            {
                 sha256(body) == segment.body_sha256 || has_content(&store, start, &file)
             }
             _ => false,

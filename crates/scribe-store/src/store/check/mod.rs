@@ -232,7 +232,7 @@ impl Store {
         };
         let sealed: Vec<SealedSegment> = inner
             .log
-            .sealed()
+            .sealed_records()
             .iter()
             .filter(|segment| Some(segment.last_log_id) <= sealed_state.last_log_id)
             .cloned()

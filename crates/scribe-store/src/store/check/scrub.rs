@@ -124,7 +124,7 @@ impl Rounds {
         if inner.stopping.load(Ordering::Acquire) {
             return None;
         }
-        let sealed = inner.log.sealed().len() as u32;
+        let sealed = inner.log.sealed_records().len() as u32;
         if self.done >= sealed {
             let rest = match sealed {
                 0 => EMPTY_PAUSE.min(self.options.round_interval),
@@ -169,7 +169,7 @@ impl View {
     }
 
     pub(crate) fn scrub_segment(&self, number: u32) -> Result<Option<u64>, CheckError> {
-        let sealed = self.log.sealed();
+        let sealed = self.log.sealed_records();
         let last = self.view.read().sealed.last_log_id;
         let found = sealed.get(number as usize);
         let Some(segment) = found.filter(|segment| Some(segment.last_log_id) <= last) else {
@@ -177,7 +177,8 @@ impl View {
         };
         if self.log.is_evicted(number) {
             // Its frames are checked before they are evicted, and at each read.
-            return Ok(Some(0));
+            let left = self.log.inner.read_left_footer(segment)?;
+            return Ok(Some(left.map_or(0, |left| left.file_length - left.body_length)));
         }
         let footer = &segment.footer;
         let builder = TreeBuilder::from_reader(&self.tree, footer.start_size)?;

@@ -23,7 +23,7 @@ use crate::store::segment::check::check_footer;
 use crate::store::segment::footer::read_footer;
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::reader::Frames;
-use crate::store::segment::transfer::{Transfer, part_name, part_path, resume};
+use crate::store::segment::transfer::{Transfer, Transfers, part_name, part_path, resume};
 use crate::store::view::open_segment::OpenSegment;
 use crate::store::view::rebuild::{Root, load};
 use crate::store::view::{Store, View};
@@ -77,8 +77,7 @@ impl Store {
         length_max: usize,
         whole: bool,
     ) -> io::Result<Bytes> {
-        let sealed = self.0.log.sealed();
-        let Some(segment) = sealed.get(number as usize) else {
+        let Some(segment) = self.0.log.sealed_record(number) else {
             return Err(io::Error::new(
                 io::ErrorKind::NotFound,
                 format!("there is no sealed segment {number}"),
@@ -191,16 +190,16 @@ impl Staging {
         if transfers.verified.contains(&number) {
             return Ok(());
         }
-        let before: Vec<_> =
-            transfers.wanted.iter().take_while(|wanted| wanted.number != number).cloned().collect();
-        let unverified = before.iter().find(|before| !transfers.verified.contains(&before.number));
+        let Transfers { wanted, verified, arriving } = &mut *transfers;
+        let before = &wanted[..wanted.partition_point(|wanted| wanted.number < number)];
+        let unverified = before.iter().find(|before| !verified.contains(&before.number));
         if let Some(first) = unverified {
             return Err(invalid(format!(
                 "segment {number} is finished before segment {}",
                 first.number
             )));
         }
-        let Some(transfer) = transfers.arriving.get_mut(&number) else {
+        let Some(transfer) = arriving.get_mut(&number) else {
             return Err(invalid(format!("segment {number} is not wanted")));
         };
         if transfer.have != transfer.segment.file_length {
@@ -209,7 +208,7 @@ impl Staging {
                 transfer.have, transfer.segment.file_length
             )));
         }
-        inner.verify(transfer, &before, &mut progress)?;
+        inner.verify(transfer, before, &mut progress)?;
         transfers.arriving.remove(&number);
         transfers.verified.insert(number);
         inner.log.set_staged(transfers.complete());
@@ -248,7 +247,7 @@ impl View {
         let file = transfer.sync(disk, &directory)?;
 
         let _one_at_a_time = self.sealing.lock();
-        let sealed = self.log.sealed();
+        let sealed = self.log.sealed_records();
         if sealed.len() > segment.number as usize {
             // This node sealed it meanwhile. The repair task removes the part file, too.
             if disk.exists(&path)? {

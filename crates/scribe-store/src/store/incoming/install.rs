@@ -72,14 +72,12 @@ impl View {
         let Some(last) = staged.last() else {
             return Ok(());
         };
-        let known = self.index_segments();
-        let fits = known
-            .iter()
-            .zip(sealed.iter().chain(staged))
-            .all(|(known, segment)| is_known(segment, known));
+        let fits = self.indexed_or_none(sealed.len()).is_some_and(|later| {
+            later.iter().zip(staged).all(|(known, segment)| is_known(segment, known))
+        });
         // An index that lacks a damaged segment is completed after its repair.
         let waits = self.index_rebuilding.load(Ordering::Acquire);
-        if !waits && (!fits || known.len() < sealed.len()) {
+        if !waits && !fits {
             tracing::warn!(
                 "the key index does not fit the segments to be installed and is rebuilt"
             );
@@ -87,7 +85,8 @@ impl View {
                 self.index_fell_behind(&error.into());
             }
         }
-        let mut indexed = self.index_segments().len();
+        let later = self.indexed_or_none(sealed.len());
+        let mut indexed = later.map_or(0, |later| sealed.len() + later.len());
         let footer = &last.footer;
         if indexed > last.number as usize && self.tree.agrees(footer.end_size, &footer.end_root)? {
             return Ok(());
@@ -133,7 +132,7 @@ impl View {
         self.tree.sync()?;
         self.index_packing.reached(segment.footer.level);
         if !self.index_rebuilding.load(Ordering::Acquire)
-            && self.index_segments().len() == segment.number as usize
+            && self.indexed_or_none(segment.number as usize).is_some_and(|later| later.is_empty())
         {
             let identity = identity(segment, loaded.version_count());
             if let Err(error) = ingest(&*self.index, loaded, identity, TreeSize::EMPTY) {
@@ -143,11 +142,11 @@ impl View {
         Ok(())
     }
 
-    /// The segments in the index; none if it cannot say.
-    fn index_segments(&self) -> Vec<IndexedSegment> {
-        self.index.segments().unwrap_or_else(|error| {
+    /// As [`Self::indexed_after`]; also `None` if the index cannot say.
+    fn indexed_or_none(&self, count: usize) -> Option<Vec<IndexedSegment>> {
+        self.indexed_after(count).unwrap_or_else(|error| {
             self.index_fell_behind(&error);
-            Vec::new()
+            None
         })
     }
 
@@ -215,7 +214,8 @@ fn is_known(segment: &SealedSegment, known: &IndexedSegment) -> bool {
 
 impl Store {
     /// Replaces all unsealed frames by another node's sealed segments, with one durable record, and moves the view to the
-    /// end of the last segment. Blocks. Does nothing if all of them are sealed here.
+    /// end of the last segment. Blocks. Does nothing if all of them are sealed here. The list may leave out
+    /// segments at its beginning that are sealed here.
     ///
     /// Every unsealed segment must have been checked ([`Staging::finish`](super::fetch::Staging::finish)), and no frame may be applied
     /// meanwhile. If the log already holds the last frame of the last segment, apply its frames instead: two logs with the
@@ -231,13 +231,15 @@ impl Store {
         let mut transfers = inner.staging.lock();
         let _one_at_a_time = inner.sealing.lock();
         let rest = not_sealed(&inner.log, wanted)?;
-        let sealed = inner.log.sealed();
+        let sealed = inner.log.sealed_records();
         let staged = inner.staged(rest, &sealed)?;
         let Some(last) = staged.last() else {
             return Ok(());
         };
         // Tree files and index first, as when a segment is sealed. Crash here: the state before.
         inner.derive(&sealed, &staged)?;
+        // The log would copy a list that is still held.
+        drop(sealed);
         inner.compare_applied(last)?;
         inner.log.install(staged.clone())?;
         // Crash here: the state after. Until the view moves, readers find its open frames at the same places of the

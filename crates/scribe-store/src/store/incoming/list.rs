@@ -6,15 +6,16 @@ use crate::store::damage::corrupt;
 use crate::store::log::Log;
 use crate::store::segment::format::{FOOTER_LENGTH_MAX, SEGMENT_HEADER_LENGTH, SealedSegment};
 
-/// The segments of another node's list that are not sealed here. Compares the others with this node's own.
+/// The segments of another node's list that are not sealed here. Compares the others with this node's own. The list may begin
+/// at any segment up to the first missing one: its root hashes cover all earlier entries.
 pub(crate) fn not_sealed<'a>(
     log: &Log,
     wanted: &'a [SealedSegment],
 ) -> io::Result<&'a [SealedSegment]> {
-    let own = log.sealed();
-    for (place, segment) in wanted.iter().enumerate() {
-        check_listed(segment, place.checked_sub(1).and_then(|at| wanted.get(at)))
-            .map_err(|rule| contradiction(segment, &rule))?;
+    let own = log.sealed_records();
+    let first = wanted.first().map_or(0, |first| first.number as usize).min(own.len());
+    let previous = std::iter::once(own[..first].last()).chain(wanted.iter().map(Some));
+    for ((place, segment), previous) in (first..).zip(wanted).zip(previous) {
         let cluster_id = log.identity().cluster_id;
         if segment.cluster_id != cluster_id || segment.number as usize != place {
             return Err(contradiction(segment, "is not of this ledger's list"));
@@ -28,8 +29,9 @@ pub(crate) fn not_sealed<'a>(
                 own.last_log_id, own.footer.end_root, segment.last_log_id, segment.footer.end_root
             )));
         }
+        check_listed(segment, previous).map_err(|rule| contradiction(segment, &rule))?;
     }
-    Ok(wanted.get(own.len()..).unwrap_or_default())
+    Ok(wanted.get(own.len() - first..).unwrap_or_default())
 }
 
 fn contradiction(segment: &SealedSegment, rule: &str) -> io::Error {

@@ -91,9 +91,8 @@ impl Store {
     /// The segments known to be damaged.
     pub fn damaged_segments(&self) -> Vec<SealedSegment> {
         let damaged = self.0.log.suspects().damaged.lock();
-        let sealed = self.0.log.sealed();
-        let known = |segment: &&SealedSegment| damaged.contains_key(&segment.number);
-        sealed.iter().filter(known).cloned().collect()
+        let sealed = self.0.log.sealed_records();
+        damaged.keys().filter_map(|number| sealed.get(*number as usize)).cloned().collect()
     }
 
     /// Queues the segments for a check that an earlier process was repairing.
@@ -149,7 +148,7 @@ impl Store {
     pub fn rebuild_tree(&self, number: u32) -> io::Result<u32> {
         let inner = &*self.0;
         let _one_at_a_time = inner.sealing.lock();
-        let sealed = inner.log.sealed();
+        let sealed = inner.log.sealed_records();
         let Some(until) = sealed.get(..=number as usize) else {
             return Ok(0);
         };
@@ -192,7 +191,7 @@ impl Store {
     /// damaged one; what the disk refuses.
     pub fn repair(&self, number: u32) -> io::Result<Repair> {
         let inner = &*self.0;
-        let sealed = inner.log.sealed();
+        let sealed = inner.log.sealed_records();
         let Some(segment) = sealed.get(number as usize) else {
             return Err(io::Error::new(
                 io::ErrorKind::NotFound,
@@ -258,14 +257,18 @@ impl View {
             return Ok(Vec::new());
         }
         let names: BTreeSet<String> = disk.list(&directory)?.into_iter().collect();
-        let sealed = self.log.sealed();
-        Ok(sealed.iter().filter(|segment| names.contains(&part_name(segment))).cloned().collect())
+        let sealed = self.log.sealed_records();
+        let segment_of = |name: &String| {
+            sealed.get(sealed.binary_search_by(|segment| part_name(segment).cmp(name)).ok()?)
+        };
+        Ok(names.iter().filter_map(segment_of).cloned().collect())
     }
 
     /// Removes every file in `incoming/` but those of `wanted` and of segments that are damaged or wait for a check.
     pub(crate) fn remove_all_parts_but(&self, wanted: &[SealedSegment]) -> io::Result<()> {
-        let sealed = self.log.sealed();
-        let kept = sealed.iter().filter(|segment| self.log.suspects().has(segment.number));
+        let sealed = self.log.sealed_records();
+        let kept =
+            self.log.suspects().all().into_iter().filter_map(|number| sealed.get(number as usize));
         remove_all_but(self.log.disk(), &self.incoming(), wanted.iter().chain(kept))
     }
 
@@ -276,7 +279,7 @@ impl View {
 
     /// Checks the file of a sealed segment, without the tree files.
     fn check_file(&self, number: u32) -> Result<(), CheckError> {
-        let sealed = self.log.sealed();
+        let sealed = self.log.sealed_records();
         let Some(segment) = sealed.get(number as usize) else {
             return Ok(());
         };
@@ -330,7 +333,8 @@ impl Repair {
         let mut bytes = Cow::Borrowed(&bytes[..left as usize]);
         if offset == 0 && bytes.len() >= SEGMENT_HEADER_LENGTH {
             // The header follows from the record, so a copy with a damaged header will do.
-            let header = header_of(&self.segment, self.segment.before(&self.inner.log.sealed()));
+            let header =
+                header_of(&self.segment, self.segment.before(&self.inner.log.sealed_records()));
             bytes.to_mut()[..SEGMENT_HEADER_LENGTH].copy_from_slice(&header.encode());
         }
         transfer.append(self.inner.log.disk(), &self.inner.incoming(), &bytes)
@@ -362,7 +366,7 @@ impl Repair {
         }
         let file = transfer.sync(disk, &directory)?;
         let name = Path::new(INCOMING_DIR).join(part_name(segment));
-        let (sealed, edge) = (inner.log.sealed(), || inner.tree.edge_of(segment));
+        let (sealed, edge) = (inner.log.sealed_records(), || inner.tree.edge_of(segment));
         let check = || {
             let (frames, previous) = (Frames::of(&file, segment, &name), segment.before(&sealed));
             check_frames(frames, segment, previous, &edge, |placed| inner.judge_marks(placed))

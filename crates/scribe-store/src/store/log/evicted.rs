@@ -1,7 +1,7 @@
 //! Sealed segments whose frames are elsewhere, in the archive.
 //!
 //! A file `<first>.seg` counts if it is there and good. Without it, `<first>.evicted` says that the segment is no damage:
-//! it has the segment's footer, so that frames are found as in a file that is here. Reads go to [`Elsewhere`];
+//! it has the segment's footer, which the first reader loads to find its frames. Reads go to [`Elsewhere`];
 //! `evict` deletes files.
 
 use std::collections::BTreeSet;

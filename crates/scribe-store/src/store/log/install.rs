@@ -151,6 +151,7 @@ impl Shared {
     pub(crate) fn switch_to_installed(&self, segments: Vec<SealedSegment>) {
         let mut state = self.state.lock();
         let sealed = state.sealed.len();
+        segments.iter().for_each(|segment| self.local.lock().insert(segment, None));
         state.install(segments);
         // Closes the replaced files. A reader that still has one gets old frames, notices the cut and reads again.
         let kept = state.sealed.get(sealed).map_or(0, |first| first.number);
@@ -173,7 +174,12 @@ impl Writer {
         // because that write may not be on disk. Crash here: the old log, with lower watermarks.
         self.write_marks()?;
         self.marks.sync()?;
-        let own = own_segments(disk, &inner.log_dir)?;
+        // The directory has a name for each segment, and a catch-up may install them one by one.
+        let own = if std::mem::take(&mut self.may_have_unsealed) {
+            own_segments(disk, &inner.log_dir)?
+        } else {
+            Vec::new()
+        };
         for beyond in own.iter().rev().filter(|first| **first > end) {
             // These frames were never committed. Crash here: the old log, shorter, without a hole.
             let path = file_path(&inner.log_dir, *beyond);
@@ -186,6 +192,6 @@ impl Writer {
         self.current = None;
         // Crash here: some files have their names in `log/` and some are still in `incoming/`, beside old files.
         let range = (first.first_log_index, end);
-        name_installed(disk, &inner.dir, segments, &[range])
+        name_installed(disk, &inner.dir, segments, &[range], &own)
     }
 }

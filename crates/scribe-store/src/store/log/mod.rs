@@ -11,6 +11,7 @@ mod evict;
 pub mod evicted;
 pub mod files;
 mod install;
+mod local_files;
 pub mod lost_end;
 mod next_segment;
 mod open_files;
@@ -37,6 +38,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use scribe_proof::index::TreeSize;
 
 use self::evicted::Evicted;
@@ -71,6 +73,8 @@ const SEGMENT_BYTES_CEILING: u64 = 1 << 31;
 
 /// Unpacked blocks of sealed files that stay in memory: 16 MiB.
 const CACHED_BLOCKS: usize = 256;
+/// Sparse tables of evicted segments that stay in memory: about 6 MiB.
+const CACHED_SPARSE_TABLES: usize = 1_024;
 
 /// A test ledger's own size wins over the options.
 fn segment_bytes_max(options: &LogOptions, identity: LogIdentity) -> u64 {
@@ -214,7 +218,8 @@ impl Log {
             queue: Queue::default(),
             files: Mutex::new(files),
             evicted: Mutex::new(Evicted { segments: recovered.evicted, elsewhere: None }),
-            packed: Mutex::default(),
+            local: Mutex::default(),
+            sparse_tables: Cache::new(CACHED_SPARSE_TABLES),
             blocks: Blocks::new(CACHED_BLOCKS),
             suspects: Suspects::default(),
             manifest: Mutex::new(recovered.manifest),
@@ -553,7 +558,7 @@ impl Log {
     /// Bytes of the log up to the end of this frame, the same on every node. `None` if only the disk could tell.
     pub fn length_through(&self, index: LogIndex) -> Option<u64> {
         let state = self.inner.state.lock();
-        let sealed: u64 = state.sealed.iter().map(|segment| segment.body_length).sum();
+        let sealed = state.sealed_body_bytes;
         if state.sealed.last().is_some_and(|last| last.last_log_id.index == index) {
             return Some(sealed);
         }
@@ -563,9 +568,24 @@ impl Log {
         Some(sealed + open.map(u64::from).sum::<u64>())
     }
 
-    /// The sealed segments, oldest first.
+    /// The sealed segments, oldest first. Reads the footer of each evicted one: [`Log::sealed_records`] reads nothing.
     pub fn sealed(&self) -> Arc<Vec<SealedSegment>> {
+        let records = self.sealed_records();
+        if self.evicted_segments() == 0 {
+            return records;
+        }
+        Arc::new(records.iter().map(|record| self.with_sparse_table(record)).collect())
+    }
+
+    /// As [`Log::sealed`], but the evicted segments lack their sparse tables. A seal or an eviction copies the list if a
+    /// caller still holds it.
+    pub fn sealed_records(&self) -> Arc<Vec<SealedSegment>> {
         self.inner.state.lock().sealed.clone()
+    }
+
+    /// One of [`Log::sealed_records`].
+    pub(crate) fn sealed_record(&self, number: u32) -> Option<SealedSegment> {
+        self.inner.state.lock().sealed_segment(number).cloned()
     }
 
     /// Writes and syncs the footer of the oldest unsealed segment. Blocks.
@@ -600,7 +620,8 @@ impl Log {
         }
         if let ManifestRecord::Sealed(sealed) = record {
             let mut state = inner.state.lock();
-            Arc::make_mut(&mut state.sealed).push(*sealed);
+            inner.local.lock().insert(&sealed, None);
+            state.push_sealed(*sealed);
             state.open.pop_front();
         }
         Ok(())

@@ -22,12 +22,7 @@ impl Log {
         let path = file_path(&self.inner.log_dir, segment.first_log_index);
         // A file that cannot be read counts as plain, which is more. Its readers report it.
         let length = packed_length(&*self.inner.disk, &path).ok().flatten();
-        let mut packed = self.inner.packed.lock();
-        packed.left_plain.remove(&segment.number);
-        match length {
-            Some(length) => packed.lengths.insert(segment.number, length),
-            None => packed.lengths.remove(&segment.number),
-        };
+        self.inner.local.lock().insert(segment, length);
     }
 
     /// Makes the next reader of a packed file take its head and its blocks from the disk.
@@ -39,22 +34,22 @@ impl Log {
 
     /// Whether the segment is here, in a packed file.
     pub(crate) fn is_packed(&self, number: u32) -> bool {
-        !self.is_evicted(number) && self.inner.packed.lock().lengths.contains_key(&number)
+        self.inner.local.lock().packed_length(number).is_some()
     }
 
     /// Bytes of the file of a segment that is here.
     pub(crate) fn stored_length(&self, segment: &SealedSegment) -> u64 {
-        let packed = self.inner.packed.lock().lengths.get(&segment.number).copied();
-        packed.unwrap_or(segment.file_length)
+        self.inner.local.lock().packed_length(segment.number).unwrap_or(segment.file_length)
     }
 
-    /// Among the first `count` segments, those with a plain file that this process has not tried to pack.
-    pub(crate) fn unpacked(&self, count: u32) -> Vec<u32> {
-        let is_tried = |number: &u32| {
-            let packed = self.inner.packed.lock();
-            packed.lengths.contains_key(number) || packed.left_plain.contains(number)
-        };
-        (0..count).filter(|number| !self.is_evicted(*number) && !is_tried(number)).collect()
+    /// Bytes of the sealed segments that are here, without packing.
+    pub(crate) fn plain_bytes_here(&self) -> u64 {
+        self.inner.local.lock().plain_bytes
+    }
+
+    /// Among the first `count` segments, the newest with a plain file that this process has not tried to pack.
+    pub(crate) fn newest_unpacked(&self, count: u32) -> Option<u32> {
+        self.inner.local.lock().unpacked.range(..count).next_back().copied()
     }
 
     /// Runs work whose reads must not save a segment from eviction.
@@ -66,6 +61,6 @@ impl Log {
     }
 
     pub(crate) fn leave_plain(&self, number: u32) {
-        self.inner.packed.lock().left_plain.insert(number);
+        self.inner.local.lock().unpacked.remove(&number);
     }
 }

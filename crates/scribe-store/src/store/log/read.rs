@@ -87,9 +87,11 @@ impl Shared {
     /// Where to read a frame from disk; `None` if it is not on disk.
     fn run_of(&self, index: LogIndex) -> Option<Run> {
         let state = self.state.lock();
-        if let Some(sealed) = state.sealed_segment_of(index) {
-            let behind = sealed.sparse.partition_point(|entry| entry.log_index <= index);
-            let entry = behind.checked_sub(1).and_then(|at| sealed.sparse.get(at));
+        if let Some(sealed) = state.sealed_segment_of(index).cloned() {
+            drop(state);
+            let table = self.sparse_table(&sealed);
+            let behind = table.partition_point(|entry| entry.log_index <= index);
+            let entry = behind.checked_sub(1).and_then(|at| table.get(at));
             let start = SEGMENT_HEADER_LENGTH as u32;
             return Some(Run {
                 number: sealed.number,

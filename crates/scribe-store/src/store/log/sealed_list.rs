@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 use scribe_proof::hash::Hash;
 use sha2::{Digest, Sha256};
@@ -81,7 +82,7 @@ pub(crate) fn open_manifest(
             Err(_) => match read_evicted(disk, &evicted_path(&log_dir, *first))? {
                 Some(found) => {
                     evicted.insert(found.number);
-                    found
+                    SealedSegment { sparse: Arc::default(), ..found }
                 }
                 None => break,
             },
@@ -173,8 +174,17 @@ fn replay_sealed(
         }
     }
     // Finishes the renames of an install that a crash interrupted.
-    name_installed(disk, dir, &sealed, &installed)?;
+    name_installed(disk, dir, &sealed, &installed, &own_segments(disk, &log_dir)?)?;
+    let mut only_footers = BTreeSet::from_iter(evicted_segments(disk, &log_dir)?);
+    for first in own_segments(disk, &log_dir)? {
+        only_footers.remove(&first);
+    }
     for known in &mut sealed {
+        // That footer was synced before the frames were deleted. Its first reader checks it, and so does the scrubber.
+        if only_footers.contains(&known.first_log_index) {
+            evicted.insert(known.number);
+            continue;
+        }
         let path = file_path(&log_dir, known.first_log_index);
         // The MANIFEST has the segment's hash, so a damaged file does not stop the start: it is fetched again. This
         // release wrote the record, so a footer of a later format is damage, too.
@@ -191,8 +201,7 @@ fn replay_sealed(
             Err(reason) => reason,
         };
         let left = read_evicted(disk, &evicted_path(&log_dir, known.first_log_index))?;
-        if let Some(left) = left.filter(|left| left.is_same(known)) {
-            known.sparse = left.sparse;
+        if left.is_some_and(|left| left.is_same(known)) {
             evicted.insert(known.number);
             continue;
         }
@@ -256,13 +265,14 @@ fn evicted_segments(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<LogIndex>, St
     Ok(names.iter().filter_map(segment).collect())
 }
 
-/// Renames installed segments from `incoming/` into `log/`, and removes the files of the frames they replaced, which
-/// are in the installed `ranges` of log indexes. Call it again until it succeeds.
+/// Renames installed segments from `incoming/` into `log/`, and removes the files of the frames they replaced: those
+/// of `old_files` that are in the installed `ranges` of log indexes. Call it again until it succeeds.
 pub(crate) fn name_installed(
     disk: &dyn Disk,
     dir: &Path,
     sealed: &[SealedSegment],
     ranges: &[(LogIndex, LogIndex)],
+    old_files: &[LogIndex],
 ) -> Result<(), StoreError> {
     let log_dir = dir.join(LOG_DIR);
     let incoming = dir.join(INCOMING_DIR);
@@ -290,12 +300,11 @@ pub(crate) fn name_installed(
             disk.rename(&from, &to).context("rename", &from)?;
         }
     }
-    let names: BTreeSet<LogIndex> = sealed.iter().map(|s| s.first_log_index).collect();
     let replaced = |first: &LogIndex| {
-        let within = ranges.iter().any(|(low, high)| low <= first && first <= high);
-        within && !names.contains(first)
+        sealed.binary_search_by_key(first, |segment| segment.first_log_index).is_err()
+            && ranges.iter().any(|(low, high)| low <= first && first <= high)
     };
-    for first in own_segments(disk, &log_dir)?.iter().filter(|f| replaced(f)) {
+    for first in old_files.iter().filter(|f| replaced(f)) {
         let path = file_path(&log_dir, *first);
         disk.remove(&path).context("remove", &path)?;
         changed = true;

@@ -1,14 +1,15 @@
 //! The state that the handles to the log, its writer and its allocator share.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 
 use super::evicted::Evicted;
 use super::files::manifest::ManifestFile;
+use super::local_files::LocalFiles;
 use super::next_segment::NextSegment;
 use super::open_files::OpenFiles;
 use super::options::{LogIdentity, LogOptions, LogStats};
@@ -17,11 +18,12 @@ use super::state::{Cut, LogState};
 use crate::pack::file::Blocks;
 use crate::store::damage::Suspects;
 use crate::store::lock::DirLock;
+use crate::store::segment::format::SparseEntry;
 use crate::store::segment::frame::LogId;
 use crate::world::disk::Disk;
 use crate::world::worker::Condition;
 
-/// **Order of locks**: `order`, `manifest`, `state`, then `files`, `queue`, `evicted` or `packed`. Only the first two are held
+/// **Order of locks**: `order`, `manifest`, `state`, then `files`, `queue`, `evicted` or `local`. Only the first two are held
 /// over I/O.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -37,7 +39,9 @@ pub(crate) struct Shared {
     pub(crate) queue: Queue,
     pub(crate) files: Mutex<OpenFiles>,
     pub(crate) evicted: Mutex<Evicted>,
-    pub(crate) packed: Mutex<Packed>,
+    pub(crate) local: Mutex<LocalFiles>,
+    /// Of the evicted segments that were read last, by their numbers.
+    pub(crate) sparse_tables: Cache<u32, Arc<[SparseEntry]>>,
     pub(crate) blocks: Arc<Blocks>,
     pub(crate) suspects: Suspects,
     /// Sealing and installing use it, one at a time.
@@ -55,14 +59,6 @@ pub(crate) struct Order {
     pub(crate) staged: Option<LogId>,
     /// Cuts made in memory that the writer has not got yet: see [`Log::truncate_after`].
     pub(crate) deferred: Vec<Cut>,
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Packed {
-    /// The stored length of each packed file.
-    pub(crate) lengths: BTreeMap<u32, u64>,
-    /// Plain files that packing would not shorten enough.
-    pub(crate) left_plain: BTreeSet<u32>,
 }
 
 #[derive(Debug, Default)]

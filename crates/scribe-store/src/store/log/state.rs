@@ -229,7 +229,10 @@ pub(crate) struct Cut {
 
 #[derive(Debug)]
 pub(crate) struct LogState {
+    /// Evicted segments have no sparse table here.
     pub(crate) sealed: Arc<Vec<SealedSegment>>,
+    /// The sum of their `body_length`.
+    pub(crate) sealed_body_bytes: u64,
     pub(crate) open: VecDeque<OpenSegment>,
     pub(crate) last: Option<LogId>,
     pub(crate) chain: u32,
@@ -253,6 +256,7 @@ impl LogState {
         chain: u32,
     ) -> Self {
         Self {
+            sealed_body_bytes: sealed.iter().map(|segment| segment.body_length).sum(),
             sealed: Arc::new(sealed),
             open,
             last,
@@ -387,13 +391,18 @@ impl LogState {
         Ok(cut)
     }
 
+    pub(crate) fn push_sealed(&mut self, segment: SealedSegment) {
+        self.sealed_body_bytes += segment.body_length;
+        Arc::make_mut(&mut self.sealed).push(segment);
+    }
+
     /// Replaces all unsealed segments by installed ones, which are on disk.
     pub(crate) fn install(&mut self, segments: Vec<SealedSegment>) {
         let Some(last) = segments.last() else {
             return;
         };
         let (last, chain) = (last.last_log_id, last.last_chain);
-        Arc::make_mut(&mut self.sealed).extend(segments);
+        segments.into_iter().for_each(|segment| self.push_sealed(segment));
         self.open.clear();
         self.cache.cut(None);
         self.last = Some(last);

@@ -35,6 +35,8 @@ pub(crate) struct Writer {
     pool: Vec<u8>,
     /// Whether the last group had at most one entry. With many clients, polling would only take the processor from them.
     serves_one: bool,
+    /// False from an install until the next append: `log/` then has only sealed segments.
+    pub(crate) may_have_unsealed: bool,
 }
 
 /// Turns a panic of the writer into an error for all waiting callers.
@@ -69,7 +71,15 @@ impl Writer {
         vote: VoteFile,
         marks: WatermarksFile,
     ) -> Self {
-        Self { inner, current, vote, marks, pool: Vec::new(), serves_one: false }
+        Self {
+            inner,
+            current,
+            vote,
+            marks,
+            pool: Vec::new(),
+            serves_one: false,
+            may_have_unsealed: true,
+        }
     }
 
     pub(crate) fn step(&mut self) -> Step {
@@ -137,6 +147,7 @@ impl Writer {
     }
 
     fn append(&mut self, group: Group) -> Result<(), StoreError> {
+        self.may_have_unsealed = true;
         let Group { frames, done, .. } = group;
         self.serves_one = frames.iter().map(|placed| placed.frame.count).sum::<u32>() <= 1;
         let last = frames.last().map(|placed| placed.frame.log_id);

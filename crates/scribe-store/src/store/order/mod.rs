@@ -12,7 +12,7 @@ mod erase;
 mod file;
 mod matches;
 pub(crate) mod packing;
-mod record;
+pub(crate) mod record;
 mod run;
 #[cfg(test)]
 mod tests;
@@ -79,6 +79,11 @@ pub trait Leaves {
             Ok(())
         })?;
         Ok(end)
+    }
+
+    /// If the records of these leaves must come from the archive: how many bytes they have at least. Else 0. Asks no archive.
+    fn evicted_record_bytes(&self, _leaves: Range<u64>) -> u64 {
+        0
     }
 
     /// `None` if no erasure changes its records.
@@ -366,6 +371,10 @@ impl Sorter {
         self.renew(kept, covered, source)?;
         let go_on = |_| source.go_on();
         let mut have = kept.newest.clone();
+        if covered.get() > end_of(&have) + self.sorted_at_once {
+            // To find out later would cost hours of reading, and its price.
+            self.expect_room_for_sort(source.evicted_record_bytes(end_of(&have)..covered.get()))?;
+        }
         while end_of(&have) < covered.get() {
             have.push(Arc::new(self.sort(end_of(&have)..covered.get(), kept.edition, source)?));
             if have.len() > limits::RUNS_MERGED_MAX {
@@ -543,6 +552,24 @@ impl Sorter {
             Sink::File(Box::new(RunWriter::create(&*self.disk, &path, leaves.clone(), purpose)?))
         };
         Ok(Writer { leaves, purpose, bytes: 0, sink })
+    }
+
+    /// Records of so many bytes are on the disk twice: in the parts, and in the merged runs.
+    fn expect_room_for_sort(&self, bytes: u64) -> io::Result<()> {
+        let Some(data_dir) = self.folder.directory.parent().filter(|_| bytes > 0) else {
+            return Ok(());
+        };
+        let needed = 2 * bytes + self.reserve_bytes;
+        let free = self.disk.free_bytes(data_dir)?;
+        if free >= needed {
+            return Ok(());
+        }
+        let reason = format!(
+            "its sorted runs need at least {needed} free bytes in `{}`, found {free}, so the archive was not read; \
+             hint: enlarge that disk or lower `archive_keep`, or ask with `scribe query`, which needs no sorted runs",
+            data_dir.display()
+        );
+        Err(io::Error::new(io::ErrorKind::StorageFull, reason))
     }
 
     fn expect_room(&self, bytes: u64) -> io::Result<()> {

@@ -10,7 +10,11 @@ use crate::store::key_start::KeyStart;
 const HEAD_LENGTH: usize = 5;
 /// Bytes behind the key: leaf index, kind.
 const TAIL_LENGTH: usize = 9;
-pub(super) const RECORD_LENGTH_MAX: usize = HEAD_LENGTH + KEY_LENGTH_MAX + TAIL_LENGTH;
+pub(super) const RECORD_LENGTH_MAX: usize = record_length(KEY_LENGTH_MAX);
+
+pub(crate) const fn record_length(key_length: usize) -> usize {
+    HEAD_LENGTH + key_length + TAIL_LENGTH
+}
 
 /// The bytes of one [`Record`](scribe_proof::order::Record), as [`Encoded::first`] cuts them.
 #[derive(Debug, Clone, Copy)]

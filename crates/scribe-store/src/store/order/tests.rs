@@ -439,3 +439,24 @@ fn run_that_would_save_little_stays_plain() {
         assert!(!has_run_to_pack(&order));
     }
 }
+
+#[test]
+fn sort_that_cannot_fit_is_refused_before_it_reads() {
+    struct Evicted(u64);
+    impl Leaves for Evicted {
+        fn scan_leaves(&self, _: Range<u64>, _: TakeLeaf<'_>) -> io::Result<()> {
+            Err(io::Error::other("the archive is read"))
+        }
+
+        fn evicted_record_bytes(&self, _: Range<u64>) -> u64 {
+            self.0
+        }
+    }
+    let disk = Arc::new(SimDisk::new());
+    disk.create_dir_all(Path::new("/data")).unwrap();
+    let free = disk.free_bytes(Path::new("/data")).unwrap();
+    let sorter = Sorter::open(disk, Path::new("/data"));
+    let error = |bytes| sorter.at(TreeSize::new(1 << 20), &Evicted(bytes)).unwrap_err().to_string();
+    assert!(error(free / 2).contains("the archive is read"));
+    assert!(error(free / 2 + 1).contains(&format!("found {free}, so the archive was not read")));
+}

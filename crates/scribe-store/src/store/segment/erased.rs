@@ -8,7 +8,7 @@ use super::format::{SEGMENT_HEADER_LENGTH, SealedSegment, is_footer};
 use super::frame::{self, Frame, FrameError, FrameKind, HEADER_LENGTH, private_crc};
 use crate::ledger::batch::{Batch, IdempotencyDigest, ZEROS, parse_refusals};
 use crate::ledger::erasures::Erasures;
-use crate::ledger::filter::{Filter, FullFilter};
+use crate::ledger::filter::{Filter, FullFilter, SHARED};
 use crate::ledger::level::FormatLevel;
 use crate::ledger::opening::Opened;
 
@@ -81,6 +81,19 @@ pub(crate) fn filtered_frame(
         Some(batch) if frame.takes_leaves(tree_size) => filter.entries(&batch, frame.first_leaf),
         Some(batch) => filter.void(&batch),
         None => filter.refusals(&frame.private, &refusals_of(frame)),
+    }
+}
+
+/// Whether some copy of this frame may have *strays*: bytes that an erasure removes although it covers none of its puts. A zero
+/// fingerprint counts, because a copy that has not passed that erasure may have a shared one there.
+pub(crate) fn may_have_strays(frame: &Frame, tree_size: TreeSize) -> bool {
+    let may_be_shared = |digest: IdempotencyDigest| {
+        digest.fingerprint == ZEROS || digest.fingerprint.ends_with(&SHARED)
+    };
+    match batch_of(frame) {
+        Some(batch) if frame.takes_leaves(tree_size) => batch.digests().any(may_be_shared),
+        Some(batch) => batch.count() > 0 || batch.digests().next().is_some(),
+        None => !refusals_of(frame).is_empty(),
     }
 }
 

@@ -152,7 +152,7 @@ pub struct SparseEntry {
 /// A sealed segment.
 ///
 /// Invariants: `file_length` is `body_length` plus the length of the footer. `sparse` begins at the first frame, and
-/// its log indexes and offsets increase; it is empty if the footer was damaged and only the MANIFEST has the record.
+/// its log indexes and offsets increase; it is empty if the footer was damaged, or if only the MANIFEST's record was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SealedSegment {
     /// Segment number, 0-based.

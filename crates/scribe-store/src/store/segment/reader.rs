@@ -33,6 +33,10 @@ impl AsRef<[u8]> for Window {
     }
 }
 
+/// The buffer of a reader that has ended. A new one would be filled with zeros first.
+#[derive(Debug, Default)]
+pub(crate) struct ReadMemory(Arc<Vec<u8>>);
+
 /// A window that moves over a file. Bytes it returned stay valid.
 ///
 /// Unreadable bytes are no error here: no check accepts them, and [`FrameError::Unreadable`] names them.
@@ -322,6 +326,17 @@ impl<'a> Frames<'a> {
     pub(crate) fn with_read_length(mut self, bytes: usize) -> Self {
         self.scanner.read_length = bytes.clamp(SMALL_READ_LENGTH, READ_LENGTH);
         self
+    }
+
+    /// Reads `length` bytes at once, into `memory` unless a frame of its former reader is still in use.
+    pub(crate) fn reading_into(mut self, memory: ReadMemory, length: usize) -> Self {
+        self.scanner.memory = memory.0;
+        self.scanner.read_length = length;
+        self
+    }
+
+    pub(crate) fn into_memory(self) -> ReadMemory {
+        ReadMemory(self.scanner.memory)
     }
 
     /// Ends at this byte, between two frames.

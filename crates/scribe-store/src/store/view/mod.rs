@@ -87,6 +87,7 @@ pub(crate) struct View {
     /// The system entries that name keys, as far as they were read.
     pub(crate) key_entries: Mutex<Arc<KeyEntries>>,
     summaries: Mutex<selecting::summaries::Summaries>,
+    pub(crate) scan_cores: selecting::cores::ScanCores,
     /// For [`limits::ENTRY_READERS_MAX`] reads at once.
     entry_readers: Semaphore,
     /// For as many reads of evicted entries.

@@ -14,6 +14,7 @@ use super::index::fjall::options::IndexPacking;
 use super::masking::mask_table::Mask;
 use super::options::{OpenReport, StoreOptions};
 use super::reading::cache::Caches;
+use super::selecting::cores::ScanCores;
 use super::tree::TreeFiles;
 use super::types::{Applied, applied_at_end};
 use super::{Recent, Store, View, rebuild, sealer};
@@ -131,6 +132,7 @@ impl Store {
             mask: Mask::default(),
             key_entries: Mutex::default(),
             summaries: Mutex::default(),
+            scan_cores: ScanCores::of_machine(),
             entry_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
             evicted_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
             expired: AtomicU64::new(0),

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::index::fjall::FjallIndex;
 use super::index::fjall::options::{IndexOptions, IndexPacking};
 use super::index::memory::MemoryIndex;
-use super::index::{IndexKind, KeyIndex};
+use super::index::{IndexKind, IndexedSegment, KeyIndex};
 use super::open_segment::{OpenSegment, identity, ingest};
 use super::options::{OpenReport, StoreOptions};
 use super::tree::TreeFiles;
@@ -106,7 +106,7 @@ pub(crate) fn load_segment(
     root: Root<'_>,
 ) -> Result<OpenSegment, CheckError> {
     let frames = log.frames_of(sealed)?;
-    let loaded = load(frames, sealed, sealed.before(&log.sealed()), root, &mut |_, _| {});
+    let loaded = load(frames, sealed, sealed.before(&log.sealed_records()), root, &mut |_, _| {});
     // The check that is queued here begins the repair.
     let checked = loaded.inspect_err(|error| {
         if matches!(error, CheckError::Damage(_)) {
@@ -312,10 +312,22 @@ impl View {
         self.index_trouble.send_replace(true);
     }
 
+    /// The segments that the index has after the first `count`; `None` if it lacks one of those. Reads only that end.
+    pub(crate) fn indexed_after(&self, count: usize) -> io::Result<Option<Vec<IndexedSegment>>> {
+        let Some(last) = (count as u32).checked_sub(1) else {
+            return self.index.segments().map(Some);
+        };
+        let known = self.index.segments_from(last)?;
+        Ok(known
+            .split_first()
+            .filter(|(first, _)| first.number == last)
+            .map(|(_, rest)| rest.to_vec()))
+    }
+
     /// Adds sealed segments to `index`, which has `known`, until it lacks one at most. Returns how many it has.
     fn catch_up(&self, index: &dyn KeyIndex, mut known: usize) -> Result<usize, CheckError> {
         loop {
-            let sealed = self.log.sealed();
+            let sealed = self.log.sealed_records();
             if known + 1 >= sealed.len() {
                 return Ok(known);
             }
@@ -331,7 +343,7 @@ impl View {
         let before = self.index.segments()?.len();
         let known = self.catch_up(&*self.index, before)?;
         let _one_at_a_time = self.sealing.lock();
-        let sealed = self.log.sealed();
+        let sealed = self.log.sealed_records();
         let last = ingest_segments(&self.log, &self.tree, &*self.index, &sealed, known, |_, _| {})?;
         self.index_rebuilding.store(false, Ordering::Release);
         Ok(known.saturating_sub(before) + last)
@@ -344,11 +356,11 @@ impl View {
                 "no room for a second key index: sealed keys cannot be read until it is rebuilt"
             );
             let _one_at_a_time = self.sealing.lock();
-            return self.refill_index(&self.log.sealed(), |_, _| {});
+            return self.refill_index(&self.log.sealed_records(), |_, _| {});
         };
         let known = self.catch_up(&*fresh, 0)?;
         let _one_at_a_time = self.sealing.lock();
-        let sealed = self.log.sealed();
+        let sealed = self.log.sealed_records();
         ingest_segments(&self.log, &self.tree, &*fresh, &sealed, known, |_, _| {})?;
         drop(fresh);
         self.index.switch()?;
@@ -400,7 +412,7 @@ impl Store {
     pub fn rebuild_index(&self, progress: impl FnMut(u64, u64)) -> io::Result<u64> {
         let inner = &self.0;
         let (_indexing, sealing) = (inner.indexing.lock(), inner.sealing.lock());
-        let segments = inner.refill_index(&inner.log.sealed(), progress)?;
+        let segments = inner.refill_index(&inner.log.sealed_records(), progress)?;
         drop(sealing);
         inner.load_unknown_erasures()?;
         Ok(segments as u64)

@@ -51,7 +51,7 @@ impl View {
     fn run(&self, job: SealJob) -> bool {
         // Held until readers see the sealed segment: an install comes before all of this, or after it.
         let one_at_a_time = self.sealing.lock();
-        let sealed = self.log.sealed().last().map(|last| last.number);
+        let sealed = self.log.sealed_records().last().map(|last| last.number);
         if sealed >= Some(job.segment.number()) {
             // An install has replaced this segment since it was queued.
             return true;
@@ -121,21 +121,20 @@ impl View {
 
     /// Adds the segment to the index, unless it was added before a crash.
     fn seal_index(&self, segment: &OpenSegment, sealed: &SealedSegment) -> io::Result<()> {
-        let before = self.log.sealed();
-        let known = self.index.segments()?;
+        let later = self.indexed_after(sealed.number as usize)?;
         let identity = identity(sealed, segment.version_count());
-        let number = sealed.number as usize;
-        if known.get(number) == Some(&identity) {
+        if later.as_ref().is_some_and(|later| later.first() == Some(&identity)) {
             return Ok(());
         }
-        if known.len() != number {
+        if later.is_none_or(|later| !later.is_empty()) {
             // The log was cut after a crash (`--accept-loss`) and got other frames than the index.
             tracing::warn!(
                 segment = sealed.number,
                 "the key index has other segments than the log: rebuilding it"
             );
-            self.refill_index(&before, |_, _| {})?;
+            self.refill_index(&self.log.sealed_records(), |_, _| {})?;
         }
-        ingest(&*self.index, segment, identity, expired_by_footers(&before))
+        let expired = expired_by_footers(&self.log.sealed_records());
+        ingest(&*self.index, segment, identity, expired)
     }
 }

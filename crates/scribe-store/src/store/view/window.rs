@@ -52,6 +52,11 @@ fn first_within(times: &impl Times, size: u64, window_ms: u64) -> io::Result<u64
 
 /// Idempotency keys of leaves below this size have expired. Uses only footers, so some expired keys are above it.
 pub(crate) fn expired_by_footers(sealed: &[SealedSegment]) -> TreeSize {
+    let time =
+        |segment: Option<&SealedSegment>| segment.map_or(0, |it| it.footer.last_timestamp_ms);
+    if time(sealed.last()).saturating_sub(time(sealed.first())) <= IDEMPOTENCY_WINDOW_MS {
+        return TreeSize::EMPTY;
+    }
     let mut age = 0;
     for pair in sealed.windows(2).rev() {
         let (older, newer) = (&pair[0].footer, &pair[1].footer);

@@ -10,7 +10,7 @@ use crate::archive::bucket::Owner;
 use crate::archive::copy::{self, CopyError, Stage};
 use crate::archive::keyring::{KeyId, show_ids};
 use crate::cli::common::serving::archive::open_existing;
-use crate::cli::output::{Failure, Output, ProgressUnit, progress, say, shell_word};
+use crate::cli::output::{Failure, Output, ProgressUnit, long_progress, say, shell_word};
 use crate::cli::settings::Config;
 use crate::keys;
 
@@ -61,7 +61,7 @@ impl Stages {
                 Stage::Tiles => "copying the tiles",
                 _ => "erasing",
             });
-            (stage, progress(Some(total), ProgressUnit::Bytes))
+            (stage, long_progress(total, ProgressUnit::Bytes))
         });
         bar.set_length(total);
         bar.set_position(done);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use scribe_client::witness::WitnessAddress;
 
@@ -16,11 +17,12 @@ const MIB: u64 = limits::MIB as u64;
 const GIB: u64 = 1 << 30;
 const HOUR_MS: u64 = 3_600_000;
 
-/// A row has the members of a [`Setting`], then the field of [`Config`] and the method of [`Values`] that reads it.
+/// A row has the members of a [`Setting`], then the field of [`Config`] and the method of [`Values`] that reads it. Released
+/// programs build a `Config` field by field, so a new setting has no field, but a method.
 macro_rules! settings {
     ($(
         $name:literal, $kind:expr, $default:literal, $(tuning = $tuning:ident,)? $help:literal,
-        $(#[$doc:meta])* $field:ident: $type:ty = $read:ident;
+        $($(#[$doc:meta])* $field:ident: $type:ty = $read:ident)?;
     )*) => {
         /// All settings, in the order of the sample file.
         pub const SETTINGS: &[Setting] = &[$(Setting {
@@ -34,11 +36,11 @@ macro_rules! settings {
         /// The settings a node runs with.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub struct Config {
-            $(
+            $($(
                 #[doc = concat!("From the setting `", $name, "`.")]
                 $(#[$doc])*
                 pub $field: $type,
-            )*
+            )?)*
             /// For tests: the size of a new ledger's segments.
             #[doc(hidden)]
             pub test_segments: Option<TestSegments>,
@@ -52,8 +54,9 @@ macro_rules! settings {
 
         impl Config {
             pub(super) fn read(mut values: Values) -> Result<Self, ConfigError> {
+                values.archive_scrub_ms()?;
                 Ok(Self {
-                    $($field: values.$read($name)?,)*
+                    $($($field: values.$read($name)?,)?)*
                     test_segments: None,
                     resolved: values.resolved,
                     file: None,
@@ -181,6 +184,8 @@ settings! {
          archive is encrypted",
         /// Whether the archive's pieces are packed; `None`: unless they are encrypted.
         archive_pack: Option<bool> = flag_or_auto;
+    "archive_scrub", Kind::Duration(0, 3_650 * 24 * HOUR_MS), "0s",
+        "read and check the whole archive once in this time, such as 90d; 0s turns it off",;
     "pack_files", Kind::Text, "auto",
         "compress older files on this disk, from format level 6 on: true, false, or auto, which leaves out the segments \
          that no archive and no other node could repair",
@@ -212,4 +217,13 @@ settings! {
         "format of the log: text, or json for one object per line",
         /// Whether each line of the log is a JSON object.
         log_json: bool = is_json;
+}
+
+impl Config {
+    /// From the setting `archive_scrub`; zero if it is off.
+    pub fn archive_scrub(&self) -> Duration {
+        let mut values = Values { settings: SETTINGS, resolved: self.resolved.clone() };
+        let is_set = values.resolved.iter().any(|one| one.name == "archive_scrub");
+        Duration::from_millis(if is_set { values.archive_scrub_ms().unwrap_or(0) } else { 0 })
+    }
 }

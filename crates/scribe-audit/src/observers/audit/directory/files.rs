@@ -157,6 +157,12 @@ impl Inventory {
                 scribe_store::internal::PASS_NAME => self.notes.push(format!(
                     "`{name}` says how far a running erasure has come, and was not read"
                 )),
+                scribe_store::internal::STRAY_FREE_NAME => self.notes.push(format!(
+                    "`{name}` says which segments an erasure need not search, and was not read"
+                )),
+                scribe_store::internal::ARCHIVE_SCRUB_NAME => self.notes.push(format!(
+                    "`{name}` says where the scrub of the archive continues, and was not read"
+                )),
                 scribe_store::internal::FLOORS_NAME => self.notes.push(format!(
                     "`{name}` says how far the other members' logs reach, and was not read"
                 )),

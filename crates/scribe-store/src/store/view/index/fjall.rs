@@ -39,9 +39,8 @@ use self::merge::{Forget, Merger, merge_all};
 use self::options::{IndexOptions, IndexPacking, damaged, index_error};
 use super::{
     Forgotten, IndexedSegment, KeyIndex, ScanRange, Scanned, SegmentBatch, TAG_ERASURE,
-    TAG_SEGMENT, TAG_VERSION, encode_remembered, encode_segment, encode_version, escape_into,
-    parse_remembered, parse_segment, parse_version, parse_version_key, segment_key,
-    version_key_into,
+    TAG_VERSION, encode_remembered, encode_segment, encode_version, escape_into, parse_remembered,
+    parse_segment, parse_version, parse_version_key, segment_key, version_key_into,
 };
 use crate::store::damage::corrupt;
 use crate::store::paths::ERASED_NAME;
@@ -347,9 +346,13 @@ fn try_open(
 
 impl KeyIndex for FjallIndex {
     fn segments(&self) -> io::Result<Vec<IndexedSegment>> {
+        self.segments_from(0)
+    }
+
+    fn segments_from(&self, first: u32) -> io::Result<Vec<IndexedSegment>> {
         self.read(|open| {
             let mut segments = Vec::new();
-            for item in open.versions.range([TAG_SEGMENT]..[TAG_VERSION]) {
+            for item in open.versions.range(&segment_key(first)[..]..&[TAG_VERSION][..]) {
                 let (key, value) = item.into_inner().map_err(index_error)?;
                 let segment = parse_segment(&key, &value).ok_or_else(|| damaged("a watermark"))?;
                 let other = open.remembered.get(&key).map_err(index_error)?;

@@ -135,6 +135,10 @@ pub struct Scanned {
 pub trait KeyIndex: Send + Sync + std::fmt::Debug {
     /// The segments in the index, ascending. A batch is in the index completely or not at all.
     fn segments(&self) -> io::Result<Vec<IndexedSegment>>;
+    /// As [`KeyIndex::segments`]: those with at least this number.
+    fn segments_from(&self, first: u32) -> io::Result<Vec<IndexedSegment>> {
+        Ok(self.segments()?.into_iter().filter(|segment| segment.number >= first).collect())
+    }
     /// Adds one segment. Repeating it is harmless.
     fn ingest(&self, batch: SegmentBatch<'_, '_>) -> io::Result<()>;
     /// `false` only if the index has no version of `key`. Reads no file.

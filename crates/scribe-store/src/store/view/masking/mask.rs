@@ -40,7 +40,7 @@ impl View {
     /// Reads the erasures of the first `size` leaves from the key index, and adds those of the segments in memory. The
     /// caller holds `sealing` and `applier`, or is alone.
     pub(crate) fn load_erasures(&self, size: TreeSize) {
-        let level = self.log.sealed().last().map(|last| last.footer.level);
+        let level = self.log.sealed_records().last().map(|last| last.footer.level);
         if level < Some(Feature::ERASURE.level) && self.mask.is_known.load(Ordering::Acquire) {
             return;
         }
@@ -100,7 +100,7 @@ impl View {
         if newest.is_none_or(|newest| newest.number < segment) {
             return Ok(None);
         }
-        let sealed = self.log.sealed();
+        let sealed = self.log.sealed_records();
         self.mask.read(|erasures| work(&sealed_filter(erasures, &sealed, size)))
     }
 
@@ -141,7 +141,7 @@ impl View {
             return Ok(TreeSize::EMPTY);
         }
         let size = self.view.read().sealed.tree_size;
-        let sealed = self.log.sealed();
+        let sealed = self.log.sealed_records();
         self.mask.read(|all| sealed_filter(all, &sealed, size).size)
     }
 }

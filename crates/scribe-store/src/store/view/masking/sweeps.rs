@@ -18,7 +18,7 @@ impl Store {
     /// The writes that lose a shared idempotency key to the level 6 erase entries from leaf `from` up to `below`: the
     /// earlier puts of their keys. Puts before an earlier entry of these keys have lost theirs already.
     pub(crate) fn of_erased_streams(&self, from: TreeSize, below: TreeSize) -> io::Result<Covered> {
-        let sealed = self.log().sealed();
+        let sealed = self.log().sealed_records();
         let first = from.max(sweeps_from(&sealed)).min(below).next_index();
         let (mut ranges, mut puts) = (BTreeMap::<Keys, LeafIndex>::new(), Covered::default());
         let shared_below = self.with_erasures(|all| {
@@ -45,7 +45,7 @@ impl Store {
 
     /// The puts, erased before leaf `from`, whose key hashes may have become old enough for the sweeps up to `below`.
     pub(crate) fn swept(&self, from: TreeSize, below: TreeSize) -> io::Result<Covered> {
-        let sealed = self.log().sealed();
+        let sealed = self.log().sealed_records();
         let (first, before_ms, until_ms) = self.with_erasures(|all| {
             let [before_ms, until_ms] = [from, below].map(|size| {
                 sealed_filter(all, &sealed, size).swept_ms.saturating_sub(IDEMPOTENCY_WINDOW_MS)
@@ -68,7 +68,7 @@ impl Store {
             return Ok(false);
         }
         // A segment that is not sealed yet will have the level, too.
-        let sealed = self.log().sealed();
+        let sealed = self.log().sealed_records();
         let from = sweeps_from(&sealed)
             .min(sealed.last().map_or(TreeSize::EMPTY, |last| last.footer.end_size));
         self.with_erasures(|all| is_due(all, from, now_ms))

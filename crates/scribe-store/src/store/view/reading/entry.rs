@@ -41,7 +41,7 @@ impl View {
     }
 
     pub(crate) fn sealed_segment_of(&self, index: LeafIndex) -> Option<SealedSegment> {
-        let sealed = self.log.sealed();
+        let sealed = self.log.sealed_records();
         let place = sealed.partition_point(|segment| !segment.footer.end_size.contains(index));
         sealed.get(place).cloned()
     }
@@ -53,7 +53,7 @@ impl View {
         sealed: &SealedSegment,
         index: LeafIndex,
     ) -> io::Result<(FramePosition, u16)> {
-        let span = Span::of(sealed, index);
+        let span = Span::of(&self.log, sealed, index);
         let mut tree_size = TreeSize::new(span.leaves.start);
         let frames = self.log.frames(sealed, span.bytes.start, tree_size)?;
         let read_length = match self.log.is_evicted(sealed.number) {

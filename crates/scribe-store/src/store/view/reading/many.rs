@@ -15,6 +15,7 @@ use super::spans::{REQUESTS_MAX, Span, leaves_of};
 use crate::limits::{self, MIB};
 use crate::store::damage::{corrupt, is_damage};
 use crate::store::segment::frame::{self, Frame};
+use crate::store::segment::reader::ReadMemory;
 use crate::store::view::View;
 use crate::store::view::types::{Entry, Version};
 
@@ -41,6 +42,7 @@ pub(crate) struct Many<'a> {
     one_by_one: bool,
     /// The frames that a scan has read last from the disk. `None` for other readers.
     scanned: Option<Vec<Frame>>,
+    memory: ReadMemory,
 }
 
 impl Iterator for Many<'_> {
@@ -78,8 +80,13 @@ impl Many<'_> {
         let read = match view.sealed_segment_of(index) {
             Some(segment) if view.log.is_evicted(segment.number) => return None,
             Some(segment) => {
-                let span = Span::of(&segment, index);
-                view.local_frames(&span, LeafIndex::new(span.leaves.start), frames)
+                let span = Span::of(&view.log, &segment, index);
+                view.local_frames(
+                    &span,
+                    LeafIndex::new(span.leaves.start),
+                    frames,
+                    &mut self.memory,
+                )
             }
             None => view.log.frame_at(view.locate(index).ok()??.0).map(|frame| frames.push(frame)),
         };
@@ -196,7 +203,15 @@ impl View {
     pub(crate) fn many(&self, wanted: impl IntoIterator<Item = Wanted>) -> Many<'_> {
         let wanted = wanted.into_iter().collect();
         let ready = BTreeMap::new();
-        Many { view: self, wanted, next: 0, ready, one_by_one: false, scanned: None }
+        Many {
+            view: self,
+            wanted,
+            next: 0,
+            ready,
+            one_by_one: false,
+            scanned: None,
+            memory: ReadMemory::default(),
+        }
     }
 
     pub(in crate::store::view) fn is_evicted(&self, index: LeafIndex) -> bool {
@@ -239,14 +254,14 @@ impl View {
         is_scan: bool,
     ) -> io::Result<BTreeMap<LeafIndex, Entry>> {
         let (sealed, mut wanted) =
-            (self.log.sealed(), BTreeSet::from_iter(indexes.iter().copied()));
+            (self.log.sealed_records(), BTreeSet::from_iter(indexes.iter().copied()));
         let (mut spans, mut seen, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
         for index in indexes {
             let segment =
                 sealed.get(sealed.partition_point(|one| !one.footer.end_size.contains(*index)));
             let span = segment
                 .filter(|one| self.log.is_evicted(one.number))
-                .map(|one| Span::of(one, *index));
+                .map(|one| Span::of(&self.log, one, *index));
             if let Some(span) = span.filter(|span| seen.insert(span.leaves.start)) {
                 bytes += span.length();
                 spans.push(span);

@@ -395,7 +395,7 @@ impl Store {
             view.sealed_size()
         };
         // The log may have sealed a segment that the view still has in memory.
-        let sealed = self.0.log.sealed();
+        let sealed = self.0.log.sealed_records();
         let visible = sealed.partition_point(|s| s.footer.end_size <= sealed_size);
         let sealed = &sealed[..visible];
         let whole = sealed.partition_point(|s| s.footer.last_timestamp_ms <= timestamp_ms);

@@ -12,6 +12,7 @@ use crate::limits::{self, MIB};
 use crate::store::damage::{corrupt, is_damage};
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::Frame;
+use crate::store::segment::reader::ReadMemory;
 use crate::store::view::View;
 use crate::store::view::types::Entry;
 
@@ -92,10 +93,10 @@ impl View {
                 },
             }));
         };
-        let (mut frames, span) = (Vec::new(), Span::of(&segment, page.next));
+        let (mut frames, span) = (Vec::new(), Span::of(&self.log, &segment, page.next));
         let read = match self.log.is_evicted(segment.number) {
             true => self.evicted_frames(&segment, page, goes_on, &mut frames),
-            false => self.local_frames(&span, page.next, &mut frames),
+            false => self.local_frames(&span, page.next, &mut frames, &mut ReadMemory::default()),
         };
         // Damage after the first frame is for the page that reaches it.
         if frames.is_empty() {
@@ -117,11 +118,14 @@ impl View {
         span: &Span<'_>,
         next: LeafIndex,
         out: &mut Vec<Frame>,
+        memory: &mut ReadMemory,
     ) -> io::Result<()> {
         let Some((position, slot)) = self.locate(next)? else { return Ok(()) };
         let size = TreeSize::new(next.get() - u64::from(slot));
-        let mut frames =
-            self.log.frames(span.segment, position.offset.into(), size)?.up_to(span.bytes.end);
+        let frames = self.log.frames(span.segment, position.offset.into(), size)?;
+        // A long frame at the end of a span would be read in two steps, and copied.
+        let length = (span.length() as usize).min(2 * MIB);
+        let mut frames = frames.up_to(span.bytes.end).reading_into(std::mem::take(memory), length);
         // A segment with a damaged footer is one span.
         let mut bytes = 0;
         while bytes < MIB
@@ -130,6 +134,7 @@ impl View {
             bytes += placed.raw.len();
             out.extend(placed.takes_leaves.then_some(placed.frame));
         }
+        *memory = frames.into_memory();
         Ok(())
     }
 
@@ -153,7 +158,7 @@ impl View {
             && requests < REQUESTS_MAX
             && ((next.get() < end && bytes < bytes_max) || (goes_on && bytes < AHEAD_BYTES))
         {
-            let span = Span::of(segment, next);
+            let span = Span::of(&self.log, segment, next);
             next = LeafIndex::new(span.leaves.end);
             bytes += span.length();
             requests += span.cuts(&starts).len();

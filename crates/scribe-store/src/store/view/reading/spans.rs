@@ -9,6 +9,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::limits::MIB;
 use crate::store::damage::corrupt;
+use crate::store::log::Log;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SealedSegment};
 use crate::store::segment::frame::{self, Frame, FrameError, FrameHeader};
 use crate::store::view::View;
@@ -26,12 +27,15 @@ pub(in crate::store::view) struct Span<'a> {
 }
 
 impl<'a> Span<'a> {
-    /// The span with a leaf of this segment.
-    pub(in crate::store::view) fn of(segment: &'a SealedSegment, index: LeafIndex) -> Self {
-        let after = segment.sparse.partition_point(|entry| entry.first_leaf <= index.get());
-        let at = |at: usize| {
-            segment.sparse.get(at).map(|entry| (u64::from(entry.offset), entry.first_leaf))
-        };
+    /// The span with a leaf of this segment. May read the footer of an evicted one.
+    pub(in crate::store::view) fn of(
+        log: &Log,
+        segment: &'a SealedSegment,
+        index: LeafIndex,
+    ) -> Self {
+        let table = log.inner.sparse_table(segment);
+        let after = table.partition_point(|entry| entry.first_leaf <= index.get());
+        let at = |at: usize| table.get(at).map(|entry| (u64::from(entry.offset), entry.first_leaf));
         let start = after.checked_sub(1).and_then(at);
         let start =
             start.unwrap_or((SEGMENT_HEADER_LENGTH as u64, segment.footer.start_size.get()));

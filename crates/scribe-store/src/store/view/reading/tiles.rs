@@ -10,14 +10,17 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::LeafKind;
 use scribe_proof::tile::{Tile, TilePath, push_entry};
 use scribe_proof::tree::{Frontier, HashReader, root_at, tile_root};
 
 use super::entry::slice_of;
 use crate::store::damage::{corrupt, invalid, is_damage};
+use crate::store::order::record::record_length;
 use crate::store::order::{Leaves, Sorted, Sorter, TakeLeaf};
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::{self, FrameHeader, FramePosition, HEADER_LENGTH, damaged_at};
+use crate::store::view::index::ScanRange;
 use crate::store::view::types::StoredTile;
 use crate::store::view::{Store, View};
 
@@ -69,7 +72,7 @@ impl Store {
         let leaves = 1_u64.checked_shl(8 * u32::from(level)).unwrap_or(u64::MAX);
         let first = start.saturating_add(1).saturating_mul(leaves);
         let last = start.saturating_add(count).saturating_mul(leaves);
-        for segment in self.0.log.sealed().iter() {
+        for segment in self.0.log.sealed_records().iter() {
             let footer = &segment.footer;
             if footer.start_size.get() < last && first <= footer.end_size.get() {
                 self.suspect(segment.number);
@@ -160,6 +163,10 @@ impl Leaves for Store {
         self.0.scan_leaves(leaves, take)
     }
 
+    fn evicted_record_bytes(&self, leaves: Range<u64>) -> u64 {
+        self.sum_if_evicted(&ScanRange::default(), leaves, |key, _| record_length(key.len()) as u64)
+    }
+
     fn go_on(&self) -> io::Result<()> {
         match self.0.stopping.load(Ordering::Acquire) {
             true => Err(io::Error::new(io::ErrorKind::Interrupted, "the node is stopping")),
@@ -169,6 +176,29 @@ impl Leaves for Store {
 }
 
 impl Store {
+    /// A sum over the sealed versions of some keys, by the key index. It is 0 unless a reader of these leaves needs the archive,
+    /// and too low if the index cannot be read.
+    pub(crate) fn sum_if_evicted(
+        &self,
+        keys: &ScanRange,
+        leaves: Range<u64>,
+        amount: impl Fn(&[u8], LeafKind) -> u64,
+    ) -> u64 {
+        // The oldest segment may have come back, because it is read often.
+        let needs_archive = self.0.is_evicted(LeafIndex::new(leaves.start))
+            || (leaves.start == 0 && self.log().evicted_segments() > 0);
+        let mut sum = 0;
+        if needs_archive && let Ok(index) = self.0.index() {
+            let _ = index.visit_among(keys, &leaves, &mut |key, version| {
+                if leaves.contains(&version.index.get()) {
+                    sum += amount(key, version.kind);
+                }
+                self.go_on().map(|()| true)
+            });
+        }
+        sum
+    }
+
     /// The leaves below a size sorted by key, and the state that a state entry has of them. May take long.
     ///
     /// # Errors

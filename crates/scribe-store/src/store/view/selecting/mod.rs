@@ -1,6 +1,8 @@
 //! Finds the versions of some keys in the order of the ledger, for a query or a watch.
 
 pub(crate) mod backlog;
+pub(crate) mod cores;
+pub(crate) mod page;
 pub(crate) mod picker;
 pub(crate) mod select;
 pub(super) mod summaries;

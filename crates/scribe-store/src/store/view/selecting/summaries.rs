@@ -97,7 +97,7 @@ impl Store {
         if disk.exists(&folder)? {
             let checked = state.checked.or_else(|| self.read_checked());
             let covered = checked.map(|from| self.covered(from, size)).transpose()?;
-            let sealed = self.log().sealed();
+            let sealed = self.log().sealed_records();
             let _held = self.0.working()?;
             for name in disk.list(&folder)?.iter().filter(|name| *name != CHECKED_NAME) {
                 let segment = name.parse().ok().and_then(|number: usize| sealed.get(number));

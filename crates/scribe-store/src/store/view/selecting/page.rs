@@ -1,0 +1,241 @@
+//! Reads the leaves that a query has selected, and passes them to its visitor until the page ends. Idle cores help with that.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use scribe_proof::erasure::Keys;
+use scribe_proof::index::LeafIndex;
+use scribe_proof::leaf::LeafKind;
+use scribe_proof::query::Query;
+
+use super::picker::Picked;
+use crate::limits::MIB;
+use crate::store::damage::corrupt;
+use crate::store::view::Store;
+use crate::store::view::types::Entry;
+
+/// A page ends after so many versions of its keys, or so many of their bytes. Other keys do not count, so the end of a
+/// page tells nothing of them.
+const PAGE_VERSIONS: u64 = if cfg!(any(test, feature = "simulation")) { 24 } else { 32_768 };
+const PAGE_BYTES: u64 = 32 * MIB as u64;
+/// So many versions that are not read count as one.
+const UNREAD_AS_ONE: u64 = 16;
+/// Fewest leaves for one core: about two milliseconds of work.
+const CHUNK_MIN: usize = 512;
+
+/// What a page asks for.
+#[derive(Debug, Clone)]
+pub struct Selection<'a> {
+    /// The keys.
+    pub keys: &'a Keys,
+    /// Versions that lie outside its period, by its time field, may be left out.
+    pub query: &'a Query,
+    /// How many versions the caller probably takes.
+    pub expected: usize,
+    /// Whether the caller needs the leaf of an erased version.
+    pub reads_erased: bool,
+}
+
+/// A version of the keys.
+#[derive(Debug)]
+pub enum Selected {
+    /// It was read.
+    Entry(Entry),
+    /// It is erased, and was not read.
+    Erased {
+        /// The version.
+        index: LeafIndex,
+        /// The entry that erases it.
+        by: LeafIndex,
+    },
+}
+
+/// Takes the versions of a page, in their order.
+pub trait Visitor: Send + Sized {
+    /// Returns `false` if the page ends with this version.
+    ///
+    /// # Errors
+    /// They end the page.
+    fn visit(&mut self, selected: Selected) -> io::Result<bool>;
+
+    /// A visitor that has seen nothing, for later versions on another core.
+    fn fork(&self) -> Self;
+
+    /// Takes over what a fork has seen, as if it had visited those versions itself. If the page would have ended among them, it
+    /// changes nothing, and returns `false`.
+    fn join(&mut self, fork: Self) -> bool;
+}
+
+/// What a page has used of its budget.
+#[derive(Default, Clone, Copy)]
+pub(super) struct Used {
+    unread: u64,
+    versions: u64,
+    bytes: u64,
+}
+
+impl Used {
+    fn is_all(&self) -> bool {
+        self.versions + self.unread / UNREAD_AS_ONE >= PAGE_VERSIONS || self.bytes >= PAGE_BYTES
+    }
+
+    fn plus(self, more: Used) -> Used {
+        Used {
+            unread: self.unread + more.unread,
+            versions: self.versions + more.versions,
+            bytes: self.bytes + more.bytes,
+        }
+    }
+
+    /// How many more versions probably fit, if they are a little longer than those so far.
+    fn versions_left(&self) -> usize {
+        let length = self.bytes / self.versions.max(1);
+        let by_bytes = PAGE_BYTES.saturating_sub(self.bytes) / (length + length / 32).max(1);
+        by_bytes
+            .min((PAGE_VERSIONS - 1).saturating_sub(self.versions + self.unread / UNREAD_AS_ONE))
+            as usize
+    }
+}
+
+/// A leaf that the picker has named.
+#[derive(Clone, Copy)]
+pub(super) struct Candidate {
+    pub(super) picked: Picked,
+    /// A summary puts it outside the period.
+    pub(super) is_ruled_out: bool,
+}
+
+/// How far a visitor has come in some candidates.
+pub(super) struct Visited {
+    pub(super) count: usize,
+    pub(super) used: Used,
+    /// For each entry that the log has named: whether it is a version of the keys.
+    pub(super) were_wanted: Vec<bool>,
+    pub(super) has_ended_page: bool,
+}
+
+/// Reads the candidates of one page.
+pub(super) struct PageReader<'a> {
+    store: &'a Store,
+    selection: &'a Selection<'a>,
+    /// Set when the work of other cores is no longer needed.
+    has_ended: AtomicBool,
+}
+
+impl<'a> PageReader<'a> {
+    pub(super) fn new(store: &'a Store, selection: &'a Selection<'a>) -> Self {
+        Self { store, selection, has_ended: AtomicBool::new(false) }
+    }
+
+    /// Visits candidates until the page ends. It has `used` so much before them.
+    fn visit(
+        &self,
+        candidates: &[Candidate],
+        used: Used,
+        visitor: &mut impl Visitor,
+    ) -> io::Result<Visited> {
+        let Selection { keys, reads_erased, .. } = *self.selection;
+        let is_read =
+            |it: &Candidate| !it.is_ruled_out && (reads_erased || it.picked.erased_by.is_none());
+        let wanted = candidates.iter().filter(|it| is_read(it));
+        let mut entries =
+            self.store.0.many(wanted.map(|it| (it.picked.index, it.picked.version))).scanning();
+        let mut visited =
+            Visited { count: 0, used, were_wanted: Vec::new(), has_ended_page: false };
+        for candidate @ Candidate { picked, is_ruled_out } in candidates {
+            let selected = if is_read(candidate) {
+                let entry = entries.next().transpose()?.flatten();
+                let entry =
+                    entry.ok_or_else(|| corrupt(format!("leaf {} is gone", picked.index)))?;
+                let leaf = entry.parsed()?;
+                let is_own = leaf.kind != LeafKind::System && keys.has(leaf.key);
+                visited.were_wanted.extend(picked.version.is_none().then_some(is_own));
+                visited.used.versions += u64::from(is_own);
+                visited.used.bytes += if is_own { entry.byte_length() as u64 } else { 0 };
+                is_own.then_some(Selected::Entry(entry))
+            } else {
+                visited.used.unread += u64::from(picked.version.is_some());
+                let by = picked.erased_by.filter(|_| !is_ruled_out);
+                by.map(|by| Selected::Erased { index: picked.index, by })
+            };
+            visited.count += 1;
+            let goes_on = selected.map_or(Ok(true), |selected| visitor.visit(selected))?;
+            if !goes_on || visited.used.is_all() || self.has_ended.load(Ordering::Relaxed) {
+                visited.has_ended_page = true;
+                break;
+            }
+        }
+        Ok(visited)
+    }
+
+    /// As [`Self::visit`], with the same result, but idle cores visit the later candidates meanwhile.
+    ///
+    /// Each core gets one chunk and a fork of the visitor. A fork counts only if its whole chunk lies inside the page. The chunk
+    /// in which the page ends, or a read fails, is visited again by the caller's visitor.
+    pub(super) fn visit_in_parallel<V: Visitor>(
+        &self,
+        batch: &[Candidate],
+        used: Used,
+        visitor: &mut V,
+    ) -> io::Result<Visited> {
+        let view = &self.store.0;
+        // A read of the archive costs money, so none is made on a guess.
+        let is_local = |chunk: &[Candidate]| {
+            [chunk.first(), chunk.last()]
+                .into_iter()
+                .flatten()
+                .all(|it| !view.is_evicted(it.picked.index))
+        };
+        let shared = &batch[..batch.len().min(used.versions_left())];
+        let wanted =
+            if is_local(shared) { (shared.len() / CHUNK_MIN).saturating_sub(1) } else { 0 };
+        let helpers = view.scan_cores.take_idle(wanted, self.store.applied_size());
+        if helpers.count == 0 {
+            return self.visit(batch, used, visitor);
+        }
+        let (first, later) = shared.split_at(shared.len() / (helpers.count + 1));
+        let mut all = std::thread::scope(|scope| {
+            let forks = later.chunks(later.len().div_ceil(helpers.count)).map(|chunk| {
+                let mut fork = visitor.fork();
+                let work =
+                    move || Some((self.visit(chunk, Used::default(), &mut fork).ok()?, fork));
+                std::thread::Builder::new().name("scan".to_owned()).spawn_scoped(scope, work)
+            });
+            let forks = Vec::from_iter(forks);
+            let mut all = self.visit(first, used, visitor).inspect_err(|_| self.end())?;
+            if all.has_ended_page {
+                self.end();
+                return Ok(all);
+            }
+            for fork in forks {
+                let Some((chunk, fork)) = fork.ok().and_then(|fork| fork.join().ok()?) else {
+                    break;
+                };
+                let used = all.used.plus(chunk.used);
+                if chunk.has_ended_page || used.is_all() || !visitor.join(fork) {
+                    break;
+                }
+                all.append(Visited { used, ..chunk });
+            }
+            io::Result::Ok(all)
+        })?;
+        drop(helpers);
+        if !all.has_ended_page {
+            all.append(self.visit(&batch[all.count..], all.used, visitor)?);
+        }
+        Ok(all)
+    }
+
+    fn end(&self) {
+        self.has_ended.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Visited {
+    fn append(&mut self, later: Visited) {
+        self.count += later.count;
+        self.used = later.used;
+        self.were_wanted.extend(later.were_wanted);
+        self.has_ended_page = later.has_ended_page;
+    }
+}

@@ -1,0 +1,250 @@
+//! An old ledger with many evicted segments: a start, a join and a first erasure read only what they need, and its archive and
+//! its new entries can be checked by themselves.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::Uri;
+use object_store::{ObjectStore, ObjectStoreExt as _};
+use scribe::archive::Bucket;
+use scribe::archive::progress::ArchiveOptions;
+use scribe::node::options::NodeOptions;
+use scribe::node::{Condition, Node, Write};
+use scribe::store::order::Leaves as _;
+use scribe_node::internal::store_of;
+use scribe_proof::index::LeafIndex;
+use scribe_proof::order::Record;
+use serde_json::Value;
+
+use crate::archive_erasure_support::{SECRET, archive_all, erase, holds, pieces};
+use crate::archive_support::{archive, fill, store};
+use crate::audit_erasures::{self, run};
+use crate::support::TestServer;
+use crate::test_cluster::{TestCluster, eventually};
+use crate::test_ledger::{TestLedger, check_log, put};
+
+fn evicting(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
+    archive(store).map(|archive| ArchiveOptions { keep_bytes: Some(0), ..archive })
+}
+
+async fn evict_all(node: &Node) {
+    archive_all(node).await;
+    eventually("it evicts", async || node.evicted().unwrap().0 + 2 >= node.sealed_segments()).await;
+}
+
+async fn evicted_ledger(store: &Arc<dyn ObjectStore>) -> TestLedger {
+    let ledger = TestLedger::start_with(|options| options.archive = evicting(store)).await;
+    fill(&ledger, 0..400).await;
+    evict_all(&ledger.node).await;
+    ledger
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn footer_of_an_evicted_segment_is_read_when_it_is_needed() {
+    let mut ledger = evicted_ledger(&store()).await;
+    ledger.restart().await;
+    let (records, whole) =
+        (store_of(&ledger.node).log().sealed_records(), ledger.node.sealed_list());
+    assert!(records[1].sparse.is_empty() && whole.iter().all(|segment| !segment.sparse.is_empty()));
+    let name = format!("log/{:016x}.evicted", whole[1].first_log_index.0);
+    std::fs::write(ledger.options.data_dir.join(name), "damaged").unwrap();
+    ledger.restart().await;
+    let index = LeafIndex::new(whole[1].footer.end_size.get() - 1);
+    assert!(ledger.node.read_entry(index).await.unwrap().unwrap().private.is_some());
+    eventually("it is repaired", async || ledger.node.sealed_list()[1] == whole[1]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn list_of_many_segments_comes_in_pages() {
+    let store = store();
+    let small = |options: &mut NodeOptions| {
+        (options.segment_bytes_max, options.archive) = (4_096, archive(&store))
+    };
+    let mut cluster = TestCluster::with(1, small).await;
+    let grow_to = async |leader: &Node, count| {
+        while leader.sealed_segments() < count {
+            leader.append(put("key", &"v".repeat(3_000))).await.unwrap();
+        }
+        archive_all(leader).await;
+        let due = store_of(leader).log().purge_due().map(|id| id.index.0);
+        eventually("it has purged", async || {
+            leader.consensus().metrics().purged.map(|id| id.index) >= due
+        })
+        .await;
+    };
+    grow_to(cluster.node(1), 10).await;
+    let lagging = cluster.join_with(1, small).await;
+    eventually("it has a part", async || cluster.node(lagging).sealed_segments() >= 10).await;
+    cluster.stop_and_release(lagging).await;
+    grow_to(cluster.node(1), 150).await;
+    // No segment has the leader's address.
+    cluster.stop_and_release(1).await;
+    cluster.start_elsewhere(1).await;
+    cluster.leader().await;
+    cluster.start(lagging).await;
+    let new = cluster
+        .join_with(1, |options| {
+            small(options);
+            options.archive = evicting(&store);
+        })
+        .await;
+    for id in [lagging, new] {
+        let node = cluster.node(id);
+        eventually("it has all", async || node.sealed_segments() >= 150).await;
+        assert_eq!(node.sealed_list()[..150], cluster.node(1).sealed_list()[..150]);
+    }
+    check_log(cluster.node(lagging), cluster.node(lagging).applied_size().get()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_erasure_skips_the_segments_in_which_it_would_change_nothing() {
+    let store = store();
+    let mut ledger = TestLedger::start_with(|options| options.archive = evicting(&store)).await;
+    ledger.put("person", SECRET).await;
+    fill(&ledger, 0..300).await;
+    // A refusal names no version, so each erasure removes its fingerprint.
+    let refused = Write {
+        condition: Condition::Absent,
+        idempotency_key: Some("k".into()),
+        ..put("person", SECRET)
+    };
+    ledger.node.append(refused).await.unwrap_err();
+    fill(&ledger, 300..900).await;
+    evict_all(&ledger.node).await;
+    let bucket = Bucket::in_store(Arc::clone(&store));
+    let before = pieces(&bucket).await;
+    erase(&ledger.node, "person").await;
+    let after = pieces(&bucket).await;
+    let changed = before.iter().filter(|(place, bytes)| after[place] != **bytes);
+    let changed = Vec::from_iter(changed.map(|(place, _)| place.segment));
+    assert!(changed.len() == 2 && !holds(&bucket, SECRET).await, "{changed:?}");
+    let needed = |ledger: &TestLedger| {
+        let store = store_of(&ledger.node);
+        let all =
+            store.segments_to_erase(Default::default(), store.sealed_erasures().unwrap()).unwrap();
+        Vec::from_iter(all.into_iter().filter(|number| *number < 12))
+    };
+    assert_eq!(needed(&ledger), changed);
+    // A record of another segment says nothing.
+    let path = ledger.options.data_dir.join("stray-free");
+    std::fs::write(&path, &std::fs::read(&path).unwrap()[8..]).unwrap();
+    ledger.restart().await;
+    assert_eq!(needed(&ledger), Vec::from_iter(0..12));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn size_of_the_sorted_runs_is_known_without_the_archive() {
+    let ledger = evicted_ledger(&store()).await;
+    let store = store_of(&ledger.node).clone();
+    let sealed = store.log().sealed_records().last().unwrap().footer.end_size.get();
+    let reads = || ledger.node.evicted().unwrap().1.reads.load(Relaxed);
+    let (before, estimate) = (reads(), store.evicted_record_bytes(0..sealed));
+    assert_eq!(reads(), before);
+    let mut bytes = Vec::new();
+    for index in (0..sealed).map(LeafIndex::new) {
+        let entry = ledger.node.read_entry(index).await.unwrap().unwrap();
+        Record::of_leaf(&entry.parsed().unwrap(), index).encode_into(&mut bytes);
+    }
+    assert_eq!(estimate, bytes.len() as u64);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scrub_reports_damage_until_it_is_gone_and_makes_missing_summaries() {
+    let store = store();
+    let mut ledger = evicted_ledger(&store).await;
+    erase(&ledger.node, "key/70").await;
+    let summary = ledger.options.data_dir.join("summaries/0000000001");
+    assert!(!summary.exists());
+    let name = "log/0000000002/0000000000".into();
+    let good = store.get(&name).await.unwrap().bytes().await.unwrap();
+    let mut bytes = good.to_vec();
+    bytes[good.len() / 2] ^= 1;
+    store.put(&name, bytes.into()).await.unwrap();
+    let problem = |node: &Node| node.archive_status().unwrap().problem.unwrap_or_default();
+    // After a restart it begins at the damage, however long the period is.
+    for period in [Duration::from_millis(500), Duration::from_secs(86_400)] {
+        ledger.restart().await;
+        assert_eq!(problem(&ledger.node), "");
+        archive_all(&ledger.node).await;
+        ledger.node.scrub_archive(period);
+        let is_found = async || {
+            problem(&ledger.node).contains("damage in 1 of its segments, first in segment 2")
+        };
+        eventually("it finds the damage", is_found).await;
+    }
+    assert!(summary.exists());
+    ledger.node.scrub_archive(Duration::from_millis(500));
+    store.put(&name, good.into()).await.unwrap();
+    eventually("the damage is gone", async || problem(&ledger.node).is_empty()).await;
+}
+
+/// A server before `server` that changes each raw entry.
+async fn changing(server: &TestServer, change: fn(&mut Value)) -> String {
+    let real = server.addr;
+    let front = Router::new().fallback(async move |uri: Uri| {
+        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+        let response = client.get(format!("http://{real}{uri}")).send().await.unwrap();
+        let (status, mut body) = (response.status(), response.bytes().await.unwrap());
+        if uri.path() == "/v1/entries" {
+            let mut page: Value = serde_json::from_slice(&body).unwrap();
+            page["entries"].as_array_mut().unwrap().iter_mut().for_each(change);
+            body = page.to_string().into();
+        }
+        (status, body)
+    });
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, front).into_future());
+    url
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn audit_since_a_checkpoint_reads_only_newer_entries_and_leaves_no_gap() {
+    let (ledger, other) = (TestLedger::start().await, TestLedger::start().await);
+    let (node, home) = (&ledger.node, ledger.directory.path());
+    let server = TestServer::over(node).await;
+    let url = format!("http://{}", server.addr);
+    audit_erasures::fill(node, 300).await;
+    std::fs::write(home.join("audited"), server.get("/checkpoint").await.body).unwrap();
+    let (first, vkey) = (node.applied_size().get(), run(home, 0, &["vkey", "--server", &url]).0);
+    audit_erasures::fill(node, 1_200).await;
+    audit_erasures::erase_until_done(node).await;
+    let audit = |home: &Path, code, url: &str, file: &str| {
+        run(
+            home,
+            code,
+            &["audit", url, "--since", file, "--advance", "--vkey", vkey.trim(), "--output=json"],
+        )
+    };
+    let other_value: fn(&mut Value) = |entry| {
+        if entry["value"] == "kept" {
+            entry["value"] = "KEPT".into();
+        }
+    };
+    let other_erasure: fn(&mut Value) = |entry| {
+        if entry["erased_by"].is_u64() {
+            entry["erased_by"] = 5.into();
+        }
+    };
+    for change in [other_value, other_erasure] {
+        audit(home, 3, &changing(&server, change).await, "audited");
+    }
+    let report: Value = serde_json::from_str(&audit(home, 0, &url, "audited").0).unwrap();
+    assert_eq!((&report["since_size"], &report["erased"]), (&first.into(), &120.into()));
+    assert_eq!(report["not_checked"].as_array().unwrap().len(), 4);
+    let next: Value = serde_json::from_str(&audit(home, 0, &url, "audited").0).unwrap();
+    assert_eq!(next["since_size"], report["tree_size"]);
+
+    audit_erasures::fill(&other.node, 10).await;
+    std::fs::write(
+        home.join("foreign"),
+        TestServer::over(&other.node).await.get("/checkpoint").await.body,
+    )
+    .unwrap();
+    assert!(audit(home, 3, &url, "foreign").1.contains("root hash"));
+    assert!(audit(home, 1, "data", "audited").1.contains("needs the URL"));
+    run(home, 1, &["audit", &url, "--since", "audited", "--advance"]);
+}
