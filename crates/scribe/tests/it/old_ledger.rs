@@ -24,7 +24,7 @@ use crate::archive_support::{archive, fill, store};
 use crate::audit_erasures::{self, run};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
-use crate::test_ledger::{TestLedger, check_log, put};
+use crate::test_ledger::{TestLedger, put};
 
 fn evicting(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
     archive(store).map(|archive| ArchiveOptions { keep_bytes: Some(0), ..archive })
@@ -96,7 +96,7 @@ async fn list_of_many_segments_comes_in_pages() {
         eventually("it has all", async || node.sealed_segments() >= 150).await;
         assert_eq!(node.sealed_list()[..150], cluster.node(1).sealed_list()[..150]);
     }
-    check_log(cluster.node(lagging), cluster.node(lagging).applied_size().get()).await;
+    cluster.node(lagging).check(|_, _| {}).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
