@@ -144,7 +144,8 @@ def test_lineage_marks_an_update_that_may_include_a_swap(_: ExitStack, shop: Sho
 def test_lineage_leaves_a_month_out_that_was_followed_while_it_was_loaded(_: ExitStack, shop: Shop) -> None:
     begin(shop, EVENTS)
     shop.sql("CREATE TABLE three (LIKE events INCLUDING ALL); INSERT INTO three VALUES (3, 3, 'loaded')")
-    for step in "SELECT", "ALTER TABLE events ATTACH PARTITION three FOR VALUES IN (3)", "ALTER TABLE events DETACH PARTITION three":
+    attach = "ALTER TABLE events ATTACH PARTITION three FOR VALUES IN (3)"
+    for step in "SELECT", attach, "ALTER TABLE events DETACH PARTITION three":
         shop.sql(step)
         shop.setup(flags=("--schema=public",))
         shop.same()
