@@ -245,6 +245,6 @@ groups:
         expr: max by (job) (scribe_sealed_segments) >= 100000
         labels: { severity: warning }
         annotations:
-          summary: The ledger has the largest number of segments that is tested.
+          summary: The ledger has far more segments than are tested.
           description: "{{ $labels.job }} has {{ $value }} segments. With more than 200,000, no node of 0.1.2 or older can join."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeledgernearsitslimit
