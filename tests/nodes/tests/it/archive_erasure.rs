@@ -26,7 +26,7 @@ use crate::archive_erasure_support::{
 };
 use crate::archive_support::{archive, fill, store};
 use crate::files::{copy_dir, files, flip, segment_files};
-use crate::test_cluster::eventually;
+use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, put, start_again};
 
 fn is_on_disk(options: &NodeOptions, text: &str) -> bool {
@@ -394,4 +394,34 @@ async fn copy_for_reading_that_has_sealed_filtered_frames_restarts_repairs_and_e
     eventually("it is evicted", async || !is_on_disk(&options, NEIGHBOUR)).await;
     reads(&copy).await;
     copy.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_without_the_archive_of_a_member_calls_no_erasure_done() {
+    let store = store();
+    let mut cluster = TestCluster::new(1).await;
+    cluster.node(1).append(put("person", SECRET)).await.unwrap();
+    // A learner cannot take over, so the leader stays.
+    let with_archive = |options: &mut NodeOptions| {
+        (options.archive, options.stay_learner) = (archive(&store), true);
+    };
+    cluster.join_with(1, with_archive).await;
+    let leader = cluster.node(1);
+    let (keys, ground) = (Keys::one(b"person"), Ground::Request);
+    let what = Order::Erase { keys, indexes: None, ground, below: None, tombstones: false };
+    let index = order(leader, what).await;
+    eventually("each member has erased", async || {
+        let members = leader.cluster_status().await;
+        members.iter().all(|it| it.status.as_ref().is_ok_and(|said| said.erased > index.get()))
+    })
+    .await;
+    // The leader looks several times meanwhile.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    assert!(leader.with_erasures(|all| all.oldest_pending().is_some()).unwrap());
+
+    cluster.stop_and_release(1).await;
+    cluster.change(1, |options| options.archive = archive(&store));
+    cluster.start(1).await;
+    wait_done(cluster.node(cluster.leader().await)).await;
+    assert!(!holds(&Bucket::in_store(store), SECRET).await);
 }

@@ -9,6 +9,7 @@ use scribe_store::internal::{CompactErasures as _, SWEEPS, is_sweep_due};
 
 use super::Erasing;
 use super::erase::{BACKOFF, IDLE_PAUSE, first_erasure, text};
+use crate::archive::settings::Settings;
 use crate::consensus::Proposal;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 
@@ -67,7 +68,15 @@ impl Erasing {
         for member in self.members.cluster_status().await {
             let id = member.member.node_id;
             let unreached = |error| io::Error::other(format!("node {id} does not answer: {error}"));
-            below = below.min(TreeSize::new(member.status.map_err(unreached)?.erased));
+            let status = member.status.map_err(unreached)?;
+            // A leader that lacks the setting cannot erase in the archive, and may lead for a moment before it hands over.
+            if !self.archiving.has_archive()
+                && status.archive_place.is_some_and(|place| place != Settings::NONE.place)
+            {
+                let reason = format!("node {id} has an archive, and the leader has none");
+                return Err(io::Error::other(reason));
+            }
+            below = below.min(TreeSize::new(status.erased));
         }
         if !is_far_enough(below) || !self.is_archive_as_left().await? {
             return Ok(());
