@@ -1,5 +1,5 @@
-//! Says whether a row that comes without an `INSERT` is one that was erased: with a partition, a backup or a rebuilt table.
-//! The stream and each copy ask here, so that no way brings a forgotten row back.
+//! An attached partition, a restored backup and a rebuilt table bring rows without an `INSERT`. This module says whether the
+//! ledger has erased such a row under its table, or under a table that this one replaces. The stream and each copy ask here.
 
 use scribe_client::Client;
 

@@ -13,7 +13,7 @@ use super::Archiving;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 use crate::store::damage::is_damage;
 
-/// Pause while the archive has no whole segment, and before a second reading of one that seems damaged.
+/// The scrub waits this long if the archive has no whole segment yet. It also waits this long before it confirms damage.
 const SHORT_PAUSE: Duration = Duration::from_secs(5);
 /// How often a damaged segment is read again, unless the period is shorter.
 const DAMAGED_PAUSE: Duration = Duration::from_secs(60 * 60);
@@ -73,7 +73,7 @@ impl ScrubArchive {
         if self.again_at <= Instant::now() {
             let numbers = Vec::from_iter(damaged.lock().keys().copied());
             for number in numbers {
-                // The first one that stays keeps the alert on, and thousands may be damaged.
+                // One damaged segment keeps the alert on. So the scrub stops there, and does not read thousands more.
                 if !archiving.scrub_segment(number).await? {
                     break;
                 }

@@ -26,7 +26,7 @@ pub(super) async fn run(
         ))
         .hint("a directory is audited whole: pass the file as --checkpoint"));
     };
-    // An unverified checkpoint must not replace one that proves the past.
+    // `--advance` overwrites the user's checkpoint. So a trusted key must verify the new one first.
     if arguments.advance && policy.is_none() {
         return Err(nothing_trusted("the new checkpoint"));
     }

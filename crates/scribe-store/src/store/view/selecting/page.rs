@@ -106,7 +106,7 @@ pub(super) struct Candidate {
 }
 
 /// How far a visitor has come in some candidates.
-pub(super) struct Visited {
+pub(super) struct VisitProgress {
     pub(super) count: usize,
     pub(super) used: Used,
     /// For each entry that the log has named: whether it is a version of the keys.
@@ -133,7 +133,7 @@ impl<'a> PageReader<'a> {
         candidates: &[Candidate],
         used: Used,
         visitor: &mut impl Visitor,
-    ) -> io::Result<Visited> {
+    ) -> io::Result<VisitProgress> {
         let Selection { keys, reads_erased, .. } = *self.selection;
         let is_read =
             |it: &Candidate| !it.is_ruled_out && (reads_erased || it.picked.erased_by.is_none());
@@ -141,7 +141,7 @@ impl<'a> PageReader<'a> {
         let mut entries =
             self.store.0.many(wanted.map(|it| (it.picked.index, it.picked.version))).scanning();
         let mut visited =
-            Visited { count: 0, used, were_wanted: Vec::new(), has_ended_page: false };
+            VisitProgress { count: 0, used, were_wanted: Vec::new(), has_ended_page: false };
         for candidate @ Candidate { picked, is_ruled_out } in candidates {
             let selected = if is_read(candidate) {
                 let entry = entries.next().transpose()?.flatten();
@@ -177,9 +177,9 @@ impl<'a> PageReader<'a> {
         batch: &[Candidate],
         used: Used,
         visitor: &mut V,
-    ) -> io::Result<Visited> {
+    ) -> io::Result<VisitProgress> {
         let view = &self.store.0;
-        // A read of the archive costs money, so none is made on a guess.
+        // A fork may read in vain, and a read of the archive costs money. So a batch that begins or ends there gets no fork.
         let is_local = |chunk: &[Candidate]| {
             [chunk.first(), chunk.last()]
                 .into_iter()
@@ -215,7 +215,7 @@ impl<'a> PageReader<'a> {
                 if chunk.has_ended_page || used.is_all() || !visitor.join(fork) {
                     break;
                 }
-                all.append(Visited { used, ..chunk });
+                all.append(VisitProgress { used, ..chunk });
             }
             io::Result::Ok(all)
         })?;
@@ -231,8 +231,8 @@ impl<'a> PageReader<'a> {
     }
 }
 
-impl Visited {
-    fn append(&mut self, later: Visited) {
+impl VisitProgress {
+    fn append(&mut self, later: VisitProgress) {
         self.count += later.count;
         self.used = later.used;
         self.were_wanted.extend(later.were_wanted);
