@@ -287,10 +287,12 @@ fn code_unit(bytes: &[u8]) -> Option<u32> {
 }
 
 /// Decodes the escapes of a string that a [`Scanner`] has read. A lone surrogate becomes U+FFFD.
-pub(crate) fn decode(mut raw: &str) -> Cow<'_, str> {
-    if plain_end(raw.as_bytes(), 0) == raw.len() {
-        return Cow::Borrowed(raw);
-    }
+#[inline]
+pub(crate) fn decode(raw: &str) -> Cow<'_, str> {
+    if plain_end(raw.as_bytes(), 0) == raw.len() { raw.into() } else { without_escapes(raw).into() }
+}
+
+fn without_escapes(mut raw: &str) -> String {
     let unit_of = |text: &str| code_unit(text.strip_prefix("\\u")?.as_bytes());
     let mut text = String::with_capacity(raw.len());
     while let Some(at) = raw.find('\\') {
@@ -314,7 +316,7 @@ pub(crate) fn decode(mut raw: &str) -> Cow<'_, str> {
         raw = raw.get(length..).unwrap_or_default();
     }
     text.push_str(raw);
-    Cow::Owned(text)
+    text
 }
 
 /// Appends text as a JSON string.

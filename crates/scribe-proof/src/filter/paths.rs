@@ -71,6 +71,7 @@ impl Paths {
     }
 
     /// The initials of the names through which the paths `open[from..]` can lead. That spares most names their decoding.
+    #[inline(always)]
     fn initials(&self, from: usize) -> Initials {
         self.open[from..].iter().fold(Initials::NONE, |initials, progress| {
             self.rest(*progress).first().map_or(Initials::ALL, |byte| initials.with(*byte))
@@ -78,26 +79,24 @@ impl Paths {
     }
 
     /// Pushes what is left of the paths `open[from..]` after a name. Returns those that end before it.
+    #[inline(always)]
     fn enter(&mut self, from: usize, initials: Initials, name: Name<'_>) -> PathSet {
         let (to, mut below) = (self.open.len(), 0);
         match name {
             _ if from == to => {}
             Name::Member(raw) if raw.bytes().next().is_some_and(|byte| !initials.has(byte)) => {}
-            Name::Member(raw) if (from..to).all(|at| parts_from(raw, self.rest(self.open[at]))) => {
-            }
             Name::Member(raw) => {
                 let name = decode(raw);
-                let name = name.as_bytes();
                 for at in from..to {
                     let progress = self.open[at];
                     let rest = self.rest(progress);
-                    if rest.get(name.len()) == Some(&b'.') && rest.starts_with(name) {
-                        let matched = progress.matched + name.len() + 1;
-                        self.open.push(Progress { matched, ..progress });
-                    } else if rest.is_empty()
-                        || (rest[0] == *name.first().unwrap_or(&0) && name.starts_with(rest))
-                    {
+                    let same =
+                        name.bytes().zip(rest).take_while(|(own, other)| own == *other).count();
+                    if same == rest.len() {
                         below |= 1 << progress.path;
+                    } else if same == name.len() && rest[same] == b'.' {
+                        let matched = progress.matched + same + 1;
+                        self.open.push(Progress { matched, ..progress });
                     }
                 }
             }
@@ -121,12 +120,6 @@ impl Paths {
         }
         below
     }
-}
-
-/// Whether a name differs from a path before its first escape, and before either ends. Then it needs no decoding.
-fn parts_from(raw: &str, path: &[u8]) -> bool {
-    let mut pairs = raw.bytes().zip(path);
-    pairs.find(|(own, other)| *own == b'\\' || own != *other).is_some_and(|(own, _)| own != b'\\')
 }
 
 struct Pass<'a, V> {
