@@ -376,6 +376,8 @@ impl KeyIndex for FjallIndex {
         self.pack_if_empty()?;
         let open = self.handle()?;
         self.forget.expired.fetch_max(batch.expired.get(), Ordering::Relaxed);
+        open.merger.wait_for_room(&open.remembered)?;
+        open.merger.wait_for_room(&open.versions)?;
 
         // Both keyspaces have the watermark, so a lost or empty one is noticed. The watermark's key is shorter than
         // any idempotency key, and is written at its place in their order.

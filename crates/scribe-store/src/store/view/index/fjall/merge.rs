@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use fjall::compaction::filter::{
     CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
@@ -33,6 +33,10 @@ const GATHERED_TABLES: Range<usize> = 4..16;
 const GATHERED_BYTES_MAX: u64 = 192 << 20;
 /// A search reads each new table. After so many searches, the tables wait no longer.
 pub(super) const SEARCHES_MAX: u64 = if cfg!(test) { 100 } else { 20_000 };
+/// Most new tables that overlap. The database stores their number in one byte, so with 256 it could not open again.
+const NEW_TABLES_MAX: usize = 192;
+/// How long a batch waits for a merge of so many.
+const MERGE_WAIT: Duration = Duration::from_secs(600);
 
 /// The thread that merges tables. A batch wakes it, and so do many searches.
 pub(crate) struct Merger {
@@ -58,7 +62,8 @@ impl Merger {
             let (failed, searches) = (Arc::clone(&failed), Arc::clone(&searches));
             move || {
                 crate::world::background::give_way();
-                let fits = |keyspace| has_room(keyspace, &directory, &options);
+                // A full keyspace may use the reserve: the alternative is a new index.
+                let fits = |keyspace| is_full(keyspace) || has_room(keyspace, &directory, &options);
                 let step = || -> io::Result<bool> {
                     let changed = fits(&versions) && merge_versions(&versions, &searches)?;
                     Ok((fits(&remembered) && merge_some(&remembered)?) || changed)
@@ -86,6 +91,20 @@ impl Merger {
         if (self.searches.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(SEARCHES_MAX) {
             self.wake();
         }
+    }
+
+    /// Blocks until the keyspace can take one more table. Merges fall behind on a busy processor and on a full disk.
+    pub(crate) fn wait_for_room(&self, keyspace: &Keyspace) -> io::Result<()> {
+        let began = Instant::now();
+        while is_full(keyspace) {
+            if self.failed.load(Ordering::Acquire) || began.elapsed() > MERGE_WAIT {
+                let reason = format!("key index: its {NEW_TABLES_MAX} new tables were not merged");
+                return Err(io::Error::other(reason));
+            }
+            self.wake();
+            thread::sleep(Duration::from_millis(5));
+        }
+        Ok(())
     }
 
     pub(crate) fn wake(&self) {
@@ -149,6 +168,10 @@ fn gathers(new_tables: usize, level_bytes: &[u64], searches: u64) -> bool {
             .skip_while(|bytes| **bytes == 0)
             .zip(targets)
             .all(|(bytes, target)| *bytes <= target)
+}
+
+fn is_full(keyspace: &Keyspace) -> bool {
+    keyspace.tree.l0_run_count() >= NEW_TABLES_MAX
 }
 
 /// Whether tables can be merged without using the reserve: new tables are written before the old ones go.

@@ -119,6 +119,17 @@ fn new_tables_wait_for_more_until_they_are_many_or_often_searched() {
 }
 
 #[test]
+fn index_opens_whole_after_many_batches_without_room_for_a_merge() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = IndexOptions { disk_reserve_bytes: u64::MAX, ..IndexOptions::default() };
+    let open = || FjallIndex::open(&dir.path().join("index"), options.clone()).unwrap();
+    let index = open();
+    (0..260).for_each(|number| ingest(&index, number));
+    drop(index);
+    assert_eq!(open().segments().unwrap().len(), 260);
+}
+
+#[test]
 fn replaced_tables_leave_the_disk_without_a_later_merge() {
     let dir = tempfile::tempdir().unwrap();
     let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
