@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -215,10 +215,18 @@ impl View {
     }
 
     pub(in crate::store::view) fn is_evicted(&self, index: LeafIndex) -> bool {
-        self.log.evicted_segments() > 0
-            && self
-                .sealed_segment_of(index)
-                .is_some_and(|segment| self.log.is_evicted(segment.number))
+        self.has_evicted(index..=index)
+    }
+
+    /// Whether one of these leaves lies in an evicted segment.
+    pub(in crate::store::view) fn has_evicted(&self, leaves: RangeInclusive<LeafIndex>) -> bool {
+        self.log.evicted_segments() > 0 && {
+            let sealed = self.log.sealed_records();
+            let number_of =
+                |index| sealed.partition_point(|it| !it.footer.end_size.contains(index));
+            (number_of(*leaves.start())..=number_of(*leaves.end()))
+                .any(|number| self.log.is_evicted(number as u32))
+        }
     }
 
     /// Reads one entry, and caches it; `None` at or beyond the tree size.

@@ -179,16 +179,17 @@ impl<'a> PageReader<'a> {
         visitor: &mut V,
     ) -> io::Result<VisitProgress> {
         let view = &self.store.0;
-        // A fork may read in vain, and a read of the archive costs money. So a batch that begins or ends there gets no fork.
-        let is_local = |chunk: &[Candidate]| {
-            [chunk.first(), chunk.last()]
-                .into_iter()
-                .flatten()
-                .all(|it| !view.is_evicted(it.picked.index))
-        };
         let shared = &batch[..batch.len().min(used.versions_left())];
-        let wanted =
-            if is_local(shared) { (shared.len() / CHUNK_MIN).saturating_sub(1) } else { 0 };
+        // A fork may read in vain, and a read of the archive costs money. So a batch with an evicted leaf gets no fork.
+        let is_local = || {
+            let indexes = || shared.iter().map(|it| it.picked.index);
+            indexes()
+                .min()
+                .zip(indexes().max())
+                .is_some_and(|(low, high)| !view.has_evicted(low..=high))
+        };
+        let wanted = (shared.len() / CHUNK_MIN).saturating_sub(1);
+        let wanted = if wanted > 0 && is_local() { wanted } else { 0 };
         let helpers = view.scan_cores.take_idle(wanted, self.store.applied_size());
         if helpers.count == 0 {
             return self.visit(batch, used, visitor);
