@@ -418,6 +418,8 @@ async fn leader_without_the_archive_of_a_member_calls_no_erasure_done() {
     // The leader looks several times meanwhile.
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     assert!(leader.with_erasures(|all| all.oldest_pending().is_some()).unwrap());
+    let problem = leader.erasure_progress(index).await.archive.unwrap().problem.unwrap();
+    assert!(problem.contains("the leader lacks the setting `archive`"), "{problem}");
 
     cluster.stop_and_release(1).await;
     cluster.change(1, |options| options.archive = archive(&store));

@@ -10,8 +10,16 @@ use scribe_store::internal::{CompactErasures as _, SWEEPS, is_sweep_due};
 use super::Erasing;
 use super::erase::{BACKOFF, IDLE_PAUSE, first_erasure, text};
 use crate::archive::settings::Settings;
+use crate::cluster::messages::StatusAnswer;
 use crate::consensus::Proposal;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+
+pub(super) const LEADER_LACKS_ARCHIVE: &str =
+    "the leader lacks the setting `archive`, which another member has: give each member the same";
+
+pub(super) fn has_archive(member: &StatusAnswer) -> bool {
+    member.archive_place.is_some_and(|place| place != Settings::NONE.place)
+}
 
 pub(crate) struct FinishErasures;
 
@@ -70,11 +78,8 @@ impl Erasing {
             let unreached = |error| io::Error::other(format!("node {id} does not answer: {error}"));
             let status = member.status.map_err(unreached)?;
             // A leader that lacks the setting cannot erase in the archive, and may lead for a moment before it hands over.
-            if !self.archiving.has_archive()
-                && status.archive_place.is_some_and(|place| place != Settings::NONE.place)
-            {
-                let reason = format!("node {id} has an archive, and the leader has none");
-                return Err(io::Error::other(reason));
+            if !self.archiving.has_archive() && has_archive(&status) {
+                return Err(io::Error::other(LEADER_LACKS_ARCHIVE));
             }
             below = below.min(TreeSize::new(status.erased));
         }

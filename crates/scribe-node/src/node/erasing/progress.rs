@@ -7,6 +7,7 @@ use scribe_proof::index::LeafIndex;
 use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
+use super::finish::{LEADER_LACKS_ARCHIVE, has_archive};
 use super::{ErasureStats, Finished};
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::NodeId;
@@ -52,13 +53,21 @@ impl Erasing {
         let members = self.members.cluster_status().await;
         let leader = self.base.consensus.health_check().current_leader;
         let mut archive = holder(0, true, 0, Some("no leader answers".to_owned()));
+        let any_has_archive = self.archiving.has_archive()
+            || members.iter().any(|member| member.status.as_ref().is_ok_and(has_archive));
         let mut nodes = Vec::new();
         for member in members {
             let id = member.member.node_id;
             nodes.push(match member.status {
                 Ok(said) => {
                     if leader == Some(id) {
-                        archive = holder(id, true, said.archive_erased, said.archive_erase_problem);
+                        // An earlier release does not say where its archive is.
+                        archive = match said.archive_place.is_none() || has_archive(&said) {
+                            true => {
+                                holder(id, true, said.archive_erased, said.archive_erase_problem)
+                            }
+                            false => holder(id, true, 0, Some(LEADER_LACKS_ARCHIVE.to_owned())),
+                        };
                     }
                     holder(id, said.tree_size > index.get(), said.erased, said.erase_problem)
                 }
@@ -70,7 +79,7 @@ impl Erasing {
                 ),
             });
         }
-        let archive = self.archiving.has_archive().then_some(archive);
+        let archive = any_has_archive.then_some(archive);
         let is_held_up = nodes.iter().chain(&archive).any(|holder| holder.problem.is_some());
         let reason = match self.roll_wait().ok().flatten() {
             _ if is_done || is_held_up => None,
