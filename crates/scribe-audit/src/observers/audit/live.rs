@@ -210,12 +210,8 @@ pub(super) fn values(
 ) -> Result<(), AuditError> {
     let (_entered, end) = (runtime.enter(), values.end());
     let mut proved: HashMap<u64, Erasure> = HashMap::new();
-    let mut coming = values.wants_more().then(|| fetch(client, 0, end));
-    while let Some(page) = coming.take() {
-        let page =
-            runtime.block_on(page).map_err(|error| AuditError::Unexpected(error.to_string()))??;
-        let to = values.size().get() + page.length() as u64;
-        coming = (to < end.get()).then(|| fetch(client, to, end));
+    let mut pages = Pages::new(client, if values.wants_more() { 0 } else { end.get() }, end);
+    while let Some(page) = runtime.block_on(pages.next())? {
         match page {
             Page::Leaves(leaves) => {
                 leaves.iter().try_for_each(|leaf| values.take(leaf, Beside::Nothing, ENTRIES))?
@@ -298,18 +294,13 @@ async fn read(
     if let Err(finding) = ledger.compare() {
         return Err((finding.into(), ledger));
     }
-    let from = ledger.tree.size();
-    let mut coming = (from < size).then(|| fetch(client, from.get(), size));
-    while let Some(page) = coming.take() {
-        let page = match page.await {
-            Ok(Ok(page)) => page,
-            Ok(Err(error)) => return Err((error, ledger)),
-            Err(error) => return Err((AuditError::Unexpected(error.to_string()), ledger)),
+    let mut pages = Pages::new(client, ledger.tree.size().get(), size);
+    loop {
+        let page = match pages.next().await {
+            Ok(Some(page)) => page,
+            Ok(None) => return Ok(ledger),
+            Err(error) => return Err((error, ledger)),
         };
-        let to = ledger.tree.size().get() + page.length() as u64;
-        if to < size.get() {
-            coming = Some(fetch(client, to, size));
-        }
         let checked = blocking::run(move || {
             let outcome = ledger.page(page);
             (outcome, ledger)
@@ -329,12 +320,32 @@ async fn read(
         }
         progress(ledger.tree.size().get(), size.get());
     }
-    Ok(ledger)
 }
 
-pub(super) type Coming = tokio::task::JoinHandle<Result<Page, AuditError>>;
+type Coming = tokio::task::JoinHandle<Result<Page, AuditError>>;
 
-pub(super) fn fetch(client: &Client, from: u64, size: TreeSize) -> Coming {
+/// A node's entries, page by page. The next page is under way while the caller checks one.
+pub(super) struct Pages<'a> {
+    client: &'a Client,
+    from: u64,
+    end: TreeSize,
+    coming: Option<Coming>,
+}
+
+impl<'a> Pages<'a> {
+    pub(super) fn new(client: &'a Client, from: u64, end: TreeSize) -> Self {
+        Self { client, from, end, coming: (from < end.get()).then(|| fetch(client, from, end)) }
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<Page>, AuditError> {
+        let Some(coming) = self.coming.take() else { return Ok(None) };
+        let page = coming.await.map_err(|error| AuditError::Unexpected(error.to_string()))??;
+        *self = Self::new(self.client, self.from + page.length() as u64, self.end);
+        Ok(Some(page))
+    }
+}
+
+fn fetch(client: &Client, from: u64, size: TreeSize) -> Coming {
     let client = client.clone();
     spawn(async move {
         let page = Page::read(&client, TreeSize::new(from), size, shows_no_values).await;

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::checkpoint::{Signatures, evaluate, signatures};
 use super::entries::EntryRules;
-use super::live::{CHECKPOINT, ENTRIES, fetch, later_erasure, wrong_entry};
+use super::live::{CHECKPOINT, ENTRIES, Pages, later_erasure, wrong_entry};
 use super::{AuditError, Expected, Finding, Progress};
 use crate::observers::later;
 use crate::observers::monitor::proof::TileReader;
@@ -160,17 +160,14 @@ impl NewEntries<'_> {
         progress: Progress<'_>,
     ) -> Result<(), AuditError> {
         let (first, end) = (self.tree.size().get(), newest.size);
-        let mut coming = (first < end.get()).then(|| fetch(self.client, first, end));
-        while let Some(page) = coming.take() {
-            let page = page.await.map_err(|error| AuditError::Unexpected(error.to_string()))??;
-            let next = self.tree.size().get() + page.length() as u64;
-            coming = (next < end.get()).then(|| fetch(self.client, next, end));
+        let mut pages = Pages::new(self.client, first, end);
+        while let Some(page) = pages.next().await? {
             self.without_values |= matches!(page, Page::Leaves(_));
             let hashed = blocking::run(move || Vec::from_iter(page.hashed())).await;
             for entry in hashed.map_err(|error| AuditError::Unexpected(error.to_string()))? {
                 self.take(entry.map_err(wrong_entry)?).await?;
             }
-            progress(next - first, end.get() - first);
+            progress(self.tree.size().get() - first, end.get() - first);
         }
         let mut expected = Expected::default();
         expected.add(end, newest.root, "the node's checkpoint");
