@@ -128,6 +128,9 @@ pub(crate) struct Work {
     /// The OIDs of former partitions that still exist.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub detached: BTreeSet<u32>,
+    /// The names that its partitions have had, each number written as `#`. So a partition for each day adds none.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub partition_names: BTreeSet<String>,
     /// The ledger may still have rows of a former partition.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_partition: bool,
@@ -379,6 +382,7 @@ impl Table {
         {
             self.work.unchecked_before = Some(Lsn::OPEN);
         }
+        self.note_partition_names(found);
         self.work.has_unlogged = found.has_unlogged;
         self.work.has_unchecked = found.has_unchecked;
         self.work.column_stamp.clone_from(&found.column_stamp);

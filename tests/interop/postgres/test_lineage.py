@@ -368,6 +368,21 @@ def test_lineage_keeps_a_forgotten_row_out_of_each_later_month(stack: ExitStack,
     assert erased_rows(shop) == 1 and "hunter" not in str(shop.entries())
 
 
+def test_lineage_leaves_a_month_out_that_returns_from_its_dump(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    begin(shop, EVENTS + "CREATE TABLE day_7 PARTITION OF events FOR VALUES IN (7); INSERT INTO day_7 VALUES (7, 7, 'hunter')")
+    shop.same()
+    shop.sql("DROP TABLE day_7")
+    shop.same()
+    forget(shop, "T-1", f"--in={shop.name}/public.events/", "--filter=id=7")
+    shop.sql("""CREATE TABLE day_7 (LIKE events INCLUDING ALL); INSERT INTO day_7 VALUES (7, 7, 'hunter');
+        CREATE TABLE day_8 (id int PRIMARY KEY, other text); INSERT INTO day_8 VALUES (1, 'no month')""")
+    shop.setup(flags=("--schema=public",))
+    shop.same()
+    assert "hunter" not in str(shop.entries()) and shop.row("public.day_8/1")["other"] == "no month"
+    assert "public.day_7" in shop.scribe("status").stdout
+
+
 def test_lineage_leaves_unchecked_work_on_partitions_to_an_operator(_: ExitStack, shop: Shop) -> None:
     begin(shop, EVENTS)
     shop.sql("""BEGIN; ALTER TABLE events DETACH PARTITION rest; CREATE TABLE nine PARTITION OF events FOR VALUES IN (9);

@@ -176,6 +176,8 @@ pub(crate) struct Found {
     pub columns: Vec<FoundColumn>,
     /// The files of the table or of its partitions, the newest partition last. `TRUNCATE` and a rewrite change them.
     pub files: Vec<String>,
+    /// `SCHEMA.TABLE` of each partition.
+    pub partition_names: Vec<String>,
     /// A partition is unlogged or foreign.
     pub has_unlogged: bool,
     /// A partition lacks `REPLICA IDENTITY FULL`, which a new one does not inherit.
@@ -293,7 +295,7 @@ pub(crate) async fn read(
             coalesce(member.is_filtered, false) AS is_filtered, c.relreplident = 'f' AS sends_old_rows,
             coalesce(k.conkey, '{{}}') AS primary_key, coalesce(k.condeferrable, false) AS is_deferrable,
             c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate, tree.has_unlogged,
-            tree.has_unchecked,
+            tree.has_unchecked, coalesce(tree.names, '{{}}') AS partition_names,
             (SELECT sum(a.xmin::text::int8)::text FROM pg_attribute a WHERE a.attrelid = c.oid AND c.relkind = 'p') AS column_stamp,
             (SELECT coalesce(json_agg(numbers ORDER BY has_text, cardinality(numbers), numbers), '[]') FROM pg_index i, LATERAL (
                     SELECT array_agg(a.attnum ORDER BY place) AS numbers, bool_or(a.attcollation <> 0) AS has_text
@@ -343,6 +345,8 @@ pub(crate) async fn read(
                     WHERE c.relkind = 'p' AND NOT i.inhdetachpending)
             SELECT array_agg(oid) AS oids, json_object_agg(oid, part.stamp) FILTER (WHERE oid <> c.oid) AS partitions,
                 coalesce(array_agg(relfilenode::text ORDER BY oid) FILTER (WHERE relkind = 'r'), '{{}}') AS files,
+                array_agg((SELECT nspname FROM pg_namespace s WHERE s.oid = relnamespace) || '.' || relname)
+                    FILTER (WHERE oid <> c.oid) AS names,
                 bool_or(relkind = 'f' OR relkind = 'r' AND relpersistence <> 'p') AS has_unlogged,
                 bool_or(oid <> c.oid AND relkind = 'r' AND relreplident <> 'f') AS has_unchecked,
                 coalesce(sum(greatest(reltuples, 0)) FILTER (WHERE relkind = 'r'), 0)::int8 AS rows_estimate

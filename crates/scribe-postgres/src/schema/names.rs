@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::{Chosen, Column, Schema, Table};
-use crate::database::catalog::{Catalog, Stray, Wishes};
+use crate::database::catalog::{Catalog, Found, Stray, Wishes};
 use crate::row::{escaped, unescaped};
 
 /// A table or a column that the user expects in the ledger, and that is not followed.
@@ -41,17 +41,19 @@ impl Table {
 }
 
 impl Schema {
-    /// The tables that were given up, and that `setup --schema` has published since: it cannot ask the ledger.
+    /// The tables that were given up or are like a partition, and that `setup --schema` has published since: it cannot ask the ledger.
     pub(super) fn decline(&mut self, catalog: &Catalog) -> Vec<u32> {
         let mut declined = Vec::new();
-        for facts in catalog.tables.iter().map(|found| &found.facts) {
+        for found @ Found { facts, .. } in &catalog.tables {
             let (oid, name) = (facts.oid, facts.full_name());
             // A table that became a partition is still published, under the name that its root has taken.
             let was_first_partition =
                 self.is_detached(oid) && catalog.wishes.tables.get(&oid) != Some(&name);
             if facts.stamp.is_some()
                 && (catalog.wishes.unnamed.contains(&oid) || was_first_partition)
-                && (self.chosen.given_up.contains(&oid) || self.chosen.left_out.contains(&name))
+                && (self.chosen.given_up.contains(&oid)
+                    || self.chosen.left_out.contains(&name)
+                    || self.is_like_a_partition(found))
                 && !self.chosen.names.contains(&name)
                 && !self.table(oid).is_some_and(Table::is_published)
             {

@@ -4,8 +4,19 @@
 use std::collections::BTreeSet;
 
 use super::{Schema, Table};
-use crate::database::catalog::{Catalog, Facts};
+use crate::database::catalog::{Catalog, Facts, Found};
 use crate::row::escaped;
+
+/// Most different names that a table keeps of its partitions.
+const NAMES_MAX: usize = 1_000;
+
+/// A table's name with `#` for each number.
+fn without_numbers(name: &str) -> String {
+    let mut letters =
+        Vec::from_iter(name.chars().map(|it| if it.is_ascii_digit() { '#' } else { it }));
+    letters.dedup_by(|one, other| (*one, *other) == ('#', '#'));
+    String::from_iter(letters)
+}
 
 impl Schema {
     /// Returns the folders of the tables with a partition that has come back: nothing shows what happened to it meanwhile.
@@ -30,6 +41,16 @@ impl Schema {
 
     pub(super) fn is_detached(&self, oid: u32) -> bool {
         self.tables.iter().any(|table| !table.is_dropped && table.work.detached.contains(&oid))
+    }
+
+    /// Whether a table has the name and the columns of a followed table's partitions. A month that returns from its dump has
+    /// a new OID, and may have rows that were erased since.
+    pub(super) fn is_like_a_partition(&self, found: &Found) -> bool {
+        let name = without_numbers(&found.facts.full_name());
+        self.tables.iter().filter(|root| root.work.partition_names.contains(&name)).any(|root| {
+            let has = |name| root.columns.iter().any(|column| column.names.contains(name));
+            found.columns.iter().all(|column| has(&column.name))
+        })
     }
 
     /// Lets each root know the folders of the followed tables that have become its partitions, so that erased rows stay out.
@@ -65,6 +86,14 @@ impl Schema {
 }
 
 impl Table {
+    pub(super) fn note_partition_names(&mut self, found: &Found) {
+        for name in &found.partition_names {
+            if self.work.partition_names.len() < NAMES_MAX {
+                self.work.partition_names.insert(without_numbers(name));
+            }
+        }
+    }
+
     /// Returns whether a partition has come back.
     fn note_partitions(&mut self, new: &Facts) -> bool {
         let old = &self.catalog;
