@@ -8,6 +8,7 @@
 pub mod access;
 mod aliases;
 pub mod archive;
+mod bulk_hash;
 pub mod codec;
 #[doc(hidden)]
 pub mod internal;

@@ -11,6 +11,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::SigningKey;
 use scribe_proof::leaf::{Metadata, SALT_LENGTH, SystemKind, commitment};
 use scribe_proof::rotation::ROTATION_LENGTH_MAX;
+use scribe_store::internal::bulk_sha256;
 use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
 
@@ -706,7 +707,7 @@ impl Fingerprint {
                 self.parts.push(1);
                 let metadata = metadata.encode().unwrap_or_default();
                 self.parts.extend_from_slice(sha256(&metadata).as_bytes());
-                self.parts.extend_from_slice(sha256(value).as_bytes());
+                self.parts.extend_from_slice(bulk_sha256(value).as_bytes());
             }
             WriteKind::Delete => self.parts.push(2),
         }

@@ -12,7 +12,6 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
-use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant};
@@ -22,6 +21,7 @@ use super::bucket::{Bucket, BucketError};
 use super::cursor::{Cursor, Place, Unit};
 use super::fetch::FetchError;
 use super::source::Source;
+use crate::bulk_hash::BulkHasher;
 use crate::limits;
 use crate::not_ready::{self, Cause};
 use crate::store::damage::corrupt;
@@ -259,7 +259,7 @@ impl Remote {
     /// The store does not answer, a piece is missing, or has other bytes.
     pub async fn confirm(&self, segment: &SealedSegment) -> Result<(), FetchError> {
         self.expect_owner(segment).await?;
-        let parts = (Sha256::new(), Vec::new(), segment.body_length);
+        let parts = (BulkHasher::default(), Vec::new(), segment.body_length);
         let read = self.fetch(
             segment,
             Damaged::Refuse,
@@ -273,7 +273,7 @@ impl Remote {
             },
         );
         let (body, footer, _) = read.await?;
-        if body.finalize()[..] == segment.body_sha256.0 && footer == segment.encode_footer() {
+        if body.finish() == segment.body_sha256 && footer == segment.encode_footer() {
             return Ok(());
         }
         let reason = "is not the segment that this node has".to_owned();

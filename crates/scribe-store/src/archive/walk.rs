@@ -12,12 +12,12 @@ use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind};
 use scribe_proof::tree::{Frontier, TreeBuilder};
-use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 
 use super::bucket::{Bucket, BucketError};
 use super::cursor::{Cursor, Place, Unit};
 use super::fetch::{FetchError, Pieces};
+use crate::bulk_hash::BulkHasher;
 use crate::ledger::batch::Batch;
 use crate::ledger::erasures::Erasures;
 use crate::ledger::filter::FullFilter;
@@ -100,7 +100,7 @@ pub(super) struct Seen {
     judge: Option<Arc<Orders>>,
     pub(super) values: ErasedValues,
     /// Of the segment that is read.
-    body: Sha256,
+    body: BulkHasher,
     is_filtered: bool,
 }
 
@@ -119,7 +119,7 @@ impl Seen {
             has_marks: false,
             judge,
             values: ErasedValues::default(),
-            body: Sha256::new(),
+            body: BulkHasher::default(),
             is_filtered: false,
         })
     }
@@ -159,7 +159,7 @@ impl Seen {
     }
 
     fn footer(&mut self, footer: &SealedSegment) -> Result<(), String> {
-        let has_hash = Hash(self.body.finalize_reset().into()) == footer.body_sha256;
+        let has_hash = std::mem::take(&mut self.body).finish() == footer.body_sha256;
         // The second walk checks each record of a filtered segment.
         let is_filtered = std::mem::take(&mut self.is_filtered);
         if !(has_hash || is_filtered) || self.tree.root() != footer.footer.end_root {

@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use scribe_proof::hash::Hash;
-use sha2::{Digest, Sha256};
-
 use super::evicted::read_evicted;
 use super::files::manifest::{ManifestFile, ManifestRecord, Replay};
 use super::options::SealedDamage;
 use super::state::show;
+use crate::bulk_hash::BulkHasher;
 use crate::limits::MIB;
 use crate::pack::file::{open_plain, packed_length};
 use crate::store::error::{IoContext, StoreError};
@@ -225,7 +223,7 @@ fn footer_of_a_newer_release(
 fn body_matches(disk: &dyn Disk, path: &Path, footer: &SealedSegment) -> Result<bool, StoreError> {
     let file = open_plain(disk, path).context("open", path)?;
     let mut scanner = Scanner::new(&file, footer.body_length);
-    let mut sha = Sha256::new();
+    let mut sha = BulkHasher::default();
     let mut at = 0;
     while at < footer.body_length {
         let piece = scanner.bytes(at, MIB).context("read", path)?;
@@ -235,7 +233,7 @@ fn body_matches(disk: &dyn Disk, path: &Path, footer: &SealedSegment) -> Result<
         sha.update(&piece);
         at += piece.len() as u64;
     }
-    if Hash(sha.finalize().into()) == footer.body_sha256 {
+    if sha.finish() == footer.body_sha256 {
         return Ok(true);
     }
     let (mut at, mut last, mut was_filtered) = (SEGMENT_HEADER_LENGTH as u64, None, false);

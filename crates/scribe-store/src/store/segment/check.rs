@@ -6,12 +6,12 @@ use std::sync::Arc;
 use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::index::TreeSize;
 use scribe_proof::tree::TreeBuilder;
-use sha2::{Digest as _, Sha256};
 
 use super::erased::{check_records, is_filtered};
 use super::format::{SealedSegment, SegmentHeader, SparseBuilder, SparseEntry};
 use super::frame::LogId;
 use super::reader::{Expected, Frames, PlacedFrame};
+use crate::bulk_hash::BulkHasher;
 use crate::store::damage::{CheckError, Damage};
 use crate::world::disk::DiskFile;
 
@@ -45,7 +45,7 @@ impl Body {
         }
         frames.expected =
             Some(Expected { index: header.first_log_index, term, chain: header.previous_chain });
-        let mut sha256 = Sha256::new();
+        let mut sha256 = BulkHasher::default();
         sha256.update(&start);
         let mut sparse = SparseBuilder::new(frames.tree_size);
         let (mut last, mut frame_count) = (None, 0);
@@ -57,7 +57,7 @@ impl Body {
             visit(&placed)?;
         }
         let (end_size, sparse) = sparse.finish();
-        Ok(Self { sha256: Hash(sha256.finalize().into()), last, frame_count, end_size, sparse })
+        Ok(Self { sha256: sha256.finish(), last, frame_count, end_size, sparse })
     }
 }
 

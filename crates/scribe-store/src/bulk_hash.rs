@@ -1,0 +1,51 @@
+//! SHA-256 of values and whole segments. `scribe-proof` hashes in plain Rust, which a browser can run. `ring` has assembly,
+//! which is nearly twice as fast on a processor without the SHA extensions of x86.
+
+use ring::digest::{Context, SHA256};
+use scribe_proof::hash::Hash;
+
+/// The hash of bytes that come in parts.
+#[derive(Clone)]
+pub(crate) struct BulkHasher(Context);
+
+impl Default for BulkHasher {
+    fn default() -> Self {
+        Self(Context::new(&SHA256))
+    }
+}
+
+impl std::fmt::Debug for BulkHasher {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("BulkHasher")
+    }
+}
+
+impl BulkHasher {
+    pub(crate) fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    pub(crate) fn finish(self) -> Hash {
+        let mut hash = Hash::default();
+        hash.0.copy_from_slice(self.0.finish().as_ref());
+        hash
+    }
+}
+
+/// The same result as [`scribe_proof::hash::sha256`].
+pub fn bulk_sha256(bytes: &[u8]) -> Hash {
+    let mut hasher = BulkHasher::default();
+    hasher.update(bytes);
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn equals_the_hash_of_the_verifier() {
+        for length in [0, 1, 55, 56, 64, 1_000, 70_000] {
+            let bytes = Vec::from_iter((0..length).map(|at: u32| at.wrapping_mul(31) as u8));
+            assert_eq!(super::bulk_sha256(&bytes), scribe_proof::hash::sha256(&bytes));
+        }
+    }
+}
