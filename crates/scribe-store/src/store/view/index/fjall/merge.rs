@@ -31,6 +31,10 @@ const LEVEL_FACTOR: u64 = 10;
 /// count, and up to so many bytes, new tables of versions wait for others to share that cost.
 const GATHERED_TABLES: Range<usize> = 4..16;
 const GATHERED_BYTES_MAX: u64 = 192 << 20;
+/// Up to so many new tables also wait while their merge would rewrite so many times their bytes. Small segments would
+/// otherwise cost more and more as the ledger grows.
+const SMALL_TABLES_MAX: usize = 64;
+const REWRITE_FACTOR_MAX: u64 = 32;
 /// A search reads each new table. After so many searches, the tables wait no longer.
 pub(super) const SEARCHES_MAX: u64 = if cfg!(test) { 100 } else { 20_000 };
 /// Most new tables that overlap. The database stores their number in one byte, so with 256 it could not open again.
@@ -66,7 +70,7 @@ impl Merger {
                 let fits = |keyspace| is_full(keyspace) || has_room(keyspace, &directory, &options);
                 let step = || -> io::Result<bool> {
                     let changed = fits(&versions) && merge_versions(&versions, &searches)?;
-                    Ok((fits(&remembered) && merge_some(&remembered)?) || changed)
+                    Ok((fits(&remembered) && merge_remembered(&remembered)?) || changed)
                 };
                 let mut goes_on = woken.recv().is_ok();
                 while goes_on {
@@ -141,9 +145,8 @@ fn merge_some(keyspace: &Keyspace) -> io::Result<bool> {
 /// As [`merge_some`], unless the new tables wait for others.
 fn merge_versions(versions: &Keyspace, searches: &AtomicU64) -> io::Result<bool> {
     // Held to the end. Else the database would remove the replaced files under the lock that each search takes.
-    let before = versions.tree.current_version();
-    let level_bytes: Vec<u64> = before.iter_levels().map(|level| level.size()).collect();
-    let new_tables = before.l0().table_count();
+    let _before = versions.tree.current_version();
+    let (new_tables, level_bytes) = sizes_of(versions);
     if gathers(new_tables, &level_bytes, searches.load(Ordering::Relaxed)) {
         return Ok(false);
     }
@@ -154,13 +157,34 @@ fn merge_versions(versions: &Keyspace, searches: &AtomicU64) -> io::Result<bool>
     Ok(changed)
 }
 
+/// As [`merge_some`], unless the new tables are small. Filters answer most searches of them.
+fn merge_remembered(remembered: &Keyspace) -> io::Result<bool> {
+    let (new_tables, level_bytes) = sizes_of(remembered);
+    let waits = are_small(new_tables, &level_bytes) && gathers(new_tables, &level_bytes, 0);
+    Ok(!waits && merge_some(remembered)?)
+}
+
+/// The number of new tables, and the bytes of each level.
+fn sizes_of(keyspace: &Keyspace) -> (usize, Vec<u64>) {
+    let version = keyspace.tree.current_version();
+    (version.l0().table_count(), version.iter_levels().map(|level| level.size()).collect())
+}
+
+/// Whether the new tables are too small for a rewrite of the first level that has tables.
+fn are_small(new_tables: usize, level_bytes: &[u64]) -> bool {
+    let [new_bytes, older @ ..] = level_bytes else { return false };
+    let rewritten = older.iter().find(|bytes| **bytes > 0);
+    (GATHERED_TABLES.start..SMALL_TABLES_MAX).contains(&new_tables)
+        && rewritten.is_some_and(|bytes| bytes / REWRITE_FACTOR_MAX > *new_bytes)
+}
+
 /// Whether merges wait for more new tables. Never while a level is too large: its merges would grow beyond their room.
 fn gathers(new_tables: usize, level_bytes: &[u64], searches: u64) -> bool {
     // The last level has no target, and the database leaves the first ones empty until it needs them.
     let [new_bytes, between @ .., _] = level_bytes else { return false };
     let targets =
         std::iter::successors(Some(FIRST_LEVEL_BYTES), |bytes| bytes.checked_mul(LEVEL_FACTOR));
-    GATHERED_TABLES.contains(&new_tables)
+    (GATHERED_TABLES.contains(&new_tables) || are_small(new_tables, level_bytes))
         && *new_bytes < GATHERED_BYTES_MAX
         && searches < SEARCHES_MAX
         && between
@@ -265,5 +289,14 @@ mod tests {
         assert!(!waits([192, 0, 256, 2_560, 99_999]));
         assert!(!waits([191, 0, 257, 2_560, 99_999]));
         assert!(!waits([191, 0, 256, 2_561, 99_999]));
+    }
+
+    #[test]
+    fn small_tables_wait_longer_before_a_large_level() {
+        let waits = |count, mib: [u64; 3]| gathers(count, &mib.map(|mib| mib << 20), 0);
+        assert!(waits(63, [1, 0, 33]));
+        assert!(!waits(64, [1, 0, 33]));
+        assert!(!waits(16, [1, 0, 32]));
+        assert!(!waits(16, [1, 32, 9_999]));
     }
 }
