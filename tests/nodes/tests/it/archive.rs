@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe_node::node::options::{FollowOptions, NodeOptions, StartError};
 use scribe_node::node::repair::{Trusted, new_keys, trust_checkpoint};
@@ -532,6 +533,33 @@ async fn tile_that_is_lost_before_its_checkpoint_is_sent_again() {
     bucket.replace("checkpoint", first).await.unwrap();
     store.delete(&"tile/0/000".into()).await.unwrap();
     let size = grow(0..1).await;
+    eventually("it is shown", async || check_static_log(&ledger, &bucket).await >= size).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_upload_is_no_problem_and_its_checkpoint_follows() {
+    let slow = Arc::new(ThrottledStore::new(store(), ThrottleConfig::default()));
+    let store: Arc<dyn ObjectStore> = slow.clone();
+    let with_tiles = |archive| ArchiveOptions { tiles: true, interval_ms: 50, ..archive };
+    let ledger =
+        TestLedger::start_with(|options| options.archive = archive(&store).map(with_tiles)).await;
+    let (node, bucket) = (&ledger.node, Bucket::in_store(store));
+    let size = crate::test_ledger::publish(node, "first").await.size;
+    eventually("a checkpoint", async || check_static_log(&ledger, &bucket).await >= size).await;
+    // Longer than anybody waits for the archive.
+    let delay = Duration::from_millis(scribe_store::limits::ARCHIVE_WAIT_MS + 2_000);
+    slow.config_mut(|config| config.wait_put_per_call = delay);
+    ledger.put("second", "value").await;
+    let size = node.publish(node.applied_size()).await.unwrap().size;
+    eventually("it is archived", async || {
+        let status = node.archive_status().unwrap();
+        assert_eq!(status.problem, None);
+        if status.behind_ms > 3_000 {
+            slow.config_mut(|config| config.wait_put_per_call = Duration::ZERO);
+        }
+        status.size >= size
+    })
+    .await;
     eventually("it is shown", async || check_static_log(&ledger, &bucket).await >= size).await;
 }
 

@@ -47,6 +47,8 @@ pub(crate) struct SendTiles {
     /// The size of the last checkpoint that this node has sent.
     shown: TreeSize,
     sent: Option<Sent>,
+    /// A checkpoint that was due before its entries were archived. A newer one might never be, while the upload lags.
+    waiting: Option<Arc<Published>>,
     round_began: Instant,
     checkpoint_due: Instant,
 }
@@ -58,6 +60,7 @@ impl SendTiles {
             archive,
             shown: TreeSize::EMPTY,
             sent: None,
+            waiting: None,
             round_began: Instant::now(),
             // The first checkpoint comes soon: an operator who sets up an archive wants to see it.
             checkpoint_due: Instant::now(),
@@ -78,12 +81,15 @@ impl SendTiles {
             Some(sent) => sent,
             None => mirror.find_sent().await?,
         };
-        if self.round_began < self.checkpoint_due {
-            mirror.send_full(&mut sent, published.size.min(self.archive.size())).await?;
-        } else {
+        let is_due = self.round_began >= self.checkpoint_due;
+        // Entries that are still on their way are no fault of the tiles. The upload reports its own faults, and its lag.
+        if is_due && archiving.wait_archived(published.size).await.is_ok() {
             mirror.show(&mut sent).await?;
             self.shown = published.size;
             self.checkpoint_due = self.round_began + self.interval * INTERVALS;
+        } else {
+            mirror.send_full(&mut sent, published.size.min(self.archive.size())).await?;
+            self.waiting = is_due.then(|| Arc::clone(published));
         }
         self.sent = Some(sent);
         Ok(self.next_round())
@@ -101,12 +107,11 @@ impl Duty<Archiving> for SendTiles {
 
     async fn step(&mut self, archiving: &Archiving) -> Step {
         self.round_began = Instant::now();
+        let published = self.waiting.take().or_else(|| archiving.base.publisher.newest());
         if !matches!(*archiving.base.leadership.borrow(), Leadership::Leading { .. }) {
             self.sent = None;
             *self.archive.public_problem.lock() = None;
-        } else if let Some(published) =
-            archiving.base.publisher.newest().filter(|newest| newest.size > self.shown)
-        {
+        } else if let Some(published) = published.filter(|it| it.size > self.shown) {
             let round = self.round(archiving, &published).await;
             let round =
                 round.map_err(|error| format!("cannot upload tiles or checkpoint: {error}"));
