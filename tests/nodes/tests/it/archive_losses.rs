@@ -152,6 +152,20 @@ async fn gap_stops_eviction_and_no_later_entry_counts_as_archived() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn loss_that_a_read_finds_is_a_gap_without_a_restart() {
+    let (mut ledger, folder, _share) = evicting().await;
+    ledger.restart().await;
+    let node = &ledger.node;
+    eventually("it has listed the archive", async || {
+        scribe_node::internal::archive_bytes(node).is_some()
+    })
+    .await;
+    std::fs::remove_dir_all(folder.join("log/0000000000")).unwrap();
+    node.read_entry(LeafIndex::new(9)).await.unwrap_err();
+    eventually("it notices", async || node.archive_status().unwrap().incomplete).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_fills_a_gap_from_a_member_that_has_the_segment() {
     let store = store();
     let cluster = TestCluster::with(3, |options| {

@@ -70,6 +70,14 @@ impl Archiving {
         ))
     }
 
+    /// How many reports of damage in the archive this node has, from its reads and its scrub.
+    pub(super) fn damage_reports(&self) -> usize {
+        let store = &self.base.store;
+        let damaged = store.damaged_segments();
+        let evicted = damaged.iter().filter(|segment| store.log().is_evicted(segment.number));
+        evicted.count() + self.state.scrub.damaged.lock().len()
+    }
+
     /// Stored and plain bytes of the archive's pieces. Only a leader that has listed them knows.
     pub(crate) fn archive_bytes(&self) -> Option<(u64, u64)> {
         let archive = self.state.archive.as_ref()?;

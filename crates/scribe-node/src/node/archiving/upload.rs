@@ -102,11 +102,13 @@ pub(crate) struct Upload {
     owner: Owner,
     /// This node's role in the last step.
     before: Option<Leadership>,
+    /// [`Archiving::damage_reports`] at the last look.
+    damage_reports: usize,
 }
 
 impl Upload {
     pub(crate) fn new(archive: Arc<Archive>, owner: Owner) -> Upload {
-        Upload { archive, owner, before: None }
+        Upload { archive, owner, before: None, damage_reports: 0 }
     }
 }
 
@@ -115,7 +117,7 @@ impl Duty<Archiving> for Upload {
     const BACKOFF: Backoff = Backoff::new(FIRST_PAUSE, PAUSE_MAX);
 
     async fn step(&mut self, archiving: &Archiving) -> Step {
-        let Upload { archive, owner, before } = self;
+        let Upload { archive, owner, before, damage_reports } = self;
         let (store, consensus) = (&archiving.base.store, &archiving.base.consensus);
         let unreadable = &archiving.state.unreadable;
         let mut leadership = consensus.leadership();
@@ -168,6 +170,11 @@ impl Duty<Archiving> for Upload {
                 Ok(Err(error)) => error,
                 _ => return Ok(Wake::now()),
             },
+            () = more_damage(archiving, damage_reports), if matches!(now, Leadership::Leading { .. }) => {
+                // The damage may be a lost object, after which no entry counts as archived. Only a list shows that.
+                *archive.listed.lock() = None;
+                return Ok(Wake::now());
+            }
             changed = leadership.changed() => return Ok(changed.map_or(Wake::never(), |()| Wake::now())),
         };
         archive.fails(&error);
@@ -187,6 +194,17 @@ impl Duty<Archiving> for Upload {
 
     /// [`Archive::fails`] has logged it, with its hint.
     fn log(_: &str) {}
+}
+
+/// Resolves when this node has found more damage in the archive than `known`, which follows the count.
+async fn more_damage(archiving: &Archiving, known: &mut usize) {
+    loop {
+        tokio::time::sleep(NOTE_INTERVAL).await;
+        let found = archiving.damage_reports();
+        if std::mem::replace(known, found) < found {
+            return;
+        }
+    }
 }
 
 /// Finds where the archive goes on with this log.
