@@ -3,6 +3,9 @@
 use std::io;
 use std::path::Path;
 
+use scribe_proof::index::TreeSize;
+use scribe_proof::leaf::LeafKind;
+
 use super::cursor::Place;
 use crate::store::damage::{CheckError, Damage};
 use crate::store::paths::ARCHIVE_SCRUB_NAME;
@@ -10,7 +13,7 @@ use crate::store::progress;
 use crate::store::segment::check::check_frames;
 use crate::store::segment::erased::may_have_strays;
 use crate::store::segment::format::SealedSegment;
-use crate::store::segment::reader::Frames;
+use crate::store::segment::reader::{Frames, PlacedFrame};
 use crate::store::view::Store;
 
 /// Reads every byte of a segment from the archive, and compares it with this node's record. Then makes what an eviction by an
@@ -25,6 +28,8 @@ pub fn check_archived(store: &Store, segment: &SealedSegment) -> io::Result<()> 
     let name = Place::folder(number);
     let name = Path::new(&name);
     let mut has_strays = false;
+    // Before the read: an erasure that is done meanwhile may replace bytes that were read already.
+    let done = store.with_erasures(|all| all.done()).unwrap_or_default();
     let edge = || view.tree.edge_of(segment);
     let whole = check_frames(
         Frames::of(&file, segment, name),
@@ -33,7 +38,8 @@ pub fn check_archived(store: &Store, segment: &SealedSegment) -> io::Result<()> 
         &edge,
         |placed| {
             has_strays = has_strays || may_have_strays(&placed.frame, placed.tree_size);
-            view.judge_marks(placed)
+            view.judge_marks(placed)?;
+            expect_erased(store, placed, done)
         },
     )?;
     let mut footer = vec![0; (segment.file_length - segment.body_length) as usize];
@@ -52,6 +58,25 @@ pub fn check_archived(store: &Store, segment: &SealedSegment) -> io::Result<()> 
         }
     }
     Ok(())
+}
+
+/// Refuses a frame with a value whose erasure lies below `done`: an older version of its object was put back.
+fn expect_erased(store: &Store, placed: &PlacedFrame, done: TreeSize) -> Result<(), CheckError> {
+    if done == TreeSize::EMPTY {
+        return Ok(());
+    }
+    let Some(batch) = placed.entries()? else { return Ok(()) };
+    placed.for_each_leaf(|slot, index, _, leaf| {
+        let has_value = leaf.kind == LeafKind::Put && batch.opening(slot.into()).is_some();
+        let erased_by = || store.with_erasures(|all| all.erased_by(leaf.key, index)).ok().flatten();
+        if has_value && erased_by().is_some_and(|by| done.contains(by)) {
+            let reason = format!(
+                "the erased value of entry {index} is back, and `scribe archive erase` removes it"
+            );
+            return Err(placed.damage(reason).into());
+        }
+        Ok(())
+    })
 }
 
 /// The segment at which the scrub of the archive continues. Blocks.

@@ -181,6 +181,22 @@ async fn scrub_reports_damage_until_it_is_gone_and_makes_missing_summaries() {
     eventually("the damage is gone", async || problem(&ledger.node).is_empty()).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scrub_reports_an_object_that_was_put_back_with_an_erased_value() {
+    let store = store();
+    let ledger = evicted_ledger(&store).await;
+    let name = "log/0000000001/0000000000".into();
+    let old = store.get(&name).await.unwrap().bytes().await.unwrap();
+    erase(&ledger.node, "key/70").await;
+    store.put(&name, old.into()).await.unwrap();
+    ledger.node.scrub_archive(Duration::from_millis(500));
+    let problem = || ledger.node.archive_status().unwrap().problem.unwrap_or_default();
+    eventually("it finds the value", async || {
+        problem().contains("`scribe archive erase` removes it")
+    })
+    .await;
+}
+
 /// A server before `server` that changes each raw entry.
 async fn changing(server: &TestServer, change: fn(&mut Value)) -> String {
     let real = server.addr;

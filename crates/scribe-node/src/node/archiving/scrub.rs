@@ -17,6 +17,8 @@ use crate::store::damage::is_damage;
 const SHORT_PAUSE: Duration = Duration::from_secs(5);
 /// How often a damaged segment is read again, unless the period is shorter.
 const DAMAGED_PAUSE: Duration = Duration::from_secs(60 * 60);
+/// A shorter round ends too often for the log.
+const LOGGED_PERIOD_MIN: Duration = Duration::from_secs(60);
 
 /// What the scrub has found since the start.
 #[derive(Debug, Default)]
@@ -67,6 +69,9 @@ impl ScrubArchive {
             let number = if next < count { next } else { 0 };
             archiving.scrub_segment(number).await?;
             next = number + 1;
+            if next == count && self.period >= LOGGED_PERIOD_MIN {
+                tracing::info!(segments = count, "the scrub has reached the end of the archive");
+            }
             self.next_at = began + self.period / count;
         }
         self.next = Some(next);
