@@ -1,14 +1,14 @@
 //! Those who read an archive after erasures: its check, a restore, a copy for reading, and `archive erase`.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe_node::node::options::{FollowOptions, NodeOptions};
 use scribe_node::node::repair::{Trusted, new_keys, trust_checkpoint};
 use scribe_node::node::restore::{Carried, LATER_FILE, Until, follow, restore_with_erasures};
-use scribe_node::node::{Node, Order, ReadError, Write};
+use scribe_node::node::{ErasureOrder, Node, Order, ReadError, Write, Writer};
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::archive::cursor::Place;
@@ -409,7 +409,14 @@ async fn leader_without_the_archive_of_a_member_calls_no_erasure_done() {
     let leader = cluster.node(1);
     let (keys, ground) = (Keys::one(b"person"), Ground::Request);
     let what = Order::Erase { keys, indexes: None, ground, below: None, tombstones: false };
-    let index = order(leader, what).await;
+    let wanted = ErasureOrder::new(what, Writer::Operator(1));
+    // Right after a join, the leader may refuse an order.
+    let index = OnceLock::new();
+    eventually("the leader takes the order", async || {
+        leader.order_erasure(wanted.clone()).await.is_ok_and(|it| index.set(it.entries[0]).is_ok())
+    })
+    .await;
+    let index = index.into_inner().unwrap();
     eventually("each member has erased", async || {
         let members = leader.cluster_status().await;
         members.iter().all(|it| it.status.as_ref().is_ok_and(|said| said.erased > index.get()))
