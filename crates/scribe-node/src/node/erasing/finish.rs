@@ -9,17 +9,9 @@ use scribe_store::internal::{CompactErasures as _, SWEEPS, is_sweep_due};
 
 use super::Erasing;
 use super::erase::{BACKOFF, IDLE_PAUSE, first_erasure, text};
-use crate::archive::settings::Settings;
-use crate::cluster::messages::StatusAnswer;
+use super::progress::{LEADER_LACKS_ARCHIVE, has_archive};
 use crate::consensus::Proposal;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
-
-pub(super) const LEADER_LACKS_ARCHIVE: &str =
-    "the leader lacks the setting `archive`, which another member has: give each member the same";
-
-pub(super) fn has_archive(member: &StatusAnswer) -> bool {
-    member.archive_place.is_some_and(|place| place != Settings::NONE.place)
-}
 
 pub(crate) struct FinishErasures;
 

@@ -7,8 +7,8 @@ use scribe_proof::index::LeafIndex;
 use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
-use super::finish::{LEADER_LACKS_ARCHIVE, has_archive};
 use super::{ErasureStats, Finished};
+use crate::archive::settings::Settings;
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::NodeId;
 use crate::ledger::erasures::State;
@@ -16,6 +16,13 @@ use crate::ledger::erasures::State;
 /// The names of the duties whose problems a member reports.
 pub(super) const IN_FILES: &str = "erase in files";
 pub(super) const IN_ARCHIVE: &str = "erase in archive";
+
+pub(super) const LEADER_LACKS_ARCHIVE: &str =
+    "the leader lacks the setting `archive`, which another member has: give each member the same";
+
+pub(super) fn has_archive(member: &StatusAnswer) -> bool {
+    member.archive_place.is_some_and(|place| place != Settings::NONE.place)
+}
 
 /// Who still has the bytes of an erasure.
 #[derive(Debug, Clone, PartialEq, Eq)]
