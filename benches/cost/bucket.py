@@ -1,6 +1,6 @@
 """As much of S3 as a node needs, in memory and on loopback. It counts requests and bytes, and can be slow.
 
-It shares the machine with the program that is measured. With `http.server`, it took as much processor time as a restore.
+It parses HTTP itself: `http.server` would take as much processor time as the program that is measured.
 """
 
 import asyncio
