@@ -17,7 +17,7 @@ import (
 
 var (
 	tokenForm    = regexp.MustCompile(`^scribe_[0-9A-Za-z]{38}$`)
-	tokenAnyForm = regexp.MustCompile(`scribe_[0-9A-Za-z]+`)
+	tokenAnyForm = regexp.MustCompile(`(scribe_)[0-9A-Za-z]+|(eyJ)[\w.-]+`)
 )
 
 // An address is where a node is: https://TOKEN@host:port/#ca=FINGERPRINT, as `scribe access add` prints it.
@@ -33,7 +33,7 @@ func parseAddress(text string) (*address, error) {
 	// Errors of net/url repeat the text, which may hold a token.
 	refused := func(why string) (*address, error) {
 		return nil, invalid("an address is http://host[:port] or https://host[:port], found %q: %s",
-			tokenAnyForm.ReplaceAllString(text, "scribe_…"), why)
+			tokenAnyForm.ReplaceAllString(text, "${1}${2}…"), why)
 	}
 	// A line that was read from a file has an end.
 	parsed, err := url.Parse(strings.TrimSpace(text))

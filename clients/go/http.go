@@ -36,6 +36,8 @@ type client struct {
 	deadline time.Duration
 	// How many entries the ledger has at least. Nothing older is "latest", "now" or a new write.
 	known atomic.Uint64
+	// A token that a node refuses may have been replaced.
+	hasTokenFile bool
 }
 
 // learn notes that the ledger has so many entries.
@@ -58,8 +60,8 @@ const (
 type node struct {
 	url  string
 	http *http.Client
-	// Adds the token. A function does not show it when a value that holds the client is printed.
-	authorize func(http.Header)
+	token tokenSource
+	principal string
 	// The policy names an outside witness, so checkpoints and receipts must wait for it.
 	witnessed bool
 }
@@ -144,6 +146,17 @@ func (c *client) leave(current uint32) {
 
 // open sends a call and returns the answer when it begins.
 func (n *node) open(ctx context.Context, call *call) (*http.Response, *failure) {
+	token := n.token(false)
+	response, failed := n.openWith(ctx, call, token)
+	if failed != nil && hasCode(failed.err, "unauthorized") {
+		if newer := n.token(true); newer != token {
+			return n.openWith(ctx, call, newer)
+		}
+	}
+	return response, failed
+}
+
+func (n *node) openWith(ctx context.Context, call *call, token string) (*http.Response, *failure) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timeout := answerTimeout + time.Duration(len(call.body)>>10)*time.Second/1024
 	timer := time.AfterFunc(timeout, func() { cancel(errSilent) })
@@ -162,7 +175,12 @@ func (n *node) open(ctx context.Context, call *call) (*http.Response, *failure) 
 	}
 	request.Header = call.header.Clone()
 	request.Header.Set("User-Agent", "scribe-go")
-	n.authorize(request.Header)
+	if token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
+	if n.principal != "" {
+		request.Header.Set("Scribe-Principal", n.principal)
+	}
 	if n.witnessed {
 		request.Header.Set("Scribe-Witnessed", "1")
 	}
@@ -286,12 +304,11 @@ func (c *client) read(ctx context.Context, call *call, answer any) error {
 }
 
 // newNodes makes the client's side of each address.
-func newNodes(texts []string, token string) ([]node, error) {
-	// A line from a file has an end.
-	token = strings.TrimSpace(token)
+func newNodes(chosen *settings) ([]node, error) {
+	token := ""
 	var addresses []*address
 	var cas [][]byte
-	for _, text := range texts {
+	for _, text := range chosen.addresses {
 		address, err := parseAddress(text)
 		if err != nil {
 			return nil, err
@@ -304,9 +321,11 @@ func newNodes(texts []string, token string) ([]node, error) {
 			cas = append(cas, address.ca)
 		}
 	}
-	if token != "" && !tokenForm.MatchString(token) {
-		return nil, invalid("a token is `scribe_` and 38 letters and digits; the text given is not")
+	source, err := newTokenSource(chosen, token)
+	if err != nil {
+		return nil, err
 	}
+	token = source(false)
 	var nodes []node
 	for _, address := range addresses {
 		if token != "" && !address.keepsSecrets() {
@@ -321,11 +340,8 @@ func newNodes(texts []string, token string) ([]node, error) {
 				// A redirect could take a write to a server that the program did not name.
 				CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 			},
-			authorize: func(header http.Header) {
-				if token != "" {
-					header.Set("Authorization", "Bearer "+token)
-				}
-			},
+			token: source,
+			principal: chosen.principal,
 		})
 	}
 	return nodes, nil

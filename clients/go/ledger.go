@@ -60,6 +60,8 @@ type settings struct {
 	trusts          int
 	isVKey          bool
 	pinFile, token  string
+	tokenFile       *string
+	principal       string
 	deadline        time.Duration
 }
 
@@ -91,6 +93,12 @@ func Nodes(addresses ...string) Option {
 // Token is sent with each request, instead of the one in the address. It goes to other machines only over https.
 func Token(token string) Option { return func(s *settings) { s.token = token } }
 
+// TokenFile sends the token in this file, such as a platform's JWT. The file is read again each minute, and after a refusal.
+func TokenFile(file string) Option { return func(s *settings) { s.tokenFile = &file } }
+
+// Principal acts as this principal, if the JWT matches several.
+func Principal(name string) Option { return func(s *settings) { s.principal = name } }
+
 // Connect returns a client of the ledger at this address, such as http://127.0.0.1:8001 or the line that `scribe access
 // add` prints. It needs one of [VKey], [Policy] and [FirstUse]. Only FirstUse may send a request.
 func Connect(address string, options ...Option) (*Ledger, error) {
@@ -102,11 +110,11 @@ func Connect(address string, options ...Option) (*Ledger, error) {
 		return nil, invalid("a client needs exactly one of VKey, Policy and FirstUse, found %d; hint: `scribe serve` prints "+
 			"the ledger's public key, ask its operator for it", chosen.trusts)
 	}
-	nodes, err := newNodes(chosen.addresses, chosen.token)
+	nodes, err := newNodes(chosen)
 	if err != nil {
 		return nil, err
 	}
-	ledger := &Ledger{client: &client{nodes: nodes, deadline: chosen.deadline}, pinFile: chosen.pinFile, turn: make(chan struct{}, 1)}
+	ledger := &Ledger{client: &client{nodes: nodes, deadline: chosen.deadline, hasTokenFile: chosen.tokenFile != nil}, pinFile: chosen.pinFile, turn: make(chan struct{}, 1)}
 	if chosen.isVKey {
 		if chosen.trust, err = readVKey(chosen.trust); err != nil {
 			return nil, err

@@ -303,7 +303,8 @@ func (c *client) follow(ctx context.Context, watch *watching, stream *eventStrea
 		before, current := stream.next, c.current.Load()
 		err = stream.read(response, emit)
 		response.Body.Close()
-		if err != errLost {
+		// With a token file, the next connection has a newer token, or is refused.
+		if err != errLost && !(c.hasTokenFile && hasCode(err, "unauthorized")) {
 			return err
 		}
 		if stream.next > before {

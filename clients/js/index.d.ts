@@ -30,8 +30,12 @@ export interface ConnectOptions extends CallOptions {
   pin?: string | Store;
   /** How long failures that may pass are tried again, in milliseconds: 10,000 unless set. */
   deadlineMs?: number;
-  /** A token from `scribe access add`, unless the address has it. */
+  /** A token from `scribe access add`, unless the address has it; or a JWT. */
   token?: string;
+  /** A file with the token, such as a platform's JWT. It is read again each minute, and after a refusal. Not in browsers. */
+  tokenFile?: string | URL;
+  /** The principal to act as, if the JWT matches several. */
+  principal?: string;
 }
 
 /** An older version: by its index, or the one that was current at a tree size or time. */

@@ -4,7 +4,7 @@ import { visible } from './verify.js';
 export { NeedsNewerVersion, VerificationError as VerificationFailed } from './verify.js';
 
 /** Text from a server, safe to show: without control characters, without a token, and not endless. */
-export const show = (text) => visible(String(text).replace(/scribe_\w{38}/g, 'scribe_…')).slice(0, 1000);
+export const show = (text) => visible(String(text).replace(/(scribe_)\w{38}|(eyJ)[\w-]*\.[\w-]*\.[\w-]*/g, '$1$2…')).slice(0, 1000);
 
 class ScribeError extends Error {
   /** Whether the same call may succeed later, as after an outage. Repeat a write with `idempotencyKey`. */

@@ -1,6 +1,7 @@
 // A client for Scribe Ledger: https://github.com/scribe-ledger/scribe-ledger
 import { toBytes } from './bytes.js';
 import { Ledger } from './client.js';
+import { TokenFile } from './credential.js';
 import { exact, InvalidArgument, listOf, VerificationFailed } from './errors.js';
 import { builtin, fileStore } from './files.js';
 import { checkOptions } from './options.js';
@@ -59,8 +60,8 @@ async function loadPin(store, trust) {
 
 /** Connects to a ledger by one address, or those of several nodes. See README.md for the options. */
 export async function connect(addresses, options) {
-  const { vkey, policy, firstUse, pin, deadlineMs = 10_000, token, signal }
-    = checkOptions(options, 'connect', 'connect', ['vkey', 'policy', 'firstUse', 'pin', 'deadlineMs', 'token', 'signal']);
+  const { vkey, policy, firstUse, pin, deadlineMs = 10_000, token, tokenFile, principal, signal }
+    = checkOptions(options, 'connect', 'connect', ['vkey', 'policy', 'firstUse', 'pin', 'deadlineMs', 'token', 'tokenFile', 'principal', 'signal']);
   if ([vkey, policy, firstUse].filter((given) => given !== undefined).length !== 1) {
     throw new InvalidArgument('say whom to trust: exactly one of `vkey`, `policy` and `firstUse`. '
       + 'The ledger\'s operator has the key: `scribe checkpoint --print vkey` prints it, and so does a node when it starts');
@@ -68,11 +69,17 @@ export async function connect(addresses, options) {
   if (!globalThis.crypto?.subtle) {
     throw new InvalidArgument('nothing can be verified here: browsers have WebCrypto only in pages from https:// or localhost');
   }
-  const nodes = [addresses].flat().map((address) => parseAddress(address, token));
+  if (token && tokenFile) throw new InvalidArgument('pass `token` or `tokenFile`, found both');
+  if (principal !== undefined && !(typeof principal === 'string' && /^[!-~]+$/.test(principal))) {
+    throw new InvalidArgument('principal is the name of one principal, found something else');
+  }
+  const file = tokenFile === undefined ? undefined : await new TokenFile(tokenFile).read();
+  const nodes = [addresses].flat().map((address) => parseAddress(address, file?.token ?? token));
   if (!nodes.length) throw new InvalidArgument('an address is needed');
   const shared = nodes.find((node) => node.token)?.token;
   for (const node of nodes) {
     if (keepsSecrets(node.url)) node.token ||= shared;
+    Object.assign(node, { tokenFile: file, principal });
     if (node.ca) node.fetch = pinnedFetch(node.ca);
   }
   const requests = new Requests(nodes, deadlineMs);

@@ -3,7 +3,7 @@ import { InvalidArgument, show } from './errors.js';
 
 /** For each group of calls, the options that change a result. */
 const DECISIVE = {
-  connect: ['vkey', 'policy', 'firstUse', 'pin', 'token', 'ca', 'deadline', 'deadlineMs'],
+  connect: ['vkey', 'policy', 'firstUse', 'pin', 'token', 'tokenFile', 'principal', 'ca', 'deadline', 'deadlineMs'],
   read: ['index', 'at', 'asOf', 'from', 'fromIndex', 'fromTime', 'untilNow', 'prefix', 'start', 'end', 'limit', 'key', 'value', 'signal'],
   find: ['all', 'from', 'fromTime', 'fromIndex', 'since', 'start', 'after', 'until', 'to', 'end', 'before', 'complete', 'proved', 'at', 'asOf', 'limit', 'signal'],
   query: ['filter', 'time', 'timeField', 'from', 'fromTime', 'fromIndex', 'since', 'appendedSince', 'start', 'after', 'until', 'to', 'end', 'before', 'at', 'asOf',

@@ -1,4 +1,5 @@
 // Requests to a ledger's nodes: what an answer means, and when a request is sent again (RETRY-1 to RETRY-4).
+import { checkedToken } from './credential.js';
 import { onAbort } from './ending.js';
 import { InvalidArgument, OutcomeUnknown, parse, Refused, show, UnexpectedAnswer, Unreachable } from './errors.js';
 import { concat } from './verify.js';
@@ -89,9 +90,8 @@ export function parseAddress(text, token) {
   if (!/^https?:$/.test(url.protocol) || url.search || url.password) throw refuse('it has another protocol, a query or a password');
   if (url.hash && !/^#ca=[0-9a-f]{64}$/.test(url.hash)) throw refuse('behind # stands ca= and 64 hexadecimal digits');
   if (ca && url.protocol === 'http:') throw refuse('a CA is for https only');
-  // A line from a file has an end.
-  token = url.username || token && String(token).trim();
-  if (token && !/^scribe_[0-9A-Za-z]{38}$/.test(token)) throw new InvalidArgument('a token is scribe_ and 38 letters and digits; the text given is not');
+  if (url.username && !/^scribe_[0-9A-Za-z]{38}$/.test(url.username)) throw new InvalidArgument('a token is scribe_ and 38 letters and digits; the text given is not');
+  token = url.username || token && String(token).trim() && checkedToken(token);
   if (token && !keepsSecrets(url.origin)) throw refuse('a token is sent over https only');
   return { url: url.origin + url.pathname.replace(/\/+$/, ''), token, ca };
 }
@@ -188,6 +188,11 @@ export class Requests {
     await this.wait(new Promise((done) => timer = setTimeout(done, ms))).catch(() => clearTimeout(timer));
   }
 
+  /** All nodes have the same one, or none. */
+  get tokenFile() {
+    return this.nodes[0].tokenFile;
+  }
+
   get current() {
     return this.#shared.current;
   }
@@ -220,16 +225,22 @@ export class Requests {
 
   async #retry(path, { idempotencyKey, read = (answer) => answer.json(), missing, doubted = DOUBTED, ...request } = {}) {
     const end = Date.now() + this.deadlineMs, doubters = new Set();
-    let rounds = 0, asked = 0, late = this.deadlineMs > 0, unknown = false, appended;
+    let rounds = 0, asked = 0, late = this.deadlineMs > 0, unknown = false, appended, mayRenew = true;
+    const { tokenFile } = this;
     for (;;) {
-      const at = this.current;
+      if (tokenFile?.isDue) await tokenFile.readAgain();
+      const at = this.current, token = tokenFile?.token ?? this.nodes[at].token;
       let failure;
       try {
         if (this.ended) throw new Failure(this.ended, { effect: 'none' });
-        return await this.#attempt(at, path, request, read);
+        return await this.#attempt(at, token, path, request, read);
       } catch (error) {
         if (!(error instanceof Failure)) throw error;
         failure = this.ended && error.error instanceof Unreachable ? new Failure(this.ended, { effect: error.effect }) : error;
+      }
+      if (tokenFile && mayRenew && failure.error.code === 'unauthorized' && await tokenFile.readAgain() !== token) {
+        mayRenew = false;
+        continue;
       }
       if (!idempotencyKey && missing !== 'possible' && isMissing(failure.error)) {
         failure = new Failure(notMissing(failure.error), { retryable: missing === 'soon', elsewhere: missing === 'soon' });
@@ -275,11 +286,12 @@ export class Requests {
     }
   }
 
-  async #attempt(at, path, { method = 'GET', headers, body }, read) {
-    const { url, token, failed, witnessed, fetch = globalThis.fetch } = this.nodes[at];
+  async #attempt(at, token, path, { method = 'GET', headers, body }, read) {
+    const { url, principal, failed, witnessed, fetch = globalThis.fetch } = this.nodes[at];
     const bytes = typeof body === 'function' ? body() : body, abort = new AbortController();
     const timer = setTimeout(() => abort.abort(), 12_000 + 1000 * (bytes?.length ?? 0) / MIB);
     headers = { ...headers, ...token && { authorization: `Bearer ${token}` }, ...failed && { connection: 'close' } };
+    if (principal) headers['scribe-principal'] = principal;
     if (witnessed) headers['scribe-witnessed'] = '1';
     const release = onAbort(this.#signals, () => abort.abort());
     try {

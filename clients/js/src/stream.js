@@ -77,7 +77,9 @@ export async function* follow(watch) {
       }
     } catch (failure) {
       if (!(failure instanceof Failure)) throw failure;
-      if (!failure.retryable) throw failure.error;
+      // The next connection has a newer token, or is refused.
+      const mayRenew = requests.tokenFile && failure.error.code === 'unauthorized';
+      if (!failure.retryable && !mayRenew) throw failure.error;
     }
     if (requests.ended) throw requests.ended;
     requests.leave(at);

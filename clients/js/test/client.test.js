@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, beforeEach, test } from 'node:test';
@@ -78,6 +78,38 @@ test('[TRUST-4] an address holds a token, which no error shows and which travels
   const ledger = await connect(fake.url.replace('//', `//${TOKEN}@`), { vkey: fake.vkey });
   await assert.rejects(ledger.get('a'), (error) => error.detail === 'found Bearer scribe_…');
   assert.equal(fake.requests[0].headers.authorization, `Bearer ${TOKEN}`);
+});
+
+test('[TRUST-7] a token file is read again after a refusal and each minute, and a bad one changes nothing', async (t) => {
+  const tokenFile = join(directory, 'token'), now = Date.now;
+  let accepted = ['eyJ.1.x'], ahead = 0;
+  t.mock.method(Date, 'now', () => now() + ahead);
+  fake.lie = (answer, { headers }) => (accepted.includes(headers.authorization.slice(7)) ? answer : problem(401, 'unauthorized'));
+  writeFileSync(tokenFile, 'eyJ.1.x\n');
+  const ledger = await connect(fake.url, { vkey: fake.vkey, tokenFile, principal: 'shop' });
+  const tokensOfCall = async () => {
+    fake.requests.length = 0;
+    await ledger.checkpoint();
+    return fake.requests.map(({ headers }) => headers.authorization.slice(7));
+  };
+  writeFileSync(tokenFile, 'eyJ.2.x');
+  assert.deepEqual(await tokensOfCall(), ['eyJ.1.x']);
+  assert.equal(fake.requests[0].headers['scribe-principal'], 'shop');
+  accepted = ['eyJ.2.x', 'eyJ.3.x'];
+  assert.deepEqual(await tokensOfCall(), ['eyJ.1.x', 'eyJ.2.x']);
+  for (const text of ['eyJ.3.x', '']) {
+    writeFileSync(tokenFile, text);
+    ahead += 60_000;
+    assert.deepEqual(await tokensOfCall(), ['eyJ.3.x']);
+  }
+  accepted = [];
+  await assert.rejects(tokensOfCall(), (error) => error.code === 'unauthorized');
+  assert.equal(fake.requests.length, 1);
+  for (const wrong of [{ tokenFile }, { tokenFile: 'eyJ.secret.x' }, { token: 'eyJsecret' }, { principal: 'a\nb' }]) {
+    await assert.rejects(connect(fake.url, { vkey: fake.vkey, ...wrong }), (error) => error instanceof InvalidArgument && !/secret/.test(error.message));
+  }
+  writeFileSync(tokenFile, 'eyJ.1.x');
+  await assert.rejects(connect('http://ledger', { vkey: fake.vkey, tokenFile }), /over https only/);
 });
 
 test('[TRUST-5] the largest verified checkpoint is stored before anything is returned, and compared after a restart', async () => {

@@ -222,6 +222,44 @@ def test_addresses() -> None:
         assert "aaaa" not in repr(ledger) + repr(vars(ledger._core)["addresses"])
 
 
+def test_token_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> None:
+    """[TRUST-7] the file is read again after a refusal and each minute, and a bad one changes nothing"""
+    file, accepted, sent = tmp_path / "token", ["eyJ.1.x"], []
+
+    def answer(send: Send) -> Answer:
+        sent.append(send.call.headers["authorization"].removeprefix("Bearer "))
+        assert "eyJ" not in repr(send)
+        return APPENDED if sent[-1] in accepted else problem(401, "unauthorized")
+
+    def tokens_of_call() -> list[str]:
+        sent.clear()
+        network.run(core.send(core_module.get("/"), lambda answer: answer))
+        return sent
+
+    network = Network(monkeypatch, answer)
+    file.write_text("eyJ.1.x\n")
+    core = Core(NODES[:1], KEY, None, None, None, 10.0, token_file=file)
+    file.write_text("eyJ.2.x")
+    assert tokens_of_call() == ["eyJ.1.x"]
+    accepted[:] = ["eyJ.2.x", "eyJ.3.x"]
+    assert tokens_of_call() == ["eyJ.1.x", "eyJ.2.x"]
+    for text in ("eyJ.3.x", ""):
+        file.write_text(text)
+        network.now += 60
+        assert tokens_of_call() == ["eyJ.3.x"]
+    accepted.clear()
+    with pytest.raises(scribe.Refused, match="unauthorized"):
+        tokens_of_call()
+    assert sent == ["eyJ.3.x"]
+    for wrong in ({"token_file": file}, {"token_file": "eyJ.secret.x"}, {"token": "eyJsecret"}, {"principal": "a\nb"}):
+        with pytest.raises(scribe.InvalidArgument) as refused:
+            scribe.connect(NODES[0], vkey=KEY, **wrong)
+        assert "secret" not in str(refused.value)
+    file.write_text("eyJ.1.x")
+    with pytest.raises(scribe.InvalidArgument, match="over https only"):
+        scribe.connect("http://ledger", vkey=KEY, token_file=file)
+
+
 def test_text_of_servers() -> None:
     """[ERROR-3] escaped, and 1,000 characters at most"""
     error = scribe.Refused("a\x1b[2J", 400, "b\u202ec\n" + "d" * 9_999, "e\0")

@@ -49,7 +49,7 @@ pub(crate) use read::Told;
 pub use read::{AnswerRequest, Get, Head, KeysGet, Read, ReceiptRequest, Value, ValueHead};
 pub use read::{HistoryRequest, List, ReadEntries, ReadEntry};
 pub use receipts::ReceiptBatch;
-use renewal::TokenRenewal;
+use renewal::{REFRESH_INTERVAL, TokenRenewal, read_token_file};
 pub use search::{EvidenceParts, Find};
 pub(crate) use stream::OutagePolicy;
 pub use stream::Watch;
@@ -61,7 +61,7 @@ use crate::address::{Address, is_local, proxy_note, trusting, trusting_pem};
 use crate::error::{Error, TransportError, with_causes};
 use crate::retry::{Effect, Failure, RetryPolicy, Safety};
 use crate::token::Token;
-use crate::wire::{HEADER_ERROR, Problem};
+use crate::wire::{HEADER_ERROR, HEADER_PRINCIPAL, Problem};
 
 /// Default limit of an answer read into memory, in bytes: fits a page, and the largest configurable value as JSON.
 pub const ANSWER_LENGTH_MAX: usize = 64 * 1_024 * 1_024;
@@ -97,6 +97,7 @@ struct Inner {
     wants_witnesses: AtomicBool,
     token: Option<Token>,
     renewal: Option<Arc<TokenRenewal>>,
+    principal: Option<HeaderValue>,
     retry: RetryPolicy,
     answer_length_max: usize,
 }
@@ -107,7 +108,9 @@ pub struct ClientBuilder {
     servers: Vec<String>,
     ca_pem: Option<Vec<u8>>,
     token: Option<Token>,
+    token_file: Option<PathBuf>,
     renewal: Option<Arc<TokenRenewal>>,
+    principal: Option<String>,
     socket: Option<PathBuf>,
     http: Option<reqwest::Client>,
     retry: RetryPolicy,
@@ -144,7 +147,34 @@ impl ClientBuilder {
         mut self,
         read: impl Fn() -> Option<Token> + Send + Sync + std::panic::RefUnwindSafe + 'static,
     ) -> ClientBuilder {
-        self.renewal = Some(Arc::new(TokenRenewal::new(read)));
+        self.renewal = Some(Arc::new(TokenRenewal::new(read, None)));
+        self
+    }
+
+    /// As [`renew_token_with`](ClientBuilder::renew_token_with). The client also calls `read` before a request, once a
+    /// minute.
+    #[must_use]
+    pub fn refresh_token_with(
+        mut self,
+        read: impl Fn() -> Option<Token> + Send + Sync + std::panic::RefUnwindSafe + 'static,
+    ) -> ClientBuilder {
+        self.renewal = Some(Arc::new(TokenRenewal::new(read, Some(REFRESH_INTERVAL))));
+        self
+    }
+
+    /// Sends the token in this file, such as the JWT that a platform keeps there. The client reads the file again each
+    /// minute, and after a node has refused the token.
+    #[must_use]
+    pub fn token_file(mut self, path: impl Into<PathBuf>) -> ClientBuilder {
+        let path = path.into();
+        self.token_file = Some(path.clone());
+        self.refresh_token_with(move || read_token_file(&path).ok())
+    }
+
+    /// Acts as this principal, if the JWT matches several.
+    #[must_use]
+    pub fn principal(mut self, name: impl Into<String>) -> ClientBuilder {
+        self.principal = Some(name.into());
         self
     }
 
@@ -181,8 +211,8 @@ impl ClientBuilder {
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] if a URL is missing or not `http[s]://[token@]host[:port][/path][#ca=fingerprint]`, a
-    /// token would go unencrypted to another machine, or the CA certificates cannot be read; [`Error::Transport`] if
-    /// the HTTP client cannot be made.
+    /// token would go unencrypted to another machine, or the CA certificates or the token file cannot be read;
+    /// [`Error::Transport`] if the HTTP client cannot be made.
     pub fn build(self) -> Result<Client, Error> {
         let servers = self
             .servers
@@ -193,7 +223,22 @@ impl ClientBuilder {
             let text = "a client needs the URL of at least one node, found none";
             return Err(Error::InvalidArgument(text.to_owned()));
         }
-        let token = self.token.or_else(|| servers.iter().find_map(|server| server.token.clone()));
+        let in_file = self.token_file.map(|path| {
+            read_token_file(&path).map_err(|error| {
+                // The path may be a token in the wrong place.
+                let path = crate::token::without_tokens(&path.display().to_string());
+                Error::InvalidArgument(format!("cannot read the token in `{path}`: {error}"))
+            })
+        });
+        let principal = self.principal.map(|name| {
+            HeaderValue::try_from(&name).map_err(|_| {
+                Error::InvalidArgument(format!(
+                    "a principal's name has letters, digits and - _ ., found {name:?}"
+                ))
+            })
+        });
+        let token = in_file.transpose()?.or(self.token);
+        let token = token.or_else(|| servers.iter().find_map(|server| server.token.clone()));
         if token.is_some()
             && self.socket.is_none()
             && let Some(open) = servers.iter().find(|server| !server.keeps_secrets())
@@ -233,6 +278,7 @@ impl ClientBuilder {
                 // Only a client with a token has checked that its connections keep secrets.
                 renewal: self.renewal.filter(|_| token.is_some()),
                 token,
+                principal: principal.transpose()?,
                 retry: self.retry,
                 answer_length_max: self.answer_length_max,
             }),
@@ -324,7 +370,9 @@ impl Client {
             servers: urls.into_iter().map(Into::into).collect(),
             ca_pem: None,
             token: None,
+            token_file: None,
             renewal: None,
+            principal: None,
             socket: None,
             http: None,
             retry: RetryPolicy::default(),
@@ -372,6 +420,9 @@ impl Client {
         let mut request = http.request(call.method.clone(), url);
         if let Some(token) = self.renewed_token().as_ref().or(self.token()) {
             request = request.bearer_auth(token.reveal());
+        }
+        if let Some(name) = &self.inner.principal {
+            request = request.header(HEADER_PRINCIPAL, name);
         }
         if self.wants_witnesses() {
             request = request.header("scribe-witnessed", "1");

@@ -6,6 +6,8 @@
 //!
 //! The fixed beginning and the checksum let scanners find a token that was published by mistake. The ledger keeps only
 //! [`Token::hash`]. The random part has 190 bits, so its hash says nothing about it.
+//!
+//! A JWT of an issuer that the ledger knows is a token, too: [`Token::find_in`] reads both kinds.
 
 use std::fmt;
 use std::str::FromStr;
@@ -29,7 +31,36 @@ pub struct Token(String);
 #[error("a token is `scribe_` and 38 letters and digits, the last 6 a checksum; this text is not")]
 pub struct TokenError;
 
+/// The text has no token of either kind. The error does not repeat it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "a token is a JWT, or `scribe_` and 38 letters and digits, the last 6 a checksum; this text is not"
+)]
+#[non_exhaustive]
+pub struct NoToken;
+
+/// `{"` and a letter in base64, as each JWT begins in practice.
+const JWT_START: &str = "eyJ";
+
+fn is_in_jwt(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.')
+}
+
 impl Token {
+    /// The token in a text, such as that of a file: a JWT, or a token of `scribe access`. The text may also be a whole
+    /// `Authorization` header, or the line of `scribe access add --url`. Only a node verifies a JWT.
+    ///
+    /// # Errors
+    /// The text has neither.
+    pub fn find_in(text: &str) -> Result<Token, NoToken> {
+        let last = text.split_whitespace().next_back().unwrap_or_default();
+        if last.starts_with('e') && last.chars().all(is_in_jwt) && last.split('.').count() == 3 {
+            return Ok(Token(last.to_owned()));
+        }
+        let from = text.find(PREFIX).ok_or(NoToken)?;
+        text.get(from..from + TOKEN_LENGTH).and_then(|text| text.parse().ok()).ok_or(NoToken)
+    }
+
     /// Makes a token from random bytes, which must come from a cryptographic source. `None` if too many of them were
     /// unusable: then call again with others. 64 bytes are enough nearly always.
     #[must_use]
@@ -54,10 +85,7 @@ impl Token {
     /// The hash under which the ledger knows the token: SHA-256 of `scribe/t1`, a line feed and the token.
     #[must_use]
     pub fn hash(&self) -> Hash {
-        let mut bytes = [0; 10 + TOKEN_LENGTH];
-        bytes[..10].copy_from_slice(b"scribe/t1\n");
-        bytes[10..].copy_from_slice(self.0.as_bytes());
-        sha256(&bytes)
+        sha256(&[b"scribe/t1\n", self.0.as_bytes()].concat())
     }
 }
 
@@ -88,15 +116,18 @@ impl fmt::Debug for Token {
 /// A text for messages, without the tokens in it.
 #[must_use]
 pub fn without_tokens(text: &str) -> String {
-    let mut parts = text.split(PREFIX);
-    let mut shown = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let end = part.find(|letter: char| !letter.is_ascii_alphanumeric()).unwrap_or(part.len());
-        shown.push_str(PREFIX);
-        shown.push('…');
-        shown.push_str(&part[end..]);
+    let text = cut_after(text, JWT_START, is_in_jwt);
+    cut_after(&text, PREFIX, |letter| letter.is_ascii_alphanumeric())
+}
+
+/// Replaces the letters after each `start` by an ellipsis.
+fn cut_after(mut text: &str, start: &str, is_secret: fn(char) -> bool) -> String {
+    let mut shown = String::new();
+    while let Some((before, rest)) = text.split_once(start) {
+        shown.extend([before, start, "…"]);
+        text = rest.trim_start_matches(is_secret);
     }
-    shown
+    shown + text
 }
 
 fn digit(number: u32) -> char {
@@ -137,5 +168,23 @@ mod tests {
             assert_eq!(wrong.parse::<Token>(), Err(TokenError));
         }
         assert_eq!(Token::from_random(&[255; 64]), None);
+    }
+
+    #[test]
+    fn both_kinds_are_found_in_a_text_and_hidden_in_a_message() {
+        let own = Token::from_random(&[7; 64]).unwrap();
+        for token in [own.reveal(), "eyJhbGc.eyJscribe_x-y.c2ln"] {
+            for text in [format!("{token}\r\n"), format!("Authorization: Bearer {token}")] {
+                assert_eq!(Token::find_in(&text).unwrap().reveal(), token);
+            }
+            let shown = without_tokens(&format!("https://{token}@node/"));
+            assert!(
+                ["https://scribe_…@node/", "https://eyJ…@node/"].contains(&shown.as_str()),
+                "{shown}"
+            );
+        }
+        for wrong in ["", "opaque", "eyJ.two", "eyJ.a.b.c.d", "scribe_short"] {
+            assert_eq!(Token::find_in(wrong), Err(NoToken));
+        }
     }
 }

@@ -21,6 +21,7 @@ mod proof;
 mod query;
 pub mod receipts;
 mod search;
+mod sign_in;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -65,6 +66,11 @@ pub use query::{
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 pub use search::{
     FindChart, FindPage, FoundEntry, HEADER_NEXT, IndexList, IndexRequest, IndexView, Unsearched,
+};
+pub use sign_in::{
+    AccessLogEntryWithSignIn, AccessLogWithSignIn, AccessSelfWithIdentity, HEADER_PRINCIPAL,
+    Identity, Issuer, OwnIdentity, SIGN_IN_VERSION, SignInChange, SignInProvider, SignInProviders,
+    SignInRecord, SignInRequest, SignInRules,
 };
 pub use stream::{
     MEDIA_JSON, STREAM_BODY_LENGTH_MAX, StreamAppended, StreamGap, event_content_type,

@@ -39,6 +39,88 @@ pub mod stream {
     }
 }
 
+/// JWTs as credentials, their issuers, and recorded reads.
+pub mod sign_in {
+    use std::sync::Arc;
+
+    use futures::future::BoxFuture;
+    use scribe_client::wire::{
+        AccessChanged, AccessLogEntryWithSignIn, AccessRequest, SignInProvider, SignInRequest,
+        SignInRules,
+    };
+    pub use scribe_store::internal::sign_in::{Jwt, JwtRefusal, RefusalCause, SignedIn};
+
+    use crate::access::rules::Rules;
+    pub use crate::node::access::reads::ReadRequest;
+    pub use crate::node::access::sign_in::SignInError;
+    use crate::node::{AccessError, AdmitError, AppendError, Node, Purpose, ReadError};
+
+    /// Rules that are current enough for the purpose, and whether a refusal by them is final.
+    pub async fn rules_for(
+        node: &Node,
+        purpose: Purpose,
+    ) -> Result<(Arc<Rules>, bool), AdmitError> {
+        node.inner.access.rules_for(purpose).await
+    }
+
+    /// Verifies a JWT by these rules, and with the keys that the node has. `chosen` names a principal.
+    ///
+    /// # Errors
+    /// Newer rules or keys may say otherwise: see [`verify_afresh`].
+    pub fn verify(
+        node: &Node,
+        rules: &Rules,
+        jwt: &Jwt,
+        chosen: Option<&str>,
+    ) -> Result<SignedIn, JwtRefusal> {
+        node.inner.access.sign_in(rules, jwt, chosen)
+    }
+
+    /// As [`verify`], after a question to the leader, and perhaps to the issuer. Also returns the current rules.
+    pub fn verify_afresh<'a>(
+        node: &'a Node,
+        jwt: &'a Jwt,
+        chosen: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(Arc<Rules>, SignedIn), SignInError>> {
+        Box::pin(node.inner.access.sign_in_afresh(jwt, chosen))
+    }
+
+    /// Returns when the ledger has a record of this read.
+    pub fn record_read<'a>(
+        node: &'a Node,
+        reader: &'a SignedIn,
+        request: &'a ReadRequest,
+    ) -> BoxFuture<'a, Result<(), AppendError>> {
+        Box::pin(node.inner.access.record_read(reader, request))
+    }
+
+    /// As [`Node::change_access`], with changes of issuers and identities.
+    pub fn change(
+        node: &Node,
+        request: SignInRequest,
+        uid: u32,
+    ) -> BoxFuture<'_, Result<AccessChanged, AccessError>> {
+        let SignInRequest { if_epoch, changes, sign_in, .. } = request;
+        let request = AccessRequest { if_epoch, changes, keep_open: false };
+        Box::pin(node.inner.access.change_access(request, sign_in, uid))
+    }
+
+    /// The issuers and identities after the applied entries. It waits for this node's first fetch of each issuer's keys.
+    pub fn rules(node: &Node) -> BoxFuture<'_, Result<SignInRules, ReadError>> {
+        Box::pin(node.inner.access.sign_in_rules())
+    }
+
+    /// Where the console can sign in. It waits likewise.
+    pub fn providers(node: &Node) -> BoxFuture<'_, Result<Vec<SignInProvider>, ReadError>> {
+        Box::pin(node.inner.access.sign_in_providers())
+    }
+
+    /// As [`Node::access_log`], with the changes of issuers and identities.
+    pub fn log(node: &Node) -> BoxFuture<'_, Result<Vec<AccessLogEntryWithSignIn>, ReadError>> {
+        Box::pin(node.inner.access.access_log())
+    }
+}
+
 /// Idempotency keys that are derived from values.
 pub mod derived {
     pub use crate::sequencer::derived::{import_line, import_line_after, import_mark};

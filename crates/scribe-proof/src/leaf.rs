@@ -33,6 +33,8 @@ pub const LEAF_VERSION: u8 = 1;
 pub const INDEX_SUBTYPE: u16 = 8;
 /// The subtype of an [index state](crate::field_index::IndexState), likewise.
 pub const INDEX_STATE_SUBTYPE: u16 = 9;
+/// The subtype of a system leaf that changes issuers of JWTs, or identities, likewise.
+pub const SIGN_IN_SUBTYPE: u16 = 10;
 
 /// Bytes before the key length.
 const FIXED_LENGTH: usize = 56;
@@ -425,7 +427,7 @@ impl<'a> Leaf<'a> {
                 1
             }
             LeafKind::System => {
-                if !(1..=INDEX_STATE_SUBTYPE).contains(&self.subtype) {
+                if !(1..=SIGN_IN_SUBTYPE).contains(&self.subtype) {
                     return Err(self.unknown_subtype());
                 }
                 if self.commitment != Hash::default() {

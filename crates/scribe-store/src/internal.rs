@@ -51,6 +51,21 @@ pub const SWEEPS: Feature<'static> = Feature::new("a sweep", FormatLevel::SWEEPS
 /// Files and pieces in zstd blocks.
 pub const PACKING: Feature<'static> = Feature::new("packing", FormatLevel::PACKING);
 
+/// JWTs, their issuers, and the entries that change the rules of access.
+pub mod sign_in {
+    pub use crate::access::changes::{
+        InvalidChange, changes_rules, check_changes, encode_sign_in, fold_entry, is_safe_url,
+        issuers_of, parse_sign_in, sign_in_rules, subtype_of,
+    };
+    pub use crate::access::jwk::{Jwk, KEY_SET_LENGTH_MAX, KeySetError, parse_key_set};
+    pub use crate::access::jwt::{JWT_LENGTH_MAX, Jwt, JwtError};
+    pub use crate::access::sign_in::{JwtRefusal, RefusalCause, SignedIn, sign_in};
+    use crate::ledger::level::{Feature, FormatLevel};
+
+    /// Sign-in entries.
+    pub const FEATURE: Feature<'static> = Feature::new("an issuer of JWTs", FormatLevel::SIGN_IN);
+}
+
 /// The size at which this log seals a segment. A test ledger has its own.
 pub fn segment_bytes_max(log: &Log) -> u64 {
     log.segment_bytes_max()

@@ -45,6 +45,7 @@
 mod aliases;
 pub mod cli;
 mod events;
+mod forwarding;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;

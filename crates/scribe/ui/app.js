@@ -1,6 +1,7 @@
 // The console: reads the address, shows its page, and keeps what all pages need.
-import { count, date, getHashes, html, isStaff, json, learnRights, link, me, note, nothing, problem, remember, render, sleep, trust } from
-  "./lib/common.js";
+import { button, count, date, getHashes, html, isStaff, json, learnRights, link, me, note, nothing, problem, remember, render, sleep, token, trust,
+  visible } from "./lib/common.js";
+import { claimsOf, finishSignIn, session, signInAgain, signOut, takeLink } from "./lib/sign-in.js";
 import { Access } from "./pages/access.js";
 import { Append } from "./pages/append.js";
 import { Cluster } from "./pages/cluster.js";
@@ -20,6 +21,7 @@ const PAGES = {
   cluster: Cluster, access: Access, erasures: Erasures,
 };
 const MENU = ["Search", "Keys", "Entries", "Live", "Ledger", "Cluster", "Access"];
+const CUSTOMER_MENU = ["Search", "Keys", "Live", "Ledger"];
 const BELOW = { key: "keys", append: "keys", entry: "entries", erasures: "entries" };
 const EVERY = 1000;
 
@@ -39,10 +41,18 @@ const app = {
       const ledger = await getHashes("v1/ledger");
       await learnRights(ledger.origin);
       Object.assign(app, { ledger, error: null });
+      if (me.identity && !session.get().wasAccepted) session.set({ ...session.get(), wasAccepted: true });
       // The first answer, or another ledger took this one's place, or the last comparison got no answer.
       if (trust.origin !== app.ledger.origin || trust.state === "uncompared") remember(app.ledger);
     } catch (error) {
+      if (error.status === 401 && !error.principals && await signInAgain()) await new Promise(() => {});
       app.error = error;
+      // The page's scans and its watch end with the token.
+      if (app.refused) {
+        app.page?.close();
+        app.page = app.route = null;
+        gate.open();
+      }
     }
     app.refresh();
   },
@@ -55,7 +65,9 @@ const app = {
     else location.hash = address;
   },
   async open() {
-    if (app.refused) return gate.open();
+    // Nothing of the customer before stays in the page.
+    if (takeLink()) return location.reload();
+    if (app.refused) return;
     const [, name, text, search] = /^#?\/?([^/?]*)\/?([^?]*)\??(.*)$/.exec(location.hash);
     const route = { name, text: decode(text), query: new URLSearchParams(search) };
     if (!Object.hasOwn(PAGES, name)) {
@@ -96,15 +108,22 @@ function decode(text) {
   }
 }
 
-function head({ ledger, route }) {
+/** Who is signed in. */
+function reader() {
+  const { customer, sub, records_reads: recordsReads } = me.identity, { email, preferred_username: login } = claimsOf(token.get());
+  return html`<p class="reader">${customer ? html`Log of <b>${customer}</b>` : html`<a href="#/access">${visible(String(email ?? login ?? sub ?? me.rights.name))}</a>`}
+    ${recordsReads ? "· your reads are recorded" : nothing} ${button("Sign out", signOut)}</p>`;
+}
+function head({ ledger, route, refused }) {
   const current = BELOW[route?.name] ?? route?.name;
+  const menu = refused ? [] : me.identity?.customer ? CUSTOMER_MENU : MENU.filter((word) => word !== "Cluster" || me.rights.status);
   return html`<header><a class="brand" href="#/"><b>Scribe Ledger</b> <span>${ledger?.origin}</span></a>
-    <nav aria-label="Pages">${MENU.filter((word) => word !== "Cluster" || me.rights.status).map((word) => html`<a href="#/${word.toLowerCase()}"
+    <nav aria-label="Pages">${menu.map((word) => html`<a href="#/${word.toLowerCase()}"
       aria-current=${word.toLowerCase() === current ? "page" : nothing}>${word}</a>`)}</nav>
-    ${ledger && isStaff() ? html`<ol class="counters" aria-label="How far the ledger is"><li>appended <b>${count(ledger.tree_size)}</b></li>
+    ${ledger && !refused && isStaff() ? html`<ol class="counters" aria-label="How far the ledger is"><li>appended <b>${count(ledger.tree_size)}</b></li>
       <li>published <b>${count(ledger.published_size)}</b></li>
       ${ledger.archived_size === null ? nothing : html`<li>archived <b>${count(ledger.archived_size)}</b></li>`}</ol>`
-        : nothing}</header>`;
+        : nothing}${me.identity && !refused ? reader() : nothing}</header>`;
 }
 function warnings(page) {
   return html`${link.away ? note("bad", "The node does not answer.", "This page goes on by itself when it does.")
@@ -129,6 +148,8 @@ link.changed = () => {
   if (!link.away && app.route) app.page.open(app.route);
 };
 trust.changed = me.changed = app.refresh;
+await finishSignIn();
+takeLink();
 await app.load();
 if (app.error?.status && !app.error.code) {
   // No node: the ledger may lie beside this page as files.

@@ -28,7 +28,7 @@ class Address:
         """The error does not repeat a token."""
 
         def refuse(why: str) -> InvalidArgument:
-            shown = visible(re.sub("scribe_[0-9A-Za-z]+", "scribe_…", str(text)))
+            shown = visible(re.sub(r"(scribe_)[0-9A-Za-z]+|(eyJ)[\w.-]+", r"\1\2…", str(text)))
             return InvalidArgument(f"a node's address is http://host:port or https://host:port, found {shown!r}: {why}")
 
         try:

@@ -71,9 +71,11 @@ def connect_async(
     pin: File | None = None,
     deadline: float = 10.0,
     token: str | None = None,
+    token_file: str | os.PathLike[str] | None = None,
+    principal: str | None = None,
 ) -> AsyncLedger:
     """As `connect`, for asyncio: `async with connect_async(…) as ledger`."""
-    return AsyncLedger(Core(addresses, vkey, policy, first_use, pin, deadline, token))
+    return AsyncLedger(Core(addresses, vkey, policy, first_use, pin, deadline, token, token_file, principal))
 
 
 class AsyncLedger:

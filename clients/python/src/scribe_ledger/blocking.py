@@ -74,6 +74,8 @@ def connect(
     pin: File | None = None,
     deadline: float = 10.0,
     token: str | None = None,
+    token_file: str | os.PathLike[str] | None = None,
+    principal: str | None = None,
 ) -> Ledger:
     """A client of the ledger at these addresses: one node, or several of a cluster.
 
@@ -83,8 +85,11 @@ def connect(
 
     `pin`: a file that keeps the largest checkpoint that was verified, so that the ledger cannot show another history
     after a restart. `deadline`: for how many seconds a call is tried again. `token`: instead of one in an address.
+
+    `token_file`: a file with the token, such as a platform's JWT. It is read again each minute, and after a refusal.
+    `principal`: the one to act as, if the JWT matches several.
     """
-    ledger = Ledger(Core(addresses, vkey, policy, first_use, pin, deadline, token))
+    ledger = Ledger(Core(addresses, vkey, policy, first_use, pin, deadline, token, token_file, principal))
     ledger._run(ledger._core.trust())
     return ledger
 

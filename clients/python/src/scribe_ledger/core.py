@@ -14,6 +14,7 @@ import re
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Sequence
+from dataclasses import replace as with_fields
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, TypeVar
@@ -41,6 +42,7 @@ from .answers import (
     to_json,
     unverified,
 )
+from .credential import TokenFile, checked_principal, checked_token
 from .entries import (
     Checkpoint,
     Included,
@@ -103,6 +105,8 @@ class Core:
         pin: Any,
         deadline: float,
         token: str | None = None,
+        token_file: str | os.PathLike[str] | None = None,
+        principal: str | None = None,
     ) -> None:
         given = [trust for trust in (vkey, policy, first_use) if trust is not None]
         if len(given) != 1:
@@ -116,12 +120,16 @@ class Core:
             raise InvalidArgument("pass the address of at least one node, such as http://127.0.0.1:8001")
         self.addresses = [Address.parse(text) for text in texts]
         self.token = next((address.token for address in self.addresses if address.token), None)
+        if token is not None and token_file is not None:
+            raise InvalidArgument("pass token or token_file, found both")
         if token is not None:
-            self.token = token.strip()  # a line from a file has an end
-            if not re.fullmatch("scribe_[0-9A-Za-z]{38}", self.token):
-                raise InvalidArgument("a token is scribe_ and 38 letters and digits; the text given is not")
+            self.token = checked_token(token)
+        self._token_file = None if token_file is None else TokenFile(token_file)
+        if self._token_file:
+            self.token = None
+        self.principal = None if principal is None else checked_principal(principal)
         for address in self.addresses:
-            if self.token and not address.keeps_secrets():
+            if (self.token or self._token_file) and not address.keeps_secrets():
                 raise InvalidArgument(f"a token goes to another machine over https only, found {visible(address.url)}")
         self.deadline = deadline
         self._current = 0
@@ -155,9 +163,15 @@ class Core:
         asked = rounds = 0
         unknown, appended, nodes = False, None, len(self.addresses)
         doubters: set[int] = set()
+        file, token, may_renew = self._token_file, "", True
         while True:
+            if file and file.is_due():
+                yield Run(file.read_again)
             server = self._current
             request = call if isinstance(call, Call) else call()
+            if file:
+                token = file.token
+                request = with_fields(request, headers={**request.headers, "authorization": f"Bearer {token}"})
             timeout = ATTEMPT_TIMEOUT + len(request.body or b"") / 2**20
             reply = yield Send(server, request, timeout, self._generations[server])
             try:
@@ -166,6 +180,11 @@ class Core:
                 failure = found
             except UnexpectedAnswer as error:
                 failure = Failure(error, Verdict(False, False, "unknown"))
+            if file and may_renew and self._may_be_renewed(failure.error):
+                yield Run(file.read_again)
+                if file.token != token:
+                    may_renew = False
+                    continue
             verdict = failure.verdict
             if verdict.elsewhere:
                 self._leave(server)
@@ -204,6 +223,10 @@ class Core:
                 raise OutcomeUnknown(key, failure.error)
             failure.error._may_pass = verdict.retryable
             raise failure.error
+
+    def _may_be_renewed(self, error: ScribeError) -> bool:
+        """Whether a node has refused a token that the file may have replaced."""
+        return self._token_file is not None and isinstance(error, Refused) and error.code == "unauthorized"
 
     def _leave(self, server: int) -> None:
         """Moves on to the next node. Of several requests that failed here, the first does.
@@ -640,6 +663,8 @@ class Core:
                         signed = yield from self.read_checkpoint()
                         yield from self._account(watch.next_index, int(min(end, max(signed.size, known))))
                     return
+                if error and self._may_be_renewed(error):  # the next connection has a newer token, or is refused
+                    break
                 # A node that stops, or has lost the majority, says so: another one goes on.
                 if isinstance(error, Refused) and not judge(error.status, error.code, error.from_node).retryable:
                     raise error

@@ -16,7 +16,7 @@ PROBLEM_MAX = 64 * 1024
 class Call:
     method: str
     target: str
-    headers: Mapping[str, str] = field(default_factory=dict)
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)
     body: bytes | None = None
     limit: int = ANSWER_MAX
     stream: bool = False

@@ -29,6 +29,8 @@ def new_client(kind: Callable[..., C], core: Core, server: int, verify: ssl.SSLC
     headers = {"accept-encoding": "identity", "user-agent": "scribe-ledger-python"}
     if core.token:
         headers["authorization"] = f"Bearer {core.token}"
+    if core.principal:
+        headers["scribe-principal"] = core.principal
     if core.wants_witnesses:
         headers["scribe-witnessed"] = "1"
     # No proxy reaches this machine, or has a certificate of the CA with the fingerprint.

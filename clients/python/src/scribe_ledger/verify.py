@@ -287,7 +287,7 @@ def parse_leaf(leaf: bytes) -> Leaf | None:
     check(len(leaf) >= body_at, "the leaf is cut short")
     key, author, body = leaf[58 : author_at - 1], leaf[author_at : body_at - 2], leaf[body_at:]
     check(len(body) == int.from_bytes(leaf[body_at - 2 : body_at], "big"), "the leaf is cut short, or more follows it")
-    if subtype not in (range(1, 10) if kind == 3 else (0,)):
+    if subtype not in (range(1, 11) if kind == 3 else (0,)):
         return None
     rules = commitment == bytes(32) if kind == 3 else not body and key
     check(rules and len(key) <= 1024 and len(author) <= 64 and position < length, "the leaf breaks a rule")

@@ -5,10 +5,10 @@
 //! is of a later format, the observer needs a newer version. A wrong root stays a forgery in every format.
 
 use scribe_client::Client;
-use scribe_client::wire::ACCESS_VERSION;
+use scribe_client::wire::{ACCESS_VERSION, SIGN_IN_VERSION};
 use scribe_proof::erasure::{Erasure, ErasureError};
 use scribe_proof::field_index::{Declaration, IndexError, IndexState};
-use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, SystemKind};
+use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, SIGN_IN_SUBTYPE, SystemKind};
 use scribe_proof::order::{State, StateError};
 use scribe_proof::tree::Frontier;
 use scribe_proof::{Checkpoint, Leaf, LeafIndex, TreeSize, leaf_hash};
@@ -119,6 +119,11 @@ pub(crate) fn unknown_body(leaf: &Leaf<'_>) -> Option<String> {
     };
     if let Some(IndexError::UnknownVersion(version)) = of_index {
         return Some(format!("it is about a field index, in version {version}"));
+    }
+    if leaf.subtype == SIGN_IN_SUBTYPE {
+        let Versioned { version } = serde_json::from_slice(leaf.body).ok()?;
+        return (version > SIGN_IN_VERSION)
+            .then(|| format!("it changes issuers or identities, in version {version}"));
     }
     match leaf.system_kind()? {
         SystemKind::State => match State::parse(leaf.body, LeafIndex::FIRST) {

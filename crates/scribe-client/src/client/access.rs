@@ -5,7 +5,10 @@ use reqwest::Method;
 use super::{Call, Client};
 use crate::error::Error;
 use crate::retry::Safety;
-use crate::wire::{Access, AccessChanged, AccessLog, AccessRequest, AccessSelf};
+use crate::wire::{
+    Access, AccessChanged, AccessLog, AccessLogWithSignIn, AccessRequest, AccessSelf,
+    AccessSelfWithIdentity, SignInRequest, SignInRules,
+};
 
 impl Client {
     /// Asks who may do what.
@@ -33,6 +36,40 @@ impl Client {
     /// See [`Error`].
     pub async fn access_log(&self) -> Result<AccessLog, Error> {
         self.call_json(&Call::get("/v1/access/log"), Safety::Read).await
+    }
+
+    /// As [`Client::access_log`], with the changes of issuers and identities.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn access_log_with_sign_in(&self) -> Result<AccessLogWithSignIn, Error> {
+        self.call_json(&Call::get("/v1/access/log"), Safety::Read).await
+    }
+
+    /// Asks for the issuers of JWTs, and the identities of each principal.
+    ///
+    /// # Errors
+    /// See [`Error`]. The code is `no_such_path` if the node is too old.
+    pub async fn sign_in_rules(&self) -> Result<SignInRules, Error> {
+        self.call_json(&Call::get("/v1/access/issuers"), Safety::Read).await
+    }
+
+    /// As [`Client::change_access`], and changes issuers and identities in the same transaction.
+    ///
+    /// # Errors
+    /// As [`Client::change_access`].
+    pub async fn change_sign_in(&self, request: &SignInRequest) -> Result<AccessChanged, Error> {
+        let mut call = Call::new(Method::POST, "/v1/access/issuers");
+        call.json(request)?;
+        self.call_json(&call, Safety::Write(None)).await
+    }
+
+    /// As [`Client::access_self`], and whom this client's JWT names.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn access_self_with_identity(&self) -> Result<AccessSelfWithIdentity, Error> {
+        self.call_json(&Call::get("/v1/access/self"), Safety::Read).await
     }
 
     /// Asks what this client's token may do.

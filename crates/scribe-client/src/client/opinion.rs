@@ -2,6 +2,7 @@
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use scribe_proof::TilePath;
@@ -18,33 +19,41 @@ impl Client {
         &self,
         call: &Call,
         safety: Safety<'_>,
-        mut attempt: impl FnMut() -> F,
+        attempt: impl FnMut() -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Failure>>,
     {
         let (policy, nodes) = (&self.inner.retry, self.inner.servers.len());
         let mut doubters = Vec::new();
-        let mut may_renew = true;
-        loop {
+        // The node that was asked last. Other calls may move on before its answer is here.
+        let asked = AtomicUsize::new(0);
+        let attempt = Mutex::new(attempt);
+        let begin = || {
+            asked.store(self.inner.current.load(Relaxed), Relaxed);
+            attempt.lock().unwrap_or_else(PoisonError::into_inner)()
+        };
+        // Within one attempt, so that a write whose earlier outcome is unknown also goes on with the new token.
+        let with_current_token = || async {
+            self.refresh_token().await;
             let renewed = self.renewed_token();
-            // The node that was asked last. Other calls may move on before its answer is here.
-            let asked = AtomicUsize::new(0);
-            let (asked, attempt) = (&asked, &mut attempt);
-            let noted = move || {
-                asked.store(self.inner.current.load(Relaxed), Relaxed);
-                attempt()
+            let failure = match begin().await {
+                Ok(found) => return Ok(found),
+                Err(failure) => failure,
             };
-            let error = match retry::run(policy, nodes, safety, noted).await {
+            let is_refused = failure.error.code() == Some(ErrorCode::Unauthorized);
+            let may_repeat = failure.effect == Effect::None;
+            if is_refused && may_repeat && self.renew_token(renewed.as_ref().or(self.token())).await
+            {
+                return begin().await;
+            }
+            Err(failure)
+        };
+        loop {
+            let error = match retry::run(policy, nodes, safety, &with_current_token).await {
                 Ok(found) => return Ok(found),
                 Err(error) => error,
             };
-            if error.code() == Some(ErrorCode::Unauthorized)
-                && std::mem::take(&mut may_renew)
-                && self.renew_token(renewed.as_ref().or(self.token())).await
-            {
-                continue;
-            }
             let lags = call.may_lag && error.code() == Some(ErrorCode::Future);
             let is_doubted = lags
                 || matches!(error.code(), Some(ErrorCode::Unauthorized | ErrorCode::Forbidden));

@@ -8,6 +8,7 @@ use futures::stream::{self, BoxStream};
 
 use super::sse::{Event, Events};
 use super::{Call, Client, WatchedKeys};
+use crate::code::ErrorCode;
 use crate::error::Error;
 use crate::retry::{self, Failure, Safety};
 use crate::wire::{
@@ -198,7 +199,17 @@ impl Watching {
     fn read_events(&mut self) -> Result<(), Error> {
         while let Some(mut event) = self.events.next().map_err(|_| too_long())? {
             let id = std::mem::take(&mut event.id);
-            match read_event(&event)? {
+            let read = match read_event(&event) {
+                // The token has expired. The next connection brings a newer one, or is refused for good.
+                Err(error)
+                    if error.code() == Some(ErrorCode::Unauthorized)
+                        && self.client.inner.renewal.is_some() =>
+                {
+                    None
+                }
+                read => read?,
+            };
+            match read {
                 // After a reconnect a node may repeat events.
                 Some(event) if event.index() >= self.next => {
                     self.next = event.index().saturating_add(1);

@@ -15,7 +15,7 @@ use super::ndjson::Lines;
 use super::{Call, Client, Wait};
 use crate::code::ErrorCode;
 use crate::error::{Error, TransportError, with_causes};
-use crate::retry::{self, Safety};
+use crate::retry::Safety;
 use crate::wire::{BulkDone, BulkLine, BulkReply, BulkResult, MEDIA_NDJSON};
 
 /// An upload's parts are shorter than this, in bytes: nginx's default limit for a request body.
@@ -236,7 +236,6 @@ impl Sender {
     /// Sends a part and receives its results. Repeats it only if the node certainly took nothing of it.
     async fn send(&self, body: Bytes, lines: u64) -> Result<Part, Error> {
         let client = &self.client;
-        let nodes = client.inner.servers.len();
         // The answer begins when the node has taken all lines, so each further group adds time.
         let policy = &client.inner.retry;
         let per_group = match self.wait {
@@ -246,7 +245,7 @@ impl Sender {
         let further = u32::try_from(lines.saturating_sub(1) / GROUP_LINES).unwrap_or(u32::MAX);
         let timeout =
             policy.attempt_timeout(body.len()).saturating_add(per_group.saturating_mul(further));
-        let response = retry::run(policy, nodes, Safety::Write(None), || async {
+        let response = client.repeat(&self.call, Safety::Write(None), || async {
             let (request, server) = client.request(&self.call);
             let request = request.body(body.clone());
             client.open(request, server, timeout).await

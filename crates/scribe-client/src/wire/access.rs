@@ -222,7 +222,7 @@ pub struct AccessLogEntry {
     pub index: u64,
     /// When, in milliseconds since 1970.
     pub timestamp_ms: u64,
-    /// What was changed, and by whom; `null` if a later version wrote it.
+    /// What was changed, and by whom; `null` for a change of issuers or identities, and if a later version wrote it.
     #[serde(default, deserialize_with = "record_if_known")]
     pub record: Option<AccessRecord>,
 }

@@ -3,7 +3,7 @@
 //! Its work is done in *rooms*, such as `writing` and `erasing`. A room owns its state, is given the rooms below it, and
 //! does not know the handle. No room decides about entries.
 
-mod access;
+pub(crate) mod access;
 mod administering;
 pub(crate) mod api;
 mod archiving;
@@ -107,7 +107,7 @@ pub(crate) struct Inner {
     pub(crate) archiving: archiving::Archiving,
     pub(crate) proofs: proving::Proofs,
     pub(crate) writing: writing::Writing,
-    access: access::Access,
+    pub(crate) access: access::Access,
     packing: packing::Packing,
     pub(crate) erasing: erasing::Erasing,
     clock: clock::Clock,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::SystemKind;
+use scribe_store::internal::sign_in::{changes_rules, fold_entry};
 use tokio::sync::Mutex;
 
 use crate::access::rules::Rules;
@@ -70,8 +70,8 @@ impl CurrentRules {
         let since = known.size.unwrap_or_default().next_index().max(FIRST_INDEX);
         let mut newer = Vec::new();
         system_entries(&self.store, since, |entry| {
-            if entry.subtype == SystemKind::Access as u16 {
-                newer.push((entry.index, entry.body.to_vec()));
+            if changes_rules(entry.subtype) {
+                newer.push((entry.index, entry.subtype, entry.body.to_vec()));
             }
             false
         })?;
@@ -79,8 +79,8 @@ impl CurrentRules {
             known.rules
         } else {
             let mut rules = (*known.rules).clone();
-            for (index, body) in newer.into_iter().rev() {
-                rules.fold(index, &body);
+            for (index, subtype, body) in newer.into_iter().rev() {
+                fold_entry(&mut rules, index, subtype, &body);
             }
             Arc::new(rules)
         };

@@ -38,7 +38,7 @@ pub enum Job {
     },
     /// Changes of the access rules.
     Access {
-        /// The body of each access entry.
+        /// The body of each access entry or sign-in entry.
         records: Vec<Bytes>,
         /// The epoch they were made for.
         if_epoch: TreeSize,

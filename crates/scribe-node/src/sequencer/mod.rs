@@ -33,7 +33,7 @@ pub(crate) mod order;
 mod overlay;
 mod repeated;
 mod response;
-mod rights;
+pub(crate) mod rights;
 mod room;
 mod searched;
 mod submission;

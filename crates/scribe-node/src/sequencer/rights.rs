@@ -6,12 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::sign_in::{InvalidChange, check_changes};
 
 use super::error::AppendError;
 use super::submission::{Content, Unit};
 use crate::access::rate::Bucket;
 use crate::access::reach::{may_not_write, may_read, may_write};
-use crate::access::rules::{NotAllowed, Rules, Writer, parse};
+use crate::access::rules::{NotAllowed, Rules, Writer};
 use crate::store::Store;
 
 /// What an entry takes beside key and value, about.
@@ -114,7 +115,6 @@ pub(super) fn judge_writer(
 
 /// Judges changes of the access rules: each must hold after those before it.
 fn judge_change(unit: &Unit, rules: &Rules, if_epoch: TreeSize) -> Result<(), AppendError> {
-    let invalid = |rule| AppendError::Invalid { rule, hint: None };
     if if_epoch != rules.epoch() {
         let epoch = rules.epoch().get();
         return Err(AppendError::ConditionFailed {
@@ -124,15 +124,13 @@ fn judge_change(unit: &Unit, rules: &Rules, if_epoch: TreeSize) -> Result<(), Ap
             deleted: false,
         });
     }
-    let mut after = rules.clone();
-    for (place, prepared) in unit.operations.iter().enumerate() {
-        let Content::System { body, .. } = &prepared.content else { continue };
-        let record = parse(body);
-        let record =
-            record.ok_or_else(|| invalid("not a change of the access rules".to_owned()))?;
-        after.check(&record.change).map_err(invalid)?;
-        // Only for the checks of the changes behind it: the true index is not known yet.
-        after.fold(LeafIndex::new(u64::MAX / 2 + place as u64), body);
-    }
-    Ok(())
+    let bodies = unit.operations.iter().filter_map(|prepared| match &prepared.content {
+        Content::System { body, .. } => Some(&body[..]),
+        _ => None,
+    });
+    check_changes(rules, bodies).map_err(invalid_change)
+}
+
+pub(crate) fn invalid_change(InvalidChange { rule, hint }: InvalidChange) -> AppendError {
+    AppendError::Invalid { rule, hint: hint.map(str::to_owned) }
 }

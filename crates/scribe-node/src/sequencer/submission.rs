@@ -12,6 +12,7 @@ use scribe_proof::key::SigningKey;
 use scribe_proof::leaf::{Metadata, SALT_LENGTH, SystemKind, commitment};
 use scribe_proof::rotation::ROTATION_LENGTH_MAX;
 use scribe_store::internal::bulk_sha256;
+use scribe_store::internal::sign_in::subtype_of;
 use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
 
@@ -532,7 +533,7 @@ impl Preparer {
         writer: Writer,
         reply: Reply,
     ) -> Box<Unit> {
-        let content = |body| Content::System { subtype: SystemKind::Access as u16, body };
+        let content = |body: Bytes| Content::System { subtype: subtype_of(&body), body };
         let operations = records.into_iter().map(content).map(without_key).collect();
         Box::new(Unit { if_epoch: Some(if_epoch), ..*unit(operations, writer, None, reply) })
     }

@@ -45,6 +45,12 @@ const EXCUSED: &[(&str, &str)] = &[
     ("POST /v1/cluster/level", OPERATOR),
     ("POST /v1/archive/record", "no run changes the settings of its archive"),
     ("GET /v1/access", RULES),
+    ("GET /v1/access/issuers", RULES),
+    (
+        "POST /v1/access/issuers",
+        "the simulator's steward sends it, and its outsiders check the effect",
+    ),
+    ("GET /v1/sign-in", NO_ENTRIES),
     ("GET /v1/access/log", RULES),
     ("GET /v1/access/self", RULES),
     ("GET /v1/proofs/inclusion", HASHES),

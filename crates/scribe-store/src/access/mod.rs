@@ -4,12 +4,19 @@
 //! [`rules::Rules`], the same on every node. The leader judges each write with the rules of the entries before it, so no entry by a principal
 //! follows the entry that removed it. Reads are judged by the node that answers.
 //!
+//! A JWT is one more credential of a principal: `sign_in.rs` finds out of which.
+//!
 //! An operator is not judged here: a process that can open the socket beside the node's keys may do everything.
 
+pub(crate) mod changes;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
+mod identities;
+pub(crate) mod jwk;
+pub(crate) mod jwt;
 pub mod not_allowed;
 pub mod rate;
 pub mod reach;
 pub mod rules;
+pub(crate) mod sign_in;

@@ -10,6 +10,7 @@ use scribe_client::wire::{
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
+use super::identities::Identities;
 pub use super::not_allowed::NotAllowed;
 use super::reach::check_name;
 use crate::ledger::system::NodeId;
@@ -20,7 +21,7 @@ use crate::limits;
 pub struct Credential {
     /// Id of the principal.
     pub principal: u64,
-    /// Hash of the token.
+    /// Hash of the token, or of the identity that a JWT has matched.
     pub token: Hash,
 }
 
@@ -52,16 +53,17 @@ impl Writer {
 /// Who may do what.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rules {
-    epoch: TreeSize,
+    pub(super) epoch: TreeSize,
     closed: bool,
-    public: Public,
+    pub(super) public: Public,
     principals: BTreeMap<u64, Arc<Principal>>,
     /// By hash: the principal's id, and when the token ends.
     tokens: HashMap<Hash, (u64, Option<u64>)>,
+    pub(super) identities: Identities,
 }
 
 impl Rules {
-    /// Tree size after the newest access entry; empty before the first.
+    /// Tree size after the newest access entry or sign-in entry; empty before the first.
     pub fn epoch(&self) -> TreeSize {
         self.epoch
     }
@@ -100,7 +102,7 @@ impl Rules {
     }
 
     fn put(&mut self, id: u64, principal: Principal) {
-        self.take(id);
+        self.tokens.retain(|_, (principal, _)| *principal != id);
         for token in &principal.tokens {
             self.tokens.insert(token.sha256.into(), (id, token.expires_ms));
         }
@@ -109,6 +111,7 @@ impl Rules {
 
     fn take(&mut self, id: u64) {
         self.principals.remove(&id);
+        self.identities.set(id, Vec::new());
         self.tokens.retain(|_, (principal, _)| *principal != id);
     }
 
@@ -194,6 +197,9 @@ impl Rules {
     pub fn identify(&self, token: &Hash, now_ms: u64) -> Result<Credential, NotAllowed> {
         let hint = "`scribe access token NAME` makes another one on a member's machine";
         let Some((id, expires_ms)) = self.tokens.get(token) else {
+            if let Some(principal) = self.identities.writer(token) {
+                return Ok(Credential { principal, token: *token });
+            }
             return Err(NotAllowed::unknown("the token is not known, or was revoked", hint));
         };
         if expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms) {

@@ -20,7 +20,8 @@ use crate::store::view::Store;
 /// earlier release, or an erasure, has left missing: the segment's summary, and its note for the first erasure. Blocks.
 ///
 /// # Errors
-/// An error that [is damage](crate::store::damage::is_damage) if the copy is wrong or incomplete; else the archive cannot be read.
+/// An error that [is damage](crate::store::damage::is_damage) if the copy is wrong or incomplete; else the archive cannot be read,
+/// or the erasures are not known while the key index is rebuilt.
 pub fn check_archived(store: &Store, segment: &SealedSegment) -> io::Result<()> {
     let (view, number) = (&*store.0, segment.number);
     let previous = segment.before(&view.log.sealed_records()).cloned();
@@ -29,7 +30,7 @@ pub fn check_archived(store: &Store, segment: &SealedSegment) -> io::Result<()> 
     let name = Path::new(&name);
     let mut has_strays = false;
     // Before the read: an erasure that is done meanwhile may replace bytes that were read already.
-    let done = store.with_erasures(|all| all.done()).unwrap_or_default();
+    let done = store.with_erasures(|all| all.done())?;
     let edge = || view.tree.edge_of(segment);
     let whole = check_frames(
         Frames::of(&file, segment, name),
@@ -68,8 +69,8 @@ fn expect_erased(store: &Store, placed: &PlacedFrame, done: TreeSize) -> Result<
     let Some(batch) = placed.entries()? else { return Ok(()) };
     placed.for_each_leaf(|slot, index, _, leaf| {
         let has_value = leaf.kind == LeafKind::Put && batch.opening(slot.into()).is_some();
-        let erased_by = || store.with_erasures(|all| all.erased_by(leaf.key, index)).ok().flatten();
-        if has_value && erased_by().is_some_and(|by| done.contains(by)) {
+        let erased_by = || store.with_erasures(|all| all.erased_by(leaf.key, index));
+        if has_value && erased_by()?.is_some_and(|by| done.contains(by)) {
             let reason = format!(
                 "the erased value of entry {index} is back, and `scribe archive erase` removes it"
             );

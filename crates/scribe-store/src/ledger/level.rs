@@ -28,8 +28,10 @@ impl FormatLevel {
     pub(crate) const SWEEPS: Self = Self(6);
     /// The same level also allows packed files and pieces.
     pub(crate) const PACKING: Self = Self(6);
+    /// Adds sign-in entries: issuers of JWTs, and identities.
+    pub(crate) const SIGN_IN: Self = Self(7);
     /// The highest level that this program knows.
-    pub const KNOWN: Self = Self::SWEEPS;
+    pub const KNOWN: Self = Self::SIGN_IN;
 
     /// The level with this number.
     pub const fn new(number: u32) -> Self {

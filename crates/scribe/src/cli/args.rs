@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use scribe_client::Token;
-use scribe_client::token::{TOKEN_LENGTH, without_tokens};
+use scribe_client::token::without_tokens;
 use scribe_client::wire::At;
 
 use super::output::{Failure, Format, Output, shell_word};
@@ -184,13 +184,15 @@ pub(crate) struct TrustArgs {
     /// PEM file with the CA certificates to trust for https:// URLs [default: the system's]
     #[arg(long, value_name = "FILE", env = "SCRIBE_CACERT", hide_env_values = true)]
     pub(crate) cacert: Option<PathBuf>,
-    /// File with the token to send [default: the variable SCRIBE_TOKEN, or the token in the URL]
+    /// File with the token or JWT to send; it is read again each minute [default: the variable SCRIBE_TOKEN, or the token in the URL]
     #[arg(long, value_name = "FILE", env = "SCRIBE_TOKEN_FILE", hide_env_values = true)]
     token_file: Option<PathBuf>,
 }
 
 /// The variable with a token. There is no such flag: other users of the machine see the arguments of a process.
 const TOKEN_VARIABLE: &str = "SCRIBE_TOKEN";
+/// The variable with the principal to act as, if a JWT matches several.
+const PRINCIPAL_VARIABLE: &str = "SCRIBE_PRINCIPAL";
 /// A file may hold the token in a URL or among headers.
 const TOKEN_FILE_LENGTH_MAX: u64 = 64 << 10;
 
@@ -212,12 +214,7 @@ impl TrustArgs {
                 _ => return Ok(None),
             },
         };
-        // Also the line of `scribe access add --url`, or a whole header.
-        let text = text.trim();
-        let from = text.find("scribe_").unwrap_or_default();
-        let token = text.get(from..(from + TOKEN_LENGTH).min(text.len())).unwrap_or_default();
-        let token = token.parse::<Token>();
-        token.map(Some).map_err(|error| Failure::user(format!("{source}: {error}")))
+        Token::find_in(&text).map(Some).map_err(|error| Failure::user(format!("{source}: {error}")))
     }
 
     /// A client of the node at `url`. Sends nothing yet.
@@ -230,7 +227,23 @@ impl TrustArgs {
         url: &str,
         retry: Option<scribe_client::RetryPolicy>,
     ) -> Result<scribe_client::Client, Failure> {
+        self.client_of_several(url, &[], retry)
+    }
+
+    /// A client that asks the nodes at `others` while the one at `url` is away.
+    pub(crate) fn client_of_several(
+        &self,
+        url: &str,
+        others: &[String],
+        retry: Option<scribe_client::RetryPolicy>,
+    ) -> Result<scribe_client::Client, Failure> {
         if let Some(socket) = url.strip_prefix(SOCKET_SCHEME) {
+            if !others.is_empty() {
+                return Err(Failure::user(
+                    "a socket leads to one node, found other servers beside it",
+                )
+                .hint("name each node by its URL, and give the command a token"));
+            }
             let path = Path::new(socket);
             return match path.is_dir() {
                 true => socket_client(&path.join(SOCKET_FILE)),
@@ -249,13 +262,24 @@ impl TrustArgs {
                 _ => failure.hint("such as http://127.0.0.1:8001"),
             });
         }
-        let mut builder = scribe_client::Client::builder(url);
+        let mut builder = scribe_client::Client::builder_for(
+            [url].into_iter().chain(others.iter().map(String::as_str)),
+        );
         if let Some(token) = self.token()? {
             builder = builder.token(token);
         }
-        if self.has_token_file() {
+        if let Some(path) = &self.token_file {
             let trust = self.clone();
-            builder = builder.renew_token_with(move || trust.token().ok().flatten());
+            let read = move || trust.token().ok().flatten();
+            // A second read of a pipe may wait for ever.
+            builder = if files::is_stream(path) {
+                builder.renew_token_with(read)
+            } else {
+                builder.refresh_token_with(read)
+            };
+        }
+        if let Some(name) = std::env::var(PRINCIPAL_VARIABLE).ok().filter(|name| !name.is_empty()) {
+            builder = builder.principal(name);
         }
         if let Some(retry) = retry {
             builder = builder.retry(retry);

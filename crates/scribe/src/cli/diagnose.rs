@@ -218,7 +218,7 @@ fn without_secrets(text: &str) -> String {
         // Metrics begin as tokens do, but have more underscores.
         let token = word.find("scribe_").and_then(|at| word.get(at..at + TOKEN_LENGTH));
         let is_token = token.is_some_and(|token| token.matches('_').count() == 1);
-        match is_token || JoinToken::looks_like(word) {
+        match is_token || word.contains("eyJ") || JoinToken::looks_like(word) {
             true => piece.replace(word, "(a token)"),
             false => piece.to_owned(),
         }

@@ -23,6 +23,7 @@ mod erasure;
 mod export;
 mod find;
 mod forget;
+mod forward;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod get;
@@ -134,6 +135,7 @@ enum Verb {
     Import(Box<import::Arguments>),
     Export(Box<export::Arguments>),
     Postgres(Box<postgres::Arguments>),
+    Forward(Box<forward::Arguments>),
     Top(top::Arguments),
     Bench(bench::Arguments),
     Keygen(keygen::Arguments),
@@ -234,6 +236,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Import(arguments) => import::run(*arguments).await,
         Verb::Export(arguments) => export::run(*arguments).await,
         Verb::Postgres(arguments) => postgres::run(*arguments).await,
+        Verb::Forward(arguments) => forward::run(*arguments).await,
         Verb::Repair(arguments) => repair::run(*arguments).await,
         Verb::Archive(arguments) => archive::run(arguments).await,
         Verb::Restore(arguments) => restore::run(*arguments).await,

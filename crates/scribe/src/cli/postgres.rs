@@ -12,14 +12,13 @@ use scribe_postgres::{
     SetupOptions,
 };
 use scribe_proof::Policy;
-use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, KeyArgs, parse_duration};
+use super::common::serving::metrics::serve_metrics_at;
 use super::common::serving::signals::stop_signal;
 use super::common::verifying::trust::trusted_policy;
 use super::output::{Exit, Failure, print_document, say};
 use super::settings::units::parse_bytes;
-use crate::http;
 
 const DATABASE_VARIABLE: &str = "SCRIBE_DATABASE";
 /// Below this, the hashes of a row's columns may not fit.
@@ -343,13 +342,8 @@ async fn follow(arguments: Follow) -> Result<(), Failure> {
     options.database_money = arguments.database_money;
     options.row_length_max = arguments.row_length_max;
     if let Some(address) = arguments.metrics_addr {
-        let listener = http::bind_at(address).await;
-        let listener = listener.map_err(|error| {
-            Failure::listen(format!("cannot listen on {address}: {error}"), &error)
-        })?;
-        say(format_args!("metrics at http://{}/metrics", listener.local_addr()));
         let (metrics, name) = (options.metrics.clone(), name.clone());
-        spawn(http::serve_metrics(listener, move || metrics.render(&name)));
+        say(serve_metrics_at(address, move || metrics.render(&name)).await?);
     }
     tokio::select! {
         error = scribe_postgres::follow(&address, &client, &name, &options, &tell) => Err(error.into()),

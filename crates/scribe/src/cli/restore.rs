@@ -33,8 +33,8 @@ use crate::world::disk::real::RealDisk;
 /// The command fills an empty data directory, checks every byte on the way, and makes a new node that runs alone; other
 /// nodes then join it. An interrupted restore goes on when the command is repeated. The archive is only read.
 ///
-/// No erased value comes back: with --at, the command also reads the rest of the archive, and the first start repeats the
-/// erasures and holds that it finds there.
+/// With --at, the command also reads the rest of the archive, and the first start repeats the erasures and holds that it
+/// finds there. Until that start, the directory can have the bytes of erased values: copy it only afterwards.
 ///
 /// The key directory comes from its own backup. Its node signs nothing before --trust-checkpoint has named the largest
 /// checkpoint that any client has: entries that are in no archive would contradict it. Without that flag, the command
@@ -372,7 +372,7 @@ fn describe(restored: &Restored, carried: &Carried) -> String {
     if !restored.principals.is_empty() {
         text += &format!(
             "\naccess rules are those of the last entry, and these principals have access: {}\n\
-             if you have revoked one of them since, revoke it again",
+             if you have revoked one of them since, revoke it again; the same goes for issuers and identities",
             restored.principals.join(", ")
         );
     }

@@ -48,8 +48,8 @@ pub(crate) struct AppInner {
     pub(crate) scans: Turns,
     /// Parts of signed results.
     pub(crate) signed_parts: Turns,
-    /// Requests of each principal that has a limit.
-    pub(crate) requests: Rates<u64>,
+    /// Requests of each principal that has a limit, and of each of its customers.
+    pub(crate) requests: Rates<(u64, Option<u64>)>,
     /// Wrong tokens from each address.
     pub(crate) wrong_tokens: Rates<IpAddr>,
     /// Failed requests that were logged.
@@ -61,6 +61,17 @@ pub(crate) struct AppInner {
 }
 
 impl App {
+    /// Counts a token that this node cannot admit by itself. Each costs a question to the leader.
+    ///
+    /// # Errors
+    /// 429 if the address has sent too many.
+    pub(crate) fn count_wrong_token(&self, peer: IpAddr) -> Result<(), ApiError> {
+        let taken = self.wrong_tokens.take(peer, limits::WRONG_TOKENS_PER_SECOND);
+        taken.map_err(|retry_after_ms| {
+            ApiError::rate_limited("too many wrong tokens come from this address", retry_after_ms)
+        })
+    }
+
     /// A read replica that could not look at its archive in time cannot tell damage from an erasure.
     pub(crate) fn unless_replica(&self, damage: ApiError) -> ApiError {
         if !self.node.follows_archive() {

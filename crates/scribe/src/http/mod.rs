@@ -8,6 +8,7 @@
 //! routes/      the table of routes, and one file per resource.
 //!              Keys, streams and tiles avoid the router: for speed, and to read raw keys from paths
 //! reply/       bodies, headers and errors
+//! recording.rs a read that must be recorded before its response leaves
 //! ```
 
 pub mod app;
@@ -17,6 +18,7 @@ pub(crate) mod fuzzing;
 pub mod options;
 pub mod patience;
 mod rates;
+mod recording;
 pub mod reply;
 pub mod request;
 pub mod routes;
@@ -43,6 +45,7 @@ use self::budget::Budget;
 pub use self::options::HttpOptions;
 use self::patience::Watch;
 use self::rates::{Places, Rates};
+use self::recording::UnrecordedRead;
 use self::reply::body::ReplyBody;
 use self::reply::error::{ApiError, Reply, name_request};
 use self::request::body::within;
@@ -258,15 +261,16 @@ impl Server {
     async fn answer_to(
         &self,
         caller: &Caller,
-        request: Box<Request<Incoming>>,
+        mut request: Box<Request<Incoming>>,
         watch: &Arc<Watch>,
         spec: Option<&'static RouteSpec>,
         purpose: Purpose,
     ) -> Reply {
-        let path = request.uri().path();
-        if request::pages::is_console(path) {
-            return routes::ui::answer(&self.app, &request);
+        if request::pages::is_console(request.uri().path()) {
+            return Box::pin(routes::ui::answer(&self.app, request.into_parts().0)).await;
         }
+        let unrecorded = UnrecordedRead::of(caller, spec, &mut request, watch);
+        let path = request.uri().path();
         let reads = purpose != Purpose::Other || request.method().is_safe();
         if let Some(spec) = spec.filter(|_| !reads) {
             spec.check_write_headers(request.headers())
@@ -295,6 +299,9 @@ impl Server {
             && let Err(error) = Box::pin(caller.confirm_refusal(&self.app)).await
         {
             return Err(error.leaving_request_unread());
+        }
+        if let Some(read) = unrecorded {
+            Box::pin(read.record(&self.app, status)).await?;
         }
         // A revocation that was answered while this node read must show, also in a refusal: it may tell of a key.
         // After a 503 the node has waited already.

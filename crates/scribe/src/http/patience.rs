@@ -89,6 +89,21 @@ impl std::fmt::Debug for KnownToken {
     }
 }
 
+/// A JWT that was verified for an earlier request of the connection.
+pub(crate) struct KnownJwt {
+    pub(crate) text: Vec<u8>,
+    /// The header `Scribe-Principal`.
+    pub(crate) chosen: Option<String>,
+    pub(crate) verified_ms: u64,
+    pub(crate) signed_in: Arc<scribe_node::internal::sign_in::SignedIn>,
+}
+
+impl std::fmt::Debug for KnownJwt {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("KnownJwt(…)")
+    }
+}
+
 /// The state of one connection, for the sweeper.
 #[derive(Debug)]
 pub(crate) struct Watch {
@@ -105,6 +120,7 @@ pub(crate) struct Watch {
     large: AtomicBool,
     /// Most clients send the same `Authorization` header with each request.
     pub(crate) known_token: parking_lot::Mutex<Option<Box<KnownToken>>>,
+    pub(crate) known_jwt: parking_lot::Mutex<Option<Box<KnownJwt>>>,
     pub(crate) waker: parking_lot::Mutex<Waker>,
 }
 
@@ -122,6 +138,7 @@ impl Watch {
             linger: AtomicBool::new(false),
             large: AtomicBool::new(false),
             known_token: parking_lot::Mutex::new(None),
+            known_jwt: parking_lot::Mutex::new(None),
             waker: parking_lot::Mutex::new(Waker::noop().clone()),
         }
     }

@@ -58,6 +58,7 @@ fn later_leaves() -> Vec<Vec<u8>> {
         system(5, &[2; 41]),
         system(8, &[2; 41]),
         system(9, &[2; 41]),
+        system(10, br#"{"version":2}"#),
     ]
 }
 

@@ -3,7 +3,6 @@ import { toHex } from "../verify.js";
 import { toBase64Url, toBytes } from "./keys.js";
 
 export const BASE = new URL("../../", import.meta.url);
-const TOKEN = "scribe-token";
 
 const HINTS = {
   unknown_outcome: "Press the button again: the same write is appended once.",
@@ -32,21 +31,25 @@ function mark(name, value) {
   link.changed();
 }
 
+const stored = (/** @type {string} */ name) => ({
+  get: () => sessionStorage.getItem(name),
+  set: (/** @type {string | null} */ text) => (text ? sessionStorage.setItem(name, text) : sessionStorage.removeItem(name)),
+});
 // The token lives as long as this tab. A cookie would be sent by pages of other sites, too.
-export const token = {
-  get: () => sessionStorage.getItem(TOKEN),
-  set: (text) => (text ? sessionStorage.setItem(TOKEN, text) : sessionStorage.removeItem(TOKEN)),
-};
+export const token = stored("scribe-token");
+/** The principal that the user has chosen, because the JWT matches several. */
+export const principal = stored("scribe-principal");
 
 /** @type {(path: string, options?: RequestInit & {query?: object}) => Promise<Response>} */
 export async function send(path, { query = {}, headers, ...options } = {}) {
-  const bearer = token.get();
+  const bearer = token.get(), chosen = principal.get();
   const url = new URL(path, BASE);
   for (const [name, value] of Object.entries(query)) if (value || value === 0) url.searchParams.set(name, value);
   let response;
   try {
     response = await fetch(url, {
-      ...options, headers: { ...headers, ...(bearer && { Authorization: `Bearer ${bearer}` }) }, cache: "no-store",
+      ...options, cache: "no-store",
+      headers: { ...headers, ...(bearer && { Authorization: `Bearer ${bearer}` }), ...(chosen && { "Scribe-Principal": chosen }) },
     });
   } catch (error) {
     if (error.name === "AbortError") throw error;
@@ -55,7 +58,8 @@ export async function send(path, { query = {}, headers, ...options } = {}) {
   }
   mark("away", false);
   if (response.ok) return response;
-  throw new Problem(response.status, await response.json().catch(() => ({})));
+  const principals = response.headers.get("scribe-principal")?.split(", ");
+  throw Object.assign(new Problem(response.status, await response.json().catch(() => ({}))), { principals });
 }
 
 export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));

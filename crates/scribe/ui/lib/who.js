@@ -10,12 +10,13 @@ import { fromBase64 } from "../verify.js";
  *   status?: boolean, requests_per_second?: number}} Principal
  * @typedef {{ledger: any, refresh(): void, go(address: string): void, load(): Promise<void>}} App
  * @typedef {string | Uint8Array} Key
+ * @typedef {{issuer: string, sub: string | null, customer: string | null, expires_ms: number, records_reads: boolean}} Identity
  */
 /** @type {Principal} */
 const EVERYTHING = { name: "", read_all: true, write_all: true, status: true };
 
 /** The node decides what is allowed. This only keeps the pages from offering what it would refuse. */
-export const me = { id: -1, rights: EVERYTHING, learned: 0, changed: () => {} };
+export const me = { id: -1, rights: EVERYTHING, identity: /** @type {Identity | null} */ (null), learned: 0, changed: () => {} };
 /** @type {string | undefined} */
 let askedFor;
 /** @type {Map<number, Uint8Array | null>} */
@@ -33,6 +34,7 @@ export async function learnRights(origin) {
   if (self) askedFor = asking;
   bodies.clear();
   me.id = self?.principal?.id ?? -1;
+  me.identity = self?.identity ?? null;
   me.rights = self?.principal?.principal ?? (self?.closed && !self.operator ? { name: "" } : EVERYTHING);
 }
 
@@ -102,7 +104,7 @@ export function author(id, isBesideProof = false) {
   if (!id) return html`<span class="author soft" title="The entry names no author: it was written without a token, or imported">no author</span>`;
   const [, kind, number] = /^([pn])(0|[1-9]\d{0,14})$/.exec(id) ?? [];
   const name = kind === "n" ? "operator" : kind && nameOf(Number(number));
-  const title = kind === "n" ? `An operator on node ${number}` : `Admitted by entry ${number}. The name is the node’s word`;
+  const title = kind === "n" ? `An operator on node ${number}, or that node when it records a read` : `Admitted by entry ${number}. The name is the node’s word`;
   return name ? html`<span class="author" title=${title}>${visible(String(name))} <small class="soft">${id}${isBesideProof && kind === "p"
     ? ", named so by the node" : ""}</small></span>`
     : html`<span class="author">${visible(id)}</span>`;

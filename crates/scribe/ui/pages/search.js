@@ -296,7 +296,7 @@ export class Search extends Page {
       <p>A search shows values, so it needs the right to read. An operator can give it.</p><p class="row">
         ${audit ? html`<a class="button" href="#/entries">See who wrote what</a>` : nothing}
         ${writesAll || write.length ? html`<a class="button" href=${appendLink(write[0] ?? "")}>Append an entry</a>` : nothing}
-        <a class="button" href="#/ledger">Verify a receipt</a> <a class="button" href="#/access">Use ${me.id < 0 ? "a" : "another"} token</a></p></div>`;
+        <a class="button" href="#/ledger">Verify a receipt</a> <a class="button" href="#/access">${me.id < 0 ? "Sign in, or use a token" : "Use another token"}</a></p></div>`;
   }
 
   view() {

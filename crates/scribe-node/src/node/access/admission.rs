@@ -11,7 +11,8 @@ use std::time::Duration;
 use scribe_client::wire::Public;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
-use scribe_proof::leaf::{Leaf, SystemKind};
+use scribe_proof::leaf::Leaf;
+use scribe_store::internal::sign_in::changes_rules;
 use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
@@ -66,18 +67,25 @@ pub enum AdmitError {
 }
 
 impl Access {
+    pub(crate) async fn rules_for(
+        &self,
+        purpose: Purpose,
+    ) -> Result<(Arc<Rules>, bool), AdmitError> {
+        // Boxed, because almost no request waits, and its future must stay small.
+        let is_current = self.has_current_rules()
+            || (purpose != Purpose::Other && Box::pin(self.wait_for_rules(purpose)).await?);
+        match self.base.rules.in_memory() {
+            Some(rules) => Ok((rules, is_current)),
+            None => Ok((Box::pin(self.applied_rules()).await?, is_current)),
+        }
+    }
+
     pub(crate) async fn admit(
         &self,
         token: Option<&Hash>,
         purpose: Purpose,
     ) -> Result<Admitted, AdmitError> {
-        // Boxed, because almost no request waits, and its future must stay small.
-        let is_current = self.has_current_rules()
-            || (purpose != Purpose::Other && Box::pin(self.wait_for_rules(purpose)).await?);
-        let rules = match self.base.rules.in_memory() {
-            Some(rules) => rules,
-            None => Box::pin(self.applied_rules()).await?,
-        };
+        let (rules, is_current) = self.rules_for(purpose).await?;
         match self.identify(&rules, token, purpose) {
             Ok(credential) => Ok(Admitted { rules, credential, is_current }),
             Err(refusal) if is_current && token.is_none() => Err(refusal.into()),
@@ -246,7 +254,7 @@ fn tail_is_plain(store: &Store) -> std::io::Result<bool> {
                 .map_err(std::io::Error::other)?;
             let is_plain = |position| {
                 Leaf::parse(batch.leaf_bytes(position).unwrap_or_default())
-                    .is_ok_and(|leaf| leaf.system_kind() != Some(SystemKind::Access))
+                    .is_ok_and(|leaf| !changes_rules(leaf.subtype))
             };
             if !(0..batch.count()).all(is_plain) {
                 return Ok(false);

@@ -1,19 +1,28 @@
 //! Changes of who may do what. The leader judges them; this module makes the entries, and tells who follows them.
 
 pub(super) mod admission;
+mod discovery;
+mod issuer_keys;
+pub(crate) mod reads;
+pub(crate) mod sign_in;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use scribe_client::wire::{
-    ACCESS_VERSION, AccessChange, AccessChanged, AccessLogEntry, AccessRecord, AccessRequest,
+    ACCESS_VERSION, AccessChange, AccessChanged, AccessLogEntry, AccessLogEntryWithSignIn,
+    AccessRecord, AccessRequest, SignInChange, SignInRecord,
 };
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::SystemKind;
+use scribe_store::internal::sign_in::{
+    FEATURE as SIGN_IN, SignedIn, changes_rules, check_changes, encode_sign_in, parse_sign_in,
+};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
+use self::issuer_keys::IssuerKeys;
+use self::reads::{ReadRequest, RecordedReads};
 use super::archiving::Archiving;
 use super::base::Base;
 use super::base::lease::LEASE;
@@ -23,6 +32,7 @@ use super::{AppendError, Feature, ReadError};
 use crate::access::rules::{Writer, encode, parse};
 use crate::limits;
 use crate::sequencer::job::Job;
+use crate::sequencer::rights::invalid_change;
 use crate::store::system_entries::system_entries;
 
 /// How long an answered change waits for the other members to follow it. Longer than their lease on the old rules.
@@ -52,12 +62,14 @@ pub(crate) struct Access {
     state: Arc<State>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
     /// Whether a task renews the lease now.
     is_renewing: AtomicBool,
     /// Whether the frames that the start left unapplied have no access entry.
     tail_is_plain: OnceCell<bool>,
+    keys: Arc<IssuerKeys>,
+    reads: RecordedReads,
 }
 
 impl Access {
@@ -67,17 +79,33 @@ impl Access {
         writing: Writing,
         archiving: Archiving,
     ) -> Self {
-        Self { base, members, writing, archiving, state: Arc::default() }
+        let state = State {
+            is_renewing: AtomicBool::new(false),
+            tail_is_plain: OnceCell::new(),
+            keys: Arc::new(IssuerKeys::new(base.options.world.clone(), &base.options.key_dir)),
+            reads: RecordedReads::default(),
+        };
+        Self { base, members, writing, archiving, state: Arc::new(state) }
+    }
+
+    pub(crate) async fn record_read(
+        &self,
+        reader: &SignedIn,
+        request: &ReadRequest,
+    ) -> Result<(), AppendError> {
+        let author = Writer::Operator(self.base.consensus.node_id());
+        self.state.reads.record(&self.writing, author, reader, request).await
     }
 
     pub(crate) async fn change_access(
         &self,
         request: AccessRequest,
+        sign_in: Vec<SignInChange>,
         uid: u32,
     ) -> Result<AccessChanged, AccessError> {
         let invalid = |rule: String| AppendError::Invalid { rule, hint: None };
-        let AccessRequest { if_epoch, mut changes, keep_open } = request;
-        let asked = changes.len();
+        let AccessRequest { if_epoch, changes, keep_open } = request;
+        let asked = changes.len() + sign_in.len();
         // One place is left for the change that closes the ledger.
         let most = limits::ACCESS_CHANGES_MAX - 1;
         if asked == 0 || asked > most {
@@ -88,20 +116,38 @@ impl Access {
         let rules = self.base.access().await?;
         let adds = changes.iter().any(|change| matches!(change, AccessChange::Add(_)));
         let says = changes.iter().any(|change| matches!(change, AccessChange::Ledger { .. }));
-        if adds && !says && !keep_open && !rules.is_closed() {
-            let public = rules.to_wire().public;
-            changes.push(AccessChange::Ledger { closed: true, public });
-        }
-        if rules.epoch() == TreeSize::EMPTY {
-            let known = self.members.require_level(Feature::ACCESS).await;
-            known.map_err(|error| AccessError::OldMember(error.to_string()))?;
-        }
+        let public = rules.to_wire().public;
+        let closing = (adds && !says && !keep_open && !rules.is_closed())
+            .then_some(AccessChange::Ledger { closed: true, public });
         let node = self.base.consensus.health_check().node_id;
-        let records = changes
+        let record_of =
+            |change| encode(&AccessRecord { version: ACCESS_VERSION, node, uid, change });
+        let mut records = changes
             .into_iter()
-            .map(|change| encode(&AccessRecord { version: ACCESS_VERSION, node, uid, change }))
+            .map(record_of)
             .collect::<Result<Vec<_>, String>>()
             .map_err(invalid)?;
+        let has_sign_in = !sign_in.is_empty();
+        for change in sign_in {
+            records.push(
+                encode_sign_in(&SignInRecord::new(node, uid, change)).map_err(invalid_change)?,
+            );
+        }
+        records.extend(closing.map(record_of).transpose().map_err(invalid)?);
+        let needed = if has_sign_in {
+            // The leader checks them again. But a level never falls, so a mistake must not raise it.
+            if if_epoch == rules.epoch().get() {
+                check_changes(&rules, records.iter().map(|body| &body[..]))
+                    .map_err(invalid_change)?;
+            }
+            Some(SIGN_IN)
+        } else {
+            (rules.epoch() == TreeSize::EMPTY).then_some(Feature::ACCESS)
+        };
+        if let Some(feature) = needed {
+            let known = self.members.require_level(feature).await;
+            known.map_err(|error| AccessError::OldMember(error.to_string()))?;
+        }
         let if_epoch = TreeSize::new(if_epoch);
         let job = Job::Access { records, if_epoch, writer: Writer::Operator(node) };
         let appended = self.writing.append_job(job).await?;
@@ -142,17 +188,18 @@ impl Access {
         }
     }
 
-    pub(crate) async fn access_log(&self) -> Result<Vec<AccessLogEntry>, ReadError> {
+    pub(crate) async fn access_log(&self) -> Result<Vec<AccessLogEntryWithSignIn>, ReadError> {
         let store = self.base.store.clone();
         let read = crate::world::blocking::io(move || {
             let mut changes = Vec::new();
             system_entries(&store, LeafIndex::FIRST, |entry| {
-                if entry.subtype == SystemKind::Access as u16 {
-                    changes.push(AccessLogEntry {
+                if changes_rules(entry.subtype) {
+                    let logged = AccessLogEntry {
                         index: entry.index.get(),
                         timestamp_ms: entry.timestamp_ms,
                         record: parse(entry.body),
-                    });
+                    };
+                    changes.push(AccessLogEntryWithSignIn::new(logged, parse_sign_in(entry.body)));
                 }
                 false
             })?;

@@ -115,7 +115,7 @@ impl Node {
         request: AccessRequest,
         uid: u32,
     ) -> Result<AccessChanged, AccessError> {
-        self.inner.access.change_access(request, uid).await
+        self.inner.access.change_access(request, Vec::new(), uid).await
     }
 
     /// All changes of the access rules, newest first.
@@ -123,7 +123,7 @@ impl Node {
     /// # Errors
     /// An entry cannot be read.
     pub async fn access_log(&self) -> Result<Vec<AccessLogEntry>, ReadError> {
-        self.inner.access.access_log().await
+        Ok(self.inner.access.access_log().await?.into_iter().map(|logged| logged.entry).collect())
     }
 
     /// Finds out who sends a request. `token` is the hash of its token. Operators need no admission.

@@ -70,7 +70,8 @@ impl Members {
         let Leadership::Leading { term } = *self.base.leadership.borrow() else {
             return AdminAnswer::unavailable("this node does not lead".to_owned());
         };
-        if self.base.format_level() >= feature.level {
+        let before = self.base.format_level();
+        if before >= feature.level {
             return AdminAnswer::default();
         }
         if let Err(error) = self.expect_all_know(feature).await {
@@ -86,7 +87,8 @@ impl Members {
                     "format level raised"
                 );
                 // A joining node learns from a footer that it may pack. If this roll is lost, the next seal says it.
-                if feature.level == PACKING.level
+                if before < PACKING.level
+                    && feature.level >= PACKING.level
                     && self.base.store.log().sealed_records().len() > limits::SEGMENTS_KEPT_AS_LOG
                 {
                     self.base.consensus.propose(Proposal::Roll, term).await.result().await;

@@ -18,7 +18,7 @@ use scribe_proof::index::TreeSize;
 
 use self::beginning::{check_keys, check_not_older, identity, open_keys, refuse_unfinished_import};
 use self::opening::{OpenStore, open_store};
-use super::access::{Access, admission};
+use super::access::{Access, admission, sign_in};
 use super::archiving::{Archiving, evict, evicted_to, facts, follow, keys, mirror, reach, upload};
 use super::base::duty::Duty as _;
 use super::base::lease::Lease;
@@ -352,6 +352,9 @@ impl Node {
             });
         }
         node.start_in(|node| &node.inner.access, admission::CatchUp);
+        if !node.base().options.importing {
+            node.start_in(|node| &node.inner.access, sign_in::FetchIssuerKeys);
+        }
         node.start_in(|node| &node.inner.archiving, facts::KeepFacts::default());
         node.start_in(|node| &node.inner.archiving, keys::ChooseKey);
         node.start_in(|node| &node.inner.clock, clock::SetClock);

@@ -1,25 +1,33 @@
 //! `scribe access apply`: the principals as a file, for Git and Kubernetes.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use scribe_client::Client;
-use scribe_client::wire::{Access, AccessChange, Principal, Public};
+use scribe_client::wire::{
+    Access, AccessChange, AccessChanged, Identity, Issuer, Principal, Public, SignInRules,
+};
+use scribe_proof::query::counted;
+use scribe_store::internal::sign_in::FEATURE;
 use serde::Deserialize;
 
-use super::change::change;
+use super::change::{Changes, change_with_sign_in};
 use super::in_force;
+use super::issuers::{self, IdentityTable, IssuerTable};
 use super::rights::sentence;
+use crate::cli::common::files::read_text;
 use crate::cli::output::{Failure, say};
-use crate::world::files::read_text;
 
 /// Longest file, in bytes: thousands of principals.
 const FILE_LENGTH_MAX: u64 = 4 << 20;
 
-/// Make the principals those of a TOML file
+/// Make the principals and issuers those of a TOML file
 ///
 /// Principals that the file lacks are removed. A file has no secrets: a token stands there by its SHA-256. A principal
 /// without `tokens` keeps those it has. With --dry-run, only the changes are shown.
+///
+/// The file also names the issuers of JWTs, and each principal's identities: see docs/sign-in.md. A file without `issuers`
+/// leaves both alone. The first issuer raises the ledger's format level to 7, for good.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example of a file:
   public = \"proofs\"
@@ -29,7 +37,17 @@ const FILE_LENGTH_MAX: u64 = 4 << 20;
   write = [\"orders/\"]
 
   [principals.auditor]
-  audit = true")]
+  audit = true
+
+Example: staff of the group `security` sign in to the console
+  [issuers.company]
+  url = \"https://login.example.com\"
+  audience = \"ledger-console\"
+  console = true
+
+  [principals.security]
+  read = [\"orders/\"]
+  identities = [{ issuer = \"company\", claims = { \"/groups\" = \"security\" } }]")]
 pub(super) struct Arguments {
     /// The file
     #[arg(value_name = "FILE")]
@@ -44,45 +62,134 @@ pub(super) struct Arguments {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wanted {
+struct AccessFile {
     #[serde(default)]
     public: Option<Public>,
+    issuers: Option<BTreeMap<String, IssuerTable>>,
     #[serde(default)]
     principals: BTreeMap<String, toml::Table>,
+}
+
+/// The rules that a file wants.
+#[derive(Debug, Default)]
+struct Wanted {
+    public: Option<Public>,
+    /// By name, and whether each keeps the tokens that it has.
+    principals: BTreeMap<String, (Principal, bool)>,
+    /// `None` leaves issuers and identities alone.
+    issuers: Option<Vec<Issuer>>,
+    /// Of each principal.
+    identities: BTreeMap<String, Vec<Identity>>,
+}
+
+impl Wanted {
+    /// `folder` has the files that the text names.
+    fn parse(text: &str, folder: &Path) -> Result<Self, Failure> {
+        let file: AccessFile =
+            toml::from_str(text).map_err(|error| Failure::user(error.to_string()))?;
+        let read = |all: BTreeMap<String, IssuerTable>| {
+            all.into_iter().map(|(name, table)| table.into_issuer(name, folder)).collect()
+        };
+        let mut wanted = Self {
+            public: file.public,
+            issuers: file.issuers.map(read).transpose()?,
+            ..Self::default()
+        };
+        for (name, mut table) in file.principals {
+            let malformed = |error: toml::de::Error| Failure::user(format!("{name}: {error}"));
+            let tables =
+                table.remove("identities").map(toml::Value::try_into::<Vec<IdentityTable>>);
+            let tables = tables.transpose().map_err(malformed)?;
+            if tables.is_some() && wanted.issuers.is_none() {
+                return Err(Failure::user(format!("`{name}` has `identities`, but the file has no `issuers`"))
+                    .hint("add a table such as [issuers.company]; an empty [issuers] removes all issuers and identities"));
+            }
+            let identities = tables.into_iter().flatten().map(|table| table.into_identity(&name));
+            wanted.identities.insert(name.clone(), identities.collect::<Result<_, _>>()?);
+            let keeps_tokens = !table.contains_key("tokens");
+            table.insert("name".to_owned(), toml::Value::String(name.clone()));
+            let principal = table.try_into().map_err(malformed)?;
+            wanted.principals.insert(name, (principal, keeps_tokens));
+        }
+        Ok(wanted)
+    }
 }
 
 /// # Errors
 /// The file is malformed, or breaks a rule.
 pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Failure> {
     let path = &arguments.file;
-    let text =
-        read_text(path, FILE_LENGTH_MAX).map_err(|error| Failure::file("read", path, &error))?;
+    let wanted = Wanted::parse(&read_text(path, FILE_LENGTH_MAX)?, path.parent().unwrap_or(path))
+        .map_err(|failure| Failure {
+        message: format!("`{}`: {}", path.display(), failure.message),
+        ..failure
+    })?;
+    let raises_level = wanted.issuers.as_ref().is_some_and(|all| !all.is_empty())
+        && client.ledger_with_format().await?.format.level < FEATURE.level.get();
     let mut lines = Vec::new();
-    let (_, changed) = change(client, false, |access| {
-        let changes = allowed_changes(arguments, &text, access)?;
-        lines = changes.iter().map(|change| in_words(change, access)).collect();
-        Ok(if arguments.dry_run { Vec::new() } else { changes })
+    let (_, changed) = change_with_sign_in(client, false, async |access: &Access| {
+        let mut changes = Changes {
+            principals: allowed_changes(arguments, &wanted, access)?,
+            sign_in: Vec::new(),
+        };
+        if let Some(all) = &wanted.issuers {
+            changes.sign_in = issuers::sign_in_changes(
+                all,
+                &wanted.identities,
+                &issuers::read_rules(client).await?,
+            );
+        }
+        lines = changes.principals.iter().map(|change| in_words(change, access)).collect();
+        lines.extend(changes.sign_in.iter().map(issuers::change_in_words));
+        Ok(if arguments.dry_run { Changes::default() } else { changes })
     })
     .await?;
     if lines.is_empty() {
         say("nothing changes");
     }
-    lines.into_iter().for_each(say);
-    if !changed.indexes.is_empty() {
-        say(in_force(&changed));
+    if raises_level {
+        lines.push(format!(
+            "format level {}, for good: older versions of scribe refuse this ledger",
+            FEATURE.level.get()
+        ));
     }
+    lines.into_iter().for_each(say);
+    let rules = issuers::read_rules(client).await;
+    if !changed.indexes.is_empty() {
+        say(summary(&changed, rules.as_ref().ok().filter(|_| wanted.issuers.is_some())));
+    }
+    let rules = rules
+        .map_err(|failure| failure.after("the file was read, but the issuers cannot be listed"))?;
+    if wanted.issuers.is_none() && !rules.issuers.is_empty() {
+        say(
+            "note: the file has no `issuers`, so issuers and identities stay as they are; an empty [issuers] removes all",
+        );
+    }
+    issuers::warn_of_keys(&rules);
     Ok(())
+}
+
+fn summary(changed: &AccessChanged, rules: Option<&SignInRules>) -> String {
+    let Some(rules) = rules else { return in_force(changed) };
+    let identities = match rules.identities.values().map(Vec::len).sum::<usize>() {
+        1 => "1 identity".to_owned(),
+        count => format!("{count} identities"),
+    };
+    format!(
+        "{} and {identities} are {}",
+        counted(rules.issuers.len() as u64, "issuer"),
+        in_force(changed)
+    )
 }
 
 /// As [`changes`]; refuses a file that would remove all principals.
 fn allowed_changes(
     arguments: &Arguments,
-    text: &str,
+    wanted: &Wanted,
     access: &Access,
 ) -> Result<Vec<AccessChange>, Failure> {
     let path = &arguments.file;
-    let changes = changes(text, access)
-        .map_err(|error| Failure::user(format!("`{}`: {error}", path.display())))?;
+    let changes = changes(wanted, access);
     // A failed template or redirect leaves such a file, and removed tokens do not come back.
     let removed =
         changes.iter().filter(|change| matches!(change, AccessChange::Remove { .. })).count();
@@ -110,23 +217,19 @@ fn in_words(change: &AccessChange, access: &Access) -> String {
 }
 
 /// What must change so that the principals are those of the file.
-fn changes(text: &str, access: &Access) -> Result<Vec<AccessChange>, String> {
-    let wanted: Wanted = toml::from_str(text).map_err(|error| error.to_string())?;
+fn changes(wanted: &Wanted, access: &Access) -> Vec<AccessChange> {
     let mut changes = Vec::new();
     for known in &access.principals {
         if !wanted.principals.contains_key(&known.principal.name) {
             changes.push(AccessChange::Remove { id: known.id });
         }
     }
-    for (name, mut table) in wanted.principals {
-        let keeps_tokens = !table.contains_key("tokens");
-        table.insert("name".to_owned(), toml::Value::String(name.clone()));
-        let mut principal: Principal =
-            table.try_into().map_err(|error: toml::de::Error| format!("{name}: {error}"))?;
-        match access.principals.iter().find(|known| known.principal.name == name) {
+    for (name, (principal, keeps_tokens)) in &wanted.principals {
+        let mut principal = principal.clone();
+        match access.principals.iter().find(|known| known.principal.name == *name) {
             None => changes.push(AccessChange::Add(principal)),
             Some(known) => {
-                if keeps_tokens {
+                if *keeps_tokens {
                     principal.tokens.clone_from(&known.principal.tokens);
                 }
                 if principal != known.principal {
@@ -140,7 +243,7 @@ fn changes(text: &str, access: &Access) -> Result<Vec<AccessChange>, String> {
     {
         changes.push(AccessChange::Ledger { closed: true, public });
     }
-    Ok(changes)
+    changes
 }
 
 #[cfg(test)]
@@ -163,7 +266,7 @@ mod tests {
         let access = Access { closed: true, principals, ..Access::default() };
         let text = "public = \"proofs\"\n[principals.same]\nread_all = true\n[principals.other]\nwrite = [\"a/\"]\n\
                     [principals.new]\naudit = true";
-        let found = changes(text, &access).unwrap();
+        let found = changes(&Wanted::parse(text, Path::new("")).unwrap(), &access);
         assert_eq!(found.len(), 4, "{found:?}");
         assert_eq!(found[0], AccessChange::Remove { id: 3 });
         assert!(matches!(&found[1], AccessChange::Add(new) if new.audit));
@@ -171,6 +274,7 @@ mod tests {
             matches!(&found[2], AccessChange::Set { id: 5, principal } if principal.tokens.len() == 1)
         );
         assert!(matches!(found[3], AccessChange::Ledger { public: Public::Proofs, .. }));
-        assert!(changes("[principals.x]\nraed = [\"a/\"]", &access).unwrap_err().contains("raed"));
+        let mistyped = Wanted::parse("[principals.x]\nraed = [\"a/\"]", Path::new(""));
+        assert!(mistyped.unwrap_err().message.contains("raed"));
     }
 }

@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use scribe_client::wire::{Access, AccessChange, AccessChanged, AccessRequest};
+use scribe_client::wire::{
+    Access, AccessChange, AccessChanged, AccessRequest, SignInChange, SignInRequest,
+};
 use scribe_client::{Client, Error, ErrorCode};
 
 use crate::cli::output::Failure;
@@ -12,20 +14,37 @@ use crate::world::World;
 const RACE_DEADLINE: Duration = Duration::from_secs(60);
 const PAUSE_MAX_MS: u64 = 500;
 
-/// Makes the changes that `decide` wants for the current rules. Returns the rules before them, and the node's response.
-/// If `decide` wants none, nothing is sent and the response has no index.
+/// The changes of one transaction.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    pub(super) principals: Vec<AccessChange>,
+    pub(super) sign_in: Vec<SignInChange>,
+}
+
+/// As [`change_with_sign_in`], for principals alone.
 pub(super) async fn change(
     client: &Client,
     keep_open: bool,
     mut decide: impl FnMut(&Access) -> Result<Vec<AccessChange>, Failure>,
 ) -> Result<(Access, AccessChanged), Failure> {
+    let decide =
+        async |access: &Access| Ok(Changes { principals: decide(access)?, sign_in: Vec::new() });
+    change_with_sign_in(client, keep_open, decide).await
+}
+
+/// Makes the changes that `decide` wants for the current rules. Returns the rules before them, and the node's response.
+/// If `decide` wants none, nothing is sent and the response has no index.
+pub(super) async fn change_with_sign_in(
+    client: &Client,
+    keep_open: bool,
+    mut decide: impl AsyncFnMut(&Access) -> Result<Changes, Failure>,
+) -> Result<(Access, AccessChanged), Failure> {
     let deadline = Instant::now() + RACE_DEADLINE;
     let mut pause_ms = 10;
     loop {
         let access = client.access().await?;
-        let request =
-            AccessRequest { if_epoch: access.epoch, changes: decide(&access)?, keep_open };
-        if request.changes.is_empty() {
+        let Changes { principals, sign_in } = decide(&access).await?;
+        if principals.is_empty() && sign_in.is_empty() {
             let nothing = AccessChanged {
                 indexes: vec![],
                 epoch: access.epoch,
@@ -34,7 +53,26 @@ pub(super) async fn change(
             };
             return Ok((access, nothing));
         }
-        match client.change_access(&request).await {
+        let sent = if sign_in.is_empty() {
+            client
+                .change_access(&AccessRequest {
+                    if_epoch: access.epoch,
+                    changes: principals,
+                    keep_open,
+                })
+                .await
+        } else {
+            let mut request = SignInRequest::default();
+            request.if_epoch = access.epoch;
+            request.changes = principals;
+            request.sign_in = sign_in;
+            client.change_sign_in(&request).await
+        };
+        match sent {
+            Err(error) if error.code() == Some(ErrorCode::NoSuchPath) => {
+                return Err(Failure::user("this node is too old for issuers; nothing was changed")
+                    .hint("upgrade each member first: docs/upgrading.md"));
+            }
             Err(Error::Server(problem))
                 if problem.error_code() == Some(ErrorCode::ConditionFailed) => {}
             Err(Error::OutcomeUnknown { last, .. }) => {

@@ -3,6 +3,7 @@
 mod apply;
 mod change;
 mod erasers;
+mod issuers;
 mod rights;
 
 use std::collections::BTreeMap;
@@ -12,7 +13,8 @@ use std::path::PathBuf;
 
 use scribe_client::token::without_tokens;
 use scribe_client::wire::{
-    Access, AccessChange, AccessChanged, AccessToken, KnownPrincipal, Principal, Public,
+    Access, AccessChange, AccessChanged, AccessToken, Identity, Issuer, KnownPrincipal, Principal,
+    Public, SignInRules,
 };
 use scribe_client::{Client, Token};
 
@@ -92,7 +94,7 @@ enum Verb {
         #[arg(value_name = "NAME[/TOKEN]")]
         name: String,
     },
-    /// List the principals, their rights and tokens
+    /// List the principals, their rights, tokens and identities, and the issuers
     List {
         #[command(flatten)]
         output: OutputArgs,
@@ -111,7 +113,7 @@ enum Verb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Make the principals those of a TOML file
+    /// Make the principals and issuers those of a TOML file
     Apply(apply::Arguments),
     /// Say what requests without a token may read from a closed ledger
     Public {
@@ -249,7 +251,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Revoke { name } => revoke(&client, &name).await,
         Verb::List { output } => {
             let (access, erasers) = (client.access().await?, Erasers::read(&client).await?);
-            list(&access, &erasers, Output::new(output.output))
+            list(
+                &access,
+                &erasers,
+                &issuers::read_rules(&client).await?,
+                Output::new(output.output),
+            )
         }
         Verb::Can { name, action, key } => {
             let (id, principal) = find(&client.access().await?, &name)?;
@@ -370,6 +377,10 @@ fn in_force(changed: &AccessChanged) -> String {
 async fn revoke(client: &Client, name: &str) -> Result<(), Failure> {
     let name = match name.parse::<Token>() {
         Ok(token) => &name_of(&client.access().await?, &token)?,
+        Err(_) if name.starts_with("eyJ") && Token::find_in(name).is_ok() => {
+            return Err(Failure::user("one JWT cannot be revoked: it counts until it expires")
+                .hint("`scribe access apply` without its identity, or without the key that signed it, ends it at once"));
+        }
         Err(_) => name,
     };
     let (_, changed) = change(client, true, |access| Ok(vec![revocation(access, name)?])).await?;
@@ -428,14 +439,28 @@ struct Listed<'a> {
     /// By the principal's name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     erase: BTreeMap<&'a str, Vec<String>>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    issuers: &'a [Issuer],
+    /// By the principal's name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    identities: &'a BTreeMap<String, Vec<Identity>>,
 }
 
-fn list(access: &Access, erasers: &Erasers, output: Output) -> Result<(), Failure> {
+fn list(
+    access: &Access,
+    erasers: &Erasers,
+    sign_in: &SignInRules,
+    output: Output,
+) -> Result<(), Failure> {
+    issuers::warn_of_keys(sign_in);
     if output.is_json() {
         let all = access.principals.iter();
         let erase = all.map(|known| (known.principal.name.as_str(), erasers.names(known.id)));
         let erase = erase.filter(|(_, names)| !names.is_empty()).collect();
-        return output.print("", &Listed { access, erase });
+        return output.print(
+            "",
+            &Listed { access, erase, issuers: &sign_in.issuers, identities: &sign_in.identities },
+        );
     }
     for KnownPrincipal { id, principal } in &access.principals {
         let (rights, erases) = (sentence(principal), erasers.in_words(*id));
@@ -447,6 +472,13 @@ fn list(access: &Access, erasers: &Erasers, output: Output) -> Result<(), Failur
             };
             output.print(format_args!("\ttoken {}\t{end}", short(token)), &())?;
         }
+        for identity in sign_in.identities.get(&principal.name).into_iter().flatten() {
+            output
+                .print(format_args!("\tidentity\t{}", issuers::identity_in_words(identity)), &())?;
+        }
+    }
+    for issuer in &sign_in.issuers {
+        output.print(format_args!("issuer\t{}", issuers::issuer_in_words(issuer)), &())?;
     }
     let public = match access.public {
         Public::Nothing => "nothing",
@@ -461,10 +493,19 @@ fn list(access: &Access, erasers: &Erasers, output: Output) -> Result<(), Failur
 }
 
 async fn log(client: &Client, output: Output) -> Result<(), Failure> {
-    for entry in client.access_log().await?.changes {
-        let what = match &entry.record {
-            None => "a change that this version does not know".to_owned(),
-            Some(record) => {
+    for logged in client.access_log_with_sign_in().await?.changes {
+        let entry = &logged.entry;
+        let what = match (&entry.record, &logged.sign_in) {
+            (None, None) => "a change that this version does not know".to_owned(),
+            (None, Some(record)) => {
+                format!(
+                    "node {}, user {}\t{}",
+                    record.node,
+                    record.uid,
+                    issuers::change_in_words(&record.sign_in)
+                )
+            }
+            (Some(record), _) => {
                 let what = match &record.change {
                     AccessChange::Add(principal) => {
                         format!("added p{}: {}", entry.index, sentence(principal))
@@ -482,7 +523,7 @@ async fn log(client: &Client, output: Output) -> Result<(), Failure> {
             }
         };
         let time = show_time(entry.timestamp_ms);
-        output.print(format_args!("{}\t{time}\t{what}", entry.index), &entry)?;
+        output.print(format_args!("{}\t{time}\t{what}", entry.index), &logged)?;
     }
     Ok(())
 }

@@ -8,16 +8,15 @@ use std::time::{Duration, Instant};
 use indicatif::{HumanBytes, ProgressBar};
 use scribe_client::client::Wait;
 use scribe_client::{Client, Keys};
-use scribe_store::internal::spawn;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::{Arguments, print_preview};
 use crate::cli::common::erasure::erasures::{entries, in_words};
+use crate::cli::common::serving::metrics::serve_metrics_at;
 use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
 use crate::cli::output::{Exit, Failure, Output, ProgressUnit, progress, say, shell_word};
 use crate::events::input::InputFormat;
-use crate::http;
 use crate::sources::check::CheckReport;
 use crate::sources::error::Error;
 use crate::sources::position::Header;
@@ -69,13 +68,8 @@ pub(super) async fn run(
         move |line| bar.suspend(|| say(line))
     });
     if let Some(address) = arguments.metrics_addr {
-        let listener = http::bind_at(address).await;
-        let listener = listener.map_err(|error| {
-            Failure::listen(format!("cannot listen on {address}: {error}"), &error)
-        })?;
-        status.say(format_args!("metrics at http://{}/metrics", listener.local_addr()));
-        let (status, name) = (status.clone(), name.to_owned());
-        spawn(http::serve_metrics(listener, move || status.metrics(&name)));
+        let (shown, name) = (status.clone(), name.to_owned());
+        status.say(serve_metrics_at(address, move || shown.metrics(&name)).await?);
     }
     let abort = CancellationToken::new();
     let _abort_at_exit = abort.clone().drop_guard();

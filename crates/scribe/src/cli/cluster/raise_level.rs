@@ -6,7 +6,8 @@ use crate::cli::output::{Failure, say};
 /// Raise the ledger's format level, for good
 ///
 /// From level 6 on, an erasure rewrites only the streams that it concerns, and the hash of an erased write's idempotency
-/// key goes after a day or two. An upgrade never raises the level, so that you can go back.
+/// key goes after a day or two. The first issuer of JWTs raises the level to 7 by itself. An upgrade never raises the
+/// level, so that you can go back.
 ///
 /// Afterwards, versions of scribe that do not know the level refuse the ledger, its archive and its exports. So upgrade
 /// read replicas and auditors first, then all members. Each member must answer. Without --yes the command only checks.

@@ -30,7 +30,7 @@ pub const FILE_NAME: &str = "scribe.toml";
 const FILE_LENGTH_MAX: u64 = 1 << 20;
 
 /// Variables that are no settings of a node.
-const OTHER_VARIABLES: [&str; 10] = [
+const OTHER_VARIABLES: [&str; 11] = [
     "SCRIBE_SERVER",
     "SCRIBE_POLICY",
     "SCRIBE_VKEY",
@@ -39,6 +39,7 @@ const OTHER_VARIABLES: [&str; 10] = [
     "SCRIBE_CONFIG",
     "SCRIBE_TOKEN",
     "SCRIBE_TOKEN_FILE",
+    "SCRIBE_PRINCIPAL",
     "SCRIBE_DATABASE",
     "SCRIBE_UI_DIR",
 ];

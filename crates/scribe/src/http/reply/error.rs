@@ -18,6 +18,7 @@ use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{ErasedProblem, MEDIA_PROBLEM, NotReady, Problem};
 use scribe_node::internal::FirstWrite;
 use scribe_node::internal::budget::NoMemory;
+use scribe_node::internal::sign_in::{JwtRefusal, RefusalCause, SignInError};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafError;
 
@@ -41,8 +42,8 @@ pub struct ApiError(Box<Inner>);
 struct Inner {
     code: ErrorCode,
     problem: Problem,
-    /// `Allow`, for status 405.
-    allow: Option<HeaderValue>,
+    /// `Allow` for status 405, or the principals that a JWT may choose among.
+    choices: Option<(http::HeaderName, HeaderValue)>,
     /// Length of the value, for status 416.
     value_length: Option<usize>,
     request_unread: bool,
@@ -98,7 +99,7 @@ impl ApiError {
         ApiError(Box::new(Inner {
             code,
             problem: Problem::new(code, detail),
-            allow: None,
+            choices: None,
             value_length: None,
             request_unread: false,
             erased: None,
@@ -361,7 +362,7 @@ impl ApiError {
             ErrorCode::MethodNotAllowed,
             format!("{method} is not allowed here, allowed are {allow}"),
         );
-        error.0.allow = HeaderValue::from_str(allow).ok();
+        error.0.choices = HeaderValue::from_str(allow).ok().map(|value| (ALLOW, value));
         error
     }
 
@@ -507,7 +508,7 @@ impl ApiError {
     }
 
     pub fn into_reply(self) -> Response<ReplyBody> {
-        let Inner { code, problem, allow, value_length, request_unread, erased, filter_at } =
+        let Inner { code, problem, choices, value_length, request_unread, erased, filter_at } =
             *self.0;
         let mut reply = Response::new(ReplyBody::full(to_json(&problem, erased, filter_at)));
         *reply.status_mut() =
@@ -530,8 +531,8 @@ impl ApiError {
         ) {
             fields.insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        if let Some(allow) = allow {
-            fields.insert(ALLOW, allow);
+        if let Some((name, value)) = choices {
+            fields.insert(name, value);
         }
         if let Some(length) = value_length
             && let Ok(range) = HeaderValue::from_str(&format!("bytes */{length}"))
@@ -627,6 +628,29 @@ impl From<AdmitError> for ApiError {
             AdmitError::Refused(refusal) => refusal.into(),
             _ => ApiError::unavailable(error)
                 .hint("ask another node; an operator gets in through KEY_DIR/operator.sock"),
+        }
+    }
+}
+
+impl From<JwtRefusal> for ApiError {
+    fn from(JwtRefusal { cause, rule, hint }: JwtRefusal) -> ApiError {
+        let mut error = ApiError::new(ErrorCode::Unauthorized, rule).hint(hint);
+        if let RefusalCause::SeveralPrincipals(names) = cause {
+            let names = HeaderValue::try_from(names.join(", ")).ok();
+            error.0.choices = names.map(|names| (headers::SCRIBE_PRINCIPAL, names));
+        }
+        error
+    }
+}
+
+impl From<SignInError> for ApiError {
+    fn from(error: SignInError) -> ApiError {
+        match error {
+            SignInError::Refused(refusal) => refusal.into(),
+            SignInError::Rules(error) => error.into(),
+            // The reason may name inner addresses, and this client is not known yet.
+            SignInError::NoKeys(_) => ApiError::unavailable(error)
+                .hint("`scribe access list` on this node's machine says why"),
         }
     }
 }

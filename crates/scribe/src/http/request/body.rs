@@ -30,6 +30,20 @@ macro_rules! within {
 }
 pub(crate) use within;
 
+/// Among a request's extensions, it gets the JSON body that the handler reads: the question of a recorded read.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct BodyCopy(std::sync::Arc<std::sync::OnceLock<Bytes>>);
+
+impl BodyCopy {
+    pub(crate) fn keep(&self, body: &Bytes) {
+        self.0.get_or_init(|| body.clone());
+    }
+
+    pub(crate) fn get(&self) -> Option<&Bytes> {
+        self.0.get()
+    }
+}
+
 /// A request body, with its share of the memory until it is dropped.
 #[derive(Debug)]
 pub struct ReadBody {

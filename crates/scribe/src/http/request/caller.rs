@@ -14,23 +14,33 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use scribe_client::Token;
+use scribe_client::token::without_tokens;
 use scribe_client::wire::{Principal, Public};
-use scribe_proof::hash::Hash;
+use scribe_node::internal::sign_in::{self, SignedIn};
+use scribe_proof::erasure::Keys;
+use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::LeafIndex;
 
+use super::jwt::{self, JwtAdmission};
 use super::pages;
 use crate::access::reach::{
-    KeyRange, may_not_read, may_not_write, may_read, may_read_range, may_write,
+    KeyRange, keys_of, may_not_read, may_not_write, may_read, may_read_range, may_write,
 };
 use crate::access::rules::{Credential, NotAllowed, Rules, Writer};
 use crate::http::app::App;
 use crate::http::patience::{KnownToken, Peer, Watch};
+use crate::http::rates::Claimant;
 use crate::http::reply::error::ApiError;
-use crate::limits;
 use crate::node::{Admitted, Entry, Purpose};
 
 const OPERATOR_HINT: &str =
     "run `scribe` on a member's machine, with --server unix:KEY_DIR/operator.sock";
+
+const TOKEN_HINT: &str = "send `Authorization: Bearer TOKEN`, with a token of `scribe access` or a JWT; a provider's access \
+                          token may be opaque, but its ID token is a JWT";
+
+/// Stands for all customers together, where the node shares something out. No entry has this index.
+const ALL_CUSTOMERS: u64 = u64::MAX;
 
 /// What a route needs. Rights on keys are judged by the handler, which knows the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,7 +124,10 @@ enum Who {
     },
     Principal {
         credential: Credential,
+        /// With only the rights that the token gets.
         principal: Arc<Principal>,
+        /// Only for a JWT.
+        signed_in: Option<Arc<SignedIn>>,
     },
 }
 
@@ -143,6 +156,12 @@ impl Caller {
             let rules = app.node.access_in_memory().unwrap_or_default();
             return Ok(Caller { rules, who: Who::Unjudged, is_current: true });
         }
+        if let Some(text) = jwt::find(fields)
+            && let Some(admitted) =
+                Box::pin(jwt::admit(app, watch, peer, fields, &text, purpose)).await?
+        {
+            return Caller::with_jwt(app, admitted, path, fields);
+        }
         let applied = match app.node.access_in_memory() {
             Some(rules) => rules,
             None => Box::pin(read_rules(app)).await?,
@@ -150,22 +169,17 @@ impl Caller {
         let token = token_hash(watch, fields, &applied)?;
         match &token {
             None => drop(app.metrics.without_credential.fetch_add(1, Relaxed)),
-            // Each unknown token costs a question to the leader.
             Some(hash) if applied.identify(hash, app.node.later_time_ms()).is_err() => {
-                let taken = app.wrong_tokens.take(peer, limits::WRONG_TOKENS_PER_SECOND);
-                taken.map_err(|retry_after_ms| {
-                    ApiError::rate_limited(
-                        "too many wrong tokens come from this address",
-                        retry_after_ms,
-                    )
-                })?;
+                app.count_wrong_token(peer)?;
             }
             Some(_) => {}
         }
         let Admitted { rules, credential, is_current, .. } =
             app.node.admit(token.as_ref(), purpose).await?;
         if let Some(credential) = credential {
-            return Ok(Caller { who: Caller::of(app, &rules, credential)?, rules, is_current });
+            let principal = Arc::clone(rules.principal(&credential, app.node.later_time_ms())?);
+            let who = Who::Principal { credential, principal, signed_in: None };
+            return Caller { rules, who, is_current }.counted(app);
         }
         if !rules.is_closed() {
             pages::check(&app.options, path, fields)?;
@@ -174,16 +188,45 @@ impl Caller {
         Ok(Caller { rules, who: Who::Anyone, is_current })
     }
 
-    fn of(app: &App, rules: &Rules, credential: Credential) -> Result<Who, ApiError> {
-        let principal = Arc::clone(rules.principal(&credential, app.node.later_time_ms())?);
-        if let Some(most) = principal.requests_per_second {
-            let taken = app.requests.take(credential.principal, u64::from(most));
-            taken.map_err(|retry_after_ms| {
-                let rule = format!("`{}` sends at most {most} requests a second", principal.name);
-                ApiError::rate_limited(rule, retry_after_ms)
-            })?;
+    fn with_jwt(
+        app: &App,
+        admitted: JwtAdmission,
+        path: &str,
+        fields: &HeaderMap,
+    ) -> Result<Caller, ApiError> {
+        let JwtAdmission { rules, is_current, signed_in } = admitted;
+        // A proxy that signs people in adds their token to the requests of any page, as a browser adds a cookie.
+        if signed_in.may_write {
+            pages::check_origin(path, fields)?;
         }
-        Ok(Who::Principal { credential, principal })
+        let who = Who::Principal {
+            credential: signed_in.credential,
+            principal: Arc::clone(&signed_in.principal),
+            signed_in: Some(signed_in),
+        };
+        Caller { rules, who, is_current }.counted(app)
+    }
+
+    fn counted(self, app: &App) -> Result<Caller, ApiError> {
+        if let Err(retry_after_ms) = self.count_request(app)
+            && let Some((_, Principal { name, requests_per_second: Some(most), .. })) =
+                self.principal()
+        {
+            let rule = format!("`{name}` sends at most {most} requests a second");
+            return Err(ApiError::rate_limited(rule, retry_after_ms));
+        }
+        Ok(self)
+    }
+
+    /// Counts a request against the principal's limit, which each of its customers has for itself.
+    ///
+    /// # Errors
+    /// How long the caller must wait, in milliseconds.
+    pub(crate) fn count_request(&self, app: &App) -> Result<(), u64> {
+        let Some((id, Principal { requests_per_second: Some(most), .. })) = self.principal() else {
+            return Ok(());
+        };
+        app.requests.take((id, self.customer_number()), u64::from(*most))
     }
 
     /// Checks that a refusal for the lack of a right may leave: only current rules refuse.
@@ -206,26 +249,20 @@ impl Caller {
         if matches!(self.who, Who::Operator { .. } | Who::Unjudged) {
             return Ok(());
         }
+        if let Some(signed_in) = self.signed_in() {
+            let (rules, _) = sign_in::rules_for(&app.node, purpose).await?;
+            let now = signed_in.check_again(&rules, app.node.later_time_ms())?;
+            return expect_same_rights(&signed_in.registered, now);
+        }
         let token = match &self.who {
             Who::Principal { credential, .. } => Some(&credential.token),
             _ => None,
         };
         let rules = app.node.admit(token, purpose).await?.rules;
         match &self.who {
-            Who::Principal { credential, principal } => {
+            Who::Principal { credential, principal, .. } => {
                 let now = rules.principal(credential, app.node.later_time_ms())?;
-                // Tokens, limits and the name do not matter to a request that goes on.
-                let same = Arc::ptr_eq(now, principal)
-                    || (now.read == principal.read
-                        && now.read_all == principal.read_all
-                        && now.audit == principal.audit
-                        && now.status == principal.status);
-                match same {
-                    true => Ok(()),
-                    false => Err(ApiError::unavailable(
-                        "the rights of this token were changed while the request ran; send it again",
-                    )),
-                }
+                expect_same_rights(principal, Some(now))
             }
             // An open ledger shows values, a closed one at most names.
             Who::Anyone if rules.is_closed() && !self.rules.is_closed() => {
@@ -255,16 +292,62 @@ impl Caller {
         }
     }
 
-    /// The id of the principal, whose share of the node's memory and places the request takes.
+    /// The id of the principal, whose share of the node's memory and places the request takes. All customers have one
+    /// share together, so they leave the other half to staff and services.
     pub(crate) fn id(&self) -> Option<u64> {
-        self.principal().map(|(id, _)| id)
+        self.principal().map(|(id, _)| if self.is_customer() { ALL_CUSTOMERS } else { id })
     }
 
-    /// The principal, and its id.
+    /// In whose name the request takes a place or a turn.
+    pub(crate) fn claimant(&self) -> Claimant {
+        Claimant { principal: self.id(), customer: self.customer_number() }
+    }
+
+    /// The principal with the rights that the token gets, and its id.
     pub(crate) fn principal(&self) -> Option<(u64, &Principal)> {
         match &self.who {
-            Who::Principal { credential, principal } => Some((credential.principal, principal)),
+            Who::Principal { credential, principal, .. } => Some((credential.principal, principal)),
             _ => None,
+        }
+    }
+
+    /// What the request's JWT says.
+    pub(crate) fn signed_in(&self) -> Option<&Arc<SignedIn>> {
+        match &self.who {
+            Who::Principal { signed_in, .. } => signed_in.as_ref(),
+            _ => None,
+        }
+    }
+
+    /// The id of the principal, if the token acts in its name: as the author of entries, and with its rights to erase.
+    pub(crate) fn author_id(&self) -> Option<u64> {
+        self.principal().filter(|_| self.expect_writer().is_ok()).map(|(id, _)| id)
+    }
+
+    pub(crate) fn is_customer(&self) -> bool {
+        self.signed_in().is_some_and(|signed_in| signed_in.customer.is_some())
+    }
+
+    fn customer_number(&self) -> Option<u64> {
+        let customer = self.signed_in()?.customer.as_ref()?;
+        sha256(customer.as_bytes()).0.first_chunk().copied().map(u64::from_be_bytes)
+    }
+
+    /// Whether an erasure entry of these keys must be hidden from a customer. Its range may begin or end with the name of
+    /// another customer, and its reference may be another's.
+    pub(crate) fn is_beyond_customer(&self, keys: &Keys) -> bool {
+        let has_all =
+            |(_, own): (u64, &Principal)| own.read.iter().any(|name| keys_of(name).contains(keys));
+        self.is_customer() && !self.principal().is_some_and(has_all)
+    }
+
+    fn expect_writer(&self) -> Result<(), ApiError> {
+        match self.signed_in() {
+            Some(signed_in) if !signed_in.may_write => Err(ApiError::forbidden(format!(
+                "this token only reads as `{}`: to write or erase, its identity needs an exact `sub`, and no `narrow`",
+                signed_in.principal.name
+            ))),
+            _ => Ok(()),
         }
     }
 
@@ -303,6 +386,9 @@ impl Caller {
             Who::Anyone => return Err(NotAllowed::no_token().into()),
             Who::Principal { principal, .. } => principal,
         };
+        if matches!(needs, Needs::Write | Needs::Erase) {
+            self.expect_writer()?;
+        }
         let right = match needs {
             Needs::Nothing | Needs::Hashes | Needs::Receipts | Needs::Answers => return Ok(()),
             Needs::Erasures | Needs::Erase => return Ok(()),
@@ -383,7 +469,7 @@ impl Caller {
     ) -> Result<Option<LeafIndex>, ApiError> {
         match self.reads(key) {
             Ok(()) => Ok(None),
-            Err(_) if index.is_some() && self.principal().is_some() => Ok(index),
+            Err(_) if index.is_some() && self.author_id().is_some() => Ok(index),
             Err(refusal) => Err(refusal),
         }
     }
@@ -396,7 +482,9 @@ impl Caller {
         let leaf = entry.and_then(|entry| entry.parsed().ok());
         match (&self.who, leaf) {
             (Who::Principal { credential, .. }, Some(leaf))
-                if leaf.key == key && leaf.author == Writer::Principal(*credential).author() =>
+                if self.author_id().is_some()
+                    && leaf.key == key
+                    && leaf.author == Writer::Principal(*credential).author() =>
             {
                 Ok(())
             }
@@ -438,11 +526,33 @@ impl Caller {
         let Who::Principal { principal, .. } = &self.who else {
             return self.check(Needs::Write);
         };
+        self.expect_writer()?;
         match may_write(principal, key) {
             true => Ok(()),
             false => Err(may_not_write(principal, key).into()),
         }
     }
+}
+
+/// Compares a principal as it was when a request began with what it is now.
+fn expect_same_rights(
+    before: &Arc<Principal>,
+    now: Option<&Arc<Principal>>,
+) -> Result<(), ApiError> {
+    // Tokens, limits and the name do not matter to a request that goes on.
+    let is_same = |now: &Arc<Principal>| {
+        Arc::ptr_eq(now, before)
+            || (now.read == before.read
+                && now.read_all == before.read_all
+                && now.audit == before.audit
+                && now.status == before.status)
+    };
+    if now.is_some_and(is_same) {
+        return Ok(());
+    }
+    Err(ApiError::unavailable(
+        "the rights of this token were changed while the request ran; send it again",
+    ))
 }
 
 async fn read_rules(app: &App) -> Result<Arc<Rules>, ApiError> {
@@ -480,7 +590,7 @@ fn token_hash(watch: &Watch, fields: &HeaderMap, rules: &Rules) -> Result<Option
     let token = if is_bearer {
         text.trim().parse::<Token>().map_err(|error| error.to_string())
     } else if !scheme.eq_ignore_ascii_case("basic") {
-        Err(format!("the scheme must be Bearer or Basic, found {scheme:?}"))
+        Err(format!("the scheme must be Bearer or Basic, found {:?}", without_tokens(scheme)))
     } else if pages::foreign(fields).is_some() {
         // A browser adds a password that it remembers to the requests of any page.
         Err("a web page of another origin must use Bearer, found Basic".to_owned())
@@ -497,6 +607,6 @@ fn token_hash(watch: &Watch, fields: &HeaderMap, rules: &Rules) -> Result<Option
         }
         // A proxy in front of an open ledger may have users of its own, and send their credentials along.
         Err(_) if !rules.is_closed() => Ok(None),
-        Err(rule) => Err(NotAllowed::unknown(&rule, "send `Authorization: Bearer TOKEN`").into()),
+        Err(rule) => Err(NotAllowed::unknown(&rule, TOKEN_HINT).into()),
     }
 }

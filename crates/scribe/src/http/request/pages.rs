@@ -39,16 +39,7 @@ pub(crate) fn check(options: &HttpOptions, path: &str, fields: &HeaderMap) -> Re
     if is_open(path) {
         return Ok(());
     }
-    if let Some((name, value)) = foreign(fields) {
-        return Err(ApiError::forbidden(format!(
-            "web pages of other origins may not use this ledger: {name} is {value:?}"
-        ))
-        .hint(
-            "programs send no such header. To look at this address in a browser, type it into the address bar; pages of \
-             any origin may read /checkpoint and the tiles of hashes",
-        )
-        .leaving_request_unread());
-    }
+    check_origin(path, fields)?;
     // With TLS, the browser checks the name against the certificate, so DNS rebinding fails.
     if options.any_host || options.tls.is_some() || names_an_address(fields) {
         return Ok(());
@@ -70,6 +61,19 @@ pub(crate) fn check(options: &HttpOptions, path: &str, fields: &HeaderMap) -> Re
     .hint(
         "ask for http://127.0.0.1:PORT. If clients or a proxy call this node by a name, start it with \
          --http-advertise-addr NAME:PORT, or with --insecure for any name",
+    )
+    .leaving_request_unread())
+}
+
+/// The part of [`check`] that holds under any name of the node.
+pub(super) fn check_origin(path: &str, fields: &HeaderMap) -> Result<(), ApiError> {
+    let Some((name, value)) = foreign(fields).filter(|_| !is_open(path)) else { return Ok(()) };
+    Err(ApiError::forbidden(format!(
+        "web pages of other origins may not use this ledger: {name} is {value:?}"
+    ))
+    .hint(
+        "programs send no such header. To look at this address in a browser, type it into the address bar; pages of \
+         any origin may read /checkpoint and the tiles of hashes",
     )
     .leaving_request_unread())
 }

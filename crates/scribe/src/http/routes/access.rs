@@ -1,11 +1,16 @@
-//! `/v1/access`: who may do what.
+//! `/v1/access`: who may do what. `/v1/sign-in`: where the console can sign in.
 
 use std::net::IpAddr;
 
 use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
-use scribe_client::wire::{AccessLog, AccessRequest, AccessSelf, KnownPrincipal};
+use scribe_client::wire::{
+    AccessChanged, AccessLogWithSignIn, AccessSelf, AccessSelfWithIdentity, KnownPrincipal,
+    OwnIdentity, SignInProviders,
+};
+use scribe_node::internal::sign_in;
+use serde::de::DeserializeOwned;
 
 use super::cluster::fresh;
 use super::transactions::read_json;
@@ -47,6 +52,26 @@ pub(crate) async fn change(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
+    let (asked, uid) = read_change(&app, &caller, request).await?;
+    created(&app.node.change_access(asked, uid).await?)
+}
+
+/// `POST /v1/access/issuers`
+pub(crate) async fn change_issuers(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Reply {
+    let (asked, uid) = read_change(&app, &caller, request).await?;
+    created(&sign_in::change(&app.node, asked, uid).await?)
+}
+
+/// The body of a change, and the user id of its operator.
+async fn read_change<T: DeserializeOwned>(
+    app: &App,
+    caller: &Caller,
+    request: Request,
+) -> Result<(T, u32), ApiError> {
     let Some(uid) = caller.operator() else {
         return Err(ApiError::forbidden(
             "access is changed through the socket beside the node's keys, not over the network",
@@ -54,19 +79,39 @@ pub(crate) async fn change(
         .hint("run `scribe access` on a member's machine, as the user that runs the node")
         .leaving_request_unread());
     };
-    let body = read_json(&app, request, limits::ACCESS_BODY_LENGTH_MAX).await?;
-    let asked: AccessRequest =
+    let body = read_json(app, request, limits::ACCESS_BODY_LENGTH_MAX).await?;
+    let asked =
         scribe_client::wire::json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
-    let mut reply = json_reply(&app.node.change_access(asked, uid).await?);
+    Ok((asked, uid))
+}
+
+fn created(changed: &AccessChanged) -> Reply {
+    let mut reply = json_reply(changed);
     *reply.status_mut() = StatusCode::CREATED;
     Ok(fresh(reply))
+}
+
+/// `GET /v1/access/issuers`
+pub(crate) async fn issuers(State(app): State<App>, operator: Operator) -> Reply {
+    operator.confirm(&app).await?;
+    app.node.barrier().await?;
+    Ok(fresh(json_reply(&sign_in::rules(&app.node).await?)))
+}
+
+/// `GET /v1/sign-in`
+pub(crate) async fn providers(State(app): State<App>) -> Reply {
+    let mut shown = SignInProviders::default();
+    shown.providers = sign_in::providers(&app.node).await?;
+    Ok(fresh(json_reply(&shown)))
 }
 
 /// `GET /v1/access/log`
 pub(crate) async fn log(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
     app.node.barrier().await?;
-    Ok(fresh(json_reply(&AccessLog { changes: app.node.access_log().await? })))
+    let mut log = AccessLogWithSignIn::default();
+    log.changes = sign_in::log(&app.node).await?;
+    Ok(fresh(json_reply(&log)))
 }
 
 /// `GET /v1/access/self`
@@ -74,9 +119,16 @@ pub(crate) async fn own(Extension(caller): Extension<Caller>) -> Reply {
     let principal = caller
         .principal()
         .map(|(id, principal)| KnownPrincipal { id, principal: principal.clone() });
-    Ok(fresh(json_reply(&AccessSelf {
-        principal,
-        operator: caller.operator().is_some(),
-        closed: caller.is_closed(),
-    })))
+    let access =
+        AccessSelf { principal, operator: caller.operator().is_some(), closed: caller.is_closed() };
+    let identity = caller.signed_in().map(|signed_in| {
+        let mut identity = OwnIdentity::default();
+        identity.issuer.clone_from(&signed_in.issuer.name);
+        identity.sub.clone_from(&signed_in.subject);
+        identity.customer.clone_from(&signed_in.customer);
+        identity.expires_ms = signed_in.expires_ms;
+        identity.records_reads = signed_in.issuer.record_reads.is_some();
+        identity
+    });
+    Ok(fresh(json_reply(&AccessSelfWithIdentity::new(access, identity))))
 }

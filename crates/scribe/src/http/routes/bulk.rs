@@ -80,7 +80,7 @@ pub(crate) async fn upload(
         .and_then(|query| Ok((check_wait(&app, query.wait()?)?, query.early_results()?)))
         .map_err(ApiError::leaving_request_unread)?;
     let order = Order::of(request.headers()).map_err(ApiError::leaving_request_unread)?;
-    let Some(stream_permit) = app.bulk_streams.take(caller.id()) else {
+    let Some(stream_permit) = app.bulk_streams.take(caller.claimant()) else {
         return Err(ApiError::overloaded(
             format!(
                 "{} bulk uploads may run, half of them for one principal",
@@ -100,6 +100,7 @@ pub(crate) async fn upload(
     let upload = Upload {
         writer: caller.writer(&app),
         principal: caller.id(),
+        expires_ms: caller.signed_in().map(|signed_in| signed_in.expires_ms),
         app,
         wait,
         order,
@@ -143,6 +144,8 @@ struct Upload {
     /// In whose name the lines are written. The leader judges each line.
     writer: Writer,
     principal: Option<u64>,
+    /// The end of the upload's JWT. The leader knows only its identity.
+    expires_ms: Option<u64>,
     wait: Wait,
     order: Order,
     /// The client has all its lines ready, so a group can wait for them.
@@ -311,6 +314,13 @@ impl Upload {
             return;
         }
         self.lines_read += 1;
+        if self.expires_ms.is_some_and(|end_ms| end_ms <= self.app.node.later_time_ms()) {
+            // Not 401, which clients take as final for a line. Their next request gets 401, and then a new token.
+            let error = ApiError::unavailable("the token has expired while the upload ran");
+            group.push(number, Err(error.hint("send this line and the rest with a new token")));
+            self.stopped = true;
+            return;
+        }
         if self.begin.is_some() && self.results.are_full() {
             let error = ApiError::overloaded(
                 "too many results wait for the end of the upload, because many lines were refused",

@@ -35,13 +35,16 @@ const ACTIONS: [&str; 7] = ["erase", "hold", "retain", "guard", "end", "done", "
 
 /// Whether the caller may see an erasure entry, which may name keys.
 pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
+    if caller.is_beyond_customer(&erasure.keys) {
+        return false;
+    }
     if !ErasureView::names_keys(&erasure.action) {
         return caller.check(Needs::Erasures).is_ok();
     }
     caller.check(Needs::Names).is_ok()
-        || caller.principal().is_some_and(|(id, principal)| {
-            reaches_into(principal, &erasure.keys)
-                || erasures.rights_of(id).any(|right| right.erasure.keys.overlaps(&erasure.keys))
+        || caller.principal().is_some_and(|(_, principal)| reaches_into(principal, &erasure.keys))
+        || caller.author_id().is_some_and(|id| {
+            erasures.rights_of(id).any(|right| right.erasure.keys.overlaps(&erasure.keys))
         })
 }
 
@@ -49,19 +52,20 @@ pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> b
 /// name. The caller may need its receipt to verify a read, but no list shows it unasked.
 pub(super) fn names_no_stranger(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
     let keys = &erasure.keys;
-    let is_own = |(id, principal): (u64, &Principal)| {
+    let may_erase = |id| erasures.rights_of(id).any(|right| right.erasure.keys.contains(keys));
+    let is_own = |(_, principal): (u64, &Principal)| {
         principal.write_all
             || principal
                 .read
                 .iter()
                 .chain(&principal.write)
                 .any(|name| keys_of(name).contains(keys))
-            || erasures.rights_of(id).any(|right| right.erasure.keys.contains(keys))
     };
     !matches!(erasure.action, Action::Erase { .. })
         || keys.as_prefix().is_some()
         || caller.check(Needs::Names).is_ok()
         || caller.principal().is_some_and(is_own)
+        || caller.author_id().is_some_and(may_erase)
 }
 
 pub(super) fn view(erasures: &Erasures, logged: &Logged) -> ErasureView {

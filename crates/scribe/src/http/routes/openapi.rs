@@ -72,6 +72,9 @@ use self::responses::response;
         wire::HeldValues,
         wire::HexHash,
         wire::History,
+        wire::Identity,
+        wire::Issuer,
+        wire::OwnIdentity,
         wire::InclusionProof,
         wire::IndexList,
         wire::IndexRequest,
@@ -117,6 +120,12 @@ use self::responses::response;
         wire::ReceiptsRequest,
         wire::ReceiptsResponse,
         wire::ReplaceRequest,
+        wire::SignInChange,
+        wire::SignInProvider,
+        wire::SignInProviders,
+        wire::SignInRecord,
+        wire::SignInRequest,
+        wire::SignInRules,
         wire::StreamAppended,
         wire::StreamGap,
         wire::TransactionEntry,
@@ -162,6 +171,8 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
                 let links = Array::new(named("MemberLink"));
                 vec![("format", named("Format")), ("links", RefOr::T(Schema::Array(links)))]
             }
+            "AccessSelf" => vec![("identity", named("OwnIdentity"))],
+            "AccessLogEntry" => vec![("sign_in", named("SignInRecord"))],
             "LedgerInfo" => vec![("format", named("Format"))],
             "Appended" | "TransactionResponse" => vec![("proof", named("Proof"))],
             "StreamAppended" => vec![("warning", plain(Type::String))],

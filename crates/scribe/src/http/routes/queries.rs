@@ -182,7 +182,7 @@ pub(crate) async fn query(
     (wanted.query.from_ms, wanted.query.until_ms) = (cursor.from_ms, cursor.until_ms);
     let (found, turn) = caught_up!(app, {
         let busy = || ApiError::overloaded("too many queries wait for this node", 1_000);
-        let turn = Arc::new(app.scans.take(caller.id()).await.ok_or_else(busy)?);
+        let turn = Arc::new(app.scans.take(caller.claimant()).await.ok_or_else(busy)?);
         let held = Box::new(Arc::clone(&turn));
         match query::page(&app.node, wanted.clone(), start.clone(), held).await {
             Ok(found) => Ok((found, turn)),

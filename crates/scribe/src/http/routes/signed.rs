@@ -99,7 +99,7 @@ pub(super) async fn part(
         };
     }
     let busy = || ApiError::overloaded("too many signed results wait for this node", 1_000);
-    let _turn = app.signed_parts.take(caller.id()).await.ok_or_else(busy)?;
+    let _turn = app.signed_parts.take(caller.claimant()).await.ok_or_else(busy)?;
     let part = caught_up!(
         app,
         signed::part(&app.node, &asked, position.clone()).await.map_err(ApiError::from)

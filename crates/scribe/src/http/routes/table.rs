@@ -235,6 +235,16 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
     RouteSpec { method: HttpMethod::Get, path: "/v1/access/log", id: "access_log", summary: "All changes of who may do what",
         needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(access::log)),
         query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "AccessLog") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/access/issuers", id: "issuers", summary: "The issuers of JWTs, and the identities of each principal",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(access::issuers)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "SignInRules") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/access/issuers", id: "change_issuers", summary: "Change principals, issuers and identities together; through the operator's socket alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(access::change_issuers)),
+        query: &[], headers: &[], body: Some((JSON, "SignInRequest")),
+        status: StatusCode::CREATED, answer: (JSON, "AccessChanged") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/sign-in", id: "sign_in", summary: "The providers at which the console can sign in",
+        needs: Needs::Nothing, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(access::providers)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "SignInProviders") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/access/self", id: "access_self", summary: "What the token in the request may do",
         needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Other, serve: Some(|| get(access::own)),
         query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "AccessSelf") },
@@ -331,6 +341,11 @@ fn is_whole(range: &HeaderValue) -> bool {
 }
 
 impl RouteSpec {
+    /// Whether a response can have values, keys or counts of them. The list of indexes has only settings.
+    pub(crate) fn tells_of_entries(&self) -> bool {
+        self.purpose == Purpose::Read && self.id != "indexes"
+    }
+
     /// Refuses all parameters on a route that has none. The other handlers call [`Query::of`].
     pub(crate) fn check_query(&self, query: Option<&str>) -> Result<(), ApiError> {
         if self.query.is_empty() {

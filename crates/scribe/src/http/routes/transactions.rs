@@ -24,7 +24,7 @@ use crate::http::app::{App, caught_up, read_size};
 use crate::http::patience::Watch;
 use crate::http::reply::error::{ApiError, Reply, bad_json, json_bytes, json_reply};
 use crate::http::reply::headers;
-use crate::http::request::body::{ReadBody, read_body, within};
+use crate::http::request::body::{BodyCopy, ReadBody, read_body, within};
 use crate::http::request::caller::{Caller, Sight};
 use crate::http::request::cursor::KeysCursor;
 use crate::http::request::query::{self, Query};
@@ -51,7 +51,12 @@ pub(crate) async fn read_json(
         return Err(ApiError::bad_request("the request has no connection"));
     };
     let budget = app.budget.of(parts.extensions.get::<Caller>().and_then(Caller::id));
-    read_body(&mut body, limit, budget, watch, |found| ApiError::body_too_large(found, limit)).await
+    let too_large = |found| ApiError::body_too_large(found, limit);
+    let read = read_body(&mut body, limit, budget, watch, too_large).await?;
+    if let Some(copy) = parts.extensions.get::<BodyCopy>() {
+        copy.keep(&read.bytes);
+    }
+    Ok(read)
 }
 
 /// `POST /v1/transactions`

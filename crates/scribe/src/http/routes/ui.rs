@@ -6,7 +6,9 @@
 
 use bytes::Bytes;
 use http::header::{ACCEPT, LOCATION, REFERRER_POLICY};
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
+use scribe_node::internal::sign_in;
 use scribe_proof::hash::sha256;
 
 use super::tiles::{etag, file};
@@ -18,10 +20,10 @@ use crate::http::reply::headers;
 const PREFIX: &str = "/ui/";
 
 /// The page may load its own files, ask its own node, and nothing else. lit-html makes the only trusted HTML.
-const POLICY: HeaderValue = HeaderValue::from_static(
-    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; form-action 'none'; \
-     base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types lit-html",
-);
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; \
+     form-action 'none'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types lit-html";
+/// In [`POLICY`], and in the copy of it that `index.html` has.
+const CONNECT: &str = "connect-src 'self'";
 
 macro_rules! files {
     ($($name:literal)*) => {
@@ -56,6 +58,7 @@ const FILES: &[(&str, &[u8])] = files![
     "lib/proof.js"
     "lib/saving.js"
     "lib/scan.js"
+    "lib/sign-in.js"
     "lib/signed.js"
     "lib/sorting.js"
     "lib/stream.js"
@@ -84,11 +87,11 @@ const FILES: &[(&str, &[u8])] = files![
 ];
 
 /// Answers a request to a path of the console.
-pub(crate) fn answer<B>(app: &App, request: &Request<B>) -> Reply {
-    let path = request.uri().path();
-    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+pub(crate) async fn answer(app: &App, request: Parts) -> Reply {
+    let path = request.uri.path();
+    if !matches!(request.method, Method::GET | Method::HEAD) {
         return Err(
-            ApiError::method_not_allowed(request.method(), "GET, HEAD").leaving_request_unread()
+            ApiError::method_not_allowed(&request.method, "GET, HEAD").leaving_request_unread()
         );
     }
     if !app.options.console {
@@ -96,24 +99,43 @@ pub(crate) fn answer<B>(app: &App, request: &Request<B>) -> Reply {
             .hint("this node serves no console: its setting http_console is false"));
     }
     let Some(name) = path.strip_prefix(PREFIX) else {
-        return match path == "/" && !accepts_html(request.headers()) {
+        return match path == "/" && !accepts_html(&request.headers) {
             true => Err(ApiError::no_such_path("/ has a page for browsers alone")
                 .hint("/openapi.json lists the routes; keys are at /v1/keys/{key}")),
             false => Ok(see_console()),
         };
     };
     let name = if name.is_empty() { "index.html" } else { name };
-    let Some(bytes) = read(name) else {
+    let Some(mut bytes) = read(name) else {
         return Err(ApiError::no_such_path(format!("the console has no file {name:?}"))
             .hint("the console begins at /ui/"));
     };
+    let mut policy = HeaderValue::from_static(POLICY);
+    if name == "index.html" && returns_from_provider(&request.uri) {
+        let wider = format!("{CONNECT}{}", token_origins(app).await);
+        policy = HeaderValue::try_from(POLICY.replace(CONNECT, &wider)).unwrap_or(policy);
+        bytes = String::from_utf8_lossy(&bytes).replace(CONNECT, &wider).into();
+    }
     let tag = etag(&sha256(&bytes));
     // `NO_CACHE`: after an update of the node, the next request gets the new files.
-    let mut reply = file(request.headers(), tag, headers::NO_CACHE, content_type(name), || bytes);
+    let mut reply = file(&request.headers, tag, headers::NO_CACHE, content_type(name), || bytes);
     let fields = reply.headers_mut();
-    fields.insert(headers::CONTENT_SECURITY_POLICY, POLICY);
+    fields.insert(headers::CONTENT_SECURITY_POLICY, policy);
     fields.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     Ok(reply)
+}
+
+/// Only this page redeems a code at a provider. It shows no entry, and then loads the console under the narrow policy.
+fn returns_from_provider(uri: &Uri) -> bool {
+    uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("code=")))
+}
+
+/// The origin of each provider's token endpoint, after a space. The node has checked their characters.
+async fn token_origins(app: &App) -> String {
+    let providers = sign_in::providers(&app.node).await.unwrap_or_default();
+    let endpoints = providers.iter().filter_map(|provider| provider.token_endpoint.as_deref());
+    let urls = endpoints.filter_map(|endpoint| reqwest::Url::parse(endpoint).ok());
+    urls.map(|url| format!(" {}", url.origin().ascii_serialization())).collect()
 }
 
 fn accepts_html(fields: &HeaderMap) -> bool {

@@ -81,7 +81,7 @@ pub(crate) async fn watch(
         last.check(&app).await?;
     }
     let connection = request.extensions().get::<Arc<Watch>>().cloned();
-    let Some(place) = app.watchers.take(caller.id()) else {
+    let Some(place) = app.watchers.take(caller.claimant()) else {
         return Err(ApiError::overloaded(
             format!("{} watches may run, half of them for one principal", limits::WATCHERS_MAX),
             1_000,
@@ -307,10 +307,10 @@ impl Watcher {
     /// Counts old entries against the principal's requests, as pages of `GET /v1/entries` would count. Returns how long
     /// the watch must wait.
     fn pay(&mut self) -> Option<Duration> {
-        let (id, principal) = self.caller.principal()?;
-        let most =
-            principal.requests_per_second.filter(|_| self.unpaid >= limits::PAGE_BYTES_MAX)?;
-        let wait_ms = self.app.requests.take(id, u64::from(most)).err();
+        if self.unpaid < limits::PAGE_BYTES_MAX {
+            return None;
+        }
+        let wait_ms = self.caller.count_request(&self.app).err();
         if wait_ms.is_none() {
             self.unpaid -= limits::PAGE_BYTES_MAX;
         }
@@ -340,7 +340,7 @@ impl Watcher {
                     false => app.read_page(read).await?,
                 };
                 // Here, because a slow client keeps the text, and with it the memory of the thread that made it.
-                page_of(&app, &entries, &self.filter)
+                page_of(&app, &self.caller, &entries, &self.filter)
             })?
         });
         let Page { mut text, last, matched, ends_unknown, cost } = page;
@@ -387,7 +387,12 @@ struct Page {
     cost: usize,
 }
 
-fn page_of(app: &App, mut entries: &[Entry], filter: &Filter) -> Result<Page, ApiError> {
+fn page_of(
+    app: &App,
+    caller: &Caller,
+    mut entries: &[Entry],
+    filter: &Filter,
+) -> Result<Page, ApiError> {
     let (mut text, mut matched, mut ends_unknown) = (Vec::new(), None, false);
     for (place, entry) in entries.iter().enumerate() {
         let (name, json) = if filter.matches(entry) {
@@ -404,7 +409,7 @@ fn page_of(app: &App, mut entries: &[Entry], filter: &Filter) -> Result<Page, Ap
             // An older client would take an `entry` without a value for a long one, and fail to fetch it.
             let name = if entry.erased_by.is_some() { EVENT_ERASED } else { EVENT_ENTRY };
             (name, serde_json::to_vec(&convert::shown(&app.node, entry, view)?))
-        } else if filter.is_erasure(entry) {
+        } else if filter.is_erasure(caller, entry) {
             let view = app.node.with_erasures(|all| {
                 all.entry(entry.index).map(|logged| erasures::view(all, &logged))
             })?;

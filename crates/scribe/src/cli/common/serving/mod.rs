@@ -2,5 +2,6 @@
 
 pub(crate) mod archive;
 pub(crate) mod certificates;
+pub(crate) mod metrics;
 pub(crate) mod node;
 pub(crate) mod signals;

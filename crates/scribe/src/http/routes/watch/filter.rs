@@ -48,10 +48,12 @@ impl Filter {
     }
 
     /// Whether the entry erases values of watched keys. A watch of all entries gets it as any other.
-    pub(super) fn is_erasure(&self, entry: &Entry) -> bool {
+    pub(super) fn is_erasure(&self, caller: &Caller, entry: &Entry) -> bool {
         let leaf = Leaf::parse(&entry.leaf).ok();
         let erasure = leaf.and_then(|leaf| Erasure::of_leaf(&leaf, entry.index).ok());
-        erasure.filter(Erasure::erases).is_some_and(|erasure| match self {
+        let is_shown =
+            |erasure: &Erasure| erasure.erases() && !caller.is_beyond_customer(&erasure.keys);
+        erasure.filter(is_shown).is_some_and(|erasure| match self {
             Filter::All => false,
             Filter::Prefix(prefix) => erasure.keys.overlaps(&Keys::prefix(prefix)),
             Filter::Key(key) => erasure.keys.has(key),

@@ -1,0 +1,184 @@
+//! `scribe forward`: sends events on to an HTTP receiver.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use scribe_store::internal::spawn;
+use tokio_util::sync::CancellationToken;
+
+use super::args::{ClientArgs, parse_duration, read_certificates};
+use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
+use super::common::serving::metrics::serve_metrics_at;
+use super::common::serving::signals::stop_signal;
+use super::output::{Failure, say};
+use super::settings::units::parse_bytes;
+use crate::forwarding::Forwarder;
+use crate::forwarding::error::Error;
+use crate::forwarding::options::Options;
+use crate::forwarding::progress::Progress;
+use crate::forwarding::receiver::{Receiver, ReceiverOptions};
+use crate::forwarding::record::Encoding;
+use crate::forwarding::state::StateFile;
+
+/// Send all events below a prefix to a SIEM, or to another HTTP receiver
+///
+/// Posts each version as one line of JSON, oldest first, and then follows the ledger until you stop it. The state file keeps
+/// the last index that the receiver has accepted, so the same command continues there. No event is lost. After a crash, one
+/// batch may arrive twice: the `index` in each line tells.
+///
+/// The command waits while the receiver or the ledger is away. It ends with exit code 1 if the receiver refuses an event, and
+/// with 3 if the ledger no longer has the last event that was sent, as after a restore. An erasure never reaches the
+/// receiver's copies.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: to a receiver of JSON lines, with its token in a file of headers
+  $ scribe forward audit/ https://siem.example.com/in --state siem.json --headers-file siem.headers
+
+Example: to Splunk; the file has the line `Authorization: Splunk TOKEN`
+  $ scribe forward audit/ https://splunk.example.com:8088/services/collector/event --format hec \\
+      --state splunk.json --headers-file splunk.headers")]
+pub struct Arguments {
+    /// One key, or a name that ends in / for all keys below it; '' for all keys
+    prefix: String,
+    /// Where to post the events
+    url: String,
+    /// File that keeps the position; it is made if it is missing
+    #[arg(long, value_name = "FILE")]
+    state: PathBuf,
+    /// What the receiver takes
+    #[arg(long, value_name = "FORMAT", default_value = "json")]
+    format: ReceiverFormat,
+    /// File with headers for the receiver, such as its token: one `Name: value` in each line
+    #[arg(long, value_name = "FILE")]
+    headers_file: Option<PathBuf>,
+    /// PEM file with the CA certificates of the receiver [default: the system's]
+    #[arg(long, value_name = "FILE")]
+    receiver_cacert: Option<PathBuf>,
+    /// Allow http:// to another machine
+    #[arg(long)]
+    plaintext: bool,
+    /// Begin at this index, if the state file does not exist yet
+    #[arg(long, value_name = "INDEX", default_value_t = 0)]
+    from: u64,
+    /// Stop at the entries that the ledger has now
+    #[arg(long)]
+    until_now: bool,
+    /// Give up when the receiver or the ledger is away for this long [default: never; 5m with --until-now]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(default_value_if("until_now", "true", "5m"))]
+    retry_for: Option<Duration>,
+    /// Most bytes of one request; it is halved when the receiver refuses the size
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "768KiB")]
+    batch_size: u64,
+    /// Send an event with a longer value without it, and with `omitted_bytes`
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    value_max: Option<u64>,
+    /// Likewise for the event at this index, which the receiver refuses; can be repeated
+    #[arg(long, value_name = "INDEX")]
+    skip_value: Vec<u64>,
+    /// Another node of the cluster, to ask while --server is away; can be repeated
+    #[arg(long, value_name = "URL")]
+    other_server: Vec<String>,
+    /// Serve Prometheus metrics, such as the lag, at http://ADDRESS/metrics, without a token
+    #[arg(long, value_name = "ADDRESS")]
+    metrics_addr: Option<SocketAddr>,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum ReceiverFormat {
+    /// One JSON object in each line
+    Json,
+    /// The envelope of Splunk's HTTP Event Collector
+    Hec,
+}
+
+/// # Errors
+/// A wrong argument or a refusal (exit 1), an outage that outlasts `--retry-for`, or another history (exit 3).
+pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let is_hec = arguments.format == ReceiverFormat::Hec;
+    let headers =
+        arguments.headers_file.as_deref().map(|path| read_text(path, SMALL_FILE_LENGTH_MAX));
+    let headers = headers.transpose()?.unwrap_or_default();
+    let ca_pem = arguments.receiver_cacert.as_deref().map(read_certificates).transpose()?;
+    let receiver = Receiver::new(&ReceiverOptions {
+        url: &arguments.url,
+        headers: &headers,
+        ca_pem: ca_pem.as_deref(),
+        allows_plaintext: arguments.plaintext,
+        is_hec,
+    })?;
+    let trust = &arguments.client.trust;
+    let client =
+        trust.client_of_several(&arguments.client.server, &arguments.other_server, None)?;
+    let state = StateFile::open(&arguments.state, &arguments.prefix, &receiver.origin())?;
+    let progress = Arc::new(Mutex::new(Progress::new(&state)));
+    if let Some(address) = arguments.metrics_addr {
+        let progress = Arc::clone(&progress);
+        say(serve_metrics_at(address, move || progress.lock().metrics()).await?);
+    }
+    let options = Options {
+        prefix: arguments.prefix,
+        from: arguments.from,
+        until_now: arguments.until_now,
+        retry_for: arguments.retry_for,
+        has_token_file: trust.has_token_file(),
+        batch_bytes: usize::try_from(arguments.batch_size).unwrap_or(usize::MAX),
+        encoding: Encoding {
+            is_hec,
+            value_length_max: arguments.value_max,
+            skipped_values: arguments.skip_value,
+        },
+        say: |line| say(line),
+    };
+    let (signal, stop) = (stop_signal()?, CancellationToken::new());
+    let stopping = stop.clone();
+    spawn(async move {
+        signal.await;
+        stopping.cancel();
+    });
+    let forwarder =
+        Forwarder { options: &options, receiver, state, progress: Arc::clone(&progress), stop };
+    let ended = forwarder.run(&client).await;
+    let progress = *progress.lock();
+    match ended {
+        Ok(()) => {}
+        Err(Error::Stopped) if !options.until_now => {}
+        Err(error) => {
+            if progress.events > 0 {
+                say(progress.in_words());
+            }
+            return Err(error.into());
+        }
+    }
+    arguments.client.output().print(progress.in_words(), &progress)
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        const CONTINUES: &str =
+            "nothing is lost: the same command continues after the last event that was accepted";
+        let message = error.to_string();
+        match error {
+            Error::Ledger(error) => error.into(),
+            Error::File { error, .. } => Failure::io(message, &error),
+            Error::Input { hint, .. } => Failure::user(message).hint(hint),
+            Error::FromBeyondEnd { .. } => Failure::user(message).hint("--from names an index, and no time"),
+            Error::Stopped | Error::ReceiverAway(_) => Failure::unexpected(message).hint(CONTINUES),
+            Error::RequestRefused { .. } => Failure::user(message)
+                .hint("check the URL, --format and --headers-file")
+                .hint(CONTINUES),
+            Error::EventRefused { index, .. } => Failure::user(message)
+                .hint("if the receiver refuses each event, check the URL, --format and --headers-file")
+                .hint(format!(
+                    "--skip-value {index} sends this event without its value, and --value-max SIZE each one that is too long"
+                )),
+            Error::OtherHistory { .. } => Failure::verification(message)
+                .hint("the ledger was restored or forked, or --server names another ledger. Keep the state file, and the receiver's copies")
+                .hint("after a restore, name a new state file, and pass the number of restored entries as --from"),
+        }
+    }
+}

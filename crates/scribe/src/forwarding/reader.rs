@@ -1,0 +1,179 @@
+//! Reads the next versions, and notices when the ledger no longer has the last one.
+//!
+//! Each query begins at the last version that was read, and compares its leaf hash. A cursor would not do: after a restore, it
+//! would continue in another history.
+
+use std::time::{Duration, Instant};
+
+use scribe_client::wire::{QueryEntry, QueryPage};
+use scribe_client::{Client, ErrorCode, QueryRequest};
+use scribe_proof::readable::show_key;
+use tokio::sync::mpsc;
+
+use super::error::Error;
+use super::options::Options;
+use super::outage::Outage;
+use super::record::Record;
+use super::state::Position;
+use crate::limits;
+use crate::sources::remote::may_pass;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A ledger that seems unchanged is queried after this time: a restore may have left it with the same size.
+const QUERY_INTERVAL: Duration = Duration::from_secs(30);
+
+pub(super) struct Page {
+    pub(super) records: Vec<Record>,
+    /// The page ends with the last version that the ledger had at this time.
+    pub(super) complete_at: Option<Instant>,
+}
+
+pub(super) struct Reader<'a> {
+    client: &'a Client,
+    options: &'a Options,
+    last: Option<Position>,
+    /// The ledger's size at the first page.
+    first_size: Option<u64>,
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(client: &'a Client, options: &'a Options, last: Option<Position>) -> Self {
+        Self { client, options, last, first_size: None }
+    }
+
+    /// Sends pages until the end of `until_now`. An error is the last item.
+    pub(super) async fn run(mut self, pages: mpsc::Sender<Result<Page, Error>>) {
+        if let Err(error) = self.send_pages(&pages).await {
+            // If the other side has ended, its error counts.
+            let _ = pages.send(Err(error)).await;
+        }
+    }
+
+    async fn send_pages(&mut self, pages: &mpsc::Sender<Result<Page, Error>>) -> Result<(), Error> {
+        loop {
+            let began = Instant::now();
+            let page = self.query_patiently().await?;
+            if self.first_size.is_none() {
+                self.check_first(&page)?;
+            }
+            let first_size = *self.first_size.get_or_insert(page.tree_size);
+            let end = if self.options.until_now { first_size } else { u64::MAX };
+            let wanted = page.entries.iter().take_while(|found| found.entry.index < end);
+            let records = Vec::from_iter(wanted.map(|found| self.options.encoding.record(found)));
+            self.last = records.last().map(|record| record.position).or(self.last);
+            let is_complete = page.next.is_none() || records.len() < page.entries.len();
+            let tree_size = page.tree_size;
+            drop(page);
+            let page = Page { records, complete_at: is_complete.then_some(began) };
+            if pages.send(Ok(page)).await.is_err() || (is_complete && tree_size >= end) {
+                return Ok(());
+            }
+            if is_complete {
+                self.wait_for_other_size(tree_size).await;
+            }
+        }
+    }
+
+    fn check_first(&self, page: &QueryPage) -> Result<(), Error> {
+        let Options { prefix, from, say, .. } = self.options;
+        if self.last.is_none() && *from > page.tree_size {
+            return Err(Error::FromBeyondEnd { from: *from, size: page.tree_size });
+        }
+        let name = show_key(prefix.as_bytes());
+        if page.empty && prefix.ends_with('/') {
+            say(&format!("note: nothing was written below `{name}` yet"));
+        } else if page.empty && !prefix.is_empty() {
+            say(&format!(
+                "note: the key `{name}` has no version yet; `{name}/` names the keys below it"
+            ));
+        }
+        page.notes.iter().for_each(|note| say(&format!("note: {note}")));
+        Ok(())
+    }
+
+    /// Also returns after an error, which the next query meets again.
+    async fn wait_for_other_size(&self, size: u64) {
+        let began = Instant::now();
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let is_same = self.client.ledger().await.is_ok_and(|ledger| ledger.tree_size == size);
+            if !is_same || began.elapsed() >= QUERY_INTERVAL {
+                return;
+            }
+        }
+    }
+
+    async fn query_patiently(&self) -> Result<QueryPage, Error> {
+        // A token that was wrong from the start is a mistake, and no rotation.
+        let waits_for_token = self.options.has_token_file && self.first_size.is_some();
+        let mut outage = Outage::new(self.options);
+        loop {
+            match self.query().await {
+                Ok(Some(page)) => {
+                    outage.end("the ledger takes requests again");
+                    return Ok(page);
+                }
+                Ok(None) => tokio::time::sleep(POLL_INTERVAL).await,
+                Err(Error::Ledger(error))
+                    if may_pass(&error, waits_for_token)
+                        || error.code() == Some(ErrorCode::Future) =>
+                {
+                    outage.pause(error.into(), Duration::ZERO).await?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// The first page with versions after the last one, or else the query's last page. `None`: ask again.
+    async fn query(&self) -> Result<Option<QueryPage>, Error> {
+        let mut request = QueryRequest::new(&self.options.prefix, "")?;
+        request.since = Some(self.last.map_or(self.options.from, |last| last.index));
+        request.oldest_first = true;
+        let mut pages = self.client.query(&request);
+        let mut unconfirmed = self.last;
+        while let Some(mut page) = pages.next(limits::PAGE_LIMIT_MAX as u64).await? {
+            if let Some(last) = unconfirmed {
+                if page.tree_size <= last.index {
+                    return self.expect_lag(last, page.tree_size).await.map(|()| None);
+                }
+                if page.entries.is_empty() && page.next.is_some() {
+                    continue;
+                }
+                expect_same(last, page.entries.first())?;
+                page.entries.remove(0);
+                unconfirmed = None;
+            }
+            if !page.entries.is_empty() || page.next.is_none() {
+                return Ok(Some(page));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A read replica may have fewer entries than were forwarded. It never says that an entry does not exist.
+    async fn expect_lag(&self, last: Position, size: u64) -> Result<(), Error> {
+        match self.client.entry(last.index).send().await {
+            Err(error) if error.code() == Some(ErrorCode::NotFound) => {
+                Err(other_history(last, format!("the ledger has only {size} entries")))
+            }
+            Err(error) if error.code() != Some(ErrorCode::Forbidden) => Err(error.into()),
+            // The ledger has such an entry now, and the next query compares it.
+            _ => Ok(()),
+        }
+    }
+}
+
+fn expect_same(last: Position, first: Option<&QueryEntry>) -> Result<(), Error> {
+    match first.map(|found| &found.entry).filter(|entry| entry.index == last.index) {
+        Some(entry) if entry.leaf_hash == last.leaf_hash => Ok(()),
+        Some(entry) => {
+            Err(other_history(last, format!("in the ledger it has {}", entry.leaf_hash)))
+        }
+        None => Err(other_history(last, "in the ledger, that entry is of another key".to_owned())),
+    }
+}
+
+fn other_history(Position { index, leaf_hash }: Position, found: String) -> Error {
+    Error::OtherHistory { index, leaf_hash, found }
+}
