@@ -153,6 +153,11 @@ bursts *arguments:
 kubernetes-audit *scribe:
     tests/interop/shippers --kubernetes {{scribe}}
 
+# Sign-in at real providers, and `scribe forward` under kills; see tests/interop/sign-in --help
+[group("other programs")]
+sign-in *arguments:
+    tests/interop/sign-in {{arguments}}
+
 # Random tables and statements in a real PostgreSQL: each converted audit table equals the tables, or is refused
 [group("other programs")]
 audit-tables *arguments="--seeds 500":

@@ -51,7 +51,7 @@ pub mod sign_in {
     pub use scribe_store::internal::sign_in::{Jwt, JwtRefusal, RefusalCause, SignedIn};
 
     use crate::access::rules::Rules;
-    pub use crate::node::access::reads::ReadRequest;
+    pub use crate::node::access::reads::{ReadRequest, notes_for_forgetting};
     pub use crate::node::access::sign_in::SignInError;
     use crate::node::{AccessError, AdmitError, AppendError, Node, Purpose, ReadError};
 

@@ -52,6 +52,12 @@ targets! {
     erasure_entries => crate::ledger::fuzzing::erasure_entries,
     /// The body of an access entry.
     access_record => crate::access::fuzzing::access_record,
+    /// The body of a sign-in entry.
+    sign_in_record => crate::access::fuzzing::sign_in_record,
+    /// A JWT.
+    jwt => crate::access::fuzzing::jwt,
+    /// An issuer's key set.
+    key_set => crate::access::fuzzing::key_set,
     /// A committed frame.
     applied_frame => crate::ledger::fuzzing::applied_frame,
     /// Raft's small messages.

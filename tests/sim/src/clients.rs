@@ -29,7 +29,7 @@ use crate::court::{self, Court};
 use crate::http::{self, HttpClients};
 use crate::machine::Machine;
 use crate::options::Options;
-use crate::outsiders::Outsiders;
+use crate::outsiders::{Outsider, Outsiders};
 use crate::requests::Request;
 use crate::searches::{self, NoResults, PREFIX, Searches, Wanted};
 
@@ -79,6 +79,7 @@ impl Clients {
             tokio::spawn(client.wait_for_archive(store));
         }
         if let Some(outsiders) = self.outsiders.clone() {
+            tokio::spawn(crate::sign_in::govern(Arc::clone(&self), Arc::clone(&outsiders)));
             tokio::spawn(outsiders.run(Arc::clone(&self)));
         }
         tokio::spawn(crate::packing::raise_level(Arc::clone(&self)));
@@ -162,12 +163,12 @@ impl Client {
                     self.all.credentials.lock().push(credential);
                 }
                 (Some(credential), Some(outsiders)) => {
-                    outsiders.lock_out(Some(credential.token), index)
+                    outsiders.lock_out(Outsider::RevokedToken(credential.token), index)
                 }
                 (Some(_), None) => {}
             }
             if let Some(outsiders) = outsiders.filter(|_| closes) {
-                outsiders.lock_out(None, index + 1);
+                outsiders.lock_out(Outsider::NoToken, index + 1);
             }
         }
     }

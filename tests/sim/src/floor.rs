@@ -175,7 +175,10 @@ pub const FEATURES: [Feature; 3] = [
         seeds: ("closed_ledgers", "seeds with a closed ledger"),
         floors: &[
             ("refused_without_token", "refusals without a token", 100),
-            ("refused_with_revoked_token", "refusals of a revoked token", 100),
+            ("refused_with_revoked_token", "refusals of a revoked token", 30),
+            ("reads_with_jwt", "reads with a JWT", 2),
+            ("refused_with_expired_jwt", "refusals of an expired JWT", 10),
+            ("refused_with_removed_jwt", "refusals of a removed identity", 10),
         ],
         under_faults: &[
             ("outsiders_at_starting", "questions to a starting node", 50),

@@ -60,6 +60,12 @@ pub async fn operate(
     exchange(machine, &request, true, PATIENCE).await
 }
 
+/// The status of the response to a request without a body; 0 if none comes.
+pub async fn status_with_token(machine: &Machine, line: &str, token: &str) -> u16 {
+    let request = mix::Request::raw(line, &[format!("Authorization: Bearer {token}")], b"");
+    exchange(machine, &request, false, PATIENCE).await.status
+}
+
 #[derive(Debug, Default)]
 pub struct HttpClients {
     pub mix: Mutex<Mix>,

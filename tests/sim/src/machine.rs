@@ -41,6 +41,10 @@ pub struct SimClock {
 }
 
 impl SimClock {
+    pub fn error_ms(&self) -> i64 {
+        self.off_ms.load(Ordering::Relaxed)
+    }
+
     pub fn jump(&self, ms: i64) {
         self.off_ms.fetch_add(ms, Ordering::Relaxed);
     }

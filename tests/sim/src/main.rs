@@ -32,6 +32,7 @@ mod real_time;
 mod requests;
 mod run;
 mod searches;
+mod sign_in;
 mod trace;
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Clients without a token, and with a revoked one, ask the nodes of a closed ledger for values.
+//! Clients without a token, with a revoked one, and with JWTs that no longer count ask the nodes of a closed ledger for values.
 //!
 //! After a change of access has returned, no node may give them one. The exception is in SECURITY.md: a node that is cut
 //! off answers stale reads by the last rules it knows.
@@ -19,17 +19,63 @@ use crate::cluster::Counts;
 use crate::machine::{Machine, Presence};
 use crate::requests::Request;
 use crate::trace::Trace;
+use crate::{http, sign_in};
 
 /// How long a node may take to notice that it is cut off or lags, milliseconds.
 const NOTICE_MS: u64 = 5_000;
 /// How long a process counts as starting, milliseconds.
 const STARTING_MS: u64 = 1_000;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outsider {
+    NoToken,
+    RevokedToken(Hash),
+    /// Of the workload with this number.
+    ExpiredJwt(u64),
+    /// Likewise. Its identity, its issuer or its key was removed.
+    RemovedJwt(u64),
+}
+
+impl Outsider {
+    /// Its words, and the name under which its refusals count.
+    fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::NoToken => ("a client without a token", "refused_without_token"),
+            Self::RevokedToken(_) => ("a revoked token", "refused_with_revoked_token"),
+            Self::ExpiredJwt(_) => ("an expired JWT", "refused_with_expired_jwt"),
+            Self::RemovedJwt(_) => ("the JWT of a removed identity", "refused_with_removed_jwt"),
+        }
+    }
+
+    /// Whether the node would give it a value; `None` if the node does not say.
+    async fn is_served(self, machine: &Machine, purpose: Purpose) -> Option<bool> {
+        let (now_ms, error_ms) = (machine.node()?.later_time_ms(), machine.clock.error_ms());
+        let jwt = match self {
+            Self::ExpiredJwt(workload) => sign_in::token(workload, now_ms - 60_000),
+            Self::RemovedJwt(workload) => sign_in::token(workload, now_ms + 3_600_000),
+            Self::NoToken | Self::RevokedToken(_) => {
+                let token = if let Self::RevokedToken(hash) = self { Some(hash) } else { None };
+                let (sender, receiver) = oneshot::channel();
+                drop(machine.inbox()?.send(Request::Admit(token, purpose, sender)));
+                return receiver.await.ok();
+            }
+        };
+        let line = if purpose == Purpose::Read {
+            "GET /v1/entries/0"
+        } else {
+            "GET /v1/entries/0?consistency=stale"
+        };
+        let status = http::status_with_token(machine, line, &jwt).await;
+        // A clock that has jumped back meanwhile may make an expired token valid.
+        let has_jumped = matches!(self, Self::ExpiredJwt(_)) && machine.clock.error_ms() < error_ms;
+        (matches!(status, 200 | 401) && !has_jumped).then_some(status == 200)
+    }
+}
+
 /// A change that has returned, and that locks a client out.
 #[derive(Debug, Clone, Copy)]
 struct LockedOut {
-    /// `None`: the ledger was closed.
-    token: Option<Hash>,
+    who: Outsider,
     /// Index of the entry.
     index: u64,
     returned_ms: u64,
@@ -50,22 +96,21 @@ impl Outsiders {
         Self { locked_out: Mutex::default(), cut_off_ms: Mutex::default(), counts, trace }
     }
 
-    /// A change has returned: the entry at `index` revokes a token, or closes the ledger.
-    pub fn lock_out(&self, token: Option<Hash>, index: u64) {
-        let what = if token.is_some() { "a token is revoked" } else { "the ledger is closed" };
-        self.trace.line(format_args!("{what} by entry {index}"));
-        self.locked_out.lock().push(LockedOut { token, index, returned_ms: self.trace.now_ms() });
+    /// A change has returned: from the entry at `index` on, this client must be refused.
+    pub fn lock_out(&self, who: Outsider, index: u64) {
+        self.trace.line(format_args!("{} is locked out by entry {index}", who.names().0));
+        self.locked_out.lock().push(LockedOut { who, index, returned_ms: self.trace.now_ms() });
     }
 
     pub fn is_closed(&self) -> bool {
-        self.locked_out.lock().iter().any(|locked| locked.token.is_none())
+        self.locked_out.lock().iter().any(|locked| locked.who == Outsider::NoToken)
     }
 
     pub fn counts(&self) -> Counts {
         self.counts.lock().clone()
     }
 
-    fn count(&self, what: &'static str) {
+    pub fn count(&self, what: &'static str) {
         *self.counts.lock().entry(what).or_default() += 1;
     }
 
@@ -121,22 +166,18 @@ impl Outsiders {
         locked: LockedOut,
         purpose: Purpose,
     ) -> Result<(), String> {
-        let (Some(node), Some(inbox)) = (machine.node(), machine.inbox()) else { return Ok(()) };
+        let Some(node) = machine.node() else { return Ok(()) };
         let (asked_ms, started_ms) = (self.trace.now_ms(), machine.started_ms());
         let has_applied = node.applied_size().get() > locked.index;
         drop(node);
-        let (sender, receiver) = oneshot::channel();
-        drop(inbox.send(Request::Admit(locked.token, purpose, sender)));
-        match receiver.await {
-            Ok(true) => {}
-            Ok(false) => {
-                self.count(match locked.token {
-                    Some(_) => "refused_with_revoked_token",
-                    None => "refused_without_token",
-                });
+        let (who, refusals) = locked.who.names();
+        match locked.who.is_served(machine, purpose).await {
+            Some(true) => {}
+            Some(false) => {
+                self.count(refusals);
                 return Ok(());
             }
-            Err(_) => return Ok(()),
+            None => return Ok(()),
         }
         let cut_off_ms = self.cut_off_ms.lock().get(&machine.id).copied().unwrap_or_default();
         let why = if purpose == Purpose::Read {
@@ -151,8 +192,6 @@ impl Outsiders {
             self.count("stale_values_by_old_rules");
             return Ok(());
         };
-        let who =
-            if locked.token.is_some() { "a revoked token" } else { "a client without a token" };
         Err(format!(
             "access: {} gives a value to {who}, {} ms after the change at entry {} has returned, and {why}",
             machine.name,

@@ -12,10 +12,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use scribe::keys::LastSigned;
 use scribe::node::{Entry, Node};
-use scribe_client::wire::{AccessChange, AccessRecord, Principal};
+use scribe_client::wire::{AccessChange, AccessRecord, Principal, SignInChange, SignInRecord};
 use scribe_oracle::{Checked, NodeId, NodeState};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, SystemKind};
+use scribe_proof::leaf::{Leaf, SIGN_IN_SUBTYPE, SystemKind};
 use scribe_proof::order::{MemoryRun, Record, State, runs};
 use serde::{Deserialize, Serialize};
 use turmoil::Sim;
@@ -541,9 +541,9 @@ impl World {
     }
 }
 
-/// What the access entries allow, as an auditor reads them.
+/// What the access entries allow, as an auditor reads them; and the names of the issuers so far.
 #[derive(Default)]
-struct Authors(BTreeMap<u64, Principal>);
+struct Authors(BTreeMap<u64, Principal>, BTreeSet<String>);
 
 impl Authors {
     /// Checks the next entry: its author may write its key there.
@@ -557,6 +557,18 @@ impl Authors {
                 AccessChange::Remove { id } => drop(self.0.remove(&id)),
                 AccessChange::Ledger { .. } => {}
             }
+            return None;
+        }
+        // A workload has one identity, no other credential, and the name of its issuer. A second entry changes that one's key.
+        if leaf.subtype == SIGN_IN_SUBTYPE {
+            let ended = match serde_json::from_slice::<SignInRecord>(leaf.body).ok()?.sign_in {
+                SignInChange::Issuer(issuer) if !self.1.insert(issuer.name.clone()) => issuer.name,
+                SignInChange::Identities { principal, identities } if identities.is_empty() => {
+                    principal
+                }
+                _ => return None,
+            };
+            self.0.retain(|_, principal| principal.name != ended);
             return None;
         }
         let id = std::str::from_utf8(leaf.author).ok()?.strip_prefix('p')?.parse::<u64>().ok()?;

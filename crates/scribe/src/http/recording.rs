@@ -12,17 +12,22 @@ use serde_json::{Map, Value};
 use super::app::App;
 use super::patience::{Peer, Watch};
 use super::reply::error::ApiError;
+use super::reply::headers::LAST_EVENT_ID;
 use super::request::body::BodyCopy;
 use super::request::caller::Caller;
 use super::request::key_path::{self, KeyEncoding};
 use super::request::query::Query;
 use super::routes::table::RouteSpec;
+use crate::node::AppendError;
 
 /// Longest body of a recorded read, in bytes. The record has all of it: a reader could hide keys behind a cut.
 const BODY_LENGTH_MAX: usize = 1 << 20;
 const FORWARDED_FOR_LENGTH_MAX: usize = 256;
-/// Parameters that are no part of the question: all its pages have one record.
+/// Parameters that are no part of the question.
 const NOT_RECORDED: [&str; 4] = ["cursor", "limit", "consistency", "key_encoding"];
+/// Parameters whose place a cursor takes. A client can make a cursor itself, so its record must not claim these bounds.
+const BOUNDS: [&str; 8] =
+    ["from", "from_time", "until", "since", "appended_since", "at", "start", "end"];
 /// Parameters that `key_encoding` applies to.
 const KEY_PARAMETERS: [&str; 4] = ["key", "prefix", "start", "end"];
 
@@ -45,7 +50,10 @@ impl UnrecordedRead {
         let spec = spec.filter(|spec| spec.tells_of_entries())?;
         let Peer::Address(address) = watch.peer() else { return None };
         let body = BodyCopy::default();
-        request.extensions_mut().insert(body.clone());
+        // The body of an order to forget a person names that person.
+        if !spec.path.starts_with("/v1/erasures/") {
+            request.extensions_mut().insert(body.clone());
+        }
         // A proxy appends the address that it has seen, so the end counts most.
         let forwarded_for =
             request.headers().get_all("x-forwarded-for").iter().next_back().map(|value| {
@@ -57,7 +65,11 @@ impl UnrecordedRead {
             });
         let request = ReadRequest {
             route: format!("{} {}", request.method(), spec.path),
-            question: question_of(spec, request.uri()),
+            question: question_of(
+                spec,
+                request.uri(),
+                spec.path == "/v1/watch" && request.headers().contains_key(LAST_EVENT_ID),
+            ),
             address: address.to_canonical().to_string(),
             forwarded_for,
         };
@@ -67,7 +79,7 @@ impl UnrecordedRead {
     /// Appends the record, unless a response with this status tells nothing of the ledger.
     ///
     /// # Errors
-    /// 503 without a record, or 413 for a question that no record can hold.
+    /// 503 without a record, 429 after too many, or 413 for a question that no record can hold.
     pub(super) async fn record(
         mut self: Box<Self>,
         app: &App,
@@ -86,16 +98,22 @@ impl UnrecordedRead {
             self.request.question.insert("body".to_owned(), value);
         }
         sign_in::record_read(&app.node, &self.reader, &self.request).await.map_err(|error| {
-            ApiError::unavailable(format!(
-                "this read must be recorded, and that has failed: {error}"
-            ))
-            .hint("ask a member of the cluster that takes writes")
+            match error {
+                AppendError::RateLimited { retry_after_ms, .. } => ApiError::rate_limited(
+                    "this reader has caused as many records of reads as it may",
+                    retry_after_ms,
+                ),
+                _ => ApiError::unavailable(format!(
+                    "this read must be recorded, and that has failed: {error}"
+                ))
+                .hint("ask a member of the cluster that takes writes"),
+            }
         })
     }
 }
 
 /// The parameters of path and query, with keys as `scribe` shows them. What cannot be decoded stays as it was sent.
-fn question_of(spec: &RouteSpec, uri: &http::Uri) -> Map<String, Value> {
+fn question_of(spec: &RouteSpec, uri: &http::Uri, resumes_watch: bool) -> Map<String, Value> {
     let mut question = Map::new();
     let Ok(query) = Query::parse(uri.query(), spec.query) else {
         question.insert("target".to_owned(), uri.to_string().into());
@@ -113,7 +131,14 @@ fn question_of(spec: &RouteSpec, uri: &http::Uri) -> Map<String, Value> {
             );
         }
     }
-    for name in spec.query.iter().filter(|name| !NOT_RECORDED.contains(name)) {
+    // All later pages have one record.
+    let is_continued = resumes_watch || query.bytes("cursor").is_some();
+    if is_continued {
+        question.insert("continued".to_owned(), true.into());
+    }
+    let is_left_out =
+        |name: &&str| NOT_RECORDED.contains(name) || (is_continued && BOUNDS.contains(name));
+    for name in spec.query.iter().filter(|name| !is_left_out(name)) {
         let Some(bytes) = query.bytes(name) else { continue };
         let key = query.key_part(name, encoding).ok().flatten();
         let text = match key.filter(|key| KEY_PARAMETERS.contains(name) && !key.is_empty()) {

@@ -193,7 +193,7 @@ fn damaged_value_holds_an_erasure_up_until_its_loss_is_accepted() {
 #[test]
 fn at_level_6_an_erasure_clears_the_shared_keys_of_its_own_stream_only() {
     let node = with_keys(&["other"]);
-    says(&node, 1, "cluster raise-level 7 --yes", "knows up to 6");
+    says(&node, 1, "cluster raise-level 8 --yes", "knows up to 7");
     says_all(&node, 0, "cluster raise-level 6", &["has format level 2", "nothing was changed"]);
     says(&node, 0, "cluster raise-level 6 --yes", "has format level 6");
     let body: String = (0..1_500).map(|number| format!("{{\"n\":{number}}}\n")).collect();

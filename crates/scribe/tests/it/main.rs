@@ -94,6 +94,7 @@ mod retries;
 mod search;
 mod search_erasure;
 mod secrets;
+mod sign_in;
 mod signed_results;
 mod support;
 mod test_witness;

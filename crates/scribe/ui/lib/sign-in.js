@@ -1,12 +1,12 @@
 // How a JWT gets into this tab: from a customer's link, or from a provider by the code flow of OpenID Connect, with PKCE.
 // The node verifies the token. This file makes sure that it is the one that this tab has asked for.
-import { BASE, get, principal, token } from "./api.js";
+import { BASE, principal, token } from "./api.js";
 import { textOf, toBase64Url } from "./keys.js";
 import { encode, fromBase64, sha256 } from "../verify.js";
 
 /**
  * @typedef {{name: string, issuer: string, client_id: string, scope: string, authorization_endpoint: string | null,
- *   token_endpoint: string | null, returns_iss: boolean}} Provider
+ *   token_endpoint: string | null, returns_iss: boolean, redirect_uri: string}} Provider
  * @typedef {{provider: Provider, state: string, nonce: string, verifier: string, address: string}} PendingSignIn
  * @typedef {{isLink?: boolean, provider?: string, wasAccepted?: boolean, hasSignedOut?: boolean, failure?: string,
  *   pending?: PendingSignIn}} Session `provider` names the one that gave the token
@@ -40,8 +40,16 @@ export function takeLink() {
   return true;
 }
 
-/** @returns {Promise<Provider[]>} */
-export const providers = async () => (await get("v1/sign-in")).providers;
+/**
+ * Asks without the token, which may be the reason to sign in.
+ * @returns {Promise<Provider[]>}
+ */
+export async function providers() {
+  /** @type {Provider[]} */
+  const all = (await (await fetch(new URL("v1/sign-in", BASE), { cache: "no-store" })).json()).providers ?? [];
+  // RFC 9700, 4.4: of several providers, each must be told apart by its `iss`, or by the address to which it sends the browser.
+  return all.map((one) => ({ ...one, redirect_uri: all.length > 1 && !one.returns_iss ? `${HOME}?issuer=${one.name}` : HOME }));
+}
 
 const secret = () => toBase64Url(crypto.getRandomValues(new Uint8Array(32)));
 
@@ -54,7 +62,7 @@ export function signIn(provider) {
   const pending = { provider, state: secret(), nonce: secret(), verifier: secret(), address: location.hash };
   const url = new URL(provider.authorization_endpoint ?? "");
   const query = {
-    response_type: "code", client_id: provider.client_id, redirect_uri: HOME, scope: provider.scope, state: pending.state,
+    response_type: "code", client_id: provider.client_id, redirect_uri: provider.redirect_uri, scope: provider.scope, state: pending.state,
     nonce: pending.nonce, code_challenge: toBase64Url(sha256(encode(pending.verifier))), code_challenge_method: "S256",
     // The provider still knows the person who has signed out, and the next one at this browser may be another.
     ...before.hasSignedOut && { prompt: "login" },
@@ -104,13 +112,15 @@ async function redeem(response, pending) {
   if (!pending || response.get("state") !== pending.state) throw new Error("this tab has not begun that sign-in");
   const { provider, verifier, nonce } = pending;
   // RFC 9207: the code of another provider must not go to this one.
-  if ((response.has("iss") || provider.returns_iss) && response.get("iss") !== provider.issuer) {
+  if (((response.has("iss") || provider.returns_iss) && response.get("iss") !== provider.issuer)
+    || response.get("issuer") !== new URL(provider.redirect_uri).searchParams.get("issuer")) {
     throw new Error(`the response is not from ${provider.issuer}`);
   }
   const refusal = (/** @type {any} */ { error, error_description: why }) => new Error(`the provider says ${error}${why ? `: ${why}` : ""}`);
   if (response.has("error")) throw refusal(Object.fromEntries(response));
   const body = new URLSearchParams({
-    grant_type: "authorization_code", code: response.get("code") ?? "", redirect_uri: HOME, client_id: provider.client_id, code_verifier: verifier,
+    grant_type: "authorization_code", code: response.get("code") ?? "", redirect_uri: provider.redirect_uri, client_id: provider.client_id,
+    code_verifier: verifier,
   });
   const reply = await fetch(provider.token_endpoint ?? "", { method: "POST", body, credentials: "omit", redirect: "error" })
     .then((got) => got.json()).catch(() => {
@@ -122,8 +132,8 @@ async function redeem(response, pending) {
   const claims = claimsOf(reply.id_token), audiences = [claims.aud].flat();
   const party = claims.azp ?? (audiences.length === 1 ? audiences[0] : null);
   const wrong = claims.iss !== provider.issuer ? "iss" : !audiences.includes(provider.client_id) ? "aud" : party !== provider.client_id ? "azp"
-    : claims.nonce !== nonce ? "nonce" : "";
-  if (wrong) throw new Error(`the ID token is not the one that this tab has asked for: its \`${wrong}\` is another`);
+    : claims.nonce !== nonce ? "nonce" : typeof claims.iat !== "number" ? "iat" : "";
+  if (wrong) throw new Error(`the ID token is not the one that this tab has asked for: its \`${wrong}\` is wrong`);
   return reply.id_token;
 }
 

@@ -8,6 +8,7 @@ mod forget;
 pub mod ledger;
 mod mishaps;
 mod restore;
+mod sign_in;
 mod transfer;
 
 use crate::life::{Done, Life};
@@ -41,6 +42,7 @@ pub static STEPS: &[Step] = &[
     step("read", 2, &[], &[AllLost], ledger::read),
     step("close", 6, &[Open], &[AllLost], ledger::close),
     step("revoke", 4, &[Closed], &[AllLost], ledger::revoke),
+    step("sign-in", 6, &[Closed], &[AllLost, Lagging, DiskLost, Release], sign_in::admit_and_remove),
     step("rotate-key", 2, &[], &[AllLost, Lagging, DiskLost], ledger::rotate_key),
     step("restart", 5, &[], &[AllLost], ledger::restart),
     step("upgrade", 20, &[Release], &[], ledger::upgrade),

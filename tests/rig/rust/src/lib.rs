@@ -1,5 +1,7 @@
 //! Starts and stops the real binary for the integration tests, the lifecycle test and torture. It judges nothing.
 
+pub mod jwt;
+
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;

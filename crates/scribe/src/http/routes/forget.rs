@@ -8,6 +8,7 @@ use http::HeaderMap;
 use scribe_client::ErrorCode;
 use scribe_client::wire::{ForgetRequest, OrderFileRequest, OrderRequest, json};
 use scribe_node::internal::forget::{self, OrderCaller, OrderFailure, Visibility};
+use scribe_node::internal::sign_in;
 use scribe_proof::erasure::Erasure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -129,7 +130,10 @@ pub(crate) async fn plan(
     let asked: ForgetRequest = exchange.read(operator, request, REQUEST_LENGTH_MAX).await?;
     exchange.expect_readable(&asked)?;
     let work = |it: Exchange| async move {
-        it.if_still_allowed(forget::plan(&it.app.node, &asked, &it.of_order).await).await
+        let mut plan =
+            it.if_still_allowed(forget::plan(&it.app.node, &asked, &it.of_order).await).await?;
+        plan.notes.extend(sign_in::notes_for_forgetting(&*it.app.node.access().await?, &asked));
+        Ok(plan)
     };
     exchange.reply(work).await
 }

@@ -213,6 +213,11 @@ pub(crate) async fn evidence(
             signed::part(&app, &caller, &query, cursor_of(&query)?, request.headers()).await?;
         return Ok(text_reply(text, headers::NDJSON, next));
     }
+    // The other files may hold a whole erasure entry, whose range can name another customer.
+    if caller.is_customer() {
+        return Err(ApiError::forbidden("a customer's token gets only signed results")
+            .hint("ask with proves=query"));
+    }
     let (asked, at) = (asked_of(&query, &caller)?, query.at()?);
     let (known, consistency) =
         (TreeSize::new(query.number("known")?.unwrap_or(0)), query.consistency()?);

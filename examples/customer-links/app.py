@@ -1,0 +1,76 @@
+"""An application that shows each of its customers their own audit log. README.md says how to run it."""
+
+import argparse
+import html
+import json
+import os
+import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from urllib.parse import parse_qs, urlsplit
+
+import jwt
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from jwt.algorithms import OKPAlgorithm
+
+# As in [issuers.app] of access.toml.
+ISSUER = "https://app.example.com"
+AUDIENCE = "example.com/audit"
+LIFE_SECONDS = 15 * 60
+PRIVATE_KEY = Path("app-private.pem")
+PUBLIC_KEYS = Path("app-public.json")
+# Each user, and the customer that the user works for.
+USERS = {"user-17": "c042", "user-23": "c007"}
+
+
+def make_keys() -> None:
+    key = Ed25519PrivateKey.generate()
+    with os.fdopen(os.open(PRIVATE_KEY, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+        file.write(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    PUBLIC_KEYS.write_text(json.dumps({"keys": [OKPAlgorithm.to_jwk(key.public_key(), as_dict=True)]}))
+
+
+def link(console: str, user: str, customer: str) -> str:
+    """A browser sends the part after # to no server, so no log has the token."""
+    now = int(time.time())
+    claims = {"iss": ISSUER, "aud": AUDIENCE, "sub": user, "org_id": customer, "iat": now, "exp": now + LIFE_SECONDS}
+    return f"{console}/ui/#token={jwt.encode(claims, PRIVATE_KEY.read_text(), algorithm='EdDSA')}"
+
+
+def serve(console: str, port: int) -> None:
+    class Pages(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            # A real application takes the user from its own session, and never from the request.
+            user = parse_qs(urlsplit(self.path).query).get("user", [""])[0]
+            self.send_response(303 if user in USERS else 200)
+            self.send_header("Cache-Control", "no-store")
+            if user in USERS:
+                # Signed at the click, so that no page holds a token.
+                self.send_header("Location", link(console, user, USERS[user]))
+            self.send_header("Content-Type", "text/html; charset=utf-8")
+            self.end_headers()
+            rows = (f'<li><a href="/audit-log?user={name}">Audit log of {html.escape(USERS[name])}</a>' for name in USERS)
+            self.wfile.write(f"<!doctype html><title>Shop</title><h1>Settings</h1><ul>{''.join(rows)}</ul>".encode())
+
+    server = HTTPServer(("127.0.0.1", port), Pages)
+    print(f"open http://127.0.0.1:{server.server_port}/", flush=True)
+    server.serve_forever()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("what", choices=["keys", "link", "serve"], help="make the keys, print one link, or serve the page")
+    parser.add_argument("--console", default="http://127.0.0.1:8001", help="where browsers reach the ledger")
+    parser.add_argument("--port", type=int, default=8080)
+    arguments = parser.parse_args()
+    if arguments.what == "keys":
+        make_keys()
+    elif arguments.what == "link":
+        print(link(arguments.console, "user-17", USERS["user-17"]))
+    else:
+        serve(arguments.console, arguments.port)
+
+
+if __name__ == "__main__":
+    main()

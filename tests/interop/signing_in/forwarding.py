@@ -1,0 +1,153 @@
+"""forwarding.py SCRIBE WORK: `scribe forward` under kills, refusals and a restore."""
+
+import contextlib
+import json
+import shutil
+import signal
+import sys
+from pathlib import Path
+
+from company import HERE, Company
+from rig import Binary, Process, free_port, start_cluster
+
+EVENTS = 100_000
+
+
+class Receiver:
+    def __init__(self, work, name):
+        self.file, self.port = Path(work, f"{name}.jsonl"), free_port()
+        self.url = f"http://127.0.0.1:{self.port}/secret-path"
+        self.file.touch()
+        self.start()
+
+    def start(self):
+        self.process = Process([sys.executable, HERE / "receiver.py", self.port, self.file], self.file.parent, log="receiver.log")
+        self.process.wait_for("the receiver listens", lambda: "listens" in self.process.text())
+
+    def take(self):
+        """The records since the last call."""
+        records = []
+        for line in self.file.read_bytes().split(b"\n"):
+            with contextlib.suppress(ValueError):
+                records.append(json.loads(line))
+        self.file.write_bytes(b"")
+        return records
+
+
+def kills(scribe, work):
+    binary, receiver = Binary(Path(scribe)), Receiver(work, "kills")
+    nodes = start_cluster(binary, work)
+    (work / "events").write_text("".join(f'{{"n":{number}}}\n' for number in range(EVENTS)))
+    nodes[0].ask(binary, "append", "t/events", work / "events")
+    command = [scribe, "forward", "t/", receiver.url, "--state=siem.json", "--batch-size=128KiB", f"--server={nodes[0].url}"]
+    command += [f"--other-server={node.url}" for node in nodes[1:]]
+    forwarder = Process(command, work, log="forward.log")
+
+    def position():
+        return json.loads((work / "siem.json").read_text())["index"]
+
+    for turn in range(9):
+        forwarder.wait_for("forwarding goes on", lambda: position() > (turn + 1) * 9_000, pause_s=0.002)  # noqa: B023
+        if turn % 3 == 0:
+            forwarder.stop(signal.SIGKILL)
+            forwarder = Process(command, work, log="forward.log")
+        elif turn % 3 == 1:
+            receiver.process.stop(signal.SIGKILL)
+            forwarder.wait_for("it warns", lambda: "the receiver takes no events" in forwarder.text())  # noqa: B023
+            receiver.start()
+        else:
+            # It stays away until another node has served a page.
+            node, before = nodes[turn // 3], position()
+            node.stop(signal.SIGKILL)
+            forwarder.wait_for("another node serves", lambda: position() > before + 4_000, pause_s=0.002)  # noqa: B023
+            node.start(binary)
+    last = int(nodes[0].require("PUT", "/v1/keys/t%2Flast", json.dumps({"n": EVENTS})).json()["index"])
+    forwarder.wait_for("it follows the ledger", lambda: position() == last)
+    second = binary.run(*command[1:], cwd=work)
+    assert second.returncode == 1 and "another process forwards" in second.stderr, second.stderr
+    forwarder.stop()
+    assert forwarder.returncode == 0 and f"up to index {last:,}" in forwarder.text(), forwarder.text()
+    records = receiver.take()
+    first_of_each = {record["index"]: record for record in records}
+    assert [record["event"]["n"] for record in first_of_each.values()] == list(range(EVENTS + 1))
+    assert nodes[0].require("GET", f"/v1/entries/{last}").json()["leaf_hash"] == first_of_each[last]["leaf_hash"]
+    print(f"forward: {EVENTS + 1} events arrive in order through 9 kills of it, its nodes and the receiver;", end=" ")
+    print(f"{len(records) - len(first_of_each)} arrive twice")
+    for node in nodes:
+        node.stop()
+
+
+def refusals(company, receiver):
+    def forward(query, *flags, state, status=0):
+        arguments = ["forward", "t/", f"{receiver.url}?{query}", f"--state={state}", "--until-now", *flags]
+        said = company.operate(*arguments, status=status)
+        assert "secret" not in said, said
+        return said
+
+    company.operate("append", "t/a", stdin="".join(f'{{"n":{number}}}\n' for number in range(50)))
+    values = {"t/poison": "poison", "t/long": "x" * 100_000, "t/erased": "gone", "u/other": "1"}
+    indexes = {key: company.node.require("PUT", f"/v1/keys/{key.replace('/', '%2F')}", value).json()["index"] for key, value in values.items()}
+    company.operate("erase", "t/erased", "--yes")
+    assert "forwarded 54 events" in forward("", state="all")
+    *_, long, erased, tombstone = receiver.take()
+    assert (long["value"], "value" in erased, "erased_by" in erased, tombstone["kind"]) == (values["t/long"], False, True, "delete")
+    assert "forwarded 0 events" in forward("", state="all")
+
+    assert f"refuses the event at index {indexes['t/long']}: 413" in forward("limit=900", state="small", status=1)
+    assert "1 of them without their value" in forward("limit=900", "--value-max=500B", state="small")
+    assert len(receiver.take()) == 54
+    refuse = "refuse=:%22poison"
+    assert f"--skip-value {indexes['t/poison']} " in forward(refuse, state="picky", status=1)
+    forward(refuse, f"--skip-value={indexes['t/poison']}", state="picky")
+    assert [record["index"] for record in receiver.take() if "omitted_bytes" in record] == [indexes["t/poison"]]
+
+    assert "401 Unauthorized" in forward("token=secret", "--format=hec", state="hec", status=1)
+    assert "no redirect is followed" in forward("status=302", state="hec", status=1)
+    assert "503" in forward("status=503", "--retry-for=1s", state="hec", status=2)
+    assert not (company.directory / "hec").exists()
+    (company.directory / "headers").write_text("Authorization: Splunk secret\n")
+    forward("token=secret", "--format=hec", "--headers-file=headers", f"--from={indexes['t/poison']}", state="hec")
+    assert [one["event"]["key"] for one in receiver.take()] == ["t/poison", "t/long", "t/erased", "t/erased"]
+    assert "is for `t/`" in company.operate("forward", "u/", receiver.url, "--state=all", status=1)
+    assert "at most the ledger's size" in forward("", "--from=1800000000", state="late", status=1)
+    print("forward: it halves a batch, names a refused event, and never moves past what was not accepted")
+
+
+def restore(company, receiver, bucket):
+    def forward(*flags, status):
+        return company.operate("forward", "r/", receiver.url, "--until-now", *flags, status=status)
+
+    company.operate("put", "r/kept", "1", "--wait=archived")
+    company.node.stop()
+    shutil.copytree(bucket, bucket.with_name("backup"))
+    company.node.start(company.binary)
+    company.operate("append", "r/lost", stdin="1\n" * 200)
+    forward("--state=restore", status=0)
+    company.node.stop()
+    shutil.rmtree(bucket)
+    shutil.rmtree(company.directory / "scribe-data")
+    bucket.with_name("backup").rename(bucket)
+    shutil.rmtree(company.directory / "scribe-keys")
+    company.binary.output("restore", f"file://{bucket}", "--data-dir=scribe-data", "--key-dir=scribe-keys", cwd=company.directory)
+    company.node.start(company.binary)
+    receiver.take()
+    assert "the ledger has only" in forward("--state=restore", status=3)
+    company.operate("append", "r/lost", stdin="2\n" * 400)
+    assert "but in the ledger it has" in forward("--state=restore", status=3)
+    assert not receiver.take()
+    print("forward: after a restore that lost forwarded events it exits with 3, also when the ledger has grown again")
+
+
+def main(scribe, work):
+    work = Path(work, "forwarding")
+    (work / "bucket").mkdir(parents=True)
+    company = Company(scribe, work, "single", f"--archive=file://{work}/bucket", "--archive-interval=1s")
+    receiver = Receiver(work, "single")
+    refusals(company, receiver)
+    restore(company, receiver, work / "bucket")
+    company.node.stop()
+    kills(scribe, work)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
