@@ -98,7 +98,8 @@ export function checkOptions(options, group, call, taken) {
     const value = Reflect.get(options, name), own = OLDER_NAMES[group]?.[name] ?? name;
     if (value === undefined) continue;
     if (own in checked) throw new InvalidArgument(`${call} got the option ${own} under two names; hint: leave ${own} out`);
-    checkType(name, value ?? undefined);
+    // `connect` takes a principal's name, and an order its id.
+    if (group !== 'connect' || name !== 'principal') checkType(name, value ?? undefined);
     checked[own] = value;
   }
   for (const [name, value] of Object.entries(options)) {

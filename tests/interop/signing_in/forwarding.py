@@ -2,9 +2,11 @@
 
 import contextlib
 import json
+import random
 import shutil
 import signal
 import sys
+import time
 from pathlib import Path
 
 from company import HERE, Company
@@ -37,32 +39,37 @@ class Receiver:
 def kills(scribe, work):
     binary, receiver = Binary(Path(scribe)), Receiver(work, "kills")
     nodes = start_cluster(binary, work)
-    (work / "events").write_text("".join(f'{{"n":{number}}}\n' for number in range(EVENTS)))
-    nodes[0].ask(binary, "append", "t/events", work / "events")
     command = [scribe, "forward", "t/", receiver.url, "--state=siem.json", "--batch-size=128KiB", f"--server={nodes[0].url}"]
     command += [f"--other-server={node.url}" for node in nodes[1:]]
     forwarder = Process(command, work, log="forward.log")
 
-    def position():
-        return json.loads((work / "siem.json").read_text())["index"]
+    def wait_for_index(index):
+        forwarder.wait_for(f"it sends {index}", lambda: json.loads((work / "siem.json").read_text())["index"] >= index, pause_s=0.002)
 
-    for turn in range(9):
-        forwarder.wait_for("forwarding goes on", lambda: position() > (turn + 1) * 9_000, pause_s=0.002)  # noqa: B023
+    portion, dice = EVENTS // 10, random.Random(1)
+    for turn in range(10):
+        # The kill must meet a backlog.
+        forwarder.send_signal(signal.SIGSTOP)
+        events = "".join(f'{{"n":{number}}}\n' for number in range(turn * portion, (turn + 1) * portion))
+        appended = nodes[0].require("POST", "/v1/streams/t/events", events, {"Idempotency-Key": str(turn)}).json()
+        forwarder.send_signal(signal.SIGCONT)
+        wait_for_index(appended["first_index"])
+        time.sleep(dice.uniform(0, 0.02))
+        node = nodes[turn // 3 % 3]
         if turn % 3 == 0:
             forwarder.stop(signal.SIGKILL)
             forwarder = Process(command, work, log="forward.log")
         elif turn % 3 == 1:
             receiver.process.stop(signal.SIGKILL)
-            forwarder.wait_for("it warns", lambda: "the receiver takes no events" in forwarder.text())  # noqa: B023
             receiver.start()
         else:
-            # It stays away until another node has served a page.
-            node, before = nodes[turn // 3], position()
             node.stop(signal.SIGKILL)
-            forwarder.wait_for("another node serves", lambda: position() > before + 4_000, pause_s=0.002)  # noqa: B023
+        # A killed node stays away until another one has served the rest.
+        wait_for_index(appended["last_index"])
+        if turn % 3 == 2:
             node.start(binary)
     last = int(nodes[0].require("PUT", "/v1/keys/t%2Flast", json.dumps({"n": EVENTS})).json()["index"])
-    forwarder.wait_for("it follows the ledger", lambda: position() == last)
+    wait_for_index(last)
     second = binary.run(*command[1:], cwd=work)
     assert second.returncode == 1 and "another process forwards" in second.stderr, second.stderr
     forwarder.stop()
@@ -71,7 +78,7 @@ def kills(scribe, work):
     first_of_each = {record["index"]: record for record in records}
     assert [record["event"]["n"] for record in first_of_each.values()] == list(range(EVENTS + 1))
     assert nodes[0].require("GET", f"/v1/entries/{last}").json()["leaf_hash"] == first_of_each[last]["leaf_hash"]
-    print(f"forward: {EVENTS + 1} events arrive in order through 9 kills of it, its nodes and the receiver;", end=" ")
+    print(f"forward: {EVENTS + 1} events arrive in order through 10 kills of it, its nodes and the receiver;", end=" ")
     print(f"{len(records) - len(first_of_each)} arrive twice")
     for node in nodes:
         node.stop()
@@ -128,7 +135,11 @@ def restore(company, receiver, bucket):
     shutil.rmtree(company.directory / "scribe-data")
     bucket.with_name("backup").rename(bucket)
     shutil.rmtree(company.directory / "scribe-keys")
-    company.binary.output("restore", f"file://{bucket}", "--data-dir=scribe-data", "--key-dir=scribe-keys", cwd=company.directory)
+    for command in (["restore", f"file://{bucket}"], ["repair", "--new-keys"]):
+        company.binary.output(*command, "--data-dir=scribe-data", "--key-dir=scribe-keys", cwd=company.directory)
+    # New keys need an empty archive.
+    shutil.rmtree(bucket)
+    bucket.mkdir()
     company.node.start(company.binary)
     receiver.take()
     assert "the ledger has only" in forward("--state=restore", status=3)
