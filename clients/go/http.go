@@ -58,9 +58,9 @@ const (
 )
 
 type node struct {
-	url  string
-	http *http.Client
-	token tokenSource
+	url       string
+	http      *http.Client
+	token     tokenSource
 	principal string
 	// The policy names an outside witness, so checkpoints and receipts must wait for it.
 	witnessed bool
@@ -340,7 +340,7 @@ func newNodes(chosen *settings) ([]node, error) {
 				// A redirect could take a write to a server that the program did not name.
 				CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 			},
-			token: source,
+			token:     source,
 			principal: chosen.principal,
 		})
 	}

@@ -60,7 +60,7 @@ def serve(console: str, port: int) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("what", choices=["keys", "link", "serve"], help="make the keys, print one link, or serve the page")
+    parser.add_argument("what", choices=["keys", "link", "run"], help="make the keys, print one link, or serve the page")
     parser.add_argument("--console", default="http://127.0.0.1:8001", help="where browsers reach the ledger")
     parser.add_argument("--port", type=int, default=8080)
     arguments = parser.parse_args()

@@ -7,11 +7,11 @@ import shutil
 import statistics
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import jwt
 from company import ROOT, Company
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from forwarding import Receiver
 from rig import Process
 
@@ -19,19 +19,19 @@ RATE, SECONDS, CUSTOMERS = 20_000, 30, 10_000
 SHOP = '[principals.shop]\nwrite_all = true\nread_all = true\nidentities = [{ issuer = "app", sub = "shop" }]\n'
 
 
-def mebibytes(process, field):
-    return int(re.search(rf"{field}:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[1]) / 1024
+def mebibytes(process: Process, field: str) -> float:
+    return int(re.findall(rf"{field}:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0]) / 1024
 
 
-def forward(company):
+def forward(company: Company) -> None:
     receiver = Receiver(company.directory, "received")
     state = company.directory / "state"
 
-    def start():
+    def start() -> Process:
         command = [company.binary.path, "forward", "t/", receiver.url, "--state=state", f"--server={company.node.url}"]
         return Process(command, company.directory, log="forward.log")
 
-    def position():
+    def position() -> int:
         return json.loads(state.read_text())["index"] if state.exists() else 0
 
     forwarder, began, behind = start(), time.monotonic(), []
@@ -43,7 +43,8 @@ def forward(company):
         behind.append(last - position())
     written = time.monotonic()
     forwarder.wait_for("all events have arrived", lambda: position() == last, pause_s=0.005)
-    print(f"forward: {RATE * SECONDS:,} events of 310 bytes, written at {RATE * SECONDS / (written - began):,.0f} a second:", end=" ")
+    print(f"forward: {RATE * SECONDS:,} events of 310 bytes,", end=" ")
+    print(f"written at {RATE * SECONDS / (written - began):,.0f} a second:", end=" ")
     print(f"at most {max(behind):,} behind, done {time.monotonic() - written:.2f} s after the writer,", end=" ")
     print(f"peak {mebibytes(forwarder, 'VmHWM'):.0f} MiB")
     forwarder.stop()
@@ -56,16 +57,16 @@ def forward(company):
     forwarder.stop()
 
 
-def signer(company):
+def signer(company: Company) -> Callable[..., str]:
     shutil.copytree(ROOT / "examples/customer-links", company.directory, dirs_exist_ok=True)
     assert Process([sys.executable, "app.py", "keys"], company.directory, log="app.log").wait() == 0
     company.apply((company.directory / "access.toml").read_text() + SHOP)
-    key = load_pem_private_key((company.directory / "app-private.pem").read_bytes(), None)
+    key = (company.directory / "app-private.pem").read_text()
     fixed = {"iss": "https://app.example.com", "aud": "example.com/audit"}
     return lambda **claims: jwt.encode(fixed | claims | {"exp": int(time.time()) + 900}, key, algorithm="EdDSA")
 
 
-def customers(company, sign):
+def customers(company: Company, sign: Callable[..., str]) -> None:
     connection, sizes = http.client.HTTPConnection(company.node.address), [mebibytes(company.node.process, "RssAnon")]
     for turn in range(5):
         for number in range(turn * CUSTOMERS, (turn + 1) * CUSTOMERS):
@@ -77,9 +78,9 @@ def customers(company, sign):
     print(f"customers: the node's MiB at first, and after each {CUSTOMERS:,} new customers: {[round(size) for size in sizes]}")
 
 
-def puts(company, sign):
+def puts(company: Company, sign: Callable[..., str]) -> None:
     tokens = {"token": company.operate("access", "token", "shop").split()[0], "JWT": sign(sub="shop")}
-    rates = {name: [] for name in tokens}
+    rates: dict[str, list[float]] = {name: [] for name in tokens}
     for _ in range(5):
         for name, token in tokens.items():
             arguments = ["bench", "--operation=put", "--seconds=2", "--output=json", f"--server={company.node.url}"]
@@ -89,7 +90,7 @@ def puts(company, sign):
     print(f"PUT a second: {plain:,.0f} with a token, {signed:,.0f} with a JWT: {signed / plain:.2f}")
 
 
-def main(scribe, work):
+def main(scribe: str, work: Path) -> None:
     company = Company(scribe, work, "forward")
     forward(company)
     company.node.stop()
@@ -101,4 +102,4 @@ def main(scribe, work):
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main(sys.argv[1], Path(sys.argv[2]))

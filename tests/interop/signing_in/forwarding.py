@@ -8,6 +8,7 @@ import signal
 import sys
 import time
 from pathlib import Path
+from typing import Any
 
 from company import HERE, Company
 from rig import Binary, Process, free_port, start_cluster
@@ -16,17 +17,19 @@ EVENTS = 100_000
 
 
 class Receiver:
-    def __init__(self, work, name):
+    def __init__(self, work: Path, name: str) -> None:
         self.file, self.port = Path(work, f"{name}.jsonl"), free_port()
         self.url = f"http://127.0.0.1:{self.port}/secret-path"
         self.file.touch()
         self.start()
 
-    def start(self):
-        self.process = Process([sys.executable, HERE / "receiver.py", self.port, self.file], self.file.parent, log="receiver.log")
+    def start(self) -> None:
+        self.process = Process(
+            [sys.executable, HERE / "receiver.py", self.port, self.file], self.file.parent, log="receiver.log"
+        )
         self.process.wait_for("the receiver listens", lambda: "listens" in self.process.text())
 
-    def take(self):
+    def take(self) -> list[Any]:
         """The records since the last call."""
         records = []
         for line in self.file.read_bytes().split(b"\n"):
@@ -36,15 +39,17 @@ class Receiver:
         return records
 
 
-def kills(scribe, work):
+def kills(scribe: str, work: Path) -> None:
     binary, receiver = Binary(Path(scribe)), Receiver(work, "kills")
     nodes = start_cluster(binary, work)
     command = [scribe, "forward", "t/", receiver.url, "--state=siem.json", "--batch-size=128KiB", f"--server={nodes[0].url}"]
     command += [f"--other-server={node.url}" for node in nodes[1:]]
     forwarder = Process(command, work, log="forward.log")
 
-    def wait_for_index(index):
-        forwarder.wait_for(f"it sends {index}", lambda: json.loads((work / "siem.json").read_text())["index"] >= index, pause_s=0.002)
+    def wait_for_index(index: int) -> None:
+        forwarder.wait_for(
+            f"it sends {index}", lambda: json.loads((work / "siem.json").read_text())["index"] >= index, pause_s=0.002
+        )
 
     portion, dice = EVENTS // 10, random.Random(1)
     for turn in range(10):
@@ -84,8 +89,8 @@ def kills(scribe, work):
         node.stop()
 
 
-def refusals(company, receiver):
-    def forward(query, *flags, state, status=0):
+def refusals(company: Company, receiver: Receiver) -> None:
+    def forward(query: str, *flags: str, state: str, status: int = 0) -> str:
         arguments = ["forward", "t/", f"{receiver.url}?{query}", f"--state={state}", "--until-now", *flags]
         said = company.operate(*arguments, status=status)
         assert "secret" not in said, said
@@ -93,11 +98,19 @@ def refusals(company, receiver):
 
     company.operate("append", "t/a", stdin="".join(f'{{"n":{number}}}\n' for number in range(50)))
     values = {"t/poison": "poison", "t/long": "x" * 100_000, "t/erased": "gone", "u/other": "1"}
-    indexes = {key: company.node.require("PUT", f"/v1/keys/{key.replace('/', '%2F')}", value).json()["index"] for key, value in values.items()}
+    indexes = {
+        key: company.node.require("PUT", f"/v1/keys/{key.replace('/', '%2F')}", value).json()["index"]
+        for key, value in values.items()
+    }
     company.operate("erase", "t/erased", "--yes")
     assert "forwarded 54 events" in forward("", state="all")
     *_, long, erased, tombstone = receiver.take()
-    assert (long["value"], "value" in erased, "erased_by" in erased, tombstone["kind"]) == (values["t/long"], False, True, "delete")
+    assert (long["value"], "value" in erased, "erased_by" in erased, tombstone["kind"]) == (
+        values["t/long"],
+        False,
+        True,
+        "delete",
+    )
     assert "forwarded 0 events" in forward("", state="all")
 
     assert f"refuses the event at index {indexes['t/long']}: 413" in forward("limit=900", state="small", status=1)
@@ -120,8 +133,8 @@ def refusals(company, receiver):
     print("forward: it halves a batch, names a refused event, and never moves past what was not accepted")
 
 
-def restore(company, receiver, bucket):
-    def forward(*flags, status):
+def restore(company: Company, receiver: Receiver, bucket: Path) -> None:
+    def forward(*flags: str, status: int) -> str:
         return company.operate("forward", "r/", receiver.url, "--until-now", *flags, status=status)
 
     company.operate("put", "r/kept", "1", "--wait=archived")
@@ -149,7 +162,7 @@ def restore(company, receiver, bucket):
     print("forward: after a restore that lost forwarded events it exits with 3, also when the ledger has grown again")
 
 
-def main(scribe, work):
+def main(scribe: str, work: Path) -> None:
     work = Path(work, "forwarding")
     (work / "bucket").mkdir(parents=True)
     company = Company(scribe, work, "single", f"--archive=file://{work}/bucket", "--archive-interval=1s")
@@ -161,4 +174,4 @@ def main(scribe, work):
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main(sys.argv[1], Path(sys.argv[2]))

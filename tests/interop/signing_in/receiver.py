@@ -6,7 +6,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 
 class Receiver(BaseHTTPRequestHandler):
-    def do_POST(self):
+    def do_POST(self) -> None:
         body, rules = self.rfile.read(int(self.headers["Content-Length"])), dict(parse_qsl(urlsplit(self.path).query))
         if len(body) != int(self.headers["Content-Length"]):
             return
@@ -27,7 +27,7 @@ class Receiver(BaseHTTPRequestHandler):
         self.send_header("Location", "/")
         self.end_headers()
 
-    def log_message(self, *_):
+    def log_message(self, *_: object) -> None:
         pass
 
 

@@ -8,10 +8,15 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from rig import Binary, start_cluster, wait_for, workplace
 
 PRINCIPALS = '[principals.shop]\nread = ["t/"]\n'
-ISSUER = 'identities = [{ issuer = "app", sub = "ann" }]\n[issuers.app]\nurl = "app"\naudience = "ledger"\njwks_file = "keys.json"\n'
+ISSUER = """identities = [{ issuer = "app", sub = "ann" }]
+[issuers.app]
+url = "app"
+audience = "ledger"
+jwks_file = "keys.json"
+"""
 
 
-def main(new, old):
+def main(new: Binary, old: Binary) -> None:
     with workplace() as work:
         nodes = start_cluster(old, work)
         home = nodes[0].directory
@@ -19,7 +24,7 @@ def main(new, old):
         (home / "new.toml").write_text(PRINCIPALS + ISSUER)
         (home / "old.toml").write_text(PRINCIPALS + "audit = true\n")
 
-        def said(binary, *arguments):
+        def said(binary: Binary, *arguments: str) -> str:
             done = binary.run("access", *arguments, cwd=home)
             return done.stdout + done.stderr
 
@@ -27,7 +32,10 @@ def main(new, old):
         for node in nodes[:2]:
             node.stop()
             node.start(new)
-        wait_for("the refusal names node 3", lambda: "level 7 on every member, but node 3 runs version" in said(new, "apply", "new.toml"))
+        wait_for(
+            "the refusal names node 3",
+            lambda: "level 7 on every member, but node 3 runs version" in said(new, "apply", "new.toml"),
+        )
         nodes[2].stop()
         nodes[2].start(new)
         wait_for("the issuer is in force", lambda: "1 issuer and 1 identity are in force on" in said(new, "apply", "new.toml"))
@@ -37,7 +45,7 @@ def main(new, old):
         listed = said(new, "list")
         assert "audits" in listed and 'a token of `app` with /sub = "ann"' in listed, listed
         assert "stay as they are" in said(new, "apply", "old.toml")
-    print("sign-in: a released member blocks the first issuer by name; the released `access list`, `apply` and `log` work at level 7")
+    print("sign-in: a released member blocks the first issuer by name; its `access list`, `apply` and `log` work at level 7")
 
 
 if __name__ == "__main__":

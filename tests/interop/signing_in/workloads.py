@@ -1,5 +1,6 @@
 """workloads.py SCRIBE WORK: four clients write with the short tokens of oidc-provider. WORK has the program `writer-go`."""
 
+import contextlib
 import itertools
 import json
 import signal
@@ -29,10 +30,10 @@ identities = [{{ issuer = "platform", claims = {{ "/client_id" = "shop" }} }}]
 """
 
 
-def writers(company, provider):
+def writers(company: Company, provider: Provider) -> None:
     home, url = company.directory, company.node.url
 
-    def renew():
+    def renew() -> str:
         token = provider.workload_token()
         (home / "token.new").write_text(token)
         (home / "token.new").replace(home / "token")
@@ -43,7 +44,7 @@ def writers(company, provider):
     (home / "ledger.vkey").write_text(company.operate("vkey").splitlines()[0])
     variables = {"SCRIBE_SERVER": url, "SCRIBE_TOKEN_FILE": "token", "SCRIBE_PRINCIPAL": "shop"}
     variables["PYTHONPATH"] = str(ROOT / "clients/python/src")
-    commands = {
+    commands: dict[str, list[object]] = {
         "python": [sys.executable, "-B", HERE / "writer.py", url],
         "js": ["node", HERE / "writer.mjs", url],
         "go": [home.parent / "writer-go", url],
@@ -54,11 +55,12 @@ def writers(company, provider):
         name: Process(command, home, log=f"{name}.log", variables=variables, stdin=subprocess.PIPE)
         for name, command in commands.items()
     }
-    lines = itertools.count()
+    lines, pipe = itertools.count(), running["rust"].stdin
+    assert pipe
     while lives < 4:
         assert all(process.poll() is None for process in running.values()), [one.text() for one in running.values()]
-        running["rust"].stdin.write(f"{next(lines)}\n".encode())
-        running["rust"].stdin.flush()
+        pipe.write(f"{next(lines)}\n".encode())
+        pipe.flush()
         time.sleep(0.2)
         newest = renew()
         if company.get("/v1/access/self", token).json().get("detail", "").startswith("the token has expired"):
@@ -73,7 +75,7 @@ def writers(company, provider):
     provider.set_life(600)
     renew()
     (home / "stop").touch()
-    running["rust"].stdin.close()
+    pipe.close()
     counts = {"rust": next(lines)}
     for name in ("python", "js", "go", "rust"):
         assert running[name].wait(90) == 0, running[name].text()
@@ -85,26 +87,26 @@ def writers(company, provider):
     print(f"sign-in: writers and watches outlast {lives} token lives and a key rotation, nothing lost or doubled: {counts}")
 
 
-def issuer_down(company, provider):
+def issuer_down(company: Company, provider: Provider) -> None:
     company.apply(ACCESS.format(url=provider.url, more='record_reads = "reads/shop"'))
     company.node.headers = {"Authorization": f"Bearer {provider.workload_token()}", "Scribe-Principal": "shop"}
     provider.process.stop()
-    served, numbers = [], itertools.count()
+    served: list[str] = []
+    numbers = itertools.count()
 
-    def read():
-        try:
+    def read() -> None:
+        with contextlib.suppress(*NO_RESPONSE):
             for number in numbers:
                 if company.node.request("GET", f"/v1/query?prefix=t/go&limit=1&filter=-{number}").status == 200:
                     served.append(f"-{number}")
-        except NO_RESPONSE:
-            return
 
     with ThreadPoolExecutor() as pool:
         for kills in range(1, 4):
             readers = [pool.submit(read) for _ in range(4)]
             wait_for("reads are served", lambda: len(served) >= 40 * kills)  # noqa: B023
             company.node.stop(signal.SIGKILL)
-            assert [reader.result() for reader in readers]
+            for reader in readers:
+                reader.result()
             company.node.start(company.binary)
     recorded = {json.loads(value)["question"]["filter"] for value in company.values("reads/shop")}
     assert recorded >= set(served), set(served) - recorded
@@ -119,14 +121,14 @@ def issuer_down(company, provider):
     print("sign-in: a read replica cannot record, and gives no value")
 
 
-def main(scribe, work):
+def main(scribe: str, work: Path) -> None:
     Path(work, "bucket").mkdir()
     company = Company(scribe, work, "workloads", f"--archive=file://{work}/bucket", "--archive-interval=1s")
-    provider = Provider(Path(work), "http://127.0.0.1/")
+    provider = Provider(work, "http://127.0.0.1/")
     company.apply(ACCESS.format(url=provider.url, more=""))
     writers(company, provider)
     issuer_down(company, provider)
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main(sys.argv[1], Path(sys.argv[2]))

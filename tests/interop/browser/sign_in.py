@@ -1,4 +1,4 @@
-"""console_pages.py SCRIBE WORK CHROMIUM CHROMEDRIVER: staff sign in at oidc-provider, and a customer follows a link."""
+"""sign_in.py SCRIBE WORK CHROMIUM CHROMEDRIVER: staff sign in at oidc-provider, and a customer follows a link."""
 
 import json
 import re
@@ -6,14 +6,22 @@ import shutil
 import sys
 import urllib.parse
 from pathlib import Path
+from typing import Any
 
-from company import ROOT, Company, Provider
 from console import ENTER, Page
 from rig import Process, free_port
 from search import downloads, saved, signed_result
+from signing_in.company import ROOT, Company, Provider
 from webdriver import Browser
 
-REFUSED = ["401 (Unauthorized)", "403 (Forbidden)", "fonts.googleapis.com", "favicon.ico", "ERR_NAME_NOT_RESOLVED", "/interaction/"]
+REFUSED = [
+    "401 (Unauthorized)",
+    "403 (Forbidden)",
+    "fonts.googleapis.com",
+    "favicon.ico",
+    "ERR_NAME_NOT_RESOLVED",
+    "/interaction/",
+]
 STAFF = """
 [issuers.company]
 url = "{url}"
@@ -38,7 +46,7 @@ TAMPER = """if (location.search.includes('code=')) {
 }"""
 
 
-def log_in(page, user):
+def log_in(page: Page, user: str) -> None:
     page.button("Sign in")
     page.browser.wait("document.querySelector('[name=login]')")
     page.browser.type("[name=login]", user)
@@ -46,11 +54,11 @@ def log_in(page, user):
     page.button("Continue")
 
 
-def token_of(page):
+def token_of(page: Page) -> Any:
     return page.browser.run("return sessionStorage['scribe-token']")
 
 
-def staff(page, company, provider):
+def staff(page: Page, company: Company, provider: Provider) -> None:
     address = "#/search?prefix=t%2Fc042%2F&filter=action%3Ainvoice.paid"
     page.open(address)
     page.shows("This ledger asks who you are")
@@ -73,7 +81,12 @@ def staff(page, company, provider):
     assert any((one["sub"], one["question"].get("filter")) == ("ann", "action:invoice.paid") for one in records), records
     print("sign-in: staff sign in at oidc-provider, and again at the token's end, at the same address; the search is recorded")
 
-    for part, words in (("state", "has not begun"), ("nonce", "`nonce`"), ("verifier", "invalid_grant"), ("provider.issuer", "not from")):
+    for part, words in (
+        ("state", "has not begun"),
+        ("nonce", "`nonce`"),
+        ("verifier", "invalid_grant"),
+        ("provider.issuer", "not from"),
+    ):
         script = page.browser.chromium("Page.addScriptToEvaluateOnNewDocument", source=TAMPER % part)
         page.browser.run("sessionStorage.clear()")
         page.open()
@@ -100,9 +113,9 @@ def staff(page, company, provider):
     print("sign-in: a person without a group reads why; one with two chooses a principal")
 
 
-def customer(page, company, work):
+def customer(page: Page, company: Company, work: Path) -> None:
     port = free_port()
-    command = [sys.executable, "app.py", "serve", "--console", company.node.url, "--port", port]
+    command = [sys.executable, "app.py", "run", "--console", company.node.url, "--port", port]
     with Process(command, company.directory, log="app.log") as app:
         app.wait_for("the application listens", lambda: "open http" in app.text())
         page.browser.open(f"http://127.0.0.1:{port}/")
@@ -128,8 +141,7 @@ def customer(page, company, work):
     print("sign-in: a link of examples/customer-links leads to one customer's search, CSV file and signed result")
 
 
-def main(scribe, work, chromium, chromedriver):
-    work = Path(work)
+def main(scribe: str, work: Path, chromium: str, chromedriver: str) -> None:
     company = Company(scribe, work, "pages", "--log=info,scribe=debug")
     provider = Provider(work, f"{company.node.url}/ui/")
     for name, actions in (("c042", ["invoice.paid", "report.exported", "login"]), ("c007", ["member.added"])):
@@ -155,4 +167,4 @@ def main(scribe, work, chromium, chromedriver):
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main(sys.argv[1], Path(sys.argv[2]), *sys.argv[3:])
