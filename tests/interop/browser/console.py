@@ -486,6 +486,11 @@ def erased(page, port):
     page.check("erasures")
     page.go("#/entries?prefix=people/7/")
     page.shows("people/7/nameerased")
+    first = json.loads(ask(port, "POST", "/v1/streams/visits", "".join(f"{n}\n" for n in range(60)))[1])["first_index"]
+    ask(port, "POST", "/v1/erasures", json.dumps({"action": "erase", "key": "visits"}), {"Content-Type": "application/json"})
+    page.open(f"#/key/visits?index={first}")
+    page.verdict("good")
+    page.check("erased-first-batch", allowed=["410 (Gone)", "404 (Not Found)"])
     print("console: an erased version shows its erasure, verified; erasures and holds are listed")
 
 

@@ -133,6 +133,21 @@ def refusals(company: Company, receiver: Receiver) -> None:
     print("forward: it halves a batch, names a refused event, and never moves past what was not accepted")
 
 
+def erasure_during_outage(company: Company, receiver: Receiver) -> None:
+    company.operate("put", "e/ann", "a name")
+    receiver.process.stop()
+    command = [company.binary.path, "forward", "e/", receiver.url, "--state=outage", "--until-now", f"--server={company.node.url}"]
+    forwarder = Process(command, company.directory, log="forward.log")
+    forwarder.wait_for("it has read the value", lambda: "the receiver takes no events" in forwarder.text())
+    company.operate("erase", "e/ann", "--yes", "--wait")
+    # The age that a page may have.
+    time.sleep(1)
+    receiver.start()
+    assert forwarder.wait(90) == 0, forwarder.text()
+    assert ["erased_by" in record and "value" not in record for record in receiver.take()] == [True]
+    print("forward: a value that is erased while the receiver is away does not reach it")
+
+
 def restore(company: Company, receiver: Receiver, bucket: Path) -> None:
     def forward(*flags: str, status: int) -> str:
         return company.operate("forward", "r/", receiver.url, "--until-now", *flags, status=status)
@@ -168,6 +183,7 @@ def main(scribe: str, work: Path) -> None:
     company = Company(scribe, work, "single", f"--archive=file://{work}/bucket", "--archive-interval=1s")
     receiver = Receiver(work, "single")
     refusals(company, receiver)
+    erasure_during_outage(company, receiver)
     restore(company, receiver, work / "bucket")
     company.node.stop()
     kills(scribe, work)

@@ -125,7 +125,13 @@ def main(scribe: str, work: Path) -> None:
     Path(work, "bucket").mkdir()
     company = Company(scribe, work, "workloads", f"--archive=file://{work}/bucket", "--archive-interval=1s")
     provider = Provider(work, "http://127.0.0.1/")
-    company.apply(ACCESS.format(url=provider.url, more=""))
+    access = ACCESS.format(url=provider.url, more="")
+    company.apply(access)
+    for right, wrong in (('issuer = "platform", sub', 'issuer = "platfrom", sub'), ('"/client_id"', '"client_id"')):
+        (company.directory / "access.toml").write_text(access.replace(right, wrong))
+        company.operate("access", "apply", "access.toml", "--dry-run", status=1)
+    (company.directory / "access.toml").write_text(access.replace("status", "audit"))
+    assert "audits" in company.operate("access", "apply", "access.toml", "--dry-run")
     writers(company, provider)
     issuer_down(company, provider)
 

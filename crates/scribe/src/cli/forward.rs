@@ -140,8 +140,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         signal.await;
         stopping.cancel();
     });
-    let forwarder =
-        Forwarder { options: &options, receiver, state, progress: Arc::clone(&progress), stop };
+    let forwarder = Forwarder::new(&options, receiver, state, Arc::clone(&progress), stop);
     let ended = forwarder.run(&client).await;
     let progress = *progress.lock();
     match ended {

@@ -2,6 +2,8 @@
 //!
 //! The reader asks the ledger for the next page while the receiver takes the one before. The position moves only after the
 //! receiver has accepted a batch. So a crash repeats at most one batch, and loses nothing.
+//!
+//! A page that has waited is dropped, and read again: its values may have been erased meanwhile.
 
 pub(crate) mod error;
 pub(crate) mod options;
@@ -32,101 +34,145 @@ use self::state::StateFile;
 /// How long a request that runs may take after a stop. If it ends in time, the next start does not repeat its batch.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+/// No request begins with values that were read longer ago.
+const PAGE_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct Forwarder<'a> {
-    pub(crate) options: &'a Options,
-    pub(crate) receiver: Receiver,
-    pub(crate) state: StateFile,
-    pub(crate) progress: Arc<Mutex<Progress>>,
-    pub(crate) stop: CancellationToken,
+    options: &'a Options,
+    receiver: Receiver,
+    state: StateFile,
+    progress: Arc<Mutex<Progress>>,
+    stop: CancellationToken,
+    /// Most bytes of a request. It only shrinks.
+    batch_bytes: usize,
+    /// While the receiver is away: since when, and the most bytes of the next attempt.
+    outage: Option<(Outage<'a>, usize)>,
+    began: Instant,
+    /// How many events the last report has named, and when.
+    reported: Option<(u64, Instant)>,
 }
 
-impl Forwarder<'_> {
+enum PagesEnd {
+    /// The receiver has all that `until_now` asks for.
+    Complete,
+    TooOld,
+}
+
+impl<'a> Forwarder<'a> {
+    pub(crate) fn new(
+        options: &'a Options,
+        receiver: Receiver,
+        state: StateFile,
+        progress: Arc<Mutex<Progress>>,
+        stop: CancellationToken,
+    ) -> Self {
+        let (batch_bytes, began) = (options.batch_bytes, Instant::now());
+        Self {
+            options,
+            receiver,
+            state,
+            progress,
+            stop,
+            batch_bytes,
+            outage: None,
+            began,
+            reported: None,
+        }
+    }
+
     /// Returns after the last event of `until_now`.
     ///
     /// # Errors
     /// [`Error::Stopped`] after a stop. The state file then has the position, as after each other error.
     pub(crate) async fn run(mut self, client: &Client) -> Result<(), Error> {
-        let (pages, read) = mpsc::channel(1);
-        let reader = Reader::new(client, self.options, self.state.position());
-        let reading = async {
-            reader.run(pages).await;
-            std::future::pending().await
-        };
-        tokio::select! {
-            delivered = self.deliver_all(read) => delivered,
-            never = reading => never,
+        let mut reader = Reader::new(client, self.options);
+        loop {
+            let ((pages, read), position) = (mpsc::channel(1), self.state.position());
+            let reading = async {
+                reader.run(position, pages).await;
+                std::future::pending().await
+            };
+            let end = tokio::select! {
+                delivered = self.deliver_pages(read) => delivered?,
+                never = reading => never,
+            };
+            if matches!(end, PagesEnd::Complete) {
+                return Ok(());
+            }
         }
     }
 
-    async fn deliver_all(
+    async fn deliver_pages(
         &mut self,
         mut pages: mpsc::Receiver<Result<Page, Error>>,
-    ) -> Result<(), Error> {
-        let mut batch_bytes = self.options.batch_bytes;
-        let mut reported: Option<(u64, Instant)> = None;
-        let began = Instant::now();
+    ) -> Result<PagesEnd, Error> {
         while let Some(page) =
             self.stop.run_until_cancelled(pages.recv()).await.ok_or(Error::Stopped)?
         {
-            let Page { records, complete_at } = page?;
+            let Page { records, read_at, complete_at } = page?;
             let mut left = &records[..];
             while !left.is_empty() {
-                left = &left[self.deliver_batch(left, &mut batch_bytes).await?..];
-            }
-            let mut progress = self.progress.lock();
-            progress.complete_at = complete_at.unwrap_or(progress.complete_at);
-            let is_due = match reported {
-                None => {
-                    began.elapsed() >= REPORT_INTERVAL
-                        || (complete_at.is_some() && !self.options.until_now)
+                if read_at.elapsed() > PAGE_AGE_MAX {
+                    return Ok(PagesEnd::TooOld);
                 }
-                Some((events, at)) => events < progress.events && at.elapsed() >= REPORT_INTERVAL,
-            };
-            if is_due {
-                (self.options.say)(&progress.in_words());
-                reported = Some((progress.events, Instant::now()));
+                left = &left[self.attempt(left).await?..];
+                self.report(false);
+            }
+            if let Some(at) = complete_at {
+                self.progress.lock().complete_at = at;
+                self.report(!self.options.until_now);
             }
         }
-        Ok(())
+        Ok(PagesEnd::Complete)
     }
 
-    /// Posts the first records until the receiver accepts them, and returns their number.
-    async fn deliver_batch(
-        &mut self,
-        records: &[Record],
-        batch_bytes: &mut usize,
-    ) -> Result<usize, Error> {
-        let mut outage = Outage::new(self.options);
-        let mut attempt_bytes = *batch_bytes;
-        let batch = loop {
-            let batch = first_batch(records, attempt_bytes.min(*batch_bytes));
-            let body = batch.iter().map(|record| &record.line[..]).collect::<Vec<_>>().concat();
-            let half = body.len() / 2;
-            let (error, wait) = match self.post(body).await? {
-                Ok(()) => break batch,
-                // Smaller batches pass a limit of the receiver, or find the one event that it refuses.
-                Err(Rejection::Content(_)) if batch.len() > 1 => {
-                    *batch_bytes = half;
-                    continue;
-                }
-                Err(Rejection::Content(response)) => {
-                    return Err(Error::EventRefused { index: batch[0].position.index, response });
-                }
-                Err(Rejection::Request(response)) => {
-                    return Err(Error::RequestRefused { index: batch[0].position.index, response });
-                }
-                Err(Rejection::Busy(response, wait)) => (response, wait),
-                // Some servers close the connection in the place of a 413.
-                Err(Rejection::Broken(cause)) => {
-                    attempt_bytes = half;
-                    (cause, Duration::ZERO)
-                }
-            };
-            let paused = outage.pause(Error::ReceiverAway(error), wait);
-            self.stop.run_until_cancelled(paused).await.ok_or(Error::Stopped)??;
+    /// Says how far it is: when it has first caught up, and at most once a minute.
+    fn report(&mut self, has_caught_up: bool) {
+        let progress = *self.progress.lock();
+        let is_due = match self.reported {
+            None => has_caught_up || self.began.elapsed() >= REPORT_INTERVAL,
+            Some((events, at)) => events < progress.events && at.elapsed() >= REPORT_INTERVAL,
         };
-        outage.end("the receiver takes events again");
+        if is_due {
+            (self.options.say)(&progress.in_words());
+            self.reported = Some((progress.events, Instant::now()));
+        }
+    }
+
+    /// Posts the first records once. Returns how many the receiver has accepted. After a failure that may pass, it pauses.
+    async fn attempt(&mut self, records: &[Record]) -> Result<usize, Error> {
+        let most_bytes =
+            self.outage.as_ref().map_or(usize::MAX, |(_, bytes)| *bytes).min(self.batch_bytes);
+        let batch = first_batch(records, most_bytes);
+        let body = batch.iter().map(|record| &record.line[..]).collect::<Vec<_>>().concat();
+        let (half, index) = (body.len() / 2, batch[0].position.index);
+        let (cause, wait, next_bytes) = match self.post(body).await? {
+            Ok(()) => return self.note_accepted(batch).await.map(|()| batch.len()),
+            // Smaller batches pass a limit of the receiver, or find the one event that it refuses.
+            Err(Rejection::Content(_)) if batch.len() > 1 => {
+                self.batch_bytes = half;
+                return Ok(0);
+            }
+            Err(Rejection::Content(response)) => {
+                return Err(Error::EventRefused { index, response });
+            }
+            Err(Rejection::Request(response)) => {
+                return Err(Error::RequestRefused { index, response });
+            }
+            Err(Rejection::Busy(response, wait)) => (response, wait, most_bytes),
+            // Some servers close the connection in the place of a 413.
+            Err(Rejection::Broken(cause)) => (cause, Duration::ZERO, half),
+        };
+        let (outage, bytes) = self.outage.get_or_insert_with(|| (Outage::new(self.options), 0));
+        *bytes = next_bytes;
+        let paused = outage.pause(Error::ReceiverAway(cause), wait);
+        self.stop.run_until_cancelled(paused).await.ok_or(Error::Stopped)?.map(|()| 0)
+    }
+
+    async fn note_accepted(&mut self, batch: &[Record]) -> Result<(), Error> {
+        if let Some((outage, _)) = self.outage.take() {
+            outage.end("the receiver takes events again");
+        }
         let last = batch[batch.len() - 1].position;
         {
             let mut progress = self.progress.lock();
@@ -136,8 +182,7 @@ impl Forwarder<'_> {
             progress.last_index = Some(last.index);
         }
         // Crash here: the next start sends this batch again.
-        self.state.save(last).await?;
-        Ok(batch.len())
+        self.state.save(last).await
     }
 
     async fn post(&self, body: Vec<u8>) -> Result<Result<(), Rejection>, Error> {

@@ -24,6 +24,7 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) struct Page {
     pub(super) records: Vec<Record>,
+    pub(super) read_at: Instant,
     /// The page ends with the last version that the ledger had at this time.
     pub(super) complete_at: Option<Instant>,
 }
@@ -37,12 +38,17 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(client: &'a Client, options: &'a Options, last: Option<Position>) -> Self {
-        Self { client, options, last, first_size: None }
+    pub(super) fn new(client: &'a Client, options: &'a Options) -> Self {
+        Self { client, options, last: None, first_size: None }
     }
 
-    /// Sends pages until the end of `until_now`. An error is the last item.
-    pub(super) async fn run(mut self, pages: mpsc::Sender<Result<Page, Error>>) {
+    /// Sends the pages after a position, until the end of `until_now`. An error is the last item.
+    pub(super) async fn run(
+        &mut self,
+        after: Option<Position>,
+        pages: mpsc::Sender<Result<Page, Error>>,
+    ) {
+        self.last = after;
         if let Err(error) = self.send_pages(&pages).await {
             // If the other side has ended, its error counts.
             let _ = pages.send(Err(error)).await;
@@ -64,7 +70,11 @@ impl<'a> Reader<'a> {
             let is_complete = page.next.is_none() || records.len() < page.entries.len();
             let tree_size = page.tree_size;
             drop(page);
-            let page = Page { records, complete_at: is_complete.then_some(began) };
+            let page = Page {
+                records,
+                read_at: Instant::now(),
+                complete_at: is_complete.then_some(began),
+            };
             if pages.send(Ok(page)).await.is_err() || (is_complete && tree_size >= end) {
                 return Ok(());
             }

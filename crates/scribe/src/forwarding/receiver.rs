@@ -146,15 +146,18 @@ fn read_response(
     let words = Vec::from_iter(text.split_whitespace()).join(" ");
     let shown = String::from_iter(words.chars().take(SHOWN_CHARACTERS_MAX));
     let response = if shown.is_empty() { status.to_string() } else { format!("{status}: {shown}") };
-    // A collector reports its own code. A web page comes from another service, such as Splunk's console.
-    let is_no_hec_success = || {
+    // A web page comes from another service, such as a proxy's sign-in or Splunk's console. A collector reports its own code.
+    let is_no_success = || {
         let code = serde_json::from_str::<serde_json::Value>(text)
             .ok()
             .and_then(|json| json["code"].as_u64());
-        code.is_some_and(|code| code != 0) || shown.starts_with('<')
+        let start = shown.to_ascii_lowercase();
+        start.starts_with("<!doctype html")
+            || start.starts_with("<html")
+            || (is_hec && code.is_some_and(|code| code != 0))
     };
     match status.as_u16() {
-        200..=299 if is_hec && is_no_hec_success() => Err(Rejection::Request(response)),
+        200..=299 if is_no_success() => Err(Rejection::Request(response)),
         // 207 says that only some of the events were accepted.
         207 | 400 | 413 | 422 => Err(Rejection::Content(response)),
         200..=299 => Ok(()),
@@ -212,6 +215,7 @@ mod tests {
             read_response(StatusCode::from_u16(status).unwrap(), &headers, text, is_hec)
         };
         assert_eq!(read(204, "", false), Ok(()));
+        assert!(matches!(read(200, "<!DOCTYPE html>", false), Err(Rejection::Request(_))));
         assert_eq!(read(200, r#"{"text":"Success","code":0}"#, true), Ok(()));
         for (status, text) in
             [(200, r#"{"code":6}"#), (200, "\n<html>"), (302, ""), (401, ""), (404, ""), (501, "")]

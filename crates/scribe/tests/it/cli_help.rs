@@ -20,7 +20,7 @@ fn help_of_every_verb() {
     assert_eq!(
         verbs.join(" "),
         "put get delete transaction append history list query find watch prove verify vkey checkpoint policy audit monitor witness \
-         forget erase erasure hold retention serve demo check-config access index cluster archive restore repair diagnose convert import export postgres top bench keygen completions man"
+         forget erase erasure hold retention serve demo check-config access index cluster archive restore repair diagnose convert import export postgres forward top bench keygen completions man"
     );
     insta::assert_snapshot!("help", help_of(&[]));
     for verb in &verbs {

@@ -17,7 +17,7 @@ use crate::test_cluster::{TestCluster, eventually, free_address};
 use crate::test_ledger::{TestLedger, publish, put};
 
 /// The routes that tell of one node, or of what never changes. docs/reliability.md lists them.
-const WITHOUT_BARRIER: [&str; 13] = [
+const WITHOUT_BARRIER: [&str; 14] = [
     "/checkpoint",
     "/health/live",
     "/metrics",
@@ -30,6 +30,7 @@ const WITHOUT_BARRIER: [&str; 13] = [
     "/v1/ledger",
     "/v1/proofs/consistency",
     "/v1/proofs/inclusion",
+    "/v1/sign-in",
     "/v1/witnesses",
 ];
 

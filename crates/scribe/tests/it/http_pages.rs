@@ -71,7 +71,7 @@ async fn foreign_web_pages_may_read_only_hashes_and_probes() {
     for lines in ["host: localhost\r\n", "host: [::1]:8001\r\nsec-fetch-site: none\r\n"] {
         for (operation, _, status) in ask_all(&server, lines).await {
             // Access is changed through the operator's socket alone.
-            let refused = operation == "POST /v1/access";
+            let refused = operation.starts_with("POST /v1/access");
             assert_eq!(status == 403, refused, "{operation} is {status} for {lines}");
         }
     }

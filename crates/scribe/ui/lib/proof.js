@@ -31,12 +31,12 @@ function dayEarlier(receipt) {
   return [head, `extra ${toBase64(bytes)}`, ...rest].join("\n");
 }
 
-/** What the node said beside the receipt, where the entry has something else. */
+/** What the node said beside the receipt, where the entry has something else. What it has not said is no difference. */
 function differences(told, { kind, timeMs, author, contentType, metadata }, hasValue) {
   const pairs = (rows) => JSON.stringify([...rows].map(([name, text]) => [name, text.trim()]).sort());
   const same = {
     kind: (kind === "put") === Boolean(told.bytes || told.isErased),
-    time: told.ms === timeMs,
+    time: told.ms === undefined || told.ms === timeMs,
     author: told.author === undefined || told.author === author,
     // A value without a type comes as bytes.
     "content type": !hasValue || told.type === (contentType.trim() || "application/octet-stream"),

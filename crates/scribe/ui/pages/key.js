@@ -86,7 +86,9 @@ export class Key extends Page {
   }
   async fetchApart(index, signal) {
     const [entry, { versions }] = await Promise.all([json(`v1/entries/${index}`, { signal }),
-      json(keyPath(this.key, "/history"), { signal, query: { at: index, limit: 1 } })]);
+      json(keyPath(this.key, "/history"), { signal, query: { at: index, limit: 1 } })
+        // The key has no version before its first transaction.
+        .catch((error) => (error.status === 404 ? { versions: [] } : Promise.reject(error)))]);
     if (entry.index === index && entry.kind !== "system" && shown(given(entry)) === shown(this.key)) this.apart = [entry, ...versions];
   }
   async fetch(index, signal) {

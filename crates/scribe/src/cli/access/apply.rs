@@ -132,12 +132,12 @@ pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Fa
             principals: allowed_changes(arguments, &wanted, access)?,
             sign_in: Vec::new(),
         };
+        let now = issuers::read_rules(client).await?;
         if let Some(all) = &wanted.issuers {
-            changes.sign_in = issuers::sign_in_changes(
-                all,
-                &wanted.identities,
-                &issuers::read_rules(client).await?,
-            );
+            changes.sign_in = issuers::sign_in_changes(all, &wanted.identities, &now);
+        }
+        if arguments.dry_run {
+            changes.check(access, &now)?;
         }
         lines = changes.principals.iter().map(|change| in_words(change, access)).collect();
         lines.extend(changes.sign_in.iter().map(issuers::change_in_words));

@@ -3,11 +3,18 @@
 use std::time::{Duration, Instant};
 
 use scribe_client::wire::{
-    Access, AccessChange, AccessChanged, AccessRequest, SignInChange, SignInRequest,
+    ACCESS_VERSION, Access, AccessChange, AccessChanged, AccessRecord, AccessRequest, SignInChange,
+    SignInRecord, SignInRequest, SignInRules,
 };
 use scribe_client::{Client, Error, ErrorCode};
+use scribe_proof::index::LeafIndex;
+use scribe_proof::leaf::SIGN_IN_SUBTYPE;
+use scribe_store::internal::sign_in::{InvalidChange, check_changes, encode_sign_in, fold_entry};
 
+use super::issuers::sign_in_changes;
+use crate::access::rules::{Rules, encode};
 use crate::cli::output::Failure;
+use crate::limits;
 use crate::world::World;
 
 /// How long a command tries again while other changes come first.
@@ -19,6 +26,50 @@ const PAUSE_MAX_MS: u64 = 500;
 pub(super) struct Changes {
     pub(super) principals: Vec<AccessChange>,
     pub(super) sign_in: Vec<SignInChange>,
+}
+
+impl Changes {
+    /// Makes the leader's checks, on a copy of these rules.
+    pub(super) fn check(&self, access: &Access, now: &SignInRules) -> Result<(), Failure> {
+        let refused =
+            |InvalidChange { rule, hint }| Failure::user(rule).maybe_hint(hint.map(str::to_owned));
+        let of_access = |change| {
+            encode(&AccessRecord { version: ACCESS_VERSION, node: 0, uid: 0, change })
+                .map_err(Failure::user)
+        };
+        let of_sign_in = |change| encode_sign_in(&SignInRecord::new(0, 0, change)).map_err(refused);
+        let mut rules = Rules::default();
+        // A principal's id is the index of its entry. No other index matters.
+        for known in &access.principals {
+            rules.fold(
+                LeafIndex::new(known.id),
+                &of_access(AccessChange::Add(known.principal.clone()))?,
+            );
+        }
+        let end = LeafIndex::new(access.epoch);
+        rules.fold(
+            end,
+            &of_access(AccessChange::Ledger { closed: access.closed, public: access.public })?,
+        );
+        for change in sign_in_changes(&now.issuers, &now.identities, &SignInRules::default()) {
+            fold_entry(&mut rules, end, SIGN_IN_SUBTYPE, &of_sign_in(change)?);
+        }
+        let bodies = self
+            .principals
+            .iter()
+            .cloned()
+            .map(of_access)
+            .chain(self.sign_in.iter().cloned().map(of_sign_in));
+        let bodies: Vec<_> = bodies.collect::<Result<_, _>>()?;
+        // The node keeps one place for the change that closes the ledger.
+        if bodies.len() >= limits::ACCESS_CHANGES_MAX {
+            let (most, found) = (limits::ACCESS_CHANGES_MAX - 1, bodies.len());
+            return Err(Failure::user(format!(
+                "one call makes at most {most} changes, found {found}"
+            )));
+        }
+        check_changes(&rules, bodies.iter().map(|body| &body[..])).map_err(refused)
+    }
 }
 
 /// As [`change_with_sign_in`], for principals alone.
