@@ -657,7 +657,7 @@ async fn access_is_changed_through_the_socket_beside_the_keys() {
     let server = TestServer::over_with(&ledger.node, options).await;
     let socket = key_dir.join("operator.sock");
     let operator = Client::builder("http://localhost").socket(&socket).build().unwrap();
-    eventually("the socket is there", async || socket.exists()).await;
+    eventually("the socket answers", async || operator.access().await.is_ok()).await;
     let mode =
         std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(&socket).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600);

@@ -80,11 +80,11 @@ fn routes(customer: u64, index: u64) -> Vec<(String, Option<Value>)> {
     let mut routes = Vec::from_iter(lines.into_iter().map(|line| (line, None)));
     routes.push((
         "POST /v1/receipts".to_owned(),
-        Some(json!({ "receipts": [{ "key": unmarked, "index": index }] })),
+        Some(json!({ "entries": [{ "key": unmarked, "index": index }] })),
     ));
     routes.push((
         "POST /v1/erasures/plans".to_owned(),
-        Some(json!({ "prefix": prefix, "filter": "user:ann" })),
+        Some(json!({ "reference": "r", "searches": [{ "prefix": prefix, "filter": "user:ann" }] })),
     ));
     routes
 }
@@ -151,6 +151,7 @@ async fn nothing_of_others(count: u64) {
         );
         for (line, body) in all {
             let reply = ask(&server, &own, &line, body.as_ref()).await;
+            assert!(reply.status != 400 || line.contains("prefix=&"), "{line}: {}", reply.text());
             let seen = customers_in(&reply, &[KEY_MARK, VALUE_MARK]);
             assert!(seen.iter().all(|one| *one == customer), "c{customer} sees {seen:?} in {line}");
         }

@@ -53,7 +53,7 @@ async fn each_route_that_tells_of_entries_leaves_a_record_first() {
         ("GET /v1/keys/{key}/receipt", "/v1/keys/t%2Fhidden/receipt".to_owned(), None),
         ("GET /v1/keys", "/v1/keys?prefix=t/".to_owned(), None),
         ("POST /v1/keys:get", "/v1/keys:get".to_owned(), Some(json!({ "keys": ["t/hidden"] }))),
-        ("POST /v1/receipts", "/v1/receipts".to_owned(), Some(json!({ "receipts": [key] }))),
+        ("POST /v1/receipts", "/v1/receipts".to_owned(), Some(json!({ "entries": [key] }))),
         ("GET /v1/answer", "/v1/answer?proves=latest&key=t/hidden".to_owned(), None),
         ("GET /v1/query", "/v1/query?prefix=t/&filter=user:hidden".to_owned(), None),
         ("GET /v1/find", "/v1/find?prefix=t/&field=user&value=hidden".to_owned(), None),
