@@ -11,7 +11,7 @@ mod search;
 mod signed;
 
 use scribe_proof::answer::ANSWER_LENGTH_MAX;
-use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE};
+use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, SIGN_IN_SUBTYPE};
 use scribe_proof::note::{NOTE_LENGTH_MAX, SIGNATURES_MAX};
 use scribe_proof::policy::{POLICY_LENGTH_MAX, POLICY_MEMBERS_MAX};
 use scribe_proof::receipt::{RECEIPT_LENGTH_MAX, RECEIPT_PROOF_MAX};
@@ -78,8 +78,9 @@ pub fn leaf(data: &[u8]) {
         Ok(leaf) => {
             assert!(data.len() <= LEAF_LENGTH_MAX && leaf.key.len() <= KEY_LENGTH_MAX);
             assert_eq!(leaf.encoded_length(), data.len());
-            let is_of_index = matches!(leaf.subtype, INDEX_SUBTYPE | INDEX_STATE_SUBTYPE);
-            assert_eq!(leaf.system_kind().is_some() || is_of_index, leaf.kind == LeafKind::System);
+            let is_unnamed =
+                matches!(leaf.subtype, INDEX_SUBTYPE | INDEX_STATE_SUBTYPE | SIGN_IN_SUBTYPE);
+            assert_eq!(leaf.system_kind().is_some() || is_unnamed, leaf.kind == LeafKind::System);
             assert!(leaf.transaction_position < leaf.transaction_length);
             let mut again = Vec::new();
             leaf.encode_into(&mut again).expect("what was read can be written");

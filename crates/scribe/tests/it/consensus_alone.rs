@@ -1,4 +1,4 @@
-//! `ConsensusNode` without a `Node` around it: three of them over TCP. `docs/library.md` describes these calls.
+//! `ConsensusNode` without a `Node` around it: three of them over TCP.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
