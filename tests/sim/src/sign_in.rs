@@ -51,7 +51,8 @@ pub async fn govern(clients: Arc<Clients>, outsiders: Arc<Outsiders>) {
         if !outsiders.is_closed() {
             continue;
         }
-        let (machine, name) = (chance.pick(&clients.machines), name_of(workload));
+        let machine: &Arc<Machine> = chance.pick(&clients.machines);
+        let name = name_of(workload);
         let write = Vec::from_iter(
             (0..clients.options.keys.min(16)).map(|number| format!("{PREFIX}{number}")),
         );
@@ -73,9 +74,8 @@ pub async fn govern(clients: Arc<Clients>, outsiders: Arc<Outsiders>) {
             _ => json!([issuer(workload, 2)]),
         };
         for _ in 0..REMOVAL_ATTEMPTS {
-            if let Some(index) =
-                change(chance.pick(&clients.machines), json!([]), removal.clone()).await
-            {
+            let machine: &Arc<Machine> = chance.pick(&clients.machines);
+            if let Some(index) = change(machine, json!([]), removal.clone()).await {
                 outsiders.lock_out(Outsider::RemovedJwt(workload), index);
                 break;
             }
