@@ -139,7 +139,7 @@ def erasure_during_outage(company: Company, receiver: Receiver) -> None:
     command = [company.binary.path, "forward", "e/", receiver.url, "--state=outage", "--until-now", f"--server={company.node.url}"]
     forwarder = Process(command, company.directory, log="forward.log")
     forwarder.wait_for("it has read the value", lambda: "the receiver takes no events" in forwarder.text())
-    company.operate("erase", "e/ann", "--yes", "--wait")
+    company.operate("erase", "e/ann", "--yes", "--wait=60s")
     # The age that a page may have.
     time.sleep(1)
     receiver.start()
