@@ -87,10 +87,10 @@ async fn each_route_that_tells_of_entries_leaves_a_record_first() {
         assert_eq!(last_record(node).await.unwrap().1["route"], *route);
     }
 
-    let query = "GET /v1/query?prefix=t/&filter=user:%22a%0Ab%22";
-    ask(&server, &ann, query, None).await;
+    let query = "GET /v1/query?prefix=t/&filter=user:%22a%5Cnb%22";
+    assert_eq!(ask(&server, &ann, query, None).await.status, 200);
     let (at, record) = last_record(node).await.unwrap();
-    let question = json!({ "prefix": "t/", "filter": "user:\"a\nb\"" });
+    let question = json!({ "prefix": "t/", "filter": r#"user:"a\nb""# });
     let expected = json!({
         "iss": super::APP, "sub": "ann", "principal": "staff", "route": "GET /v1/query", "question": question, "address": "127.0.0.1",
     });
