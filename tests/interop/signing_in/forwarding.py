@@ -116,6 +116,10 @@ def refusals(company: Company, receiver: Receiver) -> None:
     assert f"refuses the event at index {indexes['t/long']}: 413" in forward("limit=900", state="small", status=1)
     assert "1 of them without their value" in forward("limit=900", "--value-max=500B", state="small")
     assert len(receiver.take()) == 54
+    # Two batches are too long, with 54 and at most 27 events. The smaller size then stays.
+    forward("slow_above=4000", "--value-max=500B", "--retry-for=20s", state="slow")
+    sent = [record["index"] for record in receiver.take()]
+    assert len(set(sent)) == 54 and len(sent) <= 54 + 54 + 27, sent
     refuse = "refuse=:%22poison"
     assert f"--skip-value {indexes['t/poison']} " in forward(refuse, state="picky", status=1)
     forward(refuse, f"--skip-value={indexes['t/poison']}", state="picky")
@@ -133,11 +137,15 @@ def refusals(company: Company, receiver: Receiver) -> None:
     print("forward: it halves a batch, names a refused event, and never moves past what was not accepted")
 
 
+def start_forwarder(company: Company, *arguments: str) -> Process:
+    command = [str(company.binary.path), "forward", *arguments, f"--server={company.node.url}"]
+    return Process(command, company.directory, log="forward.log")
+
+
 def erasure_during_outage(company: Company, receiver: Receiver) -> None:
     company.operate("put", "e/ann", "a name")
     receiver.process.stop()
-    command = [company.binary.path, "forward", "e/", receiver.url, "--state=outage", "--until-now", f"--server={company.node.url}"]
-    forwarder = Process(command, company.directory, log="forward.log")
+    forwarder = start_forwarder(company, "e/", receiver.url, "--state=outage", "--until-now")
     forwarder.wait_for("it has read the value", lambda: "the receiver takes no events" in forwarder.text())
     company.operate("erase", "e/ann", "--yes", "--wait=60s")
     # The age that a page may have.
@@ -158,6 +166,9 @@ def restore(company: Company, receiver: Receiver, bucket: Path) -> None:
     company.node.start(company.binary)
     company.operate("append", "r/lost", stdin="1\n" * 200)
     forward("--state=restore", status=0)
+    size = company.node.require("GET", "/v1/ledger").json()["tree_size"]
+    idle = start_forwarder(company, "quiet/", receiver.url, "--state=quiet", f"--from={size}")
+    idle.wait_for("it has caught up", lambda: "forwarded 0 events" in idle.text())
     company.node.stop()
     shutil.rmtree(bucket)
     shutil.rmtree(company.directory / "scribe-data")
@@ -170,6 +181,7 @@ def restore(company: Company, receiver: Receiver, bucket: Path) -> None:
     bucket.mkdir()
     company.node.start(company.binary)
     receiver.take()
+    assert idle.wait(90) == 1 and "After a restore" in idle.text(), idle.text()
     assert "the ledger has only" in forward("--state=restore", status=3)
     company.operate("append", "r/lost", stdin="2\n" * 400)
     assert "but in the ledger it has" in forward("--state=restore", status=3)

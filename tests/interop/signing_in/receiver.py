@@ -22,7 +22,8 @@ class Receiver(BaseHTTPRequestHandler):
             # A kill may cut the last line of a body that was not acknowledged.
             with open(sys.argv[2], "ab", buffering=0) as file:
                 file.write(b"\n" + body)
-            status = 200
+            # As a gateway that gives up while the receiver stores a long batch.
+            status = 504 if len(body) > int(rules.get("slow_above", len(body))) else 200
         self.send_response(status)
         self.send_header("Location", "/")
         self.end_headers()

@@ -165,7 +165,8 @@ impl From<Error> for Failure {
             Error::Ledger(error) => error.into(),
             Error::File { error, .. } => Failure::io(message, &error),
             Error::Input { hint, .. } => Failure::user(message).hint(hint),
-            Error::FromBeyondEnd { .. } => Failure::user(message).hint("--from names an index, and no time"),
+            Error::FromBeyondEnd { .. } => Failure::user(message)
+                .hint("--from names an index, and no time. After a restore, pass the number of restored entries"),
             Error::Stopped | Error::ReceiverAway(_) => Failure::unexpected(message).hint(CONTINUES),
             Error::RequestRefused { .. } => Failure::user(message)
                 .hint("check the URL, --format and --headers-file")

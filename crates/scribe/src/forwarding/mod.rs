@@ -5,6 +5,7 @@
 //!
 //! A page that has waited is dropped, and read again: its values may have been erased meanwhile.
 
+mod batch_size;
 pub(crate) mod error;
 pub(crate) mod options;
 mod outage;
@@ -22,6 +23,7 @@ use scribe_client::Client;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use self::batch_size::BatchSize;
 use self::error::Error;
 use self::options::Options;
 use self::outage::Outage;
@@ -43,10 +45,9 @@ pub(crate) struct Forwarder<'a> {
     state: StateFile,
     progress: Arc<Mutex<Progress>>,
     stop: CancellationToken,
-    /// Most bytes of a request. It only shrinks.
-    batch_bytes: usize,
-    /// While the receiver is away: since when, and the most bytes of the next attempt.
-    outage: Option<(Outage<'a>, usize)>,
+    batch_size: BatchSize,
+    /// While the receiver is away.
+    outage: Option<Outage<'a>>,
     began: Instant,
     /// How many events the last report has named, and when.
     reported: Option<(u64, Instant)>,
@@ -66,14 +67,14 @@ impl<'a> Forwarder<'a> {
         progress: Arc<Mutex<Progress>>,
         stop: CancellationToken,
     ) -> Self {
-        let (batch_bytes, began) = (options.batch_bytes, Instant::now());
+        let (batch_size, began) = (BatchSize::new(options.batch_bytes), Instant::now());
         Self {
             options,
             receiver,
             state,
             progress,
             stop,
-            batch_bytes,
+            batch_size,
             outage: None,
             began,
             reported: None,
@@ -141,16 +142,13 @@ impl<'a> Forwarder<'a> {
 
     /// Posts the first records once. Returns how many the receiver has accepted. After a failure that may pass, it pauses.
     async fn attempt(&mut self, records: &[Record]) -> Result<usize, Error> {
-        let most_bytes =
-            self.outage.as_ref().map_or(usize::MAX, |(_, bytes)| *bytes).min(self.batch_bytes);
-        let batch = first_batch(records, most_bytes);
+        let batch = first_batch(records, self.batch_size.bytes());
         let body = batch.iter().map(|record| &record.line[..]).collect::<Vec<_>>().concat();
-        let (half, index) = (body.len() / 2, batch[0].position.index);
-        let (cause, wait, next_bytes) = match self.post(body).await? {
+        let (length, index) = (body.len(), batch[0].position.index);
+        let (cause, wait) = match self.post(body).await? {
             Ok(()) => return self.note_accepted(batch).await.map(|()| batch.len()),
-            // Smaller batches pass a limit of the receiver, or find the one event that it refuses.
             Err(Rejection::Content(_)) if batch.len() > 1 => {
-                self.batch_bytes = half;
+                self.batch_size.note_refused(length);
                 return Ok(0);
             }
             Err(Rejection::Content(response)) => {
@@ -159,18 +157,20 @@ impl<'a> Forwarder<'a> {
             Err(Rejection::Request(response)) => {
                 return Err(Error::RequestRefused { index, response });
             }
-            Err(Rejection::Busy(response, wait)) => (response, wait, most_bytes),
-            // Some servers close the connection in the place of a 413.
-            Err(Rejection::Broken(cause)) => (cause, Duration::ZERO, half),
+            Err(Rejection::Busy(response, wait)) => (response, wait),
+            Err(Rejection::Unanswered(cause, wait)) => {
+                self.batch_size.note_unanswered(length);
+                (format!("{cause}. If it has stored this batch, it gets those events again"), wait)
+            }
         };
-        let (outage, bytes) = self.outage.get_or_insert_with(|| (Outage::new(self.options), 0));
-        *bytes = next_bytes;
+        let outage = self.outage.get_or_insert_with(|| Outage::new(self.options));
         let paused = outage.pause(Error::ReceiverAway(cause), wait);
         self.stop.run_until_cancelled(paused).await.ok_or(Error::Stopped)?.map(|()| 0)
     }
 
     async fn note_accepted(&mut self, batch: &[Record]) -> Result<(), Error> {
-        if let Some((outage, _)) = self.outage.take() {
+        self.batch_size.note_accepted();
+        if let Some(outage) = self.outage.take() {
             outage.end("the receiver takes events again");
         }
         let last = batch[batch.len() - 1].position;

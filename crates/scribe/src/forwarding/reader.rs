@@ -59,8 +59,12 @@ impl<'a> Reader<'a> {
         loop {
             let began = Instant::now();
             let page = self.query_patiently().await?;
+            // Each time: until an event is sent, only the size can show a restore.
+            if self.last.is_none() && self.options.from > page.tree_size {
+                return Err(Error::FromBeyondEnd { from: self.options.from, size: page.tree_size });
+            }
             if self.first_size.is_none() {
-                self.check_first(&page)?;
+                self.say_notes(&page);
             }
             let first_size = *self.first_size.get_or_insert(page.tree_size);
             let end = if self.options.until_now { first_size } else { u64::MAX };
@@ -84,11 +88,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn check_first(&self, page: &QueryPage) -> Result<(), Error> {
-        let Options { prefix, from, say, .. } = self.options;
-        if self.last.is_none() && *from > page.tree_size {
-            return Err(Error::FromBeyondEnd { from: *from, size: page.tree_size });
-        }
+    fn say_notes(&self, page: &QueryPage) {
+        let Options { prefix, say, .. } = self.options;
         let name = show_key(prefix.as_bytes());
         if page.empty && prefix.ends_with('/') {
             say(&format!("note: nothing was written below `{name}` yet"));
@@ -98,7 +99,6 @@ impl<'a> Reader<'a> {
             ));
         }
         page.notes.iter().for_each(|note| say(&format!("note: {note}")));
-        Ok(())
     }
 
     /// Also returns after an error, which the next query meets again.

@@ -24,8 +24,8 @@ const SHOWN_CHARACTERS_MAX: usize = 300;
 pub(super) enum Rejection {
     /// It may accept the same request later, after at least this time.
     Busy(String, Duration),
-    /// The connection ended before the response.
-    Broken(String),
+    /// Likewise, but the time or the connection ended first. Some servers close the connection in the place of a 413.
+    Unanswered(String, Duration),
     /// It refuses the size, or one of the events.
     Content(String),
     /// It refuses the URL or the credentials, or its certificate is not trusted.
@@ -107,7 +107,7 @@ impl Receiver {
         let failed = |error: reqwest::Error| {
             let cause = format!("{}: {}", self.origin(), causes_of(&error));
             if !error.is_connect() {
-                Rejection::Broken(cause)
+                Rejection::Unanswered(cause, Duration::ZERO)
             } else if cause.contains("invalid peer certificate") {
                 Rejection::Request(format!("{cause}; --receiver-cacert names a private CA"))
             } else {
@@ -156,21 +156,18 @@ fn read_response(
             || start.starts_with("<html")
             || (is_hec && code.is_some_and(|code| code != 0))
     };
+    let seconds = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+    let wait = Duration::from_secs(seconds.unwrap_or(0)).min(RETRY_AFTER_MAX);
     match status.as_u16() {
         200..=299 if is_no_success() => Err(Rejection::Request(response)),
         // 207 says that only some of the events were accepted.
         207 | 400 | 413 | 422 => Err(Rejection::Content(response)),
         200..=299 => Ok(()),
         300..=399 => Err(Rejection::Request(format!("{status}; no redirect is followed"))),
+        // A gateway answers so when the receiver behind it is too slow, or has closed the connection.
+        408 | 502 | 504 | 524 => Err(Rejection::Unanswered(response, wait)),
         // 501 and 505 never pass.
-        408 | 429 | 500 | 502..=504 | 506.. => {
-            let seconds =
-                headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-            Err(Rejection::Busy(
-                response,
-                Duration::from_secs(seconds.unwrap_or(0)).min(RETRY_AFTER_MAX),
-            ))
-        }
+        429 | 500 | 503 | 506.. => Err(Rejection::Busy(response, wait)),
         _ => Err(Rejection::Request(response)),
     }
 }
@@ -228,7 +225,10 @@ mod tests {
         for status in [207, 400, 413, 422] {
             assert!(matches!(read(status, "", false), Err(Rejection::Content(_))), "{status}");
         }
-        for status in [408, 429, 500, 503] {
+        for status in [408, 502, 504] {
+            assert!(matches!(read(status, "", false), Err(Rejection::Unanswered(..))), "{status}");
+        }
+        for status in [429, 500, 503] {
             assert!(
                 matches!(read(status, "", false), Err(Rejection::Busy(_, wait)) if wait.as_secs() == 7)
             );
