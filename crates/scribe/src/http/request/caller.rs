@@ -17,7 +17,7 @@ use scribe_client::Token;
 use scribe_client::token::without_tokens;
 use scribe_client::wire::{Principal, Public};
 use scribe_node::internal::sign_in::{self, SignedIn};
-use scribe_proof::erasure::Keys;
+use scribe_proof::erasure::Erasure;
 use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::LeafIndex;
 
@@ -333,12 +333,13 @@ impl Caller {
         sha256(customer.as_bytes()).0.first_chunk().copied().map(u64::from_be_bytes)
     }
 
-    /// Whether an erasure entry of these keys must be hidden from a customer. Its range may begin or end with the name of
-    /// another customer, and its reference may be another's.
-    pub(crate) fn is_beyond_customer(&self, keys: &Keys) -> bool {
-        let has_all =
-            |(_, own): (u64, &Principal)| own.read.iter().any(|name| keys_of(name).contains(keys));
-        self.is_customer() && !self.principal().is_some_and(has_all)
+    /// Whether an erasure entry must be hidden from a customer. A customer sees only what has erased its own values and no
+    /// others. A wider range may begin or end with the name of another customer. A legal hold may be a secret from its subject.
+    pub(crate) fn is_beyond_customer(&self, erasure: &Erasure) -> bool {
+        let has_all = |(_, own): (u64, &Principal)| {
+            own.read.iter().any(|name| keys_of(name).contains(&erasure.keys))
+        };
+        self.is_customer() && !(erasure.erases() && self.principal().is_some_and(has_all))
     }
 
     fn expect_writer(&self) -> Result<(), ApiError> {

@@ -35,7 +35,7 @@ const ACTIONS: [&str; 7] = ["erase", "hold", "retain", "guard", "end", "done", "
 
 /// Whether the caller may see an erasure entry, which may name keys.
 pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
-    if caller.is_beyond_customer(&erasure.keys) {
+    if caller.is_beyond_customer(erasure) {
         return false;
     }
     if !ErasureView::names_keys(&erasure.action) {
@@ -219,6 +219,9 @@ async fn find(
         Some(logged) if sees(caller, erasures, &logged.erasure) => {
             Ok((view(erasures, &logged), logged.erasure.erases()))
         }
+        Some(_) if caller.is_customer() => Err(ApiError::forbidden(format!(
+            "only staff see the entry at index {index}. You see an erasure if it is of your log alone, unlike a rule of retention for all"
+        ))),
         Some(_) => {
             Err(ApiError::forbidden(format!("the entry at index {index} is outside your rights")))
         }

@@ -106,6 +106,9 @@ async fn nothing_of_others(count: u64) {
         ledger.put(&gone, "old").await;
         order(node, erasure_of(Keys::one(gone.as_bytes()))).await.unwrap();
     }
+    // A hold is a secret from its customer, too. With a foreign mark, each response that has it fails.
+    let hold = json!({ "action": "hold", "prefix": format!("t/c1/{KEY_MARK}7./") });
+    erasures.push(json!(crate::http_erasures::order(&server, hold).await));
     let customers = json!([{ "name": "customers", "read": ["t/"], "write": ["t/"], "audit": true, "status": true }]);
     apply(
         node,

@@ -51,8 +51,7 @@ impl Filter {
     pub(super) fn is_erasure(&self, caller: &Caller, entry: &Entry) -> bool {
         let leaf = Leaf::parse(&entry.leaf).ok();
         let erasure = leaf.and_then(|leaf| Erasure::of_leaf(&leaf, entry.index).ok());
-        let is_shown =
-            |erasure: &Erasure| erasure.erases() && !caller.is_beyond_customer(&erasure.keys);
+        let is_shown = |erasure: &Erasure| erasure.erases() && !caller.is_beyond_customer(erasure);
         erasure.filter(is_shown).is_some_and(|erasure| match self {
             Filter::All => false,
             Filter::Prefix(prefix) => erasure.keys.overlaps(&Keys::prefix(prefix)),
