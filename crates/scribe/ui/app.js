@@ -148,6 +148,9 @@ link.changed = () => {
   if (!link.away && app.route) app.page.open(app.route);
 };
 trust.changed = me.changed = app.refresh;
+// The browser keeps pages for its Back button. Their values may be from before a sign-out or an erasure.
+addEventListener("pagehide", () => { document.documentElement.style.display = "none"; });
+addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
 await finishSignIn();
 takeLink();
 await app.load();

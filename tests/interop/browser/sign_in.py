@@ -81,6 +81,14 @@ def staff(page: Page, company: Company, provider: Provider) -> None:
     assert any((one["sub"], one["question"].get("filter")) == ("ann", "action:invoice.paid") for one in records), records
     print("sign-in: staff sign in at oidc-provider, and again at the token's end, at the same address; the search is recorded")
 
+    # The browser keeps the page that it leaves, and shows it again after Back.
+    page.browser.run("window.isKept = true; location.assign('/health')")
+    page.browser.wait("location.pathname === '/health'")
+    page.browser.run("sessionStorage.clear(); history.back()")
+    page.shows("This ledger asks who you are")
+    assert not page.browser.run("return window.isKept ?? document.body.innerText.includes('invoice.paid')")
+    print("sign-in: Back shows no page from before a sign-out")
+
     for part, words in (
         ("state", "has not begun"),
         ("nonce", "`nonce`"),
