@@ -87,6 +87,8 @@ def staff(page: Page, company: Company, provider: Provider) -> None:
     page.browser.run("sessionStorage.clear(); history.back()")
     page.shows("This ledger asks who you are")
     assert not page.browser.run("return window.isKept ?? document.body.innerText.includes('invoice.paid')")
+    # A kept page repeats its messages.
+    page.browser.messages("browser")
     print("sign-in: Back shows no page from before a sign-out")
 
     for part, words in (
