@@ -17,7 +17,7 @@ const REFUSED_CLAIMS: [&str; 2] = ["events", "cnf"];
 /// Values of `typ` that providers give to ID tokens and access tokens.
 const TYPES: [&str; 4] = ["jwt", "at+jwt", "id_token+jwt", "jose"];
 
-/// A JWT whose form is right. Its claims mean nothing until a key has [signed](Jwt::signed_by) it.
+/// A JWT whose form is right. Its claims mean nothing until a key has signed it.
 pub struct Jwt {
     algorithm: Algorithm,
     key_id: Option<String>,
