@@ -134,6 +134,10 @@ def refusals(company: Company, receiver: Receiver) -> None:
     assert [one["event"]["key"] for one in receiver.take()] == ["t/poison", "t/long", "t/erased", "t/erased"]
     assert "is for `t/`" in company.operate("forward", "u/", receiver.url, "--state=all", status=1)
     assert "at most the ledger's size" in forward("", "--from=1800000000", state="late", status=1)
+    pinned = f"--server=https://127.0.0.1:1#ca={'0' * 64}"
+    arguments = ["forward", "t/", receiver.url, "--state=ca", "--retry-for=1s", pinned, "--other-server=https://127.0.0.1:2"]
+    said = company.binary.run(*arguments, cwd=company.directory)
+    assert said.returncode == 1 and "each needs its own" in said.stderr, said.stderr
     print("forward: it halves a batch, names a refused event, and never moves past what was not accepted")
 
 

@@ -262,9 +262,9 @@ impl TrustArgs {
                 _ => failure.hint("such as http://127.0.0.1:8001"),
             });
         }
-        let mut builder = scribe_client::Client::builder_for(
-            [url].into_iter().chain(others.iter().map(String::as_str)),
-        );
+        let all = Vec::from_iter([url].into_iter().chain(others.iter().map(String::as_str)));
+        expect_fingerprints_for_all_or_none(&all)?;
+        let mut builder = scribe_client::Client::builder_for(all);
         if let Some(token) = self.token()? {
             builder = builder.token(token);
         }
@@ -288,6 +288,19 @@ impl TrustArgs {
             builder = builder.ca_pem(read_certificates(path)?);
         }
         Ok(builder.build()?)
+    }
+}
+
+/// With one fingerprint, the client trusts no other CA. A node without its own would fail only when it is needed.
+fn expect_fingerprints_for_all_or_none(urls: &[&str]) -> Result<(), Failure> {
+    let has_fingerprint = |url: &&str| url.contains("#ca=");
+    match urls.iter().find(|url| url.starts_with("https:") && !has_fingerprint(url)) {
+        Some(url) if urls.iter().any(has_fingerprint) => Err(Failure::user(format!(
+            "if one node's URL has a fingerprint (#ca=), each needs its own, found none in `{}`",
+            without_tokens(url)
+        ))
+        .hint("name each node as https://HOST:PORT, pass --token-file, and pass all their http-ca.pem in one file as --cacert")),
+        _ => Ok(()),
     }
 }
 
