@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 use scribe::node::Purpose;
+use scribe::world::Clock as _;
 use scribe_proof::hash::Hash;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -51,7 +52,8 @@ impl Outsider {
     async fn is_served(self, machine: &Machine, purpose: Purpose) -> Option<bool> {
         let (now_ms, error_ms) = (machine.node()?.later_time_ms(), machine.clock.error_ms());
         let jwt = match self {
-            Self::ExpiredJwt(workload) => sign_in::token(workload, now_ms - 60_000),
+            // By the machine's clock: the ledger's may be ahead of it, and be corrected backwards during the request.
+            Self::ExpiredJwt(workload) => sign_in::token(workload, machine.clock.now_ms() - 60_000),
             Self::RemovedJwt(workload) => sign_in::token(workload, now_ms + 3_600_000),
             Self::NoToken | Self::RevokedToken(_) => {
                 let token = if let Self::RevokedToken(hash) = self { Some(hash) } else { None };
