@@ -219,12 +219,8 @@ fn demo_prints_commands_that_work_and_leaves_nothing() {
     signal(demo.id(), "INT");
     assert_eq!(demo.wait().unwrap().code(), Some(0));
     let said = said.unwrap();
-    // The README shows this output, with another time.
-    let verdict =
-        Vec::from_iter(said.lines().skip_while(|line| !line.contains("Each is in the ledger")));
-    let (claim, rest) = verdict[1].split_once(" up to ").unwrap();
-    for words in [verdict[0], claim, rest.split_once(" UTC").unwrap().1] {
-        assert!(include_str!("../../../../README.md").contains(words), "{words}");
-    }
+    let verdict = "397 events of audit/k8s match «user.username:u-1042», with «stageTimestamp» in March 2026 UTC. \
+                   Each is in the ledger.\nNo others among the entries appended up to ";
+    assert!(said.contains(verdict), "{said}");
     assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
 }
