@@ -32,7 +32,7 @@ def forward(company: Company) -> None:
         return Process(command, company.directory, log="forward.log")
 
     def position() -> int:
-        return json.loads(state.read_text())["index"] if state.exists() else 0
+        return json.loads(state.read_text())["after"]["index"] if state.exists() else 0
 
     forwarder, began, behind = start(), time.monotonic(), []
     for tenth in range(10 * SECONDS):

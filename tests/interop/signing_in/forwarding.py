@@ -48,7 +48,7 @@ def kills(scribe: str, work: Path) -> None:
 
     def wait_for_index(index: int) -> None:
         forwarder.wait_for(
-            f"it sends {index}", lambda: json.loads((work / "siem.json").read_text())["index"] >= index, pause_s=0.002
+            f"it sends {index}", lambda: json.loads((work / "siem.json").read_text())["after"]["index"] >= index, pause_s=0.002
         )
 
     portion, dice = EVENTS // 10, random.Random(1)
@@ -133,6 +133,11 @@ def refusals(company: Company, receiver: Receiver) -> None:
     forward("token=secret", "--format=hec", "--headers-file=headers", f"--from={indexes['t/poison']}", state="hec")
     assert [one["event"]["key"] for one in receiver.take()] == ["t/poison", "t/long", "t/erased", "t/erased"]
     assert "is for `t/`" in company.operate("forward", "u/", receiver.url, "--state=all", status=1)
+    assert "another path or query" in forward("table=other", state="all", status=1)
+    # The first append was one transaction. A start counts only until the receiver has accepted an event.
+    forward("status=401", f"--from={indexes['t/poison'] - 7}", state="middle", status=1)
+    forward("", f"--from={indexes['t/poison'] - 3}", state="middle")
+    assert [one["event"]["n"] for one in receiver.take() if "event" in one] == [47, 48, 49]
     assert "at most the ledger's size" in forward("", "--from=1800000000", state="late", status=1)
     pinned = f"--server=https://127.0.0.1:1#ca={'0' * 64}"
     arguments = ["forward", "t/", receiver.url, "--state=ca", "--retry-for=1s", pinned, "--other-server=https://127.0.0.1:2"]
@@ -173,6 +178,8 @@ def restore(company: Company, receiver: Receiver, bucket: Path) -> None:
     size = company.node.require("GET", "/v1/ledger").json()["tree_size"]
     idle = start_forwarder(company, "quiet/", receiver.url, "--state=quiet", f"--from={size}")
     idle.wait_for("it has caught up", lambda: "forwarded 0 events" in idle.text())
+    idle.stop()
+    forward("--state=late", f"--from={size}", status=0)
     company.node.stop()
     shutil.rmtree(bucket)
     shutil.rmtree(company.directory / "scribe-data")
@@ -185,11 +192,15 @@ def restore(company: Company, receiver: Receiver, bucket: Path) -> None:
     bucket.mkdir()
     company.node.start(company.binary)
     receiver.take()
-    assert idle.wait(90) == 1 and "After a restore" in idle.text(), idle.text()
+    quiet = company.node.require("PUT", "/v1/keys/quiet%2Fnew", "1").json()["index"]
     assert "the ledger has only" in forward("--state=restore", status=3)
     company.operate("append", "r/lost", stdin="2\n" * 400)
     assert "but in the ledger it has" in forward("--state=restore", status=3)
+    assert "but in the ledger it has" in forward("--state=late", f"--from={size}", status=3)
     assert not receiver.take()
+    # The ledger is as long as before, and has a new event below --from.
+    company.operate("forward", "quiet/", receiver.url, "--state=quiet", f"--from={size}", "--until-now")
+    assert [record["index"] for record in receiver.take()] == [quiet] and quiet < size
     print("forward: after a restore that lost forwarded events it exits with 3, also when the ledger has grown again")
 
 

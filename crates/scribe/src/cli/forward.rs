@@ -20,7 +20,7 @@ use crate::forwarding::error::Error;
 use crate::forwarding::options::Options;
 use crate::forwarding::progress::Progress;
 use crate::forwarding::receiver::{Receiver, ReceiverOptions};
-use crate::forwarding::record::Encoding;
+use crate::forwarding::record::RecordFormat;
 use crate::forwarding::state::StateFile;
 
 /// Send all events below a prefix to a SIEM, or to another HTTP receiver
@@ -59,9 +59,9 @@ pub struct Arguments {
     /// Allow http:// to another machine
     #[arg(long)]
     plaintext: bool,
-    /// Begin at this index, if the state file does not exist yet
-    #[arg(long, value_name = "INDEX", default_value_t = 0)]
-    from: u64,
+    /// Begin at this index; ignored once the receiver has accepted an event [default: 0]
+    #[arg(long, value_name = "INDEX")]
+    from: Option<u64>,
     /// Stop at the entries that the ledger has now
     #[arg(long)]
     until_now: bool,
@@ -69,7 +69,7 @@ pub struct Arguments {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     #[arg(default_value_if("until_now", "true", "5m"))]
     retry_for: Option<Duration>,
-    /// Most bytes of one request; it is halved when the receiver refuses the size
+    /// Most bytes of one request; it is halved when the receiver refuses the size, or does not answer in time
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "768KiB")]
     batch_size: u64,
     /// Send an event with a longer value without it, and with `omitted_bytes`
@@ -114,7 +114,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let trust = &arguments.client.trust;
     let client =
         trust.client_of_several(&arguments.client.server, &arguments.other_server, None)?;
-    let state = StateFile::open(&arguments.state, &arguments.prefix, &receiver.origin())?;
+    let route = receiver.route_of(&arguments.prefix);
+    let state = StateFile::open(&arguments.state, route, arguments.from)?;
     let progress = Arc::new(Mutex::new(Progress::new(&state)));
     if let Some(address) = arguments.metrics_addr {
         let progress = Arc::clone(&progress);
@@ -127,7 +128,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         retry_for: arguments.retry_for,
         has_token_file: trust.has_token_file(),
         batch_bytes: usize::try_from(arguments.batch_size).unwrap_or(usize::MAX),
-        encoding: Encoding {
+        format: RecordFormat {
             is_hec,
             value_length_max: arguments.value_max,
             skipped_values: arguments.skip_value,
@@ -174,7 +175,7 @@ impl From<Error> for Failure {
             Error::EventRefused { index, .. } => Failure::user(message)
                 .hint("if the receiver refuses each event, check the URL, --format and --headers-file")
                 .hint(format!(
-                    "--skip-value {index} sends this event without its value, and --value-max SIZE each one that is too long"
+                    "--skip-value {index} sends this event without its value. --value-max SIZE does that for each longer value"
                 )),
             Error::OtherHistory { .. } => Failure::verification(message)
                 .hint("the ledger was restored or forked, or --server names another ledger. Keep the state file, and the receiver's copies")

@@ -11,7 +11,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     Ledger(#[from] scribe_client::Error),
     /// The ledger was restored or forked, or it is another ledger.
-    #[error("the receiver has entry {index} with the leaf hash {leaf_hash}, but {found}")]
+    #[error("the last event was entry {index} with the leaf hash {leaf_hash}, but {found}")]
     OtherHistory { index: u64, leaf_hash: HexHash, found: String },
     #[error("--from is at most the ledger's size, {size}, found {from}")]
     FromBeyondEnd { from: u64, size: u64 },

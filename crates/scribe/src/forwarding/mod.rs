@@ -87,6 +87,10 @@ impl<'a> Forwarder<'a> {
     /// [`Error::Stopped`] after a stop. The state file then has the position, as after each other error.
     pub(crate) async fn run(mut self, client: &Client) -> Result<(), Error> {
         let mut reader = Reader::new(client, self.options);
+        if let Some(from) = self.options.from.filter(|_| self.state.is_new()) {
+            let found = self.stop.run_until_cancelled(reader.find_last_before(from)).await;
+            self.state.save_start(from, found.ok_or(Error::Stopped)??).await?;
+        }
         loop {
             let ((pages, read), position) = (mpsc::channel(1), self.state.position());
             let reading = async {
@@ -182,7 +186,7 @@ impl<'a> Forwarder<'a> {
             progress.last_index = Some(last.index);
         }
         // Crash here: the next start sends this batch again.
-        self.state.save(last).await
+        self.state.save_accepted(last).await
     }
 
     async fn post(&self, body: Vec<u8>) -> Result<Result<(), Rejection>, Error> {

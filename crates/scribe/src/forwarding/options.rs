@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::record::Encoding;
+use super::record::RecordFormat;
 
 pub(crate) struct Options {
     pub(crate) prefix: String,
-    /// The first index, if the state file has no position.
-    pub(crate) from: u64,
+    /// The first index, if the state file is new.
+    pub(crate) from: Option<u64>,
     /// Ends at the entries that the ledger has at the start.
     pub(crate) until_now: bool,
     /// `None` means no limit.
@@ -15,7 +15,7 @@ pub(crate) struct Options {
     /// A token that the ledger refuses may still be replaced.
     pub(crate) has_token_file: bool,
     pub(crate) batch_bytes: usize,
-    pub(crate) encoding: Encoding,
+    pub(crate) format: RecordFormat,
     /// Gets each line for the user.
     pub(crate) say: fn(&str),
 }

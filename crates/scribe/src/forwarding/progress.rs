@@ -22,7 +22,7 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn new(state: &StateFile) -> Self {
-        let last_index = state.position().map(|position| position.index);
+        let last_index = state.last_accepted().map(|position| position.index);
         Self { events: 0, omitted_values: 0, last_index, complete_at: Instant::now() }
     }
 

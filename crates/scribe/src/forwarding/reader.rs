@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use scribe_client::wire::{QueryEntry, QueryPage};
+use scribe_client::wire::{At, QueryEntry, QueryPage};
 use scribe_client::{Client, ErrorCode, QueryRequest};
 use scribe_proof::readable::show_key;
 use tokio::sync::mpsc;
@@ -42,6 +42,42 @@ impl<'a> Reader<'a> {
         Self { client, options, last: None, first_size: None }
     }
 
+    /// The newest version whose index is below `from`.
+    pub(super) async fn find_last_before(&self, from: u64) -> Result<Option<Position>, Error> {
+        self.patiently(|| self.query_last_before(from)).await
+    }
+
+    async fn query_last_before(&self, from: u64) -> Result<Option<Position>, Error> {
+        let position = |found: &QueryEntry| Position {
+            index: found.entry.index,
+            leaf_hash: found.entry.leaf_hash,
+        };
+        let mut request = QueryRequest::new(&self.options.prefix, "")?;
+        let size = self.client.query(&request).next(1).await?.map_or(0, |page| page.tree_size);
+        if from > size {
+            return Err(Error::FromBeyondEnd { from, size });
+        }
+        request.at = Some(At::Size(from));
+        let (mut pages, mut last) = (self.client.query(&request), None);
+        while last.is_none()
+            && let Some(page) = pages.next(1).await?
+        {
+            last = page.entries.first().map(position);
+        }
+        // A node rounds `at` down to the end of a transaction, and `from` may lie within the next transaction.
+        request.since = last.map(|last| last.index);
+        (request.at, request.oldest_first) = (None, true);
+        let mut pages = self.client.query(&request);
+        while let Some(page) = pages.next(limits::PAGE_LIMIT_MAX as u64).await? {
+            let earlier = page.entries.partition_point(|found| found.entry.index < from);
+            last = page.entries[..earlier].last().map(position).or(last);
+            if earlier < page.entries.len() {
+                break;
+            }
+        }
+        Ok(last)
+    }
+
     /// Sends the pages after a position, until the end of `until_now`. An error is the last item.
     pub(super) async fn run(
         &mut self,
@@ -58,18 +94,19 @@ impl<'a> Reader<'a> {
     async fn send_pages(&mut self, pages: &mpsc::Sender<Result<Page, Error>>) -> Result<(), Error> {
         loop {
             let began = Instant::now();
-            let page = self.query_patiently().await?;
-            // Each time: until an event is sent, only the size can show a restore.
-            if self.last.is_none() && self.options.from > page.tree_size {
-                return Err(Error::FromBeyondEnd { from: self.options.from, size: page.tree_size });
-            }
+            let page = loop {
+                match self.patiently(|| self.query()).await? {
+                    Some(page) => break page,
+                    None => tokio::time::sleep(POLL_INTERVAL).await,
+                }
+            };
             if self.first_size.is_none() {
                 self.say_notes(&page);
             }
             let first_size = *self.first_size.get_or_insert(page.tree_size);
             let end = if self.options.until_now { first_size } else { u64::MAX };
             let wanted = page.entries.iter().take_while(|found| found.entry.index < end);
-            let records = Vec::from_iter(wanted.map(|found| self.options.encoding.record(found)));
+            let records = Vec::from_iter(wanted.map(|found| self.options.format.record(found)));
             self.last = records.last().map(|record| record.position).or(self.last);
             let is_complete = page.next.is_none() || records.len() < page.entries.len();
             let tree_size = page.tree_size;
@@ -113,17 +150,20 @@ impl<'a> Reader<'a> {
         }
     }
 
-    async fn query_patiently(&self) -> Result<QueryPage, Error> {
+    /// Repeats the request while the ledger is away.
+    async fn patiently<T, F>(&self, request: impl Fn() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
         // A token that was wrong from the start is a mistake, and no rotation.
         let waits_for_token = self.options.has_token_file && self.first_size.is_some();
         let mut outage = Outage::new(self.options);
         loop {
-            match self.query().await {
-                Ok(Some(page)) => {
+            match request().await {
+                Ok(found) => {
                     outage.end("the ledger takes requests again");
-                    return Ok(page);
+                    return Ok(found);
                 }
-                Ok(None) => tokio::time::sleep(POLL_INTERVAL).await,
                 Err(Error::Ledger(error))
                     if may_pass(&error, waits_for_token)
                         || error.code() == Some(ErrorCode::Future) =>
@@ -138,7 +178,7 @@ impl<'a> Reader<'a> {
     /// The first page with versions after the last one, or else the query's last page. `None`: ask again.
     async fn query(&self) -> Result<Option<QueryPage>, Error> {
         let mut request = QueryRequest::new(&self.options.prefix, "")?;
-        request.since = Some(self.last.map_or(self.options.from, |last| last.index));
+        request.since = self.last.map(|last| last.index);
         request.oldest_first = true;
         let mut pages = self.client.query(&request);
         let mut unconfirmed = self.last;

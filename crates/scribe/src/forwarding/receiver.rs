@@ -8,9 +8,11 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use reqwest::Url;
-use scribe_client::wire::{MEDIA_JSON, MEDIA_NDJSON};
+use scribe_client::wire::{HexHash, MEDIA_JSON, MEDIA_NDJSON};
+use scribe_proof::hash::sha256;
 
 use super::error::Error;
+use super::state::Route;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -98,8 +100,14 @@ impl Receiver {
         Ok(Self { http, url, is_hec: options.is_hec })
     }
 
+    pub(crate) fn route_of(&self, prefix: &str) -> Route {
+        let path = format!("{}?{}", self.url.path(), self.url.query().unwrap_or_default());
+        let path_sha256 = HexHash(sha256(path.as_bytes()).0);
+        Route { prefix: prefix.to_owned(), receiver: self.origin(), path_sha256 }
+    }
+
     /// Scheme, host and port.
-    pub(crate) fn origin(&self) -> String {
+    fn origin(&self) -> String {
         self.url.origin().ascii_serialization()
     }
 

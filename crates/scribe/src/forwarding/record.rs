@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use super::state::Position;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Encoding {
+pub(crate) struct RecordFormat {
     /// Wraps each record as Splunk's HTTP Event Collector wants it.
     pub(crate) is_hec: bool,
     /// A longer value is left out.
@@ -63,7 +63,7 @@ struct HecEnvelope<'a> {
     event: Members<'a>,
 }
 
-impl Encoding {
+impl RecordFormat {
     pub(super) fn record(&self, found: &QueryEntry) -> Record {
         let entry = &found.entry;
         let is_value_omitted = (entry.value.is_some() || entry.value_base64.is_some())
@@ -122,12 +122,12 @@ mod tests {
 
     use super::*;
 
-    fn line_of(encoding: &Encoding, members: Value) -> String {
+    fn line_of(format: &RecordFormat, members: Value) -> String {
         let mut entry = json!({
             "index": 7, "kind": "put", "key": "t/a", "timestamp_ms": 1_500, "value_length": 9, "leaf_hash": "ab".repeat(32),
         });
         entry.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
-        let line = encoding.record(&serde_json::from_value(entry).unwrap()).line;
+        let line = format.record(&serde_json::from_value(entry).unwrap()).line;
         assert_eq!(line.iter().position(|byte| *byte == b'\n'), Some(line.len() - 1));
         serde_json::from_slice::<Value>(&line).unwrap();
         String::from_utf8(line).unwrap()
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn only_a_sound_object_is_embedded_and_all_else_stays_text() {
-        let plain = Encoding::default();
+        let plain = RecordFormat::default();
         let pretty = line_of(
             &plain,
             json!({ "value": "{\r\n\"id\": 12345678901234567890123, \"x\": 1.10}\n" }),
@@ -154,9 +154,9 @@ mod tests {
 
     #[test]
     fn record_without_a_value_says_why() {
-        let short = Encoding { value_length_max: Some(8), ..Encoding::default() };
-        let skipping = Encoding { skipped_values: vec![7], ..Encoding::default() };
-        for (encoding, members, end) in [
+        let short = RecordFormat { value_length_max: Some(8), ..RecordFormat::default() };
+        let skipping = RecordFormat { skipped_values: vec![7], ..RecordFormat::default() };
+        for (format, members, end) in [
             (&short, json!({ "value": "123456789" }), "\"key\":\"t/a\",\"omitted_bytes\":9}\n"),
             (
                 &skipping,
@@ -166,11 +166,13 @@ mod tests {
             (&short, json!({ "erased_by": 12 }), "\"key\":\"t/a\",\"erased_by\":12}\n"),
             (&short, json!({ "kind": "delete" }), "\"kind\":\"delete\",\"key\":\"t/a\"}\n"),
         ] {
-            let line = line_of(encoding, members);
+            let line = line_of(format, members);
             assert!(line.ends_with(end), "{line}");
         }
-        let hec =
-            line_of(&Encoding { is_hec: true, ..Encoding::default() }, json!({ "value": "{}" }));
+        let hec = line_of(
+            &RecordFormat { is_hec: true, ..RecordFormat::default() },
+            json!({ "value": "{}" }),
+        );
         assert!(hec.starts_with("{\"time\":1.5,\"event\":{\"index\":7,"), "{hec}");
     }
 }

@@ -1,4 +1,4 @@
-//! The state file: the last version that the receiver has accepted.
+//! The state file: the version after which forwarding continues.
 
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind, Write as _};
@@ -20,23 +20,33 @@ pub(crate) struct Position {
     pub(super) leaf_hash: HexHash,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+/// Which events go where. A position means nothing for another route.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Route {
+    pub(crate) prefix: String,
+    /// Scheme, host and port.
+    pub(crate) receiver: String,
+    /// Of the URL's path and query, which may be secrets.
+    pub(crate) path_sha256: HexHash,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct State {
     version: u32,
-    prefix: String,
-    /// Scheme, host and port. The rest of the URL may be a secret.
-    receiver: String,
     #[serde(flatten)]
-    position: Position,
+    route: Route,
+    /// The last version that the receiver has accepted, or else the last one before `from`.
+    after: Option<Position>,
+    /// The value of `--from`, until the receiver has accepted a batch.
+    from: Option<u64>,
 }
 
 /// Only one process has it at a time.
 #[derive(Debug)]
 pub(crate) struct StateFile {
     path: PathBuf,
-    prefix: String,
-    receiver: String,
-    position: Option<Position>,
+    route: Route,
+    state: Option<State>,
     _lock: File,
 }
 
@@ -50,8 +60,8 @@ impl StateFile {
     /// Locks and reads the file, which need not exist. Blocks.
     ///
     /// # Errors
-    /// Another process has it, it is of another prefix or receiver, or it cannot be read.
-    pub(crate) fn open(path: &Path, prefix: &str, receiver: &str) -> Result<Self, Error> {
+    /// Another process has it, it is of another route, or it cannot be read.
+    pub(crate) fn open(path: &Path, route: Route, from: Option<u64>) -> Result<Self, Error> {
         let shown = path.display();
         if files::is_stream(path) || path.is_dir() {
             let rule = format!("--state must be a regular file, found `{shown}`");
@@ -74,40 +84,54 @@ impl StateFile {
             ),
             TryLockError::Error(error) => failed("lock", &lock_path, error),
         })?;
-        let position = match files::read_text(&path, LENGTH_MAX) {
-            Ok(text) => Some(
-                parse(&text, prefix, receiver)
-                    .map_err(|(rule, hint)| Error::input(format!("`{shown}` {rule}"), hint))?,
-            ),
+        let state = match files::read_text(&path, LENGTH_MAX) {
+            Ok(text) => parse(&text, &route, from)
+                .map_err(|(rule, hint)| Error::input(format!("`{shown}` {rule}"), hint))?,
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             Err(error) => return Err(failed("read", &path, error)),
         };
-        Ok(Self {
-            path,
-            prefix: prefix.to_owned(),
-            receiver: receiver.to_owned(),
-            position,
-            _lock: lock,
-        })
+        Ok(Self { path, route, state, _lock: lock })
     }
 
+    pub(super) fn is_new(&self) -> bool {
+        self.state.is_none()
+    }
+
+    /// The version after which forwarding continues.
     pub(super) fn position(&self) -> Option<Position> {
-        self.position
+        self.state.as_ref()?.after
     }
 
-    pub(super) async fn save(&mut self, position: Position) -> Result<(), Error> {
-        let (prefix, receiver) = (self.prefix.clone(), self.receiver.clone());
-        let (state, path) =
-            (State { version: VERSION, prefix, receiver, position }, self.path.clone());
-        let saved = blocking::io(move || replace(&path, &state)).await;
-        saved.map_err(|error| Error::File { action: "write", path: self.path.clone(), error })?;
-        self.position = Some(position);
+    pub(super) fn last_accepted(&self) -> Option<Position> {
+        self.state.as_ref().filter(|state| state.from.is_none())?.after
+    }
+
+    /// Keeps the version that `--from` stands for. After a restore, the index alone would skip new events.
+    pub(super) async fn save_start(
+        &mut self,
+        from: u64,
+        after: Option<Position>,
+    ) -> Result<(), Error> {
+        self.save(after, Some(from)).await
+    }
+
+    pub(super) async fn save_accepted(&mut self, last: Position) -> Result<(), Error> {
+        self.save(Some(last), None).await
+    }
+
+    async fn save(&mut self, after: Option<Position>, from: Option<u64>) -> Result<(), Error> {
+        let state = State { version: VERSION, route: self.route.clone(), after, from };
+        let path = self.path.clone();
+        let saved = blocking::io(move || replace(&path, &state).map(|()| state)).await;
+        let failed = |error| Error::File { action: "write", path: self.path.clone(), error };
+        self.state = Some(saved.map_err(failed)?);
         Ok(())
     }
 }
 
+/// `None` if no event was accepted yet, and the user has corrected the prefix or `--from`.
 /// The error has the rule that the file breaks, and a hint.
-fn parse(text: &str, prefix: &str, receiver: &str) -> Result<Position, (String, String)> {
+fn parse(text: &str, route: &Route, from: Option<u64>) -> Result<Option<State>, (String, String)> {
     let state = serde_json::from_str::<State>(text).ok().filter(|state| state.version == VERSION);
     let Some(state) = state else {
         return Err((
@@ -115,17 +139,22 @@ fn parse(text: &str, prefix: &str, receiver: &str) -> Result<Position, (String, 
             "name a file that does not exist yet; --from INDEX says where to begin".to_owned(),
         ));
     };
-    if (state.prefix.as_str(), state.receiver.as_str()) != (prefix, receiver) {
-        let next = state.position.index.saturating_add(1);
-        return Err((
-            format!(
-                "is for `{}` to {}, found `{prefix}` to {receiver}",
-                state.prefix, state.receiver
-            ),
-            format!("name a new state file; with --from {next}, it begins where this one ends"),
-        ));
+    let Route { prefix, receiver, .. } = &state.route;
+    if let Some(saved) = state.from {
+        // As after the first batch, a later start may leave `--from` out.
+        let is_same_start = *prefix == route.prefix && from.is_none_or(|from| from == saved);
+        return Ok(is_same_start.then_some(state));
     }
-    Ok(state.position)
+    if state.route == *route {
+        return Ok(Some(state));
+    }
+    let rule = if (prefix, receiver) == (&route.prefix, &route.receiver) {
+        format!("is for another path or query of {receiver}")
+    } else {
+        format!("is for `{prefix}` to {receiver}, found `{}` to {}", route.prefix, route.receiver)
+    };
+    let next = state.after.map_or(0, |last| last.index.saturating_add(1));
+    Err((rule, format!("name a new state file; with --from {next}, it begins where this one ends")))
 }
 
 fn replace(path: &Path, state: &State) -> io::Result<()> {
