@@ -3,22 +3,26 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 
 use super::model::*;
+use crate::archive::scrub::check_archived;
 use crate::ledger::batch::{Batch, BatchBuilder, ZEROS, parse_refusals};
 use crate::ledger::level::FormatLevel;
+use crate::store::log::evicted::Elsewhere;
 use crate::store::pass::Pass;
+use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::{Frame, FrameKind, LogId};
 use crate::store::segment::reader::PlacedFrame;
 use crate::store::view::Store;
 use crate::store::view::index::IndexKind;
 use crate::store::{Finished, Verdict};
 use crate::world::disk::simulated::SimDisk;
-use crate::world::disk::{Disk as _, Open};
+use crate::world::disk::{Disk as _, DiskFile, Open};
 
 pub(super) const DIR: &str = "/data";
 
@@ -114,6 +118,29 @@ pub(super) fn filled(frames: &[Frame]) -> SimDisk {
     settle(&store);
     store.shutdown();
     disk
+}
+
+/// An archive with one segment.
+#[derive(Debug)]
+struct ArchivedFile(Arc<dyn DiskFile>);
+
+impl Elsewhere for ArchivedFile {
+    fn open(&self, _: &SealedSegment) -> Arc<dyn DiskFile> {
+        Arc::clone(&self.0)
+    }
+}
+
+#[test]
+fn scrub_calls_no_segment_good_while_the_erasures_are_unknown() {
+    let disk = filled(&frames_with(&Model::of(&some_ops(60)), &[erasure(3, 70)]));
+    let store = open_on(&disk);
+    let file = disk.open(&segment_path(&store, Path::new(DIR), 0), Open::READ).unwrap();
+    store.log().set_elsewhere(Arc::new(ArchivedFile(file)));
+    let segment = store.log().sealed_records()[0].clone();
+    check_archived(&store, &segment).unwrap();
+    store.0.mask.is_known.store(false, Ordering::Release);
+    let error = check_archived(&store, &segment).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::HostUnreachable, "{error}");
 }
 
 #[test]

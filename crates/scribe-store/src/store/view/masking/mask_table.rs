@@ -17,7 +17,7 @@ use crate::not_ready::{self, Cause};
 pub(crate) struct Mask {
     pub(in crate::store::view) folded: RwLock<Erasures>,
     /// Unset while the key index lacks segments that may have erasures.
-    pub(in crate::store::view) is_known: AtomicBool,
+    pub(crate) is_known: AtomicBool,
     /// Saves the reads of a ledger without erasures the lock.
     pub(in crate::store::view) is_used: AtomicBool,
     /// The erasures among so many leaves are carried out in the files of this node.
