@@ -3,6 +3,7 @@ import { InvalidArgument } from './errors.js';
 import { builtin } from './files.js';
 
 const REFRESH_MS = 60_000;
+const FILE_LENGTH_MAX = 64 * 1024;
 
 /**
  * No error repeats the text.
@@ -13,6 +14,14 @@ export function checkedToken(text) {
   const token = String(text).trim();
   if (/^(scribe_[0-9A-Za-z]{38}|e[\w-]+\.[\w-]*\.[\w-]*)$/.test(token)) return token;
   throw new InvalidArgument('a token is scribe_ and 38 letters and digits, or a JWT; the text given is not');
+}
+
+/**
+ * The file's bytes, but at most one more than the limit.
+ * @param {string | URL} path
+ */
+function readStart(path) {
+  return builtin('node:stream/consumers').buffer(builtin('node:fs').createReadStream(path, { end: FILE_LENGTH_MAX }));
 }
 
 export class TokenFile {
@@ -34,11 +43,14 @@ export class TokenFile {
 
   async read() {
     this.#readAt = Date.now();
-    const text = await builtin('node:fs/promises').readFile(this.#path, 'utf8').catch((/** @type {any} */ error) => {
+    const bytes = await readStart(this.#path).catch((/** @type {any} */ error) => {
       // The error does not repeat the path, which may be a token in the wrong place.
       throw new InvalidArgument(`tokenFile cannot be read (${error.code}); hint: pass a file's name`);
     });
-    this.#token = checkedToken(text);
+    if (bytes.length > FILE_LENGTH_MAX) {
+      throw new InvalidArgument(`tokenFile has at most ${FILE_LENGTH_MAX} bytes, found more; hint: name the file with the token`);
+    }
+    this.#token = checkedToken(bytes);
     return this;
   }
 

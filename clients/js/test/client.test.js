@@ -108,6 +108,7 @@ test('[TRUST-7] a token file is read again after a refusal and each minute, and 
   for (const wrong of [{ tokenFile }, { tokenFile: 'eyJ.secret.x' }, { token: 'eyJsecret' }, { principal: 'a\nb' }]) {
     await assert.rejects(connect(fake.url, { vkey: fake.vkey, ...wrong }), (error) => error instanceof InvalidArgument && !/secret/.test(error.message));
   }
+  await assert.rejects(connect(fake.url, { vkey: fake.vkey, tokenFile: '/dev/zero' }), /at most 65536 bytes/);
   writeFileSync(tokenFile, 'eyJ.1.x');
   await assert.rejects(connect('http://ledger', { vkey: fake.vkey, tokenFile }), /over https only/);
 });
