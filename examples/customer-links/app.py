@@ -25,6 +25,8 @@ USERS = {"user-17": "c042", "user-23": "c007"}
 
 
 def make_keys() -> None:
+    if PRIVATE_KEY.exists():
+        raise SystemExit(f"error: {PRIVATE_KEY} exists, and is never replaced\nhint: make the next pair in another directory")
     key = Ed25519PrivateKey.generate()
     with os.fdopen(os.open(PRIVATE_KEY, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         file.write(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
