@@ -76,6 +76,11 @@ pub mod sign_in {
         node.inner.access.sign_in(rules, jwt, chosen)
     }
 
+    /// Whether the issuer still publishes the key that has signed a token, as far as the node knows.
+    pub fn has_key_of(node: &Node, signed_in: &SignedIn) -> bool {
+        node.inner.access.has_key_of(signed_in)
+    }
+
     /// As [`verify`], after a question to the leader, and perhaps to the issuer. Also returns the current rules.
     pub fn verify_afresh<'a>(
         node: &'a Node,

@@ -184,8 +184,13 @@ fn tokens_in_response<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<AccessTo
     Ok(tokens.map(|Token { sha256, expires_ms }| AccessToken { sha256, expires_ms }).collect())
 }
 
-fn record_if_known<'de, D: Deserializer<'de>>(from: D) -> Result<Option<AccessRecord>, D::Error> {
-    Ok(AccessRecord::deserialize(serde_json::Value::deserialize(from)?).ok())
+/// A record of a later version reads as `None`.
+pub(super) fn if_known<'de, D, T>(from: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: serde::de::DeserializeOwned,
+{
+    Ok(T::deserialize(serde_json::Value::deserialize(from)?).ok())
 }
 
 /// Answer to `GET /v1/access`: who may do what, now.
@@ -223,7 +228,7 @@ pub struct AccessLogEntry {
     /// When, in milliseconds since 1970.
     pub timestamp_ms: u64,
     /// What was changed, and by whom; `null` for a change of issuers or identities, and if a later version wrote it.
-    #[serde(default, deserialize_with = "record_if_known")]
+    #[serde(default, deserialize_with = "if_known")]
     pub record: Option<AccessRecord>,
 }
 

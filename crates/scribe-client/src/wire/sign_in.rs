@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::access::{AccessChange, AccessLogEntry, AccessSelf};
+use super::access::{AccessChange, AccessLogEntry, AccessSelf, if_known};
 
 /// The version of [`SignInRecord`].
 pub const SIGN_IN_VERSION: u32 = 1;
@@ -230,10 +230,6 @@ impl AccessLogEntryWithSignIn {
     pub fn new(entry: AccessLogEntry, sign_in: Option<SignInRecord>) -> Self {
         Self { entry, sign_in }
     }
-}
-
-fn if_known<'de, D: Deserializer<'de>>(from: D) -> Result<Option<SignInRecord>, D::Error> {
-    Ok(SignInRecord::deserialize(Value::deserialize(from)?).ok())
 }
 
 /// Reads a type that always writes all its members. So a member that it does not write back is unknown.

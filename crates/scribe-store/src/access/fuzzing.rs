@@ -75,7 +75,7 @@ pub fn key_set(data: &[u8]) {
     }
 }
 
-/// Any body folds into the rules. One that is not understood ends all identities.
+/// Any body folds into the rules. A body that is not understood ends all identities.
 pub fn sign_in_record(data: &[u8]) {
     let mut rules = RULES.clone();
     let _ = check_changes(&rules, [data].into_iter());

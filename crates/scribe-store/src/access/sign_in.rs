@@ -30,6 +30,10 @@ pub struct SignedIn {
     pub registered: Arc<Principal>,
     /// Who has signed.
     pub issuer: Arc<Issuer>,
+    /// The key that has signed, if the node has fetched it. A key in the ledger is part of `credential`.
+    pub fetched_key: Option<Jwk>,
+    /// When the node has verified the token.
+    pub verified_ms: u64,
     /// The token's `sub`.
     pub subject: Option<String>,
     /// The claim that `narrow` names.
@@ -159,6 +163,8 @@ pub fn sign_in(
         principal: Arc::new(principal),
         registered: Arc::clone(registered),
         issuer: Arc::clone(issuer),
+        fetched_key: fetched.is_some().then(|| key.clone()),
+        verified_ms: now_ms,
         subject: subject.map(str::to_owned),
         customer: customer.map(str::to_owned),
         expires_ms,

@@ -94,7 +94,6 @@ pub(crate) struct KnownJwt {
     pub(crate) text: Vec<u8>,
     /// The header `Scribe-Principal`.
     pub(crate) chosen: Option<String>,
-    pub(crate) verified_ms: u64,
     pub(crate) signed_in: Arc<scribe_node::internal::sign_in::SignedIn>,
 }
 

@@ -68,7 +68,8 @@ impl UnrecordedRead {
             question: question_of(
                 spec,
                 request.uri(),
-                spec.path == "/v1/watch" && request.headers().contains_key(LAST_EVENT_ID),
+                spec.path == "/v1/watch"
+                    && request.headers().get(LAST_EVENT_ID).is_some_and(|id| !id.is_empty()),
             ),
             address: address.to_canonical().to_string(),
             forwarded_for,

@@ -22,7 +22,7 @@ use crate::test_ledger::TestLedger;
 const APP: &str = "https://app.example";
 const AUDIENCE: &str = "example.com/audit";
 
-/// `base` with more members. One that is `null` is left out.
+/// `base` with more members. A member that is `null` is left out.
 fn with(mut base: Value, more: &Value) -> Value {
     let members = base.as_object_mut().unwrap();
     members.extend(more.as_object().unwrap().clone());

@@ -1,5 +1,5 @@
 // How a JWT gets into this tab: from a customer's link, or from a provider by the code flow of OpenID Connect, with PKCE.
-// The node verifies the token. This file makes sure that it is the one that this tab has asked for.
+// The node verifies the token. This file checks that the token belongs to the sign-in of this tab.
 import { BASE, principal, token } from "./api.js";
 import { textOf, toBase64Url } from "./keys.js";
 import { encode, fromBase64, sha256 } from "../verify.js";
@@ -9,7 +9,7 @@ import { encode, fromBase64, sha256 } from "../verify.js";
  *   token_endpoint: string | null, returns_iss: boolean, redirect_uri: string}} Provider
  * @typedef {{provider: Provider, state: string, nonce: string, verifier: string, address: string}} PendingSignIn
  * @typedef {{isLink?: boolean, provider?: string, wasAccepted?: boolean, hasSignedOut?: boolean, failure?: string,
- *   pending?: PendingSignIn}} Session `provider` names the one that gave the token
+ *   pending?: PendingSignIn}} Session `provider` names the issuer of the token
  */
 const PLACE = "scribe-sign-in";
 const HOME = new URL("ui/", BASE).href;
@@ -133,7 +133,7 @@ async function redeem(response, pending) {
   const party = claims.azp ?? (audiences.length === 1 ? audiences[0] : null);
   const wrong = claims.iss !== provider.issuer ? "iss" : !audiences.includes(provider.client_id) ? "aud" : party !== provider.client_id ? "azp"
     : claims.nonce !== nonce ? "nonce" : typeof claims.iat !== "number" ? "iat" : "";
-  if (wrong) throw new Error(`the ID token is not the one that this tab has asked for: its \`${wrong}\` is wrong`);
+  if (wrong) throw new Error(`the ID token belongs to another sign-in: its \`${wrong}\` is wrong`);
   return reply.id_token;
 }
 

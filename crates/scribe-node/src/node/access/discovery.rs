@@ -32,8 +32,7 @@ struct Configuration {
     jwks_uri: String,
     authorization_endpoint: Option<String>,
     token_endpoint: Option<String>,
-    #[serde(default)]
-    authorization_response_iss_parameter_supported: bool,
+    authorization_response_iss_parameter_supported: Option<bool>,
 }
 
 /// Why a fetch has failed, for an operator.
@@ -121,7 +120,7 @@ impl Fetcher {
         Ok(IssuerMetadata {
             authorization_endpoint: found.authorization_endpoint.filter(is_safe),
             token_endpoint: found.token_endpoint.filter(is_safe),
-            returns_iss: found.authorization_response_iss_parameter_supported,
+            returns_iss: found.authorization_response_iss_parameter_supported == Some(true),
             keys: keys.into(),
         })
     }

@@ -53,7 +53,7 @@ pub(super) struct IssuerKeys {
 
 #[derive(Debug, Default)]
 struct Source {
-    fetched: Option<Fetched>,
+    fetched: Option<FetchedMetadata>,
     /// Why the last fetch failed.
     problem: Option<String>,
     /// Held during a fetch. It has the time of the last one for an unknown key.
@@ -61,7 +61,7 @@ struct Source {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Fetched {
+struct FetchedMetadata {
     fetched_ms: u64,
     metadata: IssuerMetadata,
 }
@@ -69,7 +69,7 @@ struct Fetched {
 #[derive(Serialize, Deserialize)]
 struct KeyFile {
     version: u32,
-    sources: BTreeMap<String, Fetched>,
+    sources: BTreeMap<String, FetchedMetadata>,
 }
 
 /// Names all that decides what a fetch brings. After a change of any of it, the node begins without keys.
@@ -90,7 +90,7 @@ impl IssuerKeys {
     }
 
     /// A clock that was set back must not keep old keys alive.
-    fn age_ms(&self, fetched: &Fetched) -> u64 {
+    fn age_ms(&self, fetched: &FetchedMetadata) -> u64 {
         self.world.now_ms().abs_diff(fetched.fetched_ms)
     }
 
@@ -150,7 +150,7 @@ impl IssuerKeys {
             let source = sources.entry(name).or_default();
             source.problem = outcome.as_ref().err().map(ToString::to_string);
             let Ok(metadata) = outcome else { return };
-            source.fetched = Some(Fetched { fetched_ms, metadata });
+            source.fetched = Some(FetchedMetadata { fetched_ms, metadata });
         }
         self.save().await;
     }

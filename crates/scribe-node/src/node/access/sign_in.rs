@@ -46,6 +46,17 @@ impl Access {
         sign_in(rules, jwt, chosen, self.base.later_time_ms(), keys)
     }
 
+    pub(crate) fn has_key_of(&self, signed_in: &SignedIn) -> bool {
+        let Some(key) = &signed_in.fetched_key else { return true };
+        // After a change of `ca_file`, the node no longer refreshes the keys that it has fetched with the older CA.
+        let rules = self.base.rules.in_memory();
+        let current = rules.as_deref().and_then(|rules| {
+            issuers_of(rules).find(|issuer| issuer.name == signed_in.issuer.name)
+        });
+        let found = self.state.keys.metadata(current.unwrap_or(&signed_in.issuer));
+        found.is_some_and(|found| found.keys.contains(key))
+    }
+
     pub(crate) async fn sign_in_afresh(
         &self,
         jwt: &Jwt,

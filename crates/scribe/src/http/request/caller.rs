@@ -251,7 +251,9 @@ impl Caller {
         }
         if let Some(signed_in) = self.signed_in() {
             let (rules, _) = sign_in::rules_for(&app.node, purpose).await?;
-            let now = signed_in.check_again(&rules, app.node.later_time_ms())?;
+            let now_ms = app.node.later_time_ms();
+            let now = signed_in.check_again(&rules, now_ms)?;
+            let now = now.filter(|_| !jwt::is_key_withdrawn(app, signed_in, now_ms));
             return expect_same_rights(&signed_in.registered, now);
         }
         let token = match &self.who {

@@ -63,7 +63,7 @@ pub(super) async fn admit(
     let now_ms = app.node.later_time_ms();
     let is_same = |known: &&KnownJwt| {
         known.signed_in.epoch == rules.epoch()
-            && (known.verified_ms..known.verified_ms + KNOWN_FOR_MS).contains(&now_ms)
+            && is_recent(&known.signed_in, now_ms)
             && now_ms < known.signed_in.expires_ms
             && known.text == text
             && known.chosen.as_deref() == chosen
@@ -98,10 +98,18 @@ pub(super) async fn admit(
     *watch.known_jwt.lock() = Some(Box::new(KnownJwt {
         text: text.to_vec(),
         chosen: chosen.map(str::to_owned),
-        verified_ms: now_ms,
         signed_in: Arc::clone(&signed_in),
     }));
     Ok(Some(JwtAdmission { rules, is_current, signed_in }))
+}
+
+/// Whether the issuer has withdrawn the key of a request that began earlier, such as a watch or an upload.
+pub(crate) fn is_key_withdrawn(app: &App, signed_in: &SignedIn, now_ms: u64) -> bool {
+    !is_recent(signed_in, now_ms) && !sign_in::has_key_of(&app.node, signed_in)
+}
+
+fn is_recent(signed_in: &SignedIn, now_ms: u64) -> bool {
+    (signed_in.verified_ms..signed_in.verified_ms + KNOWN_FOR_MS).contains(&now_ms)
 }
 
 fn chosen_principal(fields: &HeaderMap) -> Result<Option<&str>, ApiError> {

@@ -4,7 +4,7 @@ pub(crate) mod body;
 pub(crate) mod caller;
 pub(crate) mod cursor;
 pub(crate) mod id;
-mod jwt;
+pub(super) mod jwt;
 pub(crate) mod key_path;
 pub(crate) mod operator;
 pub(crate) mod pages;

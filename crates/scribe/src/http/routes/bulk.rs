@@ -34,6 +34,7 @@ use scribe_client::wire::{
 };
 use scribe_node::internal::append_in_order;
 use scribe_node::internal::budget::{Account, Permits};
+use scribe_node::internal::sign_in::SignedIn;
 use scribe_node::internal::spawn;
 use scribe_proof::leaf::Metadata;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -50,6 +51,7 @@ use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::Caller;
+use crate::http::request::jwt::is_key_withdrawn;
 use crate::http::request::key_path;
 use crate::http::request::query::{self, Query, Wait};
 use crate::limits;
@@ -100,7 +102,7 @@ pub(crate) async fn upload(
     let upload = Upload {
         writer: caller.writer(&app),
         principal: caller.id(),
-        expires_ms: caller.signed_in().map(|signed_in| signed_in.expires_ms),
+        signed_in: caller.signed_in().cloned(),
         app,
         wait,
         order,
@@ -144,8 +146,8 @@ struct Upload {
     /// In whose name the lines are written. The leader judges each line.
     writer: Writer,
     principal: Option<u64>,
-    /// The end of the upload's JWT. The leader knows only its identity.
-    expires_ms: Option<u64>,
+    /// The upload's JWT. The leader knows only its identity.
+    signed_in: Option<Arc<SignedIn>>,
     wait: Wait,
     order: Order,
     /// The client has all its lines ready, so a group can wait for them.
@@ -308,15 +310,23 @@ impl Upload {
         }
     }
 
+    fn why_jwt_has_ended(&self) -> Option<&'static str> {
+        let (signed_in, now_ms) = (self.signed_in.as_ref()?, self.app.node.later_time_ms());
+        if signed_in.expires_ms <= now_ms {
+            return Some("the token has expired");
+        }
+        is_key_withdrawn(&self.app, signed_in, now_ms).then_some("the token's key was withdrawn")
+    }
+
     fn take_line(&mut self, line: Bytes, group: &mut Group) {
         let number = self.lines.number;
         if line.iter().all(u8::is_ascii_whitespace) {
             return;
         }
         self.lines_read += 1;
-        if self.expires_ms.is_some_and(|end_ms| end_ms <= self.app.node.later_time_ms()) {
+        if let Some(why) = self.why_jwt_has_ended() {
             // Not 401, which clients take as final for a line. Their next request gets 401, and then a new token.
-            let error = ApiError::unavailable("the token has expired while the upload ran");
+            let error = ApiError::unavailable(format!("{why} while the upload ran"));
             group.push(number, Err(error.hint("send this line and the rest with a new token")));
             self.stopped = true;
             return;
