@@ -219,7 +219,7 @@ lint *checks:
 deny:
     scripts/deny licenses advisories bans sources
 
-# Type the README, the tutorial and the production page, and compare the output
+# Type the README and the guides, and compare the output
 [group("check")]
 walk:
     scripts/readme-walk

@@ -6,13 +6,13 @@ import shlex
 import subprocess
 import sys
 import tempfile
-import textwrap
 import time
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Callable
 from pathlib import Path
 
-from pages import BLOCK, ROOT
+from pages import ROOT
+from scene import scene_of, steps_of_scene
+from steps import Fault, Step, steps_of_page
 
 TIMEOUT_S = 180
 TESTS = "cargo test --workspace"
@@ -21,35 +21,11 @@ SERVER = """target/debug/scribe >node.log 2>&1 &
 until curl -fs http://127.0.0.1:8001/health/ready >/dev/null; do kill -0 $!; sleep 0.1; done"""
 
 
-class Fault(Exception):
-    """The page and the program disagree."""
-
-
-@dataclass
-class Step:
-    line: int
-    command: str
-    output: list[str] | None = None
-    """None if the page does not show it."""
-
-
-def steps(page: str) -> Iterator[Step]:
-    for block in BLOCK.finditer(page):
-        first, language, body = page.count("\n", 0, block.start()) + 2, block[1], textwrap.dedent(block[2])
-        if language == "sh":
-            yield Step(first, body.rstrip())
-        elif language == "console" and body.startswith("$ "):
-            for typed in re.finditer(r"^\$ ((?:.*\\\n)*.*)\n((?:(?!\$ ).*\n)*)", body, re.M):
-                yield Step(first + body.count("\n", 0, typed.start()), typed[1], typed[2].splitlines())
-        elif not (language == "python" and body.startswith("import scribe_ledger")):
-            raise Fault(f"line {first}: each block is typed, but this one is `{language}`; allowed: sh, or console with `$ `")
-
-
 def matches(shown: list[str], printed: str) -> bool:
     """Runs of spaces and tabs count as one space, because the width of a column depends on its values."""
 
     def pattern(line: str) -> str:
-        return r"(?:.*\n)*" if line == "…" else ".*".join(map(re.escape, " ".join(line.split()).split("…"))) + r"\n"
+        return r"(?:.*\n)*" if line.strip() == "…" else ".*".join(map(re.escape, " ".join(line.split()).split("…"))) + r"\n"
 
     found = "".join(" ".join(line.split()) + "\n" for line in printed.splitlines())
     return re.fullmatch("".join(map(pattern, shown)), found) is not None
@@ -67,13 +43,18 @@ def wait_until(done: Callable[[], bool]) -> bool:
 class Terminal:
     """One shell in a stand-in for a checkout. Its processes end with the walk's PID namespace."""
 
-    def __init__(self, scribe: Path, work: Path) -> None:
-        self.work = work
+    def __init__(self, scribe: Path, work: Path, has_scene: bool) -> None:
+        self.work, self.count = work, 0
         checkout = work / "checkout"
         (checkout / "target/debug").mkdir(parents=True)
         (checkout / "target/debug/scribe").symlink_to(scribe)
-        (checkout / "packaging").symlink_to(ROOT / "packaging")
+        for folder in ("packaging", "examples", "testdata", "tests"):
+            (checkout / folder).symlink_to(ROOT / folder)
         variables = {"PATH": os.environ["PATH"], "HOME": str(work), "TMPDIR": str(work), "LC_ALL": "C.UTF-8"}
+        if has_scene:
+            variables["PATH"] = f"{checkout}/target/debug:{sys.prefix}/bin:{os.environ['PATH']}"
+            variables |= {"VENV": sys.prefix, "SHARED": str(work.parent), "PYTHONPATH": str(ROOT / "clients/python/src")}
+            variables["PYTHONDONTWRITEBYTECODE"] = "1"
         self.shell = subprocess.Popen(["bash", "-eo", "pipefail"], cwd=checkout, env=variables, stdin=subprocess.PIPE)
 
     def type(self, step: Step) -> None:
@@ -84,7 +65,8 @@ class Terminal:
         command = SERVER if step.command == "cargo run" else step.command
         if code := re.search(r" # exit (\d)$", command):
             command = f"code=0; {{ {command}\n}} || code=$?; [[ $code == {code[1]} ]] || {{ echo exit $code; exit 1; }}"
-        output, done = self.work / f"{step.line}.out", self.work / f"{step.line}.done"
+        self.count += 1
+        output, done = self.work / f"{self.count}.out", self.work / f"{self.count}.done"
         output.touch()
         # Bash's -e lets `a && b` fail, so the status is checked, too.
         typed = f"{{ {command}\n(exit $?); }} </dev/null &>{shlex.quote(str(output))}; : >{shlex.quote(str(done))}\n"
@@ -105,10 +87,11 @@ def main(scribe: str, page: str) -> int:
     started = time.monotonic()
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as work:
         try:
-            found = list(steps((ROOT / page).read_text()))
-            if not any(step.output for step in found):
+            text, scene = (ROOT / page).read_text(), scene_of(page)
+            found = steps_of_scene(scene, text) if scene.exists() else list(steps_of_page(text))
+            if not scene.exists() and not any(step.output for step in found):
                 raise Fault("the page shows no output")
-            terminal = Terminal(Path(scribe), Path(work))
+            terminal = Terminal(Path(scribe), Path(work), scene.exists())
             for step in found:
                 terminal.type(step)
         except Fault as fault:

@@ -1,0 +1,11 @@
+# shellcheck shell=bash
+@replace 'scribe & ' 'scribe serve '
+@type 'scribe serve'
+@save scribe_ledger.connect first.py
+@save 'def transfer' transfer.py
+@save 'ledger.query(' events.py
+@save 'def delete_order' delete.py
+echo 'delete_order(7, ledger.get("orders/7").index, "ann", "request-1"); ledger.put("orders/7", "back")' >>delete.py
+cat first.py transfer.py events.py delete.py | python3
+@type order-7.proof
+@type --proved

@@ -1,0 +1,3 @@
+# shellcheck shell=bash
+scribe serve
+@type 'scribe cluster status'

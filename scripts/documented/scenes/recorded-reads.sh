@@ -1,0 +1,4 @@
+# shellcheck shell=bash
+scribe serve
+@save record_reads access.toml
+scribe access apply access.toml
