@@ -10,6 +10,8 @@ scribe serve --archive "file://$PWD/bucket/ledger" --archive-interval 1s
 for value in 1 2 3; do scribe put a "$value" --wait archived; done
 @type 'scribe export'
 @type --follow
+# Both banners together name one key.
+sed -n 's/^  public key .*+.*/&/p' scribe-*.log | sort -u | wc -l | grep -x 1
 scribe get a --server http://127.0.0.1:8005
 @prints 3
 scribe checkpoint >newest.txt

@@ -251,7 +251,7 @@ fn advertised(config: &Config, bound: SocketAddr) -> String {
 /// `urls`: for clients elsewhere, and for this machine.
 fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
     let ledger = node.ledger();
-    let public_key = ledger.verifier_keys.first().map_or("", String::as_str);
+    let public_key = ledger.verifier_keys.first().map_or("not known yet", String::as_str);
     // A member serves requests once a majority of its cluster runs.
     let state = match node.ready() {
         Ok(()) if node.is_alone() => "is ready".to_owned(),
@@ -261,6 +261,13 @@ fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
     let curl = match config.http_tls_auto {
         true => format!("curl --cacert {}", shell_word(config.key_dir.join(CA_FILE).display())),
         false => "curl".to_owned(),
+    };
+    let (keys, request) = match node.follows_archive() {
+        true => ("none, as a read replica".to_owned(), format!("{local}/v1/keys")),
+        false => (
+            config.key_dir.display().to_string(),
+            format!("-X PUT -H 'Content-Type: text/plain' -d hello {local}/v1/keys/greeting"),
+        ),
     };
     say(format_args!(
         "scribe {version} {state}
@@ -272,7 +279,7 @@ fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
   keys        {keys}
 {cluster}
 Try it:
-  {curl} -X PUT -H 'Content-Type: text/plain' -d hello {local}/v1/keys/greeting
+  {curl} {request}
 ",
         version = env!("CARGO_PKG_VERSION"),
         console = match config.http_console {
@@ -281,7 +288,6 @@ Try it:
         },
         origin = ledger.origin,
         data = config.data_dir.display(),
-        keys = config.key_dir.display(),
         cluster = cluster_facts(node),
     ));
     if cfg!(debug_assertions) {

@@ -327,7 +327,11 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
     assert!(Node::start(options.clone()).await.unwrap_err().to_string().contains("follows"));
     options.follow = Some(FollowOptions { bucket: bucket.clone(), cursor, interval_ms: 20 });
     let follower = Node::start(options.clone()).await.unwrap();
+    let (first_named, vkey) =
+        (follower.ledger().verifier_keys, &ledger.node.ledger().verifier_keys[0]);
+    assert!(first_named.first().is_none_or(|named| named == vkey), "it names a key of its own");
     eventually("it has all", async || follower.applied_size() == size).await;
+    assert_eq!(&follower.ledger().verifier_keys[0], vkey);
     eventually("it shows the checkpoint", async || follower.checkpoint().is_some()).await;
     assert_eq!(follower.checkpoint().unwrap().root, published.root);
 

@@ -26,6 +26,7 @@ pub struct LedgerInfo {
     /// Its name.
     pub origin: String,
     /// Verifier keys: the ledger's newest key, the key it replaces while both sign, the nodes' keys.
+    /// Empty on a read replica that has not applied the ledger's first entries yet.
     pub verifier_keys: Vec<String>,
     /// A policy that demands the ledger's signature and a majority of the nodes.
     pub policy: String,
@@ -258,6 +259,18 @@ impl Node {
     /// What the ledger says about itself, with the keys of its voters.
     pub fn ledger(&self) -> LedgerInfo {
         let keys = &self.base().keys;
+        // A read replica's own key signs nothing, so it must not stand in for the ledger's.
+        if self.base().follows_archive()
+            && !matches!(announced::ledger_keys(&self.base().store, &keys.origin), Ok(Some(_)))
+        {
+            return LedgerInfo {
+                origin: keys.origin.clone(),
+                verifier_keys: Vec::new(),
+                policy: String::new(),
+                rotations: Vec::new(),
+                announcements: Vec::new(),
+            };
+        }
         let voters = self.base().consensus.voters();
         // Unreadable keys are left out: clients have their own policy, and this is only a hint.
         let mut announced =

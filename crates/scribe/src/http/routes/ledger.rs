@@ -23,6 +23,9 @@ pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
         app.node.barrier().await?;
     }
     let ledger = app.node.ledger();
+    if ledger.verifier_keys.is_empty() {
+        return Err(ApiError::unavailable("this read replica has not read the ledger's key yet"));
+    }
     let published = app.node.checkpoint();
     let info = LedgerInfo {
         origin: ledger.origin,
