@@ -89,6 +89,10 @@ async fn restore_changes_a_members_keys_only_to_go_on_with_them() {
     let keys = cluster.key_dir(1);
     let restore = ["restore", &url, "--data-dir", "data", "--key-dir", keys.to_str().unwrap()];
     let go_on = [&restore[..], &["--trust-checkpoint", "archive"]].concat();
+    std::fs::write(home.path().join("result"), "{\"scribe_evidence\":2}\n").unwrap();
+    let wrong_file = [&restore[..], &["--trust-checkpoint", "result"]].concat();
+    let (code, said) = run(home.path(), &wrong_file);
+    assert!(code == 1 && said.contains("is no checkpoint") && !said.contains("new-keys"), "{said}");
     let (code, said) = run(home.path(), &restore);
     assert!(code == 0 && said.contains("new policy"), "{said}");
     let (code, said) = run(home.path(), &go_on);
