@@ -25,6 +25,8 @@ const PENDING_LENGTH_MAX: usize = 8 * MIB;
 pub(super) struct Comparison {
     pub(super) equal: u64,
     pub(super) erased: u64,
+    /// The number of the last event in the place of an erased one, from 1.
+    pub(super) last_erased: Option<u64>,
     /// The position has no entries for them.
     pub(super) skipped: u64,
     pub(super) differing: u64,
@@ -204,6 +206,7 @@ impl Run<'_> {
             let (is_equal, found) = (stored.is_of(&event.bytes), &mut self.found);
             if is_equal && stored.is_erased() {
                 found.erased += 1;
+                found.last_erased = Some(event.number);
             } else if is_equal {
                 found.equal += 1;
             } else if event.may_be_cut

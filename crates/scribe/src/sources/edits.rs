@@ -23,6 +23,8 @@ use crate::limits::RECEIPTS_MAX;
 pub(super) const RECENT_POSITIONS: usize = 8;
 /// So many new columns at the end of a table are noticed.
 const NEW_COLUMNS_MAX: usize = 3;
+/// So many first events of a log are looked for in a file that has lost both ends of that log.
+const EARLY_SAMPLES: usize = 8;
 /// So many events of an export are searched for two equal ones.
 const DISTINCT_SAMPLE: usize = 100_000;
 
@@ -330,13 +332,13 @@ impl Walker<'_> {
         // A rotated file has another name than its position knows.
         let is_longer_neighbour = |number: &Number| {
             let position = &self.catalog.get(*number).position;
-            position.cursor.bytes > file.length().1
+            (position.cursor.bytes > file.length().1 || position.cursor.events >= file.length().0)
                 && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
         };
         let newest = (1..=self.catalog.len()).rev().take(RECEIPTS_MAX);
         let neighbours: Vec<Number> =
             newest.filter(is_longer_neighbour).filter(has_no_file).collect();
-        let with_last_event = self.with_last_event_in(file, same_name, neighbours)?;
+        let with_last_event = self.with_last_event_in(file, same_name, neighbours.clone())?;
         let mut candidates = Vec::from_iter(
             with_last_event.into_iter().chain(similar.filter(has_no_file)).chain(same_name),
         );
@@ -347,7 +349,43 @@ impl Walker<'_> {
                 return Ok(Some((number, overlap)));
             }
         }
+        for number in self.with_erased_start(file, neighbours)? {
+            if self.has_early_event(number, file)? {
+                // Neither end names this file, so it must have most of the events: logs often begin alike.
+                let overlap = self.overlap(number, file, false)?;
+                if overlap.equal > overlap.removed_after && is_telling(&overlap) {
+                    return Ok(Some((number, overlap)));
+                }
+            }
+        }
         Ok(None)
+    }
+
+    /// The logs among these whose first event cannot be compared, and whose number of events is closest to the file's.
+    fn with_erased_start(
+        &self,
+        file: &SurveyedFile,
+        mut numbers: Vec<Number>,
+    ) -> Result<Vec<Number>, Error> {
+        let events = |number: &Number| self.catalog.get(*number).position.cursor.events;
+        numbers.retain(|number| !is_document(self.format) && events(number) > 1);
+        if !numbers.is_empty() {
+            let firsts =
+                self.catalog.commitments(self.ledger, &numbers, |position| position.first_index)?;
+            numbers.retain(|number| !firsts.contains_key(number));
+        }
+        numbers.sort_by_key(|number| events(number).abs_diff(file.length().0));
+        numbers.truncate(RECENT_POSITIONS);
+        Ok(numbers)
+    }
+
+    /// Whether the file's first lines have one of a position's first events that are not erased.
+    fn has_early_event(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
+        let places = self.places_of(number, 1, RECEIPTS_MAX)?;
+        let mut samples = StoredEvent::fetch(self.ledger, &places)?;
+        samples.retain(|sample| !sample.is_erased());
+        samples.truncate(EARLY_SAMPLES);
+        self.has_any_of(&samples, file, RECEIPTS_MAX as u64)
     }
 
     /// `same_name` if its last event is any line of the file, or else a neighbour whose last event is the file's last.
@@ -422,17 +460,28 @@ impl Walker<'_> {
 
     /// Whether a table has a row from the middle of a longer position. It looks for rows that lie a third of its length apart.
     fn has_inner_row(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
-        let known = self.catalog.get(number);
-        let (stored_rows, rows) = (known.position.cursor.events, file.length().0);
+        let (stored_rows, rows) =
+            (self.catalog.get(number).position.cursor.events, file.length().0);
         if stored_rows <= rows {
             return Ok(false);
         }
         let step = (rows / 3).max(stored_rows.div_ceil(RECEIPTS_MAX as u64));
-        let key = self.header.position_key(number);
-        let mut history = History::new(self.ledger, &key, 0..known.index + 1, Order::OldestFirst);
+        let mut samples =
+            StoredEvent::fetch(self.ledger, &self.places_of(number, step, usize::MAX)?)?;
+        samples.retain(|sample| !sample.is_erased());
+        self.has_any_of(&samples, file, u64::MAX)
+    }
+
+    /// The entries of a position's events that lie `step` apart, from the first on.
+    fn places_of(&self, number: Number, step: u64, most: usize) -> Result<Vec<Span>, Error> {
+        let (key, versions) =
+            (self.header.position_key(number), 0..self.catalog.get(number).index + 1);
+        let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
         let mut numbers = 0_u64..;
         let mut places = Vec::new();
-        while let Some(version) = history.read()? {
+        while places.len() < most
+            && let Some(version) = history.read()?
+        {
             let position =
                 self.header.decode_position(&key, version.index, version.value.as_deref())?;
             let sent = position
@@ -446,10 +495,20 @@ impl Walker<'_> {
                     .map(|(place, _)| place),
             );
         }
-        let mut samples = StoredEvent::fetch(self.ledger, &places)?;
-        samples.retain(|sample| !sample.is_erased());
+        places.truncate(most);
+        Ok(places)
+    }
+
+    /// Whether one of the samples is among the file's first `lines` events.
+    fn has_any_of(
+        &self,
+        samples: &[StoredEvent],
+        file: &SurveyedFile,
+        lines: u64,
+    ) -> Result<bool, Error> {
         let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
-        while let Some(event) = events.read()? {
+        while let Some(event) = events.read()?.filter(|event| event.after.cursor().events <= lines)
+        {
             if samples.iter().any(|sample| sample.is_of(&event.bytes)) {
                 return Ok(true);
             }

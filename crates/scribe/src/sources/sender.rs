@@ -528,6 +528,7 @@ impl<'a> Sender<'a> {
         let position = &self.source.catalog.get(number).position;
         let original = shown(position.file.as_ref());
         let is_beside_original = self.source.catalog.has_its_file(number, listing);
+        self.source.warn_of_erased_places(listed, found);
         if found.is_shorter || is_beside_original && file.length().1 <= found.end.cursor().bytes {
             let note = format!("note: {name} is a copy: its events were sent from {original}");
             self.source.status.say_once(&note, &note);

@@ -16,7 +16,7 @@ use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::Ledger;
 use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
 use super::position::{Gap, GapKind, Header, Number, State};
-use super::reading::{Events, Progress};
+use super::reading::{Events, Progress, is_document};
 use super::snapshot::Snapshot;
 use super::status::{Status, count_of};
 use super::survey::{Depth, SurveyedFile};
@@ -246,6 +246,11 @@ impl<'a> Source<'a> {
         if is_same && !has_grown {
             self.say_if_uncompared(number, &file.snapshot.file, &comparison);
         }
+        // A table that only grows would warn at each run, if rows in its middle counted.
+        let is_last_erased = comparison.last_erased == Some(comparison.end.cursor().events);
+        if is_same && (!has_grown || is_last_erased) {
+            self.warn_of_erased_places(&file.snapshot.file, &comparison);
+        }
         Ok(is_same.then_some(comparison.end))
     }
 
@@ -258,6 +263,21 @@ impl<'a> Source<'a> {
                 "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
                 count_of(found.uncompared(), "event")
             ));
+        }
+    }
+
+    /// A new row of an export can stand in the place of an erased row, and have its length. Nothing tells the two apart.
+    pub(super) fn warn_of_erased_places(&self, file: &ListedFile, found: &Comparison) {
+        if let Some(last) =
+            found.last_erased.filter(|_| found.equal > 0 && is_document(&self.format))
+        {
+            let warning = format!(
+                "warning: {} has {} in the place of erased events, up to row {last}: neither compared nor sent\n\
+                 hint: if such a row is new, append it without --source",
+                shown(&file.path),
+                count_of(found.erased, "row")
+            );
+            self.status.say_once(&warning, &warning);
         }
     }
 

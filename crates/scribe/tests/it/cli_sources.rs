@@ -204,6 +204,26 @@ fn file_that_has_lost_lines_is_not_sent_again() {
 }
 
 #[test]
+fn cleaned_file_is_known_under_its_rotated_name_without_its_first_line() {
+    let node = Served::start();
+    for (name, last, edit, exit) in [
+        ("removed", "echo bob", "/bob/d", 0),
+        ("longer", "true", "s/bob/REDACTED/", 0),
+        // Nothing tells whether its last line is new, so it is held back.
+        ("masked", "echo bob", "s/bob/REDACTED/", 1),
+    ] {
+        let send = format!("scribe append {name} '{name}*' --source {name}");
+        let write = format!("(echo bob; n 20; echo bob; n 21 40; {last}) | gzip >{name}.2.gz");
+        let erase = format!("scribe erase --prefix {name} --filter bob --yes");
+        step(&node, 0, "erased", &format!("{write}; {send}; {erase}"));
+        let clean = format!("zcat {name}.2.gz | sed {edit} | gzip >{name}.3.gz; rm {name}.2.gz");
+        step(&node, exit, "0 events appended", &format!("{clean}; {send}"));
+        // A new log that only begins alike is sent whole.
+        step(&node, exit, "3 events appended", &format!("(echo started; n 2) >{name}; {send}"));
+    }
+}
+
+#[test]
 fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
     let node = Served::start();
     let run = |code: i32, words: &str, name: &str, before: &str| {
@@ -706,6 +726,20 @@ fn short_table_with_a_changed_row_brings_no_erased_row_back() {
         step(&node, 0, "1 value erased", &format!("{export}; {send} && {erase}"));
         let export = format!("sed s/{changed},open/{changed},closed/ {name}/a.csv >{name}/b.csv");
         step(&node, 1, "may have lines that are erased", &format!("{export}; {send}"));
+    }
+}
+
+#[test]
+fn new_row_that_looks_like_the_erased_last_row_is_named() {
+    let node = Served::start();
+    for (name, next, ids) in [("more", "b", "6 7"), ("same", "b", "6"), ("over", "a", "6 7")] {
+        let send = format!("scribe append {name} {name} --csv --source {name}");
+        let export = |file, ids| format!("printf '%s,open\\n' id 1 2 3 4 {ids} >{name}/{file}.csv");
+        let erase = format!("scribe erase --prefix {name} --filter id=5 --yes");
+        let first = format!("mkdir {name}; {}; {send} && {erase}", export("a", "5"));
+        step(&node, 0, "1 value erased", &first);
+        let warning = "1 row in the place of erased events, up to row 5";
+        step(&node, 0, warning, &format!("{}; {send}", export(next, ids)));
     }
 }
 
