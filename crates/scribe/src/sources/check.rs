@@ -139,9 +139,9 @@ impl Source<'_> {
                     (*found, 0)
                 }
                 Identity::New(similar) => {
-                    let similar = similar.filter(|(number, _)| !claimed.contains(number));
-                    // With changed lines, the comparison place by place says which they are.
                     let similar_number = similar.map(|(number, _)| number);
+                    // With changed lines, the comparison place by place says which they are.
+                    let similar = similar.filter(|(number, _)| !claimed.contains(number));
                     let related = match self.walker().relation(file, similar_number, &listing) {
                         // A file that is held back is missing.
                         Err(Error::File(_)) => None,

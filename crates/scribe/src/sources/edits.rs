@@ -23,8 +23,12 @@ use crate::limits::RECEIPTS_MAX;
 pub(super) const RECENT_POSITIONS: usize = 8;
 /// So many new columns at the end of a table are noticed.
 const NEW_COLUMNS_MAX: usize = 3;
-/// So many first events of a log are looked for in a file that has lost both ends of that log.
+/// So many first events of a log are looked for in a file that may have lost the log's first line.
 const EARLY_SAMPLES: usize = 8;
+/// A file with lines of its own is the cleaned form of a log only if it has so many of the log's events.
+const CLEANED_EVENTS_MIN: u64 = 10;
+/// At least so many newest positions are searched for an erased first event.
+const SEARCHED_POSITIONS_MIN: u64 = 64;
 /// So many events of an export are searched for two equal ones.
 const DISTINCT_SAMPLE: usize = 100_000;
 
@@ -52,6 +56,11 @@ impl Relation {
     /// Whether the common events are left out.
     pub(super) fn is_shared(&self) -> bool {
         matches!(self.kinship, Kinship::Edited | Kinship::Overlapping)
+    }
+
+    /// Whether the file is a log with erased events, less some lines, and has nothing else.
+    pub(super) fn is_only_cleaned(&self) -> bool {
+        self.kinship == Kinship::Edited && self.overlap.has_erased && !self.overlap.has_more
     }
 
     /// # Errors
@@ -110,6 +119,17 @@ fn is_telling(overlap: &Overlap) -> bool {
     overlap.equal > SHARED_EVENTS_MAX
         || has_lost_lines && overlap.changed == 0 && (overlap.equal > 1 || !overlap.has_more)
         || has_lost_lines && overlap.equal > overlap.removed + overlap.changed + 1
+}
+
+/// Whether the file is the stored log, or its beginning, without the erased lines or with others in their place.
+fn is_cleaned(overlap: &Overlap) -> bool {
+    let has_all = overlap.removed_after == 0;
+    // Logs often begin alike. Two different logs then part, and each goes on with its own lines.
+    let is_same_log = match overlap.equal >= CLEANED_EVENTS_MIN {
+        true => has_all || !overlap.has_more,
+        false => !overlap.has_more && (has_all || overlap.uncompared == 0),
+    };
+    overlap.has_erased && overlap.equal > overlap.changed && is_same_log
 }
 
 /// Walks the entries of a source's positions.
@@ -314,7 +334,7 @@ impl Walker<'_> {
         Ok(is_table.then_some(kinship))
     }
 
-    /// The position of which this new file is a later form, if that position's own file is gone.
+    /// The position of which this new file is a later form: its own file is gone, or this one is its cleaned form.
     pub(super) fn earlier_form(
         &self,
         file: &SurveyedFile,
@@ -332,13 +352,13 @@ impl Walker<'_> {
         // A rotated file has another name than its position knows.
         let is_longer_neighbour = |number: &Number| {
             let position = &self.catalog.get(*number).position;
-            (position.cursor.bytes > file.length().1 || position.cursor.events >= file.length().0)
+            position.cursor.bytes > file.length().1
                 && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
         };
         let newest = (1..=self.catalog.len()).rev().take(RECEIPTS_MAX);
         let neighbours: Vec<Number> =
             newest.filter(is_longer_neighbour).filter(has_no_file).collect();
-        let with_last_event = self.with_last_event_in(file, same_name, neighbours.clone())?;
+        let with_last_event = self.with_last_event_in(file, same_name, neighbours)?;
         let mut candidates = Vec::from_iter(
             with_last_event.into_iter().chain(similar.filter(has_no_file)).chain(same_name),
         );
@@ -349,11 +369,24 @@ impl Walker<'_> {
                 return Ok(Some((number, overlap)));
             }
         }
-        for number in self.with_erased_start(file, neighbours)? {
-            if self.has_early_event(number, file)? {
-                // Neither end names this file, so it must have most of the events: logs often begin alike.
+        self.cleaned_form(file, similar)
+    }
+
+    /// The log with erased events that this file is made from, in whole or in part.
+    ///
+    /// People clean a log in many ways: under any name, beside the original, and while the sender reads. So only the events decide.
+    fn cleaned_form(
+        &self,
+        file: &SurveyedFile,
+        similar: Option<Number>,
+    ) -> Result<Option<(Number, Overlap)>, Error> {
+        if is_document(self.format) {
+            return Ok(None);
+        }
+        for number in similar.into_iter().chain(self.with_erased_start(file)?) {
+            if Some(number) == similar || self.has_early_event(number, file)? {
                 let overlap = self.overlap(number, file, false)?;
-                if overlap.equal > overlap.removed_after && is_telling(&overlap) {
+                if is_cleaned(&overlap) {
                     return Ok(Some((number, overlap)));
                 }
             }
@@ -361,21 +394,22 @@ impl Walker<'_> {
         Ok(None)
     }
 
-    /// The logs among these whose first event cannot be compared, and whose number of events is closest to the file's.
-    fn with_erased_start(
-        &self,
-        file: &SurveyedFile,
-        mut numbers: Vec<Number>,
-    ) -> Result<Vec<Number>, Error> {
+    /// Logs whose first event cannot be compared: the newest ones, and those whose number of events is closest to the file's.
+    fn with_erased_start(&self, file: &SurveyedFile) -> Result<Vec<Number>, Error> {
         let events = |number: &Number| self.catalog.get(*number).position.cursor.events;
-        numbers.retain(|number| !is_document(self.format) && events(number) > 1);
+        // The search costs a receipt for each position, so a small file gets a short one.
+        let most = file.length().0.clamp(SEARCHED_POSITIONS_MIN, RECEIPTS_MAX as u64) as usize;
+        let newest = (1..=self.catalog.len()).rev().take(most);
+        let mut numbers = Vec::from_iter(newest.filter(|number| events(number) > 1));
         if !numbers.is_empty() {
             let firsts =
                 self.catalog.commitments(self.ledger, &numbers, |position| position.first_index)?;
             numbers.retain(|number| !firsts.contains_key(number));
         }
-        numbers.sort_by_key(|number| events(number).abs_diff(file.length().0));
-        numbers.truncate(RECENT_POSITIONS);
+        if let Some(older) = numbers.get_mut(RECENT_POSITIONS..) {
+            older.sort_by_key(|number| events(number).abs_diff(file.length().0));
+        }
+        numbers.truncate(2 * RECENT_POSITIONS);
         Ok(numbers)
     }
 

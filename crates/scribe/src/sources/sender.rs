@@ -15,7 +15,7 @@ use super::edits::{Kinship, erased_lines};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{FileId, FileListing, ListedFile, shown};
 use super::position::{Gap, GapKind, Number, Position, State};
-use super::reading::Progress;
+use super::reading::{Progress, is_document};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
@@ -481,6 +481,18 @@ impl<'a> Sender<'a> {
                 relation.expect_no_erased_lines(&name_of(earlier))?;
                 let words = relation.in_words(&name_of(earlier));
                 let level = if relation.is_shared() { "note" } else { "warning" };
+                let is_beside_original = self.source.catalog.has_its_file(earlier, listing);
+                // It may still be written. With a position, its next lines would count as new.
+                if relation.is_only_cleaned()
+                    && !is_document(&self.source.format)
+                    && (is_beside_original || relation.overlap.removed_after > 0)
+                {
+                    let note = format!("note: {name} is a cleaned copy: the ledger has all its events");
+                    self.source.status.say_once(&note, &note);
+                    let wait = whole.has_unfinished_line.then(|| file.snapshot.time_until_quiet());
+                    self.verdicts.set(listed, Reason::Copy { of: earlier, is_beside_original }, wait);
+                    return Ok(());
+                }
                 self.source.status.say(format_args!("{level}: {name} {words}"));
                 position.repeats = (relation.kinship == Kinship::Changed).then_some(earlier);
                 if relation.is_shared() {

@@ -52,6 +52,8 @@ pub(super) struct Overlap {
     pub(super) start: FileStart,
     /// The file goes on after the last common event.
     pub(super) has_more: bool,
+    /// Some of the stored events are erased.
+    pub(super) has_erased: bool,
     /// Nothing tells whether some lines are new, or erased events.
     pub(super) may_renew_erased: bool,
     /// The entries of the lines that are equal or uncompared. Each span follows so many events of the file.
@@ -194,6 +196,7 @@ impl<'a> Walk<'a> {
 
     pub(super) fn offer(&mut self, stored: &StoredEvent) -> Result<(), Error> {
         if stored.is_erased() {
+            self.found.has_erased = true;
             self.offer_erased(stored.place);
             return Ok(());
         }

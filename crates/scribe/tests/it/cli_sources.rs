@@ -224,6 +224,36 @@ fn cleaned_file_is_known_under_its_rotated_name_without_its_first_line() {
 }
 
 #[test]
+fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
+    let node = Served::start();
+    for (name, lines) in [
+        ("middle", "n 30; echo bob; n 31 300"),
+        ("ends", "echo bob; n 300; echo bob"),
+        ("small", "n 5; echo bob; n 6 40"),
+    ] {
+        let send = format!("scribe append {name} '{name}*' --source {name}");
+        let erase = format!("scribe erase --prefix {name} --filter bob --yes");
+        step(&node, 0, "erased", &format!("({lines}) | gzip >{name}.1.gz; {send}; {erase}"));
+        // The sender meets the temporary file while it is written, when it is whole, and under its last name.
+        let cleaned = format!("zcat {name}.1.gz | sed /bob/d");
+        for change in [
+            format!("{cleaned} | head -n 35 >{name}.tmp"),
+            format!("{cleaned} | tail -n +36 >>{name}.tmp"),
+            format!("mv {name}.tmp {name}.1; rm {name}.1.gz"),
+        ] {
+            step(&node, 0, "0 events appended", &format!("{change}; {send}"));
+        }
+        step(&node, 0, " 0 missing, 0 differ", &format!("{send} --check"));
+    }
+    // The cleaned file has lines that were not sent yet.
+    let send = "scribe append grown 'grown*' --source grown";
+    let erase = "scribe erase --prefix grown --filter bob --yes";
+    step(&node, 0, "erased", &format!("(echo bob; n 50; echo bob) >grown; {send}; {erase}"));
+    let clean = "n 51 70 >>grown; sed /bob/d grown >grown.1; rm grown";
+    step(&node, 3, "20 events appended", &format!("{clean}; {send}"));
+}
+
+#[test]
 fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
     let node = Served::start();
     let run = |code: i32, words: &str, name: &str, before: &str| {
