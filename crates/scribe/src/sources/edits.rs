@@ -369,7 +369,7 @@ impl Walker<'_> {
                 return Ok(Some((number, overlap)));
             }
         }
-        self.cleaned_form(file, similar)
+        self.cleaned_form(file, similar, listing)
     }
 
     /// The log with erased events that this file is made from, in whole or in part.
@@ -379,11 +379,12 @@ impl Walker<'_> {
         &self,
         file: &SurveyedFile,
         similar: Option<Number>,
+        listing: &FileListing,
     ) -> Result<Option<(Number, Overlap)>, Error> {
         if is_document(self.format) {
             return Ok(None);
         }
-        for number in similar.into_iter().chain(self.with_erased_start(file)?) {
+        for number in similar.into_iter().chain(self.with_erased_start(file, listing)?) {
             if Some(number) == similar || self.has_early_event(number, file)? {
                 let overlap = self.overlap(number, file, false)?;
                 if is_cleaned(&overlap) {
@@ -395,11 +396,16 @@ impl Walker<'_> {
     }
 
     /// Logs whose first event cannot be compared: the newest ones, and those whose number of events is closest to the file's.
-    fn with_erased_start(&self, file: &SurveyedFile) -> Result<Vec<Number>, Error> {
+    fn with_erased_start(
+        &self,
+        file: &SurveyedFile,
+        listing: &FileListing,
+    ) -> Result<Vec<Number>, Error> {
         let events = |number: &Number| self.catalog.get(*number).position.cursor.events;
         // The search costs a receipt for each position, so a small file gets a short one.
         let most = file.length().0.clamp(SEARCHED_POSITIONS_MIN, RECEIPTS_MAX as u64) as usize;
-        let newest = (1..=self.catalog.len()).rev().take(most);
+        // A file is cleaned after an erasure, so its log was sent before the file was listed.
+        let newest = (1..=listing.earlier_positions.min(self.catalog.len())).rev().take(most);
         let mut numbers = Vec::from_iter(newest.filter(|number| events(number) > 1));
         if !numbers.is_empty() {
             let firsts =

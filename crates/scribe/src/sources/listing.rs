@@ -154,6 +154,8 @@ pub(super) struct FileListing {
     pub(super) problems: Vec<(PathBuf, FileProblem)>,
     /// Arguments that name nothing.
     pub(super) unmatched: Vec<PathBuf>,
+    /// How many positions the source had when it listed these files.
+    pub(super) earlier_positions: usize,
     ids: HashSet<FileId>,
     /// The inode of each file that is not empty, by the hash of its path.
     filled: HashMap<u64, u64>,

@@ -92,6 +92,7 @@ impl<'a> Source<'a> {
 
     pub(super) fn list(&mut self) -> FileListing {
         let mut listing = self.lister.list();
+        listing.earlier_positions = self.catalog.len();
         for (_, position) in self.catalog.open() {
             if !listing.has(FileId::of(position)) && !is_in_place(position) {
                 listing.add_renamed(position);
