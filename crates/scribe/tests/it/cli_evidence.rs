@@ -221,6 +221,8 @@ fn demo_prints_commands_that_work_and_leaves_nothing() {
     let said = said.unwrap();
     let verdict = "397 events of audit/k8s match «user.username:u-1042», with «stageTimestamp» in March 2026 UTC. \
                    Each is in the ledger.\nNo others among the entries appended up to ";
-    assert!(said.contains(verdict), "{said}");
+    let (_, rest) = said.split_once(verdict).expect(&said);
+    let signers = rest.lines().next().unwrap().split_once(" UTC").unwrap().1;
+    assert_eq!(signers, ", states your policy's only node.");
     assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
 }
