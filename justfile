@@ -137,11 +137,11 @@ picture:
 shippers *scribe:
     tests/interop/shippers {{scribe}}
 
-# A source: 200,000 lines through each mode of logrotate and 100 kills; then 300 seeds of its model (about 10 minutes)
+# A source: 200,000 lines through each mode of logrotate and 100 kills; then 300 seeds of its models (about 10 minutes)
 [group("other programs")]
 sources *scribe:
     SOURCE_LINES=200000 SOURCE_KILLS=100 tests/interop/sources {{scribe}}
-    SOURCE_SEEDS=300 SOURCE_SEED=$RANDOM cargo test -p scribe-ledger --lib sources::tests::seeded -- --nocapture
+    SOURCE_SEEDS=300 SOURCE_SEED=$RANDOM cargo test -p scribe-ledger --lib -- sources::tests::seeded sources::tests::cleaning --nocapture
 
 # Each recipe of docs/shippers.md: 16,000 events of 3 KB, equal events, a node that starts late and is killed
 [group("other programs")]

@@ -148,7 +148,7 @@ impl Source<'_> {
                         related => related?,
                     };
                     match related {
-                        Some(relation) if relation.is_shared() => {
+                        Some(relation) if !relation.is_sent_whole() => {
                             let overlap = relation.overlap;
                             let (equal, skipped) = (overlap.equal, overlap.skipped());
                             // Such a file is held back, because those lines may be new.

@@ -40,6 +40,8 @@ pub(super) enum Kinship {
     Overlapping,
     /// The file is the earlier one, with changed lines. It is sent whole.
     Changed,
+    /// As `Changed`, but the earlier file is a log with erased events. It is held back.
+    ChangedAfterErasure,
     /// The two are exports with common rows, but also with changed rows, or with rows that are all alike. It is sent whole.
     Unclear,
 }
@@ -58,17 +60,29 @@ impl Relation {
         matches!(self.kinship, Kinship::Edited | Kinship::Overlapping)
     }
 
+    /// Whether the common events are sent again, unless erased lines would return.
+    pub(super) fn is_sent_whole(&self) -> bool {
+        matches!(self.kinship, Kinship::Changed | Kinship::Unclear)
+    }
+
     /// Whether the file is a log with erased events, less some lines, and has nothing else.
     pub(super) fn is_only_cleaned(&self) -> bool {
         self.kinship == Kinship::Edited && self.overlap.has_erased && !self.overlap.has_more
     }
 
     /// # Errors
-    /// Lines that are erased in the ledger might be sent.
+    /// Lines that are erased in the ledger might be sent, or a log that was cleaned of them might be sent twice.
     pub(super) fn expect_no_erased_lines(&self, earlier_name: &str) -> Result<(), Error> {
         let overlap = &self.overlap;
         if overlap.may_renew_erased || !self.is_shared() && overlap.uncompared > 0 {
             return Err(erased_lines(earlier_name));
+        }
+        if self.kinship == Kinship::ChangedAfterErasure {
+            return Err(Error::File(FileProblem::new(
+                ProblemKind::Unfit,
+                format!("it {}", self.in_words(earlier_name)),
+                "remove the changed lines from it, or move it away; or go on after it, with a new --source and --from-end",
+            )));
         }
         Ok(())
     }
@@ -87,6 +101,9 @@ impl Relation {
             Kinship::Changed => format!(
                 "has {common} in common with what was sent from {earlier_name}, and {} among them; it is a new file, and is sent from its first line",
                 count_of(overlap.changed, "other")
+            ),
+            Kinship::ChangedAfterErasure => format!(
+                "has {common} that were sent from {earlier_name}, where some are erased, but also changed lines"
             ),
             Kinship::Unclear => format!(
                 "has {common} in common with {earlier_name}, but also changed or repeated ones; it is sent whole"
@@ -121,13 +138,13 @@ fn is_telling(overlap: &Overlap) -> bool {
         || has_lost_lines && overlap.equal > overlap.removed + overlap.changed + 1
 }
 
-/// Whether the file is the stored log, or its beginning, without the erased lines or with others in their place.
+/// Whether the stored log has erased events, and the file is made from it, or from its beginning.
 fn is_cleaned(overlap: &Overlap) -> bool {
-    let has_all = overlap.removed_after == 0;
-    // Logs often begin alike. Two different logs then part, and each goes on with its own lines.
-    let is_same_log = match overlap.equal >= CLEANED_EVENTS_MIN {
-        true => has_all || !overlap.has_more,
-        false => !overlap.has_more && (has_all || overlap.uncompared == 0),
+    // Two different logs may begin with the same banner, and then part. A banner has at most one place for a person.
+    let is_same_log = match overlap.equal {
+        equal if equal > SHARED_EVENTS_MAX.max(overlap.removed_after) => true,
+        CLEANED_EVENTS_MIN.. => !overlap.parts() || overlap.erased_runs > 1,
+        _ => !overlap.has_more && (overlap.removed_after == 0 || overlap.uncompared == 0),
     };
     overlap.has_erased && overlap.equal > overlap.changed && is_same_log
 }
@@ -149,11 +166,16 @@ impl Walker<'_> {
         listing: &FileListing,
     ) -> Result<Option<Relation>, Error> {
         if let Some((number, overlap)) = self.earlier_form(file, similar, listing)? {
+            let has_erased_lines = overlap.has_erased && !is_document(self.format);
+            // Beside its original, it may be half written, and end with a changed line.
+            let has_changed_end = overlap.parts() && self.catalog.has_its_file(number, listing);
             let kinship = match overlap.changed {
+                0 if has_erased_lines && has_changed_end => Kinship::ChangedAfterErasure,
                 0 => Kinship::Edited,
                 _ if self.as_window(file, &overlap)? == Some(Kinship::Overlapping) => {
                     Kinship::Overlapping
                 }
+                _ if has_erased_lines => Kinship::ChangedAfterErasure,
                 _ => Kinship::Changed,
             };
             return Ok(Some(Relation { kinship, earlier: vec![number], overlap }));
@@ -309,10 +331,10 @@ impl Walker<'_> {
         let unclear_if = |is_related: bool| (is_table && is_related).then_some(Kinship::Unclear);
         // Two files that begin alike and then differ are two records, each of which is kept whole.
         let differences = if is_table { overlap.replaced } else { overlap.changed };
-        if is_level && differences > 0
-            || overlap.has_more && overlap.removed_after > 0
-            || overlap.equal <= late_rows
-        {
+        if is_level && differences > 0 || overlap.parts() || overlap.equal <= late_rows {
+            if !is_table && overlap.changed > 0 && is_cleaned(overlap) {
+                return Ok(Some(Kinship::ChangedAfterErasure));
+            }
             return Ok(unclear_if(may_have_erased_rows || is_telling(overlap)));
         }
         // A header and a footer alone make no overlap.
@@ -352,7 +374,11 @@ impl Walker<'_> {
         // A rotated file has another name than its position knows.
         let is_longer_neighbour = |number: &Number| {
             let position = &self.catalog.get(*number).position;
-            position.cursor.bytes > file.length().1
+            let (events, bytes) = file.length();
+            // A mask can be longer than the text that it hides.
+            let may_be_masked = !is_document(self.format)
+                && (CLEANED_EVENTS_MIN..=position.cursor.events).contains(&events);
+            (position.cursor.bytes > bytes || may_be_masked)
                 && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
         };
         let newest = (1..=self.catalog.len()).rev().take(RECEIPTS_MAX);

@@ -89,6 +89,11 @@ impl<'a> Sender<'a> {
         catalog.newest().map(|number| catalog.get(number).index)
     }
 
+    #[cfg(test)]
+    pub(super) fn held_files(&self) -> u64 {
+        self.source.status.counts().held_files
+    }
+
     /// Sends all that the files have now.
     ///
     /// # Errors
@@ -487,7 +492,7 @@ impl<'a> Sender<'a> {
                     && !is_document(&self.source.format)
                     && (is_beside_original || relation.overlap.removed_after > 0)
                 {
-                    let note = format!("note: {name} is a cleaned copy: the ledger has all its events");
+                    let note = format!("note: {name} {words}");
                     self.source.status.say_once(&note, &note);
                     let wait = whole.has_unfinished_line.then(|| file.snapshot.time_until_quiet());
                     self.verdicts.set(listed, Reason::Copy { of: earlier, is_beside_original }, wait);

@@ -54,6 +54,8 @@ pub(super) struct Overlap {
     pub(super) has_more: bool,
     /// Some of the stored events are erased.
     pub(super) has_erased: bool,
+    /// How many runs of events that cannot be compared lie before a common event.
+    pub(super) erased_runs: u64,
     /// Nothing tells whether some lines are new, or erased events.
     pub(super) may_renew_erased: bool,
     /// The entries of the lines that are equal or uncompared. Each span follows so many events of the file.
@@ -73,6 +75,11 @@ impl Overlap {
         let earlier = self.spans.partition_point(|(before, _)| *before < event);
         let (before, span) = self.spans[..earlier].last()?;
         (event - before <= span.batch.events()).then(|| span.place(event - before - 1))
+    }
+
+    /// Whether each of the two goes on with its own lines after the last common event.
+    pub(super) fn parts(&self) -> bool {
+        self.has_more && self.removed_after > 0
     }
 
     /// Whether its first line stands in the place of the first stored event, which cannot be compared.
@@ -228,6 +235,7 @@ impl<'a> Walk<'a> {
             };
         }
         found.add_uncompared(before - uncompared, uncompared, &std::mem::take(&mut self.erased));
+        found.erased_runs += u64::from(erased > 0);
         found.may_renew_erased |= erased > 0 && passed > erased;
         // A neighbour of the erased event is missing, too. The line in their place may be that neighbour, changed.
         found.may_renew_erased |=

@@ -254,6 +254,32 @@ fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
 }
 
 #[test]
+fn cleaned_log_with_other_changes_is_never_sent_twice() {
+    let node = Served::start();
+    // Each cleaning also changes a line that is not erased.
+    for (name, edit, original) in [
+        ("middle", "s/000150/X/", "rm"),
+        ("first", "s/000001/A VERY LONG MASK/", "rm"),
+        ("beside", "s/000001/X/", "ls"),
+        ("last", "s/000300/X/", "ls"),
+    ] {
+        let send = format!("scribe append {name} '{name}*' --source {name}");
+        let erase = format!("scribe erase --prefix {name} --filter bob --yes");
+        let write = format!("(n 30; echo bob; n 31 300) | gzip >{name}.1.gz");
+        step(&node, 0, "erased", &format!("{write}; {send}; {erase}"));
+        let clean = format!("zcat {name}.1.gz | sed '/bob/d; {edit}' >{name}.2");
+        step(
+            &node,
+            1,
+            "but also changed lines",
+            &format!("{clean}; {original} {name}.1.gz; {send}"),
+        );
+        step(&node, 3, "the ledger lacks 1 event", &format!("{send} --check"));
+        step(&node, 0, "0 events appended", &format!("sed -i '/X\\|MASK/d' {name}.2; {send}"));
+    }
+}
+
+#[test]
 fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
     let node = Served::start();
     let run = |code: i32, words: &str, name: &str, before: &str| {

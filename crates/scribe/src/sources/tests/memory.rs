@@ -1,6 +1,7 @@
 //! A ledger in memory.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use scribe_proof::{Opening, commitment};
@@ -21,7 +22,7 @@ pub(super) struct MemoryLedger {
     /// The size after each transaction.
     pub(super) boundaries: RefCell<Vec<usize>>,
     /// The indexes of erased events.
-    pub(super) erased: RefCell<Range<u64>>,
+    pub(super) erased: RefCell<BTreeSet<u64>>,
     /// How many receipts were asked for.
     pub(super) receipts: Cell<usize>,
     /// The next commit is appended, and its sender gets this error.
@@ -52,6 +53,14 @@ impl MemoryLedger {
         let mut entries = self.entries.borrow_mut();
         entries.truncate(self.boundaries.borrow().last().copied().unwrap_or(0));
         entries.extend(vec![("other".to_owned(), Vec::new()); others]);
+    }
+
+    pub(super) fn erase(&self, is_matched: impl Fn(&str) -> bool) {
+        for ((key, value), index) in self.entries.borrow().iter().zip(0..) {
+            if key == STREAM && is_matched(&String::from_utf8_lossy(value)) {
+                self.erased.borrow_mut().insert(index);
+            }
+        }
     }
 
     fn values(&self, key: &str) -> Vec<Vec<u8>> {

@@ -1,6 +1,7 @@
 //! Sources over real files and a ledger in memory, in which a test can act between any two requests.
 //! `tests/it/cli_sources.rs` and `tests/interop/sources` have real nodes.
 
+mod cleaning;
 mod memory;
 mod seeded;
 
@@ -30,6 +31,15 @@ fn source<'a>(ledger: &'a MemoryLedger, folder: &Path) -> Source<'a> {
 
 fn sender<'a>(ledger: &'a MemoryLedger, folder: &Path) -> Sender<'a> {
     Sender::start(source(ledger, folder), false, None).unwrap()
+}
+
+/// The seeds that `SOURCE_SEED` and `SOURCE_SEEDS` ask for.
+fn seeds(usual_count: u64) -> std::ops::Range<u64> {
+    let number = |name: &str, default: u64| {
+        std::env::var(name).map_or(default, |text| text.parse().unwrap())
+    };
+    let first = number("SOURCE_SEED", 1);
+    first..first + number("SOURCE_SEEDS", usual_count)
 }
 
 fn lines(numbers: std::ops::Range<u32>) -> String {
@@ -199,7 +209,7 @@ fn run_that_goes_on_among_common_events_brings_no_erased_line_back() {
     *ledger.after_commit.borrow_mut() = Some(Error::Stopped);
     sender(&ledger, folder.path()).catch_up().unwrap_err();
     assert_eq!(ledger.events().len(), 1_203);
-    *ledger.erased.borrow_mut() = end - 10..end;
+    ledger.erased.borrow_mut().extend(end - 10..end);
     sender(&ledger, folder.path()).catch_up().unwrap();
     assert_eq!(ledger.events().len(), 1_203);
 }

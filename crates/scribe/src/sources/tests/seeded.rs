@@ -18,7 +18,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::memory::MemoryLedger;
-use super::{sender, source};
+use super::{seeds, sender, source};
 use crate::sources::error::Error;
 
 const BANNER: &str = "=== log opened ===";
@@ -441,12 +441,10 @@ fn judge(world: &World, ledger: &MemoryLedger) -> (Vec<String>, u64) {
 
 #[test]
 fn each_line_is_there_once_and_in_order_or_after_a_recorded_gap() {
-    let number = |name: &str, default: u64| {
-        std::env::var(name).map_or(default, |text| text.parse().unwrap())
-    };
-    let (first, count) = (number("SOURCE_SEED", 1), number("SOURCE_SEEDS", 12));
+    let seeds = seeds(12);
+    let count = seeds.end - seeds.start;
     let (mut lines, mut in_gaps, mut failed) = (0, 0, Vec::new());
-    for seed in first..first + count {
+    for seed in seeds {
         match run(seed) {
             Ok(counts) => (lines, in_gaps) = (lines + counts.0, in_gaps + counts.1),
             Err(story) => {
