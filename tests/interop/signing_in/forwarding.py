@@ -134,10 +134,20 @@ def refusals(company: Company, receiver: Receiver) -> None:
     assert [one["event"]["key"] for one in receiver.take()] == ["t/poison", "t/long", "t/erased", "t/erased"]
     assert "is for `t/`" in company.operate("forward", "u/", receiver.url, "--state=all", status=1)
     assert "another path or query" in forward("table=other", state="all", status=1)
-    # The first append was one transaction. A start counts only until the receiver has accepted an event.
-    forward("status=401", f"--from={indexes['t/poison'] - 7}", state="middle", status=1)
-    forward("", f"--from={indexes['t/poison'] - 3}", state="middle")
+    # The first append was one transaction. Until the receiver has accepted an event, a start may move back, but never on.
+    poison = indexes["t/poison"]
+    forward("status=401", f"--from={poison}", state="middle", status=1)
+    assert "another path or query" in forward("", state="middle", status=1)
+    assert f"continues at index {poison};" in forward("status=401", state="middle", status=1)
+    forward("", f"--from={poison - 3}", state="middle")
     assert [one["event"]["n"] for one in receiver.take() if "event" in one] == [47, 48, 49]
+    for number in range(2):
+        size = company.node.require("GET", "/v1/ledger").json()["tree_size"]
+        forward("", f"--from={size}", state="timer")
+        company.operate("append", "t/a", stdin=f'{{"n":{100 + number}}}\n')
+    assert [one["event"]["n"] for one in receiver.take()] == [100]
+    (company.directory / "link").symlink_to("no/disk")
+    assert "must be a regular file" in forward("", state="link", status=1)
     assert "at most the ledger's size" in forward("", "--from=1800000000", state="late", status=1)
     pinned = f"--server=https://127.0.0.1:1#ca={'0' * 64}"
     arguments = ["forward", "t/", receiver.url, "--state=ca", "--retry-for=1s", pinned, "--other-server=https://127.0.0.1:2"]
@@ -180,6 +190,8 @@ def restore(company: Company, receiver: Receiver, bucket: Path) -> None:
     idle.wait_for("it has caught up", lambda: "forwarded 0 events" in idle.text())
     idle.stop()
     forward("--state=late", f"--from={size}", status=0)
+    running = start_forwarder(company, "r/", receiver.url, "--state=running", f"--from={size}")
+    running.wait_for("it has caught up", lambda: "forwarded 0 events" in running.text())
     company.node.stop()
     shutil.rmtree(bucket)
     shutil.rmtree(company.directory / "scribe-data")
@@ -194,6 +206,7 @@ def restore(company: Company, receiver: Receiver, bucket: Path) -> None:
     receiver.take()
     quiet = company.node.require("PUT", "/v1/keys/quiet%2Fnew", "1").json()["index"]
     assert "the ledger has only" in forward("--state=restore", status=3)
+    assert running.wait(90) == 3, running.text()
     company.operate("append", "r/lost", stdin="2\n" * 400)
     assert "but in the ledger it has" in forward("--state=restore", status=3)
     assert "but in the ledger it has" in forward("--state=late", f"--from={size}", status=3)

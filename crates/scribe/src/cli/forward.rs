@@ -59,7 +59,7 @@ pub struct Arguments {
     /// Allow http:// to another machine
     #[arg(long)]
     plaintext: bool,
-    /// Begin at this index; ignored once the receiver has accepted an event [default: 0]
+    /// Begin at this index, if the state file is new [default: 0]
     #[arg(long, value_name = "INDEX")]
     from: Option<u64>,
     /// Stop at the entries that the ledger has now

@@ -90,6 +90,10 @@ impl<'a> Forwarder<'a> {
         if let Some(from) = self.options.from.filter(|_| self.state.is_new()) {
             let found = self.stop.run_until_cancelled(reader.find_last_before(from)).await;
             self.state.save_start(from, found.ok_or(Error::Stopped)??).await?;
+        } else if let Some(next) = self.state.unexpected_start(self.options.from) {
+            (self.options.say)(&format!(
+                "note: the state file continues at index {next}; for another start, name a new one"
+            ));
         }
         loop {
             let ((pages, read), position) = (mpsc::channel(1), self.state.position());

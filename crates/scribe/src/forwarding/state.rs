@@ -41,6 +41,12 @@ struct State {
     from: Option<u64>,
 }
 
+impl State {
+    fn next_index(&self) -> u64 {
+        self.from.or(self.after.map(|last| last.index.saturating_add(1))).unwrap_or(0)
+    }
+}
+
 /// Only one process has it at a time.
 #[derive(Debug)]
 pub(crate) struct StateFile {
@@ -63,7 +69,7 @@ impl StateFile {
     /// Another process has it, it is of another route, or it cannot be read.
     pub(crate) fn open(path: &Path, route: Route, from: Option<u64>) -> Result<Self, Error> {
         let shown = path.display();
-        if files::is_stream(path) || path.is_dir() {
+        if files::is_stream(path) || path.is_dir() || path.is_symlink() && !path.exists() {
             let rule = format!("--state must be a regular file, found `{shown}`");
             return Err(Error::input(
                 rule,
@@ -102,6 +108,11 @@ impl StateFile {
         self.state.as_ref()?.after
     }
 
+    /// The index at which forwarding continues, if the command's `--from` suggests another start.
+    pub(super) fn unexpected_start(&self, from: Option<u64>) -> Option<u64> {
+        self.state.as_ref().filter(|state| state.from != from).map(State::next_index)
+    }
+
     pub(super) fn last_accepted(&self) -> Option<Position> {
         self.state.as_ref().filter(|state| state.from.is_none())?.after
     }
@@ -129,7 +140,7 @@ impl StateFile {
     }
 }
 
-/// `None` if no event was accepted yet, and the user has corrected the prefix or `--from`.
+/// `None` if no event was accepted yet, and the command corrects the route or begins earlier.
 /// The error has the rule that the file breaks, and a hint.
 fn parse(text: &str, route: &Route, from: Option<u64>) -> Result<Option<State>, (String, String)> {
     let state = serde_json::from_str::<State>(text).ok().filter(|state| state.version == VERSION);
@@ -139,21 +150,23 @@ fn parse(text: &str, route: &Route, from: Option<u64>) -> Result<Option<State>, 
             "name a file that does not exist yet; --from INDEX says where to begin".to_owned(),
         ));
     };
-    let Route { prefix, receiver, .. } = &state.route;
-    if let Some(saved) = state.from {
-        // As after the first batch, a later start may leave `--from` out.
-        let is_same_start = *prefix == route.prefix && from.is_none_or(|from| from == saved);
-        return Ok(is_same_start.then_some(state));
+    let is_same_route = state.route == *route;
+    // A later start would skip the events that have come meanwhile.
+    if let (Some(saved), Some(from)) = (state.from, from)
+        && (from < saved || from == saved && !is_same_route)
+    {
+        return Ok(None);
     }
-    if state.route == *route {
+    if is_same_route {
         return Ok(Some(state));
     }
+    let Route { prefix, receiver, .. } = &state.route;
     let rule = if (prefix, receiver) == (&route.prefix, &route.receiver) {
         format!("is for another path or query of {receiver}")
     } else {
         format!("is for `{prefix}` to {receiver}, found `{}` to {}", route.prefix, route.receiver)
     };
-    let next = state.after.map_or(0, |last| last.index.saturating_add(1));
+    let next = state.next_index();
     Err((rule, format!("name a new state file; with --from {next}, it begins where this one ends")))
 }
 
