@@ -5,12 +5,12 @@ mod change;
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::ArchiveRecord;
-use scribe_proof::{Checkpoint, SignedCheckpoint};
+use scribe_proof::Checkpoint;
 use scribe_store::internal::ReadAhead;
 use serde::Serialize;
 
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
-use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
+use super::common::files::read_checkpoint;
 use super::common::serving::archive::{open_existing, warn_if_moved};
 use super::output::{Failure, Output, ProgressUnit, long_progress, say};
 use crate::archive::Bucket;
@@ -169,11 +169,8 @@ struct Checked {
     tiles_checked: bool,
 }
 
-fn read_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {
-    let name = path.display().to_string();
-    let signed = SignedCheckpoint::parse(&read_text(path, SMALL_FILE_LENGTH_MAX)?)
-        .map_err(|error| Failure::user(format!("`{name}` is no checkpoint: {error}")))?;
-    Ok((name, signed.checkpoint().clone()))
+fn named_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {
+    Ok((path.display().to_string(), read_checkpoint(path)?.0.checkpoint().clone()))
 }
 
 /// # Errors
@@ -190,7 +187,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Check { url, locks, checkpoint, expect_entries, settings, output } => {
             let config = settings.load()?;
             let url = named(url, &config)?;
-            let checkpoints = checkpoint.as_deref().map(read_checkpoint).transpose()?;
+            let checkpoints = checkpoint.as_deref().map(named_checkpoint).transpose()?;
             let entries = expect_entries || checkpoints.is_some();
             let demands =
                 Demands { locks, entries, checkpoints: checkpoints.into_iter().collect() };

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, expect_no_member};
 use super::common::erasure::later;
-use super::common::files::{SMALL_FILE_LENGTH_MAX, read_checkpoint_text, read_text};
+use super::common::files::{SMALL_FILE_LENGTH_MAX, read_checkpoint, read_text};
 use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say};
@@ -138,7 +138,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         config.expect_keys()?;
         let note = match never_signed {
             true => None,
-            false => Some(read_checkpoint_text(path)?),
+            false => Some(read_checkpoint(path)?.1),
         };
         let done = blocking::run(move || {
             trust_checkpoint(&options, note.as_deref().map_or(Trusted::Nothing, Trusted::Note))

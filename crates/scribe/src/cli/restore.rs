@@ -11,7 +11,7 @@ use scribe_store::internal::places;
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
-use super::common::files::read_checkpoint_text;
+use super::common::files::read_checkpoint;
 use super::common::serving::archive::{open_existing, warn_if_moved};
 use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
@@ -197,7 +197,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let has_keys = config.expect_keys().is_ok();
     let trust = arguments.trust_checkpoint.as_deref();
     let note = trust.filter(|path| *path != Path::new("archive"));
-    let note = note.map(read_checkpoint_text).transpose()?;
+    let note = note.map(read_checkpoint).transpose()?.map(|(_, text)| text);
     let signs = has_keys && trust.is_some();
     // Before the first change: the keys may be those of a node that runs.
     let key_lock = signs.then(|| DirLock::take(&RealDisk, &config.key_dir)).transpose()?;

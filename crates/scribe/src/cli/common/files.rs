@@ -95,15 +95,15 @@ pub(crate) fn parse_signed<T, E: Display>(
     })
 }
 
-/// The text of a file that must be a checkpoint. Another file is the user's mistake, and says nothing about the ledger.
-pub(crate) fn read_checkpoint_text(path: &Path) -> Result<String, Failure> {
+/// A checkpoint and its text; no signature is checked. Another file is the user's mistake, and says nothing about the ledger.
+pub(crate) fn read_checkpoint(path: &Path) -> Result<(SignedCheckpoint, String), Failure> {
     let text = read_text(path, SMALL_FILE_LENGTH_MAX)?;
-    parse_signed(&text, SignedCheckpoint::parse).map_err(|error| {
+    let signed = parse_signed(&text, SignedCheckpoint::parse).map_err(|error| {
         Failure::user(format!("`{}` is no checkpoint: {error}", path.display())).hint(
             "`scribe checkpoint` prints one. To take it from a signed result: jq -js 'map(.checkpoint // empty) | last' FILE",
         )
     })?;
-    Ok(text)
+    Ok((signed, text))
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::{read_checkpoint, read_policy};
+use super::read_policy;
 use crate::cli::args::ClientArgs;
+use crate::cli::common::files::read_checkpoint;
 use crate::cli::output::{Failure, show_time};
 
 /// Check whether a checkpoint satisfies a policy, and show who signed it
@@ -53,7 +54,7 @@ struct CosignedBy {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (_, policy) = read_policy(&arguments.policy)?;
     let signed = match &arguments.checkpoint {
-        Some(path) => read_checkpoint(path)?,
+        Some(path) => read_checkpoint(path)?.0,
         None => arguments.client.connect()?.checkpoint_for(&policy).await?,
     };
     let evaluated = policy.evaluate(&signed);

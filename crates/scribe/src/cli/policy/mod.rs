@@ -8,11 +8,9 @@ mod update;
 
 use std::path::Path;
 
-use scribe_proof::{Policy, SignedCheckpoint};
+use scribe_proof::Policy;
 
-use super::common::files::{
-    POLICY_LENGTH_MAX, SMALL_FILE_LENGTH_MAX, parse_own, parse_signed, read_text,
-};
+use super::common::files::{POLICY_LENGTH_MAX, parse_own, read_text};
 use super::output::Failure;
 
 /// Show, check and update a policy: the file that says whose signatures you require
@@ -57,12 +55,4 @@ fn read_policy(path: &Path) -> Result<(String, Policy), Failure> {
     let parse = |text: &str| Policy::parse(text).map(|policy| (text.to_owned(), policy));
     parse_own(path, &text, parse)
         .map_err(|error| Failure::user(format!("cannot read policy `{}`: {error}", path.display())))
-}
-
-/// A checkpoint from a file. No signature is checked.
-fn read_checkpoint(path: &Path) -> Result<SignedCheckpoint, Failure> {
-    let text = read_text(path, SMALL_FILE_LENGTH_MAX)?;
-    parse_signed(&text, SignedCheckpoint::parse).map_err(|error| {
-        Failure::user(format!("cannot read checkpoint `{}`: {error}", path.display()))
-    })
 }

@@ -13,8 +13,9 @@ use scribe_proof::{
 };
 use serde::Serialize;
 
-use super::{read_checkpoint, read_policy};
+use super::read_policy;
 use crate::cli::args::ClientArgs;
+use crate::cli::common::files::read_checkpoint;
 use crate::cli::common::verifying::trust::with_all_voters;
 use crate::cli::output::{Failure, say, shell_word, show_time};
 use crate::observers::monitor::proof::{Consistency, consistent};
@@ -71,7 +72,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let ledger = with_all_voters(&client).await?;
     let newest = client.checkpoint_for(&old).await?;
     if let Some(path) = &arguments.pin {
-        check_pin(&client, &read_checkpoint(path)?, &newest).await?;
+        check_pin(&client, &read_checkpoint(path)?.0, &newest).await?;
     }
     // Checked before the downloads: a server that cannot sign must not cause them.
     let is_retired = match old.evaluate(&newest) {
