@@ -110,6 +110,18 @@ fn is_recent(program: &Path, dir: &Path) -> io::Result<bool> {
     Ok(!String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).contains("means nothing"))
 }
 
+/// The steps that expect a member of the release to hold a feature up, although this release has it.
+fn steps_for_older_releases(release: &Path) -> io::Result<Vec<String>> {
+    let mut steps = Vec::new();
+    for command in ["index", "erase"] {
+        if Command::new(release).args([command, "--help"]).output()?.status.success() {
+            eprintln!("note: the release has `{command}`, so no life draws {command}-too-early");
+            steps.push(format!("{command}-too-early"));
+        }
+    }
+    Ok(steps)
+}
+
 /// Returns whether every promise was kept.
 fn run(arguments: &Arguments) -> io::Result<bool> {
     let beside = std::env::current_exe()?.with_file_name("scribe");
@@ -118,6 +130,9 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
     if release.is_none() && arguments.replay.iter().any(|plan| plan.birth.old) {
         return Err(io::Error::other("a life with +old needs --old"));
     }
+    let mut skipped = arguments.skip.clone();
+    skipped
+        .extend(release.as_deref().map(steps_for_older_releases).transpose()?.unwrap_or_default());
     let mut dir = tempfile::Builder::new().prefix("life").tempdir()?;
     let weed = arguments
         .weed
@@ -137,7 +152,7 @@ fn run(arguments: &Arguments) -> io::Result<bool> {
         dir: dir.path(),
         table: Mutex::new(Table::from_lines(&earlier.unwrap_or_default())),
         steer: arguments.table.is_some(),
-        skipped: &arguments.skip,
+        skipped: &skipped,
     };
     let (lives, ran) = live_all(&runner, arguments);
     let outcome = report(&runner, arguments, &lives).and_then(|kept| ran.map(|()| kept));
