@@ -127,8 +127,8 @@ function head({ ledger, route, refused }) {
 }
 function warnings(page) {
   return html`${link.away ? note("bad", "The node does not answer.", "This page goes on by itself when it does.")
-    : link.stale ? note("wait", "No majority of the nodes answers.",
-      "You see what this node has, which may be old. Nothing can be written until a majority is back.") : nothing}
+    : link.stale ? note("wait", "The connection is slow, or no majority of the nodes answers.",
+      "You see what this node has, which may be old. Without a majority, nothing can be written.") : nothing}
     ${page instanceof Ledger ? nothing : trust.state === "fork" ? note("bad", "This ledger contradicts itself.",
       `What it shows now does not continue what this browser saw on
       ${date(trust.record.last)}.`, html` <a href="#/ledger">See both signatures</a>`)

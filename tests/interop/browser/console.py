@@ -611,7 +611,7 @@ def without_majority(scribe, directory, page):
         for pid in cluster.pids[1:]:
             os.kill(pid, signal.SIGKILL)
         page.go("#/key/a")
-        page.shows("No majority of the nodes answers.")
+        page.shows("The connection is slow, or no majority of the nodes answers.")
         # For a moment the node still trusts its rules of access, and serves every request for a fixed version.
         while ask(port, "GET", "/v1/keys/a/receipt?index=0")[0].status == 200:
             time.sleep(0.1)
