@@ -200,12 +200,14 @@ impl Catalog {
 
     /// The newest position of each path that rotation may have turned into this file's, unless it was read to its end.
     pub(super) fn of_earlier_names(&self, file: &ListedFile) -> Vec<Number> {
-        let unclosed = |name: String| {
-            let number = *self.by_path.get(&private_hash(&*name))?;
-            let position = &self.get(number).position;
-            (position.file == name && position.state != State::Closed).then_some(number)
-        };
-        file.earlier_names().into_iter().filter_map(unclosed).collect()
+        let numbers = file.earlier_names().into_iter().filter_map(|name| self.of_path(&name));
+        numbers.filter(|number| self.get(*number).position.state != State::Closed).collect()
+    }
+
+    /// The newest position with this path.
+    pub(super) fn of_path(&self, path: &str) -> Option<Number> {
+        let number = *self.by_path.get(&private_hash(path))?;
+        (self.get(number).position.file == path).then_some(number)
     }
 
     /// The positions whose first event this process has read, and found to have this hash.

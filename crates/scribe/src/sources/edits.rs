@@ -60,6 +60,11 @@ impl Relation {
         matches!(self.kinship, Kinship::Edited | Kinship::Overlapping)
     }
 
+    /// Whether the ledger has each of a file's events.
+    pub(super) fn covers(&self, file: &SurveyedFile) -> bool {
+        self.is_shared() && self.overlap.first_unknown() > file.length().0
+    }
+
     /// Whether the common events are sent again, unless erased lines would return.
     pub(super) fn is_sent_whole(&self) -> bool {
         matches!(self.kinship, Kinship::Changed | Kinship::Unclear)

@@ -14,6 +14,7 @@
 //! preview.rs    --dry-run
 //! source.rs     what these three share: which position a file belongs to; compare.rs compares it with one
 //! edits.rs      which events a new file shares with an earlier one; walk.rs looks for them
+//! handmade.rs   files that are named after a log, but that no rotation has made
 //! catalog.rs    the positions in memory; other_sources.rs asks those of other sources
 //! survey.rs     a file's length and faults, before it is sent
 //! reading.rs    the events of a file, from any place; lines.rs and snapshot.rs are below it
@@ -32,6 +33,7 @@ mod edits;
 pub(crate) mod error;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
+mod handmade;
 pub(crate) mod ledger;
 mod lines;
 mod listing;

@@ -167,9 +167,10 @@ impl Source<'_> {
         let Some(whole) = &file.whole else { return Ok(preview) };
         preview.events = file.length().0;
         preview.unfinished_lines = u64::from(whole.has_unfinished_line);
-        let (mut known, mut similar) = (None, None);
+        let (mut known, mut similar, mut is_own) = (None, None, false);
         if let Some(number) = number {
             known = self.resume(number, &file)?;
+            is_own = known.is_some();
             plan.gaps.extend(self.gap_of_replaced(number).filter(|_| known.is_none()));
         }
         if known.is_none() && preview.events > 0 {
@@ -202,6 +203,16 @@ impl Source<'_> {
             } else {
                 None
             };
+        let is_covered = related.as_ref().is_some_and(|(_, relation)| relation.covers(&file));
+        if !is_own
+            && !is_covered
+            && from.cursor().events < preview.events
+            && let Some(log) = self.log_of_handmade(listed, known.is_some(), listing)?
+            // A run would first note that the log is cut.
+            && plan.gaps.iter().all(|gap| gap.position != log)
+        {
+            return Err(self.handmade_from(log));
+        }
         let mut shared = Overlap::default();
         if let Some((earlier_name, relation)) = related {
             relation.expect_no_erased_lines(&earlier_name)?;

@@ -476,6 +476,10 @@ impl<'a> Sender<'a> {
         } else {
             self.source.walker().relation(file, similar.map(|(number, _)| number), listing)?
         };
+        let has_new_lines = !is_new && related.as_ref().is_none_or(|it| !it.covers(file));
+        if has_new_lines && let Some(log) = self.source.log_of_handmade(listed, false, listing)? {
+            return Err(self.source.handmade_from(log));
+        }
         let name = shown(&listed.path);
         let name_of =
             |number: Number| shown(self.source.catalog.get(number).position.file.as_ref());
@@ -555,6 +559,11 @@ impl<'a> Sender<'a> {
             let wait = has_unfinished_line.then(|| file.snapshot.time_until_quiet());
             self.verdicts.set(listed, Reason::Copy { of: number, is_beside_original }, wait);
             return Ok(());
+        }
+        if file.length().1 > found.end.cursor().bytes
+            && let Some(log) = self.source.log_of_handmade(listed, true, listing)?
+        {
+            return Err(self.source.handmade_from(log));
         }
         self.source.say_if_uncompared(number, listed, found);
         let mut position = Position { file: listed.name().into_owned(), ..position.clone() };

@@ -15,7 +15,7 @@ use super::edits::Walker;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::Ledger;
 use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
-use super::position::{Gap, GapKind, Header, Number, State};
+use super::position::{Gap, GapKind, Header, Number, Position, State};
 use super::reading::{Events, Progress, is_document};
 use super::snapshot::Snapshot;
 use super::status::{Status, count_of};
@@ -434,6 +434,16 @@ impl<'a> Source<'a> {
             {
                 Ok(Identity::New(same))
             }
+            Some((number, found)) if self.ends_in_erased_end(number, &found, listing)? => {
+                Err(Error::File(FileProblem::new(
+                    ProblemKind::Unfit,
+                    format!(
+                        "it is shorter than what was sent from {}, and its last lines stand in the place of erased events, so they may be new",
+                        shown(self.catalog.get(number).position.file.as_ref())
+                    ),
+                    "if they are new, append them without --source; then remove them from the file",
+                )))
+            }
             Some((number, found)) => Ok(Identity::Known(number, found)),
             // An edited file is known by its later events, if only the first ones are erased.
             None if is_undecidable
@@ -447,6 +457,21 @@ impl<'a> Source<'a> {
             }
             None => Ok(Identity::New(similar)),
         }
+    }
+
+    /// Whether a shorter file stands in for a log, and ends among its erased last events. It is a copy, or cleaned and continued.
+    fn ends_in_erased_end(
+        &self,
+        number: Number,
+        found: &Comparison,
+        listing: &FileListing,
+    ) -> Result<bool, Error> {
+        let last = |position: &Position| position.last_index;
+        Ok(found.is_shorter
+            && found.last_erased == Some(found.end.cursor().events)
+            && !is_document(&self.format)
+            && !self.catalog.has_its_file(number, listing)
+            && self.catalog.commitments(self.ledger, &[number], last)?.is_empty())
     }
 
     /// Whether the file may be what rotation has made of an open position's file, under any name.

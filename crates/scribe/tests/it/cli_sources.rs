@@ -280,6 +280,39 @@ fn cleaned_log_with_other_changes_is_never_sent_twice() {
 }
 
 #[test]
+fn file_that_a_person_makes_from_a_log_is_held_back() {
+    let node = Served::start();
+    let logs = "(n 1 9; echo bob) >log.2; (n 11 19; echo bob) >log.1; touch -d '1 hour ago' log.?; n 21 25 >log";
+    let erase = "scribe erase --prefix s --filter bob --yes";
+    step(&node, 0, "erased", &format!("{logs}; SEND; {erase}"));
+    for (make, name) in [
+        ("grep bob log.1", "log.1.removed"),
+        ("cat log.2 log.1", "log.all"),
+        ("cat log log.1", "log.both"),
+        // As `jq -c` does, this changes each line.
+        ("sed '/bob/d; s/ //' log.1", "log.1"),
+    ] {
+        let make = format!("{make} >new; mv new {name}");
+        step(&node, 1, "no rotation has made it", &format!("{make}; SEND --dry-run"));
+        step(&node, 1, "no rotation has made it", "SEND");
+        step(&node, 0, "0 events appended", &format!("rm {name}; SEND"));
+    }
+    step(&node, 0, "3 events appended", "n 31 33 >log.3; touch -d '2 hours ago' log.3; SEND");
+    // This logger renames no file.
+    let send = "scribe append up 'up.log*' --source up";
+    step(&node, 0, "4 events appended", &format!("n 3 >up.log; {send}; n 4 7 >up.log.1; {send}"));
+}
+
+#[test]
+fn new_lines_in_the_place_of_an_erased_end_are_not_called_a_copy() {
+    let node = Served::start();
+    let erase = "scribe erase --prefix s --filter bob --yes";
+    step(&node, 0, "erased", &format!("(n 50; yes bob | head) >log; SEND; {erase}"));
+    step(&node, 3, "so they may be new", "sed -i /bob/d log; n 51 53 >>log; SEND");
+    step(&node, 0, "20 events appended", "n 54 70 >>log; SEND");
+}
+
+#[test]
 fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
     let node = Served::start();
     let run = |code: i32, words: &str, name: &str, before: &str| {

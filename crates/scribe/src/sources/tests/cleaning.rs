@@ -82,8 +82,7 @@ impl Cleaning {
 
     /// Whether the manual says that the file may be sent whole: nothing leads to its original.
     fn has_unknown_start(&self) -> bool {
-        let has_other_name = matches!(self.place, Place::OtherName | Place::Temporary);
-        has_other_name && self.has_mentions_cleaned && self.log[0] == Line::Mention
+        self.place == Place::OtherName && self.has_mentions_cleaned && self.log[0] == Line::Mention
     }
 
     /// Returns whether the file is held back.
