@@ -22,8 +22,8 @@ REFUSED = [
     "ERR_NAME_NOT_RESOLVED",
     "/interaction/",
 ]
-# Header and claims of a JWT. `eyJ` alone also occurs by chance, in a nonce or a code.
-JWT = r"eyJ[\w-]{10,}(\.|%2E)eyJ"
+# Random values, in which `eyJ` can occur by chance. None has a dot, so the claims of a JWT in their place would still show.
+RANDOM_VALUES = r"([?&](state|nonce|code|code_challenge)=|/(interaction|auth)/)[\w-]+"
 STAFF = """
 [issuers.company]
 url = "{url}"
@@ -144,7 +144,7 @@ def customer(page: Page, company: Company, work: Path) -> None:
     assert len(saved(place, "*.csv").read_text().splitlines()) == 41
     token = token_of(page)
     history = page.browser.chromium("Page.getNavigationHistory")["entries"]
-    assert re.match(JWT, token) and not any(re.search(f"{JWT}|code=", entry["url"]) for entry in history), history
+    assert all("eyJ" not in entry["url"] and "code=" not in entry["url"] for entry in history), history
 
     page.go(f"#token={token[:-8]}AAAAAAAA")
     page.shows("This link does not open the log")
@@ -172,10 +172,10 @@ def main(scribe: str, work: Path, chromium: str, chromedriver: str) -> None:
         except RuntimeError:
             print(browser.run("return location.href + '\\n' + document.body.innerText"), browser.messages("browser"))
             raise
-    leaks = [url for url in page.asked if re.search(JWT, urllib.parse.urldefrag(url).url)]
+    leaks = [url for url in page.asked if "eyJ" in re.sub(RANDOM_VALUES, "", urllib.parse.urldefrag(url).url)]
     assert not leaks, leaks
     for log in (company.node.log(), (company.directory / "app.log").read_text()):
-        assert not re.search(f"{JWT}|[?&]code=", log), log
+        assert not re.search("eyJ|[?&]code=", log), log
     print("sign-in: no request's address, no entry of the tab's history and no log has a token")
 
 
