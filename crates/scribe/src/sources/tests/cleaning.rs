@@ -30,7 +30,7 @@ enum Place {
 }
 
 #[derive(Debug)]
-struct Cleaning {
+struct CleaningCase {
     log: Vec<Line>,
     /// `None` removes the person's lines.
     mask: Option<&'static str>,
@@ -40,8 +40,8 @@ struct Cleaning {
     has_restart: bool,
 }
 
-impl Cleaning {
-    fn draw(seed: u64) -> Cleaning {
+impl CleaningCase {
+    fn draw(seed: u64) -> CleaningCase {
         let mut random = StdRng::seed_from_u64(seed);
         // Half of the shortest log still has the ten events that the manual asks for.
         let length = [60, 150, 400][random.random_range(0..3)];
@@ -56,7 +56,7 @@ impl Cleaning {
                 false => Line::Other,
             }
         };
-        Cleaning {
+        CleaningCase {
             log: (0..length).map(draw_line).collect(),
             mask: [None, None, Some("XXX"), Some("[REDACTED]")][random.random_range(0..4)],
             has_mentions_cleaned: random.random(),
@@ -136,7 +136,7 @@ impl Cleaning {
 fn cleaned_log_doubles_nothing_and_loses_no_new_line() {
     let (mut held, mut failed) = (0, Vec::new());
     for seed in seeds(200) {
-        let mut cleaning = Cleaning::draw(seed);
+        let mut cleaning = CleaningCase::draw(seed);
         if cleaning.has_unknown_start() {
             continue;
         }
