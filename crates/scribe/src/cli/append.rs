@@ -40,8 +40,8 @@ const KNOWN_FILES_SHOWN_MAX: usize = 20;
 /// until its writer ends, for at most 30 seconds, and exits with 2.
 ///
 /// Events are stored in order and byte for byte. Equal events are each a version. Blank lines are skipped. A file may be
-/// gzip, zstd or UTF-16, and of any size. After a broken connection, a lost leader, a full disk or a rate limit, the
-/// command sends again, and no event is doubled. With --proved, it verifies that the ledger has each event.
+/// gzip, zstd, xz, bzip2 or UTF-16, and of any size. After a broken connection, a lost leader, a full disk or a rate
+/// limit, the command sends again, and no event is doubled. With --proved, it verifies that the ledger has each event.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Example: see what a log and its rotated files would give, follow them, and check them

@@ -8,6 +8,7 @@
 //! ```
 
 pub(crate) mod body;
+pub(crate) mod compressed_files;
 pub(crate) mod envelope;
 mod extent;
 pub(crate) mod found;

@@ -100,13 +100,17 @@ impl<R: BufRead> Zstd<R> {
             })) => {
                 let skipped =
                     io::copy(&mut self.packed.by_ref().take(length.into()), &mut io::sink())?;
-                if skipped == u64::from(length) { Ok(()) } else { Err(damaged("it is cut off")) }
+                if skipped == u64::from(length) {
+                    Ok(())
+                } else {
+                    Err(damaged_frame("it is cut off"))
+                }
             }
             Err(FrameDecoderError::WindowSizeTooBig { requested, max }) => {
                 let rule = format!("a window of zstd has at most {max} bytes, found {requested}");
                 Err(io::Error::new(ErrorKind::FileTooLarge, rule))
             }
-            begun => begun.map_err(damaged),
+            begun => begun.map_err(damaged_frame),
         }
     }
 }
@@ -116,12 +120,12 @@ impl<R: BufRead> Read for Zstd<R> {
         while self.frame.can_collect() == 0 {
             if !self.frame.is_finished() {
                 let one = BlockDecodingStrategy::UptoBlocks(1);
-                self.frame.decode_blocks(&mut self.packed, one).map_err(damaged)?;
+                self.frame.decode_blocks(&mut self.packed, one).map_err(damaged_frame)?;
                 continue;
             }
             let given = self.frame.get_checksum_from_data();
             if given.is_some() && given != self.frame.get_calculated_checksum() {
-                return Err(damaged("its checksum differs"));
+                return Err(damaged_frame("its checksum differs"));
             }
             if self.packed.fill_buf()?.is_empty() {
                 return Ok(0);
@@ -133,9 +137,13 @@ impl<R: BufRead> Read for Zstd<R> {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("a frame of zstd cannot be read: {0}")]
-pub(super) struct DamagedFrame(String);
+#[error("{0} cannot be read: {1}")]
+pub(super) struct DamagedData(&'static str, String);
 
-fn damaged(cause: impl std::fmt::Display) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, DamagedFrame(cause.to_string()))
+pub(super) fn damaged(what: &'static str, cause: impl std::fmt::Display) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, DamagedData(what, cause.to_string()))
+}
+
+fn damaged_frame(cause: impl std::fmt::Display) -> io::Error {
+    damaged("a frame of zstd", cause)
 }

@@ -94,8 +94,8 @@ pub(crate) fn excerpt(event: &[u8]) -> String {
 /// Warns if a file that is split into lines has the name or the first line of a table.
 pub(crate) fn csv_warning(path: &Path, first_line: &[u8]) -> Option<InputWarning> {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    let name = name.trim_end_matches(".gz").trim_end_matches(".zst");
-    let has_name = name.ends_with(".csv") || name.ends_with(".tsv");
+    let name = super::compressed_files::without_ending(name.as_bytes());
+    let has_name = name.ends_with(b".csv") || name.ends_with(b".tsv");
     (!seems_json(first_line) && (has_name || is_header(first_line))).then(|| {
         InputWarning::new("the input seems to be CSV, and each of its lines is taken as one event of text")
             .hint("--csv stores each row as a JSON object, also a row of several lines; --lines says that lines are right")

@@ -4,11 +4,10 @@ use std::io::{self, BufRead, BufReader, Read};
 
 use scribe_convert::input::{Encoding, Text, without_mark};
 
-use super::packing::{DamagedFrame, Packing, Zstd, foreign, is_tar};
+use super::compressed_files::Compression;
+use super::packing::{DamagedData, Packing, foreign, is_tar};
 
 pub(crate) const BUFFER_LENGTH: usize = 1 << 16;
-/// As the program `zstd` allows by default.
-const ZSTD_WINDOW_MAX: usize = 1 << 27;
 
 /// How far the first bytes of an input are examined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,10 +36,10 @@ pub(crate) fn open(
 ) -> io::Result<OpenText> {
     let buffered = |input: Box<dyn Read>| BufReader::with_capacity(BUFFER_LENGTH, input);
     let mut input = buffered(Box::new(input));
-    let packing = Packing::of(input.fill_buf()?);
-    let is_compressed = packing.is_some();
-    if packing == Some(Packing::Zstd) {
-        input = buffered(Box::new(Zstd::new(input, ZSTD_WINDOW_MAX)));
+    let compression = Compression::of(input.fill_buf()?);
+    let is_compressed = compression.is_some();
+    if let Some(compression) = compression {
+        input = buffered(compression.reader(input));
     }
     // `Text` looks at six bytes. A shorter first line must not wait for the next one.
     let start = input.fill_buf()?;
@@ -53,7 +52,7 @@ pub(crate) fn open(
     let kind = foreign(start).filter(|_| Packing::of(start).is_none());
     let mut text = Text::open(input, encoding)?;
     if let Some(kind) = kind.filter(|_| scrutiny != Scrutiny::None) {
-        let rule = format!("the input must be text, gzip or zstd, found {kind}");
+        let rule = format!("the input must be text, gzip, zstd, xz or bzip2, found {kind}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, rule));
     }
     // A CR in a user's text must not make an event of its own.
@@ -72,5 +71,5 @@ pub(crate) fn open(
 /// Whether an input that is still being written could give this error.
 pub(crate) fn may_be_cut_off(error: &io::Error) -> bool {
     scribe_convert::input::may_be_cut_off(error)
-        || error.get_ref().is_some_and(|cause| cause.is::<DamagedFrame>())
+        || error.get_ref().is_some_and(|cause| cause.is::<DamagedData>())
 }

@@ -9,6 +9,7 @@ use super::listing::{FileId, FileListing, ListedFile, is_in_place, shown};
 use super::position::{Number, State};
 use super::reading::is_document;
 use super::source::Source;
+use crate::events::compressed_files::ENDINGS;
 
 /// Whether a name is a log's with a word after it, as `audit.log.all`. `app-error.log` is no form of `app`.
 fn adds_word(log: &str, name: &str) -> bool {
@@ -16,7 +17,7 @@ fn adds_word(log: &str, name: &str) -> bool {
     let has_extension = log.rsplit('/').next().is_some_and(|name| name.contains('.'));
     let mut words = suffix.split(|letter: char| !letter.is_alphabetic());
     (has_extension || suffix.starts_with('.'))
-        && words.any(|word| word.len() > 1 && !["gz", "zst", "log"].contains(&word))
+        && words.any(|word| word.len() > 1 && word != "log" && !ENDINGS.contains(&word))
 }
 
 impl Source<'_> {

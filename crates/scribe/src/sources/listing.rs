@@ -14,6 +14,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::error::{Error, FileProblem};
 use super::position::{Position, Stamp};
+use crate::events::compressed_files::without_ending;
 
 const SECOND_NS: i64 = 1_000_000_000;
 /// A file that is so much older than the newest one is not expected to grow.
@@ -102,7 +103,7 @@ impl ListedFile {
     /// The name of the log, and then oldest first by the usual names of rotation: `log.2`, `log.1`, `log`.
     fn name_order(&self) -> (&[u8], Reverse<Option<u32>>, &[u8]) {
         let path = self.path.as_os_str().as_bytes();
-        let unpacked = path.strip_suffix(b".gz").or(path.strip_suffix(b".zst")).unwrap_or(path);
+        let unpacked = without_ending(path);
         let digits = unpacked.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
         let (stem, number) = unpacked.split_at(unpacked.len() - digits);
         let (stem, turn) =

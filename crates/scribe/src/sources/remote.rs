@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
+use scribe_client::client::Wait;
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{
     At, EntryView, Kind, MEDIA_JSON, Operation, Principal, PutOperation, RECEIPTS_MAX,
@@ -35,6 +36,8 @@ pub(crate) struct Remote {
     /// The token is in a file, so a refused one may still be replaced.
     pub(crate) has_token_file: bool,
     pub(crate) has_reached_ledger: Cell<bool>,
+    /// What each transaction waits for.
+    pub(crate) wait: Cell<Wait>,
     pub(crate) abort: CancellationToken,
     pub(crate) status: Status,
 }
@@ -281,7 +284,8 @@ impl Ledger for Remote {
     fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error> {
         // The conditions make a repetition safe. An idempotency key would store a hash of the events.
         let send = async || {
-            self.client.transaction(self.operations(transaction)).no_idempotency_key().send().await
+            let request = self.client.transaction(self.operations(transaction));
+            request.no_idempotency_key().wait(self.wait.get()).send().await
         };
         let error = match self.ask(send) {
             Ok(appended) => {

@@ -23,6 +23,7 @@ use super::survey::{Depth, SurveyedFile};
 use super::transfer::{FileEnd, Transfer};
 use super::verdicts::{Reason, Verdicts};
 use super::walk::Overlap;
+use crate::events::compressed_files::without_ending;
 use crate::events::review::ContentCounts;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -87,6 +88,15 @@ impl<'a> Sender<'a> {
     pub(crate) fn newest_index(&self) -> Option<u64> {
         let catalog = &self.source.catalog;
         catalog.newest().map(|number| catalog.get(number).index)
+    }
+
+    /// Writes the newest position again, without events.
+    ///
+    /// # Errors
+    /// The ledger refuses, or has another version of it.
+    pub(crate) fn repeat_newest_position(&mut self) -> Result<(), Error> {
+        let Some(number) = self.source.catalog.newest() else { return Ok(()) };
+        self.set_state(number, self.source.catalog.get(number).position.state, None)
     }
 
     #[cfg(test)]
@@ -310,7 +320,8 @@ impl<'a> Sender<'a> {
         // Compression keeps a file's time. A table may have grown since the last pass, so its name counts, too.
         let is_gone = |held: &ListedFile| {
             let is_packed = |file: &ListedFile| {
-                matches!(file.name().strip_prefix(&*held.name()), Some(".gz" | ".zst"))
+                file.path != held.path
+                    && without_ending(file.name().as_bytes()) == held.name().as_bytes()
                     && file.stamp.modified_ns >= held.stamp.modified_ns
             };
             !listing.files.iter().any(|file| {

@@ -571,6 +571,53 @@ fn folders_links_and_saved_forms_give_the_same_events() {
 }
 
 #[test]
+fn logs_that_rotation_packs_with_xz_or_bzip2_are_sent_once() {
+    for (program, ending) in [("xz", "xz"), ("bzip2", "bz2")] {
+        let node = Served::start();
+        let step = |code, text, line: &str| {
+            step(&node, code, text, &line.replace("PACK", program).replace("EXT", ending));
+        };
+        step(0, "200 events", "n 200 >log; SEND");
+        // Two parts in one file. The second one is still being written.
+        let cut = "(PACK <log; n 201 300 | PACK) >whole; rm log; head -c -9 whole >log.3.EXT; SEND";
+        step(0, "0 events appended to s; 1 incomplete file waits", cut);
+        let rotated =
+            "cat whole >log.3.EXT; PACK </dev/null >log.2.EXT; n 301 400 | PACK >log.1.EXT";
+        step(0, "210 events appended to s\n", &format!("{rotated}; n 401 410 >log; SEND"));
+        step(0, "410 are there once, 0 missing, 0 differ; 0 gaps", "SEND --check");
+        assert_eq!(stored(&node.url, "s"), numbered(1..=410));
+        step(0, "3 events", "n 3 | PACK | scribe append plain");
+        let flipped =
+            "n 9999 | PACK >x; printf XXXX | dd of=x bs=1 seek=99 conv=notrunc status=none";
+        step(
+            1,
+            "cut off or damaged",
+            &format!("{flipped}; touch -d '-1 hour' x; scribe append t x --source new"),
+        );
+        assert!(stored(&node.url, "t").is_empty());
+    }
+}
+
+#[test]
+fn waiting_for_the_archive_does_not_wait_for_its_interval() {
+    let archive = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", archive.path().display());
+    let serve =
+        ["serve", "--http-addr", "127.0.0.1:0", "--archive", &url, "--archive-interval", "1h"];
+    let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &serve);
+    let waiting = "SEND --wait archived --retry-for 30s";
+    step(&node, 0, "10 events", &format!("scribe put a 1 --wait archived; n 10 >log; {waiting}"));
+    // It also waits for the events of an earlier run, and writes nothing once they are archived.
+    step(&node, 0, "0 events", &format!("n 11 20 >>log; SEND >/dev/null; {waiting}"));
+    let size = tree_size(&node.url);
+    step(&node, 0, &format!("is good: {size} entries"), &format!("scribe archive check {url}"));
+    step(&node, 0, "0 events", waiting);
+    assert_eq!(tree_size(&node.url), size);
+    step(&node, 0, "5 events", "n 21 25 >>log; gzip log; SEND");
+    step(&node, 0, "25 are there once, 0 missing, 0 differ; 0 gaps", "SEND --check");
+}
+
+#[test]
 fn refusals_name_their_cause_and_write_nothing() {
     let node = Served::start();
     step(&node, 0, "1 event", "n 1 >log; mkfifo pipe; SEND; n 2 2 >>log");
@@ -606,10 +653,7 @@ fn refusals_name_their_cause_and_write_nothing() {
             "found a value without it",
             "echo '{}' | gzip >x; scribe append s x --events-in Records --source new",
         ),
-        (
-            "found data compressed with xz",
-            r"printf '\xfd7zXZ\0\0' >x; scribe append s x --source new",
-        ),
+        ("found LZ4", r"printf '\x04\x22\x4d\x18\x64\x40\xa7' >x; scribe append s x --source new"),
         (
             "cut off or damaged",
             "n 999 | gzip | head -c 99 >x; touch -d '-1 hour' x; scribe append s x --source new",

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{HumanBytes, ProgressBar};
 use scribe_client::client::Wait;
-use scribe_client::{Client, Keys};
+use scribe_client::{Client, ErrorCode, Keys};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -81,6 +81,7 @@ pub(super) async fn run(
         retry_for: arguments.retry_for,
         has_token_file: arguments.client.trust.has_token_file(),
         has_reached_ledger: Cell::new(false),
+        wait: Cell::new(Wait::Appended),
         abort: abort.clone(),
         status: status.clone(),
     };
@@ -214,7 +215,7 @@ impl Job {
             // A closed stdout must not end a follower.
             sender.follow(&self.stop, || drop(print_summary(true)))
         } else {
-            sender.catch_up().and_then(|()| self.wait_for(wait, sender.newest_index()))
+            sender.catch_up().and_then(|()| self.wait_for(wait, &mut sender))
         };
         sent.map_err(|error| with_progress(failed(error), &remote.status.counts()))?;
         let counts = print_summary(false)?;
@@ -260,9 +261,10 @@ impl Job {
     }
 
     /// Waits until a checkpoint or the archive covers all that the source has written, also in earlier runs.
-    fn wait_for(&self, wait: Wait, newest: Option<u64>) -> Result<(), Error> {
-        let Some(newest) = newest.filter(|_| wait != Wait::Appended) else { return Ok(()) };
-        let began = Instant::now();
+    fn wait_for(&self, wait: Wait, sender: &mut Sender<'_>) -> Result<(), Error> {
+        let newest = sender.newest_index().filter(|_| wait != Wait::Appended);
+        let Some(newest) = newest else { return Ok(()) };
+        let (began, mut must_ask) = (Instant::now(), wait == Wait::Archived);
         loop {
             let ledger = self.remote.ask(async || self.remote.client.ledger().await)?;
             let size = if wait == Wait::Archived {
@@ -273,6 +275,10 @@ impl Job {
             if size > newest {
                 return Ok(());
             }
+            if std::mem::take(&mut must_ask) {
+                self.ask_for_upload(sender)?;
+                continue;
+            }
             if began.elapsed() > self.arguments.retry_limit() {
                 let text = format!(
                     "the events are appended, but --wait ends after {} entries, found {size}",
@@ -281,6 +287,17 @@ impl Job {
                 return Err(Error::Ledger(scribe_client::Error::UnexpectedAnswer(text)));
             }
             std::thread::sleep(BAR_INTERVAL);
+        }
+    }
+
+    /// Only a write that waits for the archive makes the leader upload before `archive_interval` has passed.
+    fn ask_for_upload(&self, sender: &mut Sender<'_>) -> Result<(), Error> {
+        self.remote.wait.set(Wait::Archived);
+        match sender.repeat_newest_position() {
+            // The archive is late, and a retry may have met the first attempt. The caller waits on.
+            Err(Error::Outdated) => Ok(()),
+            Err(Error::Ledger(error)) if error.code() == Some(ErrorCode::NotPublished) => Ok(()),
+            asked => asked,
         }
     }
 
