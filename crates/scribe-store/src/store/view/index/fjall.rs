@@ -14,10 +14,11 @@
 //! The database is one person's project, pinned to an exact version. Only this module uses it.
 
 mod known_keys;
+mod lengths;
 mod merge;
 pub mod options;
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -35,6 +36,7 @@ use parking_lot::RwLock;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use self::known_keys::KnownKeys;
+use self::lengths::check_lengths;
 use self::merge::{Forget, Merger, merge_all};
 use self::options::{IndexOptions, IndexPacking, damaged, index_error};
 use super::{
@@ -244,7 +246,7 @@ fn open_database(
 ) -> io::Result<Open> {
     let started = Instant::now();
     loop {
-        match check_lists(directory) {
+        match check_lengths(directory) {
             Ok(true) => {}
             // An earlier instance in this process, as below.
             Ok(false) if started.elapsed() < CLOSE_WAIT => {
@@ -270,41 +272,6 @@ fn open_database(
             }
         }
     }
-}
-
-/// Checks the list of tables of each keyspace. `Ok(false)` while another instance has the database open.
-///
-/// The database does not, and with a flipped bit it can reserve more memory than there is: the process dies.
-fn check_lists(directory: &Path) -> io::Result<bool> {
-    let lock = match File::open(directory.join("lock")) {
-        Ok(lock) => lock,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
-        Err(error) => return Err(error),
-    };
-    match lock.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::WouldBlock) => return Ok(false),
-        Err(TryLockError::Error(error)) => return Err(error),
-    }
-    for keyspace in fs::read_dir(directory.join("keyspaces"))? {
-        let keyspace = keyspace?.path();
-        let current = match fs::read(keyspace.join("current")) {
-            Ok(current) => current,
-            // A keyspace that was never finished: the database deletes it.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            Err(error) => return Err(error),
-        };
-        let (number, rest) =
-            current.split_first_chunk::<8>().ok_or_else(|| damaged("a list of tables"))?;
-        let list = keyspace.join(format!("v{}", u64::from_le_bytes(*number)));
-        let list = fs::read(&list).map_err(|_| damaged("the name of a list of tables"))?;
-        let checksum = xxhash_rust::xxh3::xxh3_128(&list).to_le_bytes();
-        // 0 is the kind of checksum.
-        if rest != [&checksum[..], &[0]].concat() {
-            return Err(damaged("a list of tables"));
-        }
-    }
-    Ok(true)
 }
 
 fn try_open(

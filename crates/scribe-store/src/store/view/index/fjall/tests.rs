@@ -43,16 +43,76 @@ fn any_flipped_bit_of_a_list_of_tables_is_an_error() {
                 let mut bad = good.clone();
                 bad[at] ^= 0x10;
                 fs::write(&file, &bad).unwrap();
-                assert!(check_lists(&path).is_err(), "{file:?} {at}");
+                assert!(check_lengths(&path).is_err(), "{file:?} {at}");
             }
             fs::write(&file, &good).unwrap();
         }
     }
-    assert!(check_lists(&path).unwrap());
+    assert!(check_lengths(&path).unwrap());
     let open = FjallIndex::open(&path, IndexOptions::default()).unwrap();
-    assert!(!check_lists(&path).unwrap(), "another instance has it open");
+    assert!(!check_lengths(&path).unwrap(), "another instance has it open");
     drop(open);
     FjallIndex::open(&path, IndexOptions::default()).unwrap();
+}
+
+/// The tables of a closed index, one of each keyspace.
+fn one_table_of_each_keyspace(path: &Path) -> [PathBuf; 3] {
+    ["0", "1", "2"].map(|keyspace| {
+        let tables = path.join("keyspaces").join(keyspace).join("tables");
+        fs::read_dir(tables).unwrap().next().unwrap().unwrap().path()
+    })
+}
+
+/// An index with one segment, which no later open changes.
+fn closed_index(path: &Path) -> Vec<IndexedSegment> {
+    ingest(&FjallIndex::open(path, IndexOptions::default()).unwrap(), 0);
+    FjallIndex::open(path, IndexOptions::default()).unwrap().segments().unwrap()
+}
+
+#[test]
+fn any_flipped_bit_of_a_tables_count_of_sections_is_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("index");
+    let segments = closed_index(&path);
+    let open = || FjallIndex::open(&path, IndexOptions::default());
+    for table in one_table_of_each_keyspace(&path) {
+        let good = fs::read(&table).unwrap();
+        let count = good.windows(4).rposition(|bytes| bytes == b"TOC!").unwrap() + 4;
+        for bit in 0..32 {
+            let mut bad = good.clone();
+            bad[count + bit / 8] ^= 1 << (bit % 8);
+            fs::write(&table, &bad).unwrap();
+            let error = open().unwrap_err();
+            // Where the system grants any reservation, only the message shows that none was asked for.
+            assert!(bit < 8 || error.to_string().contains("sections"), "{table:?} {bit}: {error}");
+        }
+        fs::write(&table, &good).unwrap();
+    }
+    assert_eq!(open().unwrap().segments().unwrap(), segments);
+}
+
+#[test]
+fn table_that_a_crash_left_unfinished_is_no_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("index");
+    let segments = closed_index(&path);
+    let [_, table, _] = one_table_of_each_keyspace(&path);
+    let whole = fs::read(&table).unwrap();
+    for length in 0..=whole.len() {
+        let (written, lost) = (&whole[..length], &whole[length..]);
+        // A power cut can lose the end of a file, or keep the end and lose what is before it.
+        let forms = [
+            written.to_vec(),
+            [written, &vec![0; lost.len()]].concat(),
+            [&vec![0; length], lost].concat(),
+        ];
+        for (form, bytes) in forms.iter().enumerate() {
+            let number = 1_000 + 3 * length + form;
+            fs::write(table.with_file_name(number.to_string()), bytes).unwrap();
+        }
+    }
+    let index = FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    assert_eq!(index.segments().unwrap(), segments);
 }
 
 fn ingest(index: &FjallIndex, number: u32) {
