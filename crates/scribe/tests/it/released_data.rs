@@ -2,6 +2,7 @@
 
 mod from_level_4;
 mod from_level_6;
+mod from_level_7;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,6 +28,10 @@ use self::from_level_4::{
 };
 use self::from_level_6::{
     due_sweep, packed_archive, packed_directory, restored_before_first_start, row_histories,
+};
+use self::from_level_7::{
+    floors, forwarder, moved_rows, paused_retention, scrub_copy_and_gaps, sign_in,
+    signed_results_and_order, sources,
 };
 use crate::processes::{command, ok};
 use crate::support::{Connection, TestServer, request};
@@ -57,6 +62,12 @@ releases! {
         directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
         packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories
+    ],
+    r0a537a7f = "0a537a7f": [
+        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
+        field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
+        packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
+        sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows
     ],
 }
 

@@ -24,6 +24,7 @@ const UNSTABLE: &[&str] = &[
     "indexed_size",
     "proves",
     "request_id",
+    "sentences",
     "summary",
     "title",
     "tree_size",

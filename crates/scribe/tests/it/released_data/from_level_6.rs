@@ -49,7 +49,7 @@ fn count_sweeps(response: &Value) -> usize {
 }
 
 /// Runs each command of the file `outputs`, and compares its JSON lines with those of the release.
-fn compare_outputs(ledger: &Opened, home: &Path) {
+pub fn compare_outputs(ledger: &Opened, home: &Path) {
     for (line, released) in stored::<BTreeMap<String, Value>>(home, "outputs") {
         let printed = ledger.run(&line);
         let today = printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
