@@ -19,3 +19,7 @@ mod r5683db7 {
 mod r9840f157 {
     include!("../../../tests/releases/rust/9840f157.rs");
 }
+
+mod r0a537a7f {
+    include!("../../../tests/releases/rust/0a537a7f.rs");
+}
