@@ -1,19 +1,19 @@
 //! Starts and stops the real binary for the integration tests, the lifecycle test and torture. It judges nothing.
 
 pub mod jwt;
+mod ports;
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 pub use rustix::process::Signal;
 use rustix::process::{Pid, kill_process};
+
+pub use self::ports::lasting_address;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -26,19 +26,6 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
         command.env_remove(name);
     }
     command
-}
-
-/// A free address that stays free while its node is down. The system could give a port of its own choice to an outgoing
-/// connection meanwhile, so this one is below that range. The Python rig has the ports below 20,000.
-pub fn lasting_address() -> String {
-    static NEXT: LazyLock<AtomicU16> =
-        LazyLock::new(|| AtomicU16::new(rand::random_range(20_000..29_000)));
-    loop {
-        let address = format!("127.0.0.1:{}", NEXT.fetch_add(1, Ordering::Relaxed));
-        if TcpListener::bind(&address).is_ok() {
-            return address;
-        }
-    }
 }
 
 /// One node through all its starts, with one log file. The process is killed when this is dropped.
