@@ -1,14 +1,18 @@
 //! Files that a person has made from a log: an extract, joined logs, or a rotated log that `jq` has rewritten.
 //!
 //! Their bytes may match no event, and they may have erased lines. So names and times decide: rotation makes a file of
-//! older lines, and gives it a number or a date.
+//! older lines, and gives it a number or a date. Files that are written within one tick of the clock have equal times,
+//! which do not tell which file is older. The events decide in that case.
+
+use std::cmp::Ordering;
 
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{History, Order};
-use super::listing::{FileId, FileListing, ListedFile, is_in_place, shown};
+use super::listing::{FileId, FileListing, is_in_place, shown};
 use super::position::{Number, State};
 use super::reading::is_document;
 use super::source::Source;
+use super::survey::SurveyedFile;
 use crate::events::compressed_files::ENDINGS;
 
 /// Whether a name is a log's with a word after it, as `audit.log.all`. `app-error.log` is no form of `app`.
@@ -26,13 +30,14 @@ impl Source<'_> {
     /// `is_known` says that the file begins with the events of a position, as a rotated file from a backup does.
     pub(super) fn log_of_handmade(
         &self,
-        file: &ListedFile,
+        surveyed: &SurveyedFile,
         is_known: bool,
         listing: &FileListing,
     ) -> Result<Option<Number>, Error> {
         if is_document(&self.format) {
             return Ok(None);
         }
+        let file = &surveyed.snapshot.file;
         for log in file.earlier_names() {
             let is_followed = |number: &Number| {
                 *number <= listing.earlier_positions && self.catalog.has_its_file(*number, listing)
@@ -50,16 +55,30 @@ impl Source<'_> {
                 earlier().any(|old| old.file.starts_with(&log) && old.stamp.modified_ns <= began_ns)
             };
             // A process may still write to a file that was rotated unseen.
-            let is_fresh = file.stamp.born_ns.is_none_or(|born| born > began_ns)
-                || earlier().any(|old| FileId::of(old) == file.id());
-            if file.stamp.modified_ns > began_ns
-                && is_fresh
-                && (has_word || is_renamed_by_rotation())
-            {
+            let is_rewritten = earlier().any(|old| FileId::of(old) == file.id());
+            let born_ns = file.stamp.born_ns.filter(|_| !is_rewritten).unwrap_or(i64::MAX);
+            let is_handmade = match born_ns.min(file.stamp.modified_ns).cmp(&began_ns) {
+                Ordering::Less => false,
+                // Rotation explains a numbered file that ends in the tick in which the log begins.
+                Ordering::Equal => has_word && self.may_repeat_events_of(&log, surveyed)?,
+                Ordering::Greater => has_word || is_renamed_by_rotation(),
+            };
+            if is_handmade {
                 return Ok(Some(number));
             }
         }
         Ok(None)
+    }
+
+    /// Whether the file contains an event of this log or its rotated files, or an erasure makes that impossible to tell.
+    fn may_repeat_events_of(&self, log: &str, file: &SurveyedFile) -> Result<bool, Error> {
+        for (number, _) in self.catalog.all().filter(|(_, it)| it.position.file.starts_with(log)) {
+            let overlap = self.walker().overlap(number, file, true)?;
+            if overlap.equal > 0 || overlap.has_erased {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The refusal of a file for which [`Source::log_of_handmade`] has found this position.

@@ -35,12 +35,15 @@ pub(super) fn nanoseconds(time: SystemTime) -> i64 {
 
 impl Stamp {
     pub(super) fn of(about: &Metadata) -> Stamp {
-        Stamp {
+        let stamp = Stamp {
             inode: about.ino(),
             born_ns: about.created().ok().map(nanoseconds).filter(|born| *born > 0),
             modified_ns: about.modified().map_or(0, nanoseconds),
             size: about.len(),
-        }
+        };
+        #[cfg(test)]
+        let stamp = super::tests::directory::with_drawn_identity(stamp);
+        stamp
     }
 
     /// Archives and some file systems keep only whole seconds.
@@ -340,9 +343,9 @@ impl Walk {
             entry.depth() == 0 || !entry.file_name().as_bytes().starts_with(b".")
         };
         let mut exists = false;
-        for entry in
-            walkdir::WalkDir::new(&root).follow_links(true).into_iter().filter_entry(is_visible)
-        {
+        // The walk is sorted because its order decides which name a file with several links gets.
+        let walk = walkdir::WalkDir::new(&root).follow_links(true).sort_by_file_name();
+        for entry in walk.into_iter().filter_entry(is_visible) {
             exists |= match entry.and_then(|entry| Ok((entry.metadata()?, entry))) {
                 Ok((about, entry)) => {
                     if about.is_file() {

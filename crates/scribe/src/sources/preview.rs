@@ -207,7 +207,7 @@ impl Source<'_> {
         if !is_own
             && !is_covered
             && from.cursor().events < preview.events
-            && let Some(log) = self.log_of_handmade(listed, known.is_some(), listing)?
+            && let Some(log) = self.log_of_handmade(&file, known.is_some(), listing)?
             // A run would first note that the log is cut.
             && plan.gaps.iter().all(|gap| gap.position != log)
         {

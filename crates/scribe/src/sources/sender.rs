@@ -48,6 +48,8 @@ pub(crate) struct Sender<'a> {
     sent: HashSet<FileId>,
     /// The files without a position that the last whole pass has held back.
     held: Vec<ListedFile>,
+    /// All files of that pass, if it held any back.
+    listed_with_held: HashSet<FileId>,
     /// When each table was first seen that is still being written.
     new_tables: HashMap<FileId, Instant>,
     contents: ContentCounts,
@@ -78,6 +80,7 @@ impl<'a> Sender<'a> {
             restarts: HashMap::new(),
             sent: HashSet::new(),
             held: Vec::new(),
+            listed_with_held: HashSet::new(),
             new_tables: HashMap::new(),
             contents: ContentCounts::default(),
             later_bytes: 0,
@@ -324,9 +327,16 @@ impl<'a> Sender<'a> {
                     && without_ending(file.name().as_bytes()) == held.name().as_bytes()
                     && file.stamp.modified_ns >= held.stamp.modified_ns
             };
-            !listing.files.iter().any(|file| {
-                file.id() == held.id() || file.stamp.has_time_of(&held.stamp) || is_packed(file)
-            })
+            // Unrelated files can have equal times. A file that was already there counts only if it can be a copy.
+            let is_moved = |file: &ListedFile| {
+                file.stamp.has_time_of(&held.stamp)
+                    && (file.stamp.size == held.stamp.size
+                        || !self.listed_with_held.contains(&file.id()))
+            };
+            !listing
+                .files
+                .iter()
+                .any(|file| file.id() == held.id() || is_moved(file) || is_packed(file))
         };
         while let Some(place) = self.held.iter().position(is_gone) {
             let held = self.held.swap_remove(place);
@@ -356,6 +366,10 @@ impl<'a> Sender<'a> {
             has_unsent_events && self.source.catalog.of_file(file).is_none()
         };
         self.held = listing.files.iter().filter(is_held).cloned().collect();
+        self.listed_with_held.clear();
+        if !self.held.is_empty() {
+            self.listed_with_held.extend(listing.files.iter().map(ListedFile::id));
+        }
         Ok(())
     }
 
@@ -488,7 +502,7 @@ impl<'a> Sender<'a> {
             self.source.walker().relation(file, similar.map(|(number, _)| number), listing)?
         };
         let has_new_lines = !is_new && related.as_ref().is_none_or(|it| !it.covers(file));
-        if has_new_lines && let Some(log) = self.source.log_of_handmade(listed, false, listing)? {
+        if has_new_lines && let Some(log) = self.source.log_of_handmade(file, false, listing)? {
             return Err(self.source.handmade_from(log));
         }
         let name = shown(&listed.path);
@@ -572,7 +586,7 @@ impl<'a> Sender<'a> {
             return Ok(());
         }
         if file.length().1 > found.end.cursor().bytes
-            && let Some(log) = self.source.log_of_handmade(listed, true, listing)?
+            && let Some(log) = self.source.log_of_handmade(file, true, listing)?
         {
             return Err(self.source.handmade_from(log));
         }

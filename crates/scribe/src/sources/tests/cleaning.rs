@@ -9,8 +9,9 @@ use std::fs;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use super::directory::SeededDirectory;
 use super::memory::MemoryLedger;
-use super::{append, lines, seeds, sender};
+use super::{lines, seeds, sender};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Line {
@@ -86,10 +87,10 @@ impl CleaningCase {
     }
 
     /// Returns whether the file is held back.
-    fn run(&self) -> Result<bool, String> {
-        let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    fn run(&self, mut folder: SeededDirectory) -> Result<bool, String> {
+        let ledger = MemoryLedger::default();
         let [log, other] = ["audit.log", "audit.log.tmp"].map(|name| folder.path().join(name));
-        append(&log, &self.text(false).concat());
+        folder.append(&log, self.text(false).concat().as_bytes());
         let mut running = sender(&ledger, folder.path());
         running.catch_up().unwrap();
         ledger.erase(|event| event.contains("Erased"));
@@ -100,19 +101,23 @@ impl CleaningCase {
         cleaned.push(lines(0..self.new_lines));
         let (head, rest) = cleaned.split_at(cleaned.len() / 2);
         for part in [head, rest] {
-            append(&other, &part.concat());
+            folder.append(&other, part.concat().as_bytes());
             if self.place == Place::Temporary {
                 running.catch_up().unwrap();
             }
         }
         match self.place {
             Place::SameInode => {
-                fs::write(&log, cleaned.concat()).and_then(|()| fs::remove_file(&other))
+                folder.truncate(&log);
+                folder.append(&log, cleaned.concat().as_bytes());
+                folder.remove(&other);
             }
-            Place::SameName | Place::Temporary => fs::rename(&other, &log),
-            Place::OtherName => fs::remove_file(&log),
+            Place::SameName | Place::Temporary => {
+                folder.remove(&log);
+                fs::rename(&other, &log).unwrap();
+            }
+            Place::OtherName => folder.remove(&log),
         }
-        .unwrap();
         running.catch_up().unwrap();
         let (events, is_held) = (ledger.events(), running.held_files() > 0);
         let mut seen = HashSet::new();
@@ -140,16 +145,18 @@ fn cleaned_log_doubles_nothing_and_loses_no_new_line() {
         if cleaning.has_unknown_start() {
             continue;
         }
-        let outcome = cleaning.run();
+        let folder = SeededDirectory::new(seed);
+        let file_system = folder.file_system;
+        let outcome = cleaning.run(folder);
         held += u32::from(outcome == Ok(true));
         let is_plain = cleaning.mask.is_none() && !cleaning.has_mentions_cleaned;
         let fault =
             outcome.map_or_else(Some, |is_held| (is_held && is_plain).then(|| "held".into()));
         let length = cleaning.log.len();
         cleaning.log.drain(2..length - 2);
-        failed.extend(
-            fault.map(|fault| format!("seed {seed}: {fault}; {length} lines, {cleaning:?}")),
-        );
+        failed.extend(fault.map(|fault| {
+            format!("seed {seed}: {fault}; {length} lines, {cleaning:?}, {file_system:?}")
+        }));
     }
     println!("{held} files are held back");
     assert!(failed.is_empty(), "{}", failed.join("\n"));

@@ -2,8 +2,10 @@
 //! `tests/it/cli_sources.rs` and `tests/interop/sources` have real nodes.
 
 mod cleaning;
+pub(super) mod directory;
 mod memory;
 mod seeded;
+mod ties;
 
 use std::fs::{self, File};
 use std::io::Write as _;

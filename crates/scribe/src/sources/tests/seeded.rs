@@ -11,15 +11,18 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
 
 use flate2::write::GzEncoder;
 use rand::rngs::StdRng;
+use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
+use scribe_scale::scaled;
 
+use super::directory::SeededDirectory;
 use super::memory::MemoryLedger;
 use super::{seeds, sender, source};
 use crate::sources::error::Error;
+use crate::sources::position::GapKind;
 
 const BANNER: &str = "=== log opened ===";
 const STEPS: usize = 60;
@@ -58,7 +61,7 @@ struct Generation {
 
 struct World {
     random: StdRng,
-    folder: tempfile::TempDir,
+    folder: SeededDirectory,
     mode: Mode,
     has_banner: bool,
     /// Without O_APPEND, a truncation leaves a hole.
@@ -70,16 +73,14 @@ struct World {
     /// The generation of `audit.log.1`, `audit.log.2` and so on.
     rotated: VecDeque<usize>,
     steps: VecDeque<Step>,
-    clock: SystemTime,
-    /// Files that were removed in the tick of their birth. No real inode is used again so soon.
-    kept_open: Vec<File>,
     story: Vec<String>,
 }
 
 impl World {
     fn new(seed: u64) -> World {
         let mut random = StdRng::seed_from_u64(seed);
-        let folder = tempfile::tempdir().unwrap();
+        let mut folder = SeededDirectory::new(seed);
+        folder.append(&folder.path().join("audit.log"), b"");
         let appends = random.random_bool(0.7);
         World {
             mode: [Mode::Harmless, Mode::Rename, Mode::CopyTruncate][random.random_range(0..3)],
@@ -98,8 +99,6 @@ impl World {
             generations: vec![Generation::default()],
             rotated: VecDeque::new(),
             steps: VecDeque::new(),
-            clock: SystemTime::now() - Duration::from_secs(60),
-            kept_open: Vec::new(),
             story: Vec::new(),
         }
     }
@@ -108,15 +107,10 @@ impl World {
         self.folder.path().join(format!("audit.log{end}"))
     }
 
-    fn touch(&mut self, file: &File) {
-        self.clock += Duration::from_millis(1);
-        file.set_modified(self.clock).unwrap();
-    }
-
     fn put(&mut self, text: &str) {
         if !text.is_empty() {
             self.writer.write_all(text.as_bytes()).unwrap();
-            self.touch(&self.writer.try_clone().unwrap());
+            self.folder.touch(&self.writer);
         }
     }
 
@@ -154,15 +148,6 @@ impl World {
         self.put(&text);
     }
 
-    fn remove(&mut self, path: PathBuf) {
-        let Ok(file) = File::open(&path) else { return };
-        let age = file.metadata().unwrap().created().ok().and_then(|born| born.elapsed().ok());
-        if age.is_none_or(|age| age < Duration::from_millis(50)) {
-            self.kept_open.push(file);
-        }
-        fs::remove_file(path).unwrap();
-    }
-
     fn reopen(&mut self) {
         self.finish_line();
         self.writer = File::options()
@@ -176,8 +161,7 @@ impl World {
 
     fn truncate(&mut self) {
         self.finish_line();
-        self.writer.set_len(0).unwrap();
-        self.touch(&self.writer.try_clone().unwrap());
+        self.folder.truncate(&self.path(""));
         self.generations.push(Generation::default());
     }
 
@@ -210,22 +194,20 @@ impl World {
                 fs::rename(self.path(""), self.path(".1")).unwrap();
                 self.rotated.push_front(self.generations.len() - 1);
             }
-            Step::Create => drop(File::create(self.path("")).unwrap()),
+            Step::Create => drop(self.folder.append(&self.path(""), b"")),
             Step::Reopen => self.reopen(),
             Step::CopyHalf | Step::CopyRest => self.copy(matches!(step, Step::CopyRest)),
             Step::Truncate => self.truncate(),
             Step::CompressHalf(turn) => self.compress(turn, false),
             Step::CompressRest(turn) => self.compress(turn, true),
-            Step::RemovePlain(turn) => self.remove(self.path(format_args!(".{turn}"))),
+            Step::RemovePlain(turn) => self.folder.remove(&self.path(format_args!(".{turn}"))),
         }
     }
 
     /// Appends what the file lacks of these bytes.
     fn extend(&mut self, path: PathBuf, bytes: &[u8]) -> File {
-        let mut file = File::options().append(true).create(true).open(path).unwrap();
-        file.write_all(&bytes[file.metadata().unwrap().len() as usize..]).unwrap();
-        self.touch(&file);
-        file
+        let length = path.metadata().map_or(0, |about| about.len() as usize);
+        self.folder.append(&path, &bytes[length..])
     }
 
     fn copy(&mut self, is_whole: bool) {
@@ -270,7 +252,7 @@ impl World {
             self.generations[oldest].is_destroyed = true;
             [".gz", ""]
                 .into_iter()
-                .for_each(|end| self.remove(self.path(format_args!(".{turn}{end}"))));
+                .for_each(|end| self.folder.remove(&self.path(format_args!(".{turn}{end}"))));
             return;
         }
         self.generations.last_mut().unwrap().is_destroyed = true;
@@ -278,7 +260,8 @@ impl World {
             return self.truncate();
         }
         self.finish_line();
-        self.remove(self.path(""));
+        self.folder.remove(&self.path(""));
+        self.folder.append(&self.path(""), b"");
         self.reopen();
     }
 
@@ -288,12 +271,14 @@ impl World {
             return;
         }
         self.story.push("another machine".to_owned());
-        let paths: Vec<_> =
+        let mut paths: Vec<_> =
             fs::read_dir(self.folder.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
+        paths.sort();
+        paths.shuffle(&mut self.random);
         for path in paths {
             let (bytes, time) =
                 (fs::read(&path).unwrap(), path.metadata().unwrap().modified().unwrap());
-            self.remove(path.clone());
+            self.folder.remove(&path);
             self.extend(path, &bytes).set_modified(time).unwrap();
         }
         self.writer = File::options().append(true).open(self.path("")).unwrap();
@@ -381,8 +366,8 @@ fn run(seed: u64) -> Result<(u64, u64), Vec<String>> {
         .iter()
         .cloned()
         .chain(positions)
-        .chain([format!("{:?}", world.mode)])
         .chain(violations)
+        .chain([format!("{:?}, {:?}", world.mode, world.folder.file_system)])
         .collect())
 }
 
@@ -409,7 +394,9 @@ fn judge(world: &World, ledger: &MemoryLedger) -> (Vec<String>, u64) {
     let (stored, gaps, versions) =
         (BTreeSet::from_iter(numbers), ledger.gaps(), ledger.positions());
     if world.mode == Mode::Harmless {
-        violations.extend(gaps.iter().map(|gap| format!("a false alarm: {gap}")));
+        let may_seem_cut = world.folder.file_system.repeats_identities();
+        let false_alarms = gaps.iter().filter(|gap| !(may_seem_cut && gap.kind == GapKind::Cut));
+        violations.extend(false_alarms.map(|gap| format!("a false alarm: {gap}")));
     }
     let first_lines: BTreeMap<u64, usize> = versions
         .iter()
@@ -441,7 +428,7 @@ fn judge(world: &World, ledger: &MemoryLedger) -> (Vec<String>, u64) {
 
 #[test]
 fn each_line_is_there_once_and_in_order_or_after_a_recorded_gap() {
-    let seeds = seeds(12);
+    let seeds = seeds(scaled(6, 60));
     let count = seeds.end - seeds.start;
     let (mut lines, mut in_gaps, mut failed) = (0, 0, Vec::new());
     for seed in seeds {
