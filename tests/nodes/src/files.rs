@@ -71,3 +71,19 @@ pub fn contents(directory: &Path) -> Vec<(String, scribe_proof::Hash)> {
     };
     files(directory).into_iter().map(with_hash).collect()
 }
+
+/// Deletes a file and creates it again with a later creation time. ext4 usually gives the new file the same inode.
+pub fn recreate(path: &Path) {
+    let created = || path.metadata().unwrap().created().ok();
+    let bytes = std::fs::read(path).unwrap();
+    let first = created();
+    // Without creation times only the inode distinguishes the files, so the old one is kept in use.
+    let _old = first.is_none().then(|| std::fs::File::open(path).unwrap());
+    loop {
+        std::fs::remove_file(path).unwrap();
+        std::fs::write(path, &bytes).unwrap();
+        if first.is_none() || created() != first {
+            return;
+        }
+    }
+}

@@ -9,6 +9,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
+use std::time::SystemTime;
 
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, openat, statat};
 
@@ -26,9 +27,12 @@ fn foreign(dir: &Path) -> Option<(File, Metadata)> {
     Some((dir, owner))
 }
 
+/// Device, inode and creation time. The time distinguishes a new file from a deleted one whose inode it reuses.
+type FileId = (u64, u64, Option<SystemTime>);
+
 /// Names a file, whatever its path: the user may rename it.
-fn id_of(file: &File) -> Option<(u64, u64)> {
-    file.metadata().ok().map(|found| (found.dev(), found.ino()))
+fn id_of(file: &File) -> Option<FileId> {
+    file.metadata().ok().map(|found| (found.dev(), found.ino(), found.created().ok()))
 }
 
 fn give(file: &File, path: &Path, owner: &Metadata) {
@@ -51,7 +55,7 @@ pub struct Visit {
     dir: File,
     owner: Metadata,
     /// What was root's before stays root's.
-    before: BTreeSet<(u64, u64)>,
+    before: BTreeSet<FileId>,
 }
 
 impl Visit {

@@ -100,13 +100,16 @@ async fn root_leaves_no_files_of_its_own_in_another_users_directories() {
 
     // What was root's before stays so, and so does all that a link leads to.
     fs::write(home.join("data/notes"), "").unwrap();
+    fs::write(home.join("data/replaced"), "").unwrap();
     fs::create_dir(home.join("outside")).unwrap();
     node.start(&[]);
     ready(&node.url()).await;
+    crate::files::recreate(&home.join("data/replaced"));
     fs::write(home.join("outside/file"), "").unwrap();
     symlink(home.join("outside"), home.join("data/soft")).unwrap();
     fs::hard_link(home.join("outside/file"), home.join("data/hard")).unwrap();
     node.terminate().await;
+    assert_eq!(home.join("data/replaced").metadata().unwrap().uid(), OTHER);
     for name in ["data/notes", "outside", "outside/file", "backup"] {
         assert_eq!(home.join(name).metadata().unwrap().uid(), 0, "{name}");
     }

@@ -209,9 +209,9 @@ impl Inputs {
             false => File::open(path)?,
         };
         let now = file.metadata()?;
-        if before.as_ref().is_some_and(|was| {
-            (was.dev(), was.ino()) != (now.dev(), now.ino()) || was.len() > now.len()
-        }) {
+        // A new file can get the inode of a deleted one, so the creation time is compared as well.
+        let id = |about: &Metadata| (about.dev(), about.ino(), about.created().ok());
+        if before.as_ref().is_some_and(|was| id(was) != id(&now) || was.len() > now.len()) {
             let rule = "it was replaced or cut since the command began, as by a rotation of logs";
             return Err(io::Error::other(rule));
         }
@@ -227,4 +227,21 @@ impl Inputs {
 
 fn is_stdin(path: &Path) -> bool {
     path.as_os_str() == "-"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn file_that_is_replaced_after_its_check_is_rejected_although_its_inode_is_reused() {
+        let folder = tempfile::tempdir().unwrap();
+        let paths = [folder.path().join("log")];
+        std::fs::write(&paths[0], "old\n").unwrap();
+        let inputs = Inputs::new(&paths, InputFormat::default(), Stop::new()).unwrap();
+        assert!(inputs.open(&inputs.files[0], &ProgressBar::hidden()).is_ok());
+        scribe_nodes::files::recreate(&paths[0]);
+        let error = inputs.open(&inputs.files[0], &ProgressBar::hidden()).err().unwrap();
+        assert!(error.to_string().contains("replaced or cut"), "{error}");
+    }
 }
