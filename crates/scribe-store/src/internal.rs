@@ -33,7 +33,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use scribe_proof::erasure::Keys;
-use scribe_proof::index::LeafIndex;
+use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::store::Store;
@@ -220,4 +220,14 @@ pub fn is_unfinished_restore(data_dir: &std::path::Path) -> bool {
 /// Whether the data directory was removed, emptied or moved. Open files would still take writes, which no restart finds.
 pub fn is_directory_gone(store: &crate::store::Store) -> bool {
     store.log().is_directory_gone()
+}
+
+/// Whether an erasure can have removed the idempotency key of a put of `key` that was appended at tree size `since` or later.
+pub fn may_have_forgotten(
+    store: &Store,
+    key: &[u8],
+    fingerprint: &[u8; 16],
+    since: TreeSize,
+) -> io::Result<bool> {
+    store.may_have_forgotten(key, fingerprint, since)
 }

@@ -28,7 +28,7 @@ use crate::ledger::system::parse_node_key;
 use crate::limits;
 use crate::sequencer::UnitAppended;
 use crate::sequencer::error::AppendError;
-use crate::sequencer::job::{ForwardAnswer, ForwardRequest, Job, OutcomeMessage};
+use crate::sequencer::job::{Attempt, ForwardAnswer, ForwardRequest, Job, OutcomeMessage};
 use crate::sequencer::order::Order;
 
 /// A leader does not wait for a slow voter. Without a limit, its tree heads would fill the lane that heartbeats need.
@@ -230,8 +230,8 @@ async fn forward(node: &Node, sender: NodeId, body: Bytes) -> Result<Response, R
         .into_iter()
         .chain(request.more)
         .map(|message| {
-            let job = message.job(sender)?;
-            may_forward(sender, &job).map(|()| job)
+            let attempt = Attempt::from_message(message, sender)?;
+            may_forward(sender, &attempt.job).map(|()| attempt)
         })
         .collect::<Result<Vec<_>, MalformedMessage>>()
         .map_err(|error| malformed(&error))?;

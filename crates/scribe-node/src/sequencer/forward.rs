@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::UnitOutcome;
 use super::error::AppendError;
-use super::job::{ForwardAnswer, ForwardRequest, JOBS_MAX, Job, JobMessage, OutcomeMessage};
+use super::job::{Attempt, ForwardAnswer, ForwardRequest, JOBS_MAX, OutcomeMessage};
 use super::order::{Order, stopped};
 use crate::cluster::messages::{code, kind};
 use crate::cluster::peer::{CallError, LONG_FORWARD_LENGTH, Lane, Wait};
@@ -64,13 +64,13 @@ impl LeaderClock {
 
 struct Item {
     leader: NodeId,
-    job: Job,
+    attempt: Attempt,
     reply: oneshot::Sender<UnitOutcome>,
 }
 
 impl Item {
     fn is_long(&self) -> bool {
-        self.job.byte_length() >= LONG_FORWARD_LENGTH
+        self.attempt.job.byte_length() >= LONG_FORWARD_LENGTH
     }
 }
 
@@ -142,7 +142,8 @@ impl Forwarder {
                         None => return,
                     }
                 }
-                let mut bytes: usize = taken.iter().map(|item| item.job.byte_length()).sum();
+                let mut bytes: usize =
+                    taken.iter().map(|item| item.attempt.job.byte_length()).sum();
                 // Waiting jobs share a message, without a timer: while one message travels, the next one fills.
                 while taken.len() < limits::FORWARD_JOBS_MAX && bytes < limits::FRAME_BYTES_TARGET {
                     let Ok(item) = receiver.try_recv() else { break };
@@ -150,7 +151,7 @@ impl Forwarder {
                         left_over = Some(item);
                         break;
                     }
-                    bytes += item.job.byte_length();
+                    bytes += item.attempt.job.byte_length();
                     taken.push(item);
                 }
                 let batch = std::mem::take(&mut taken);
@@ -202,14 +203,14 @@ impl Forwarder {
     pub(crate) async fn append_all(
         &self,
         leader: NodeId,
-        jobs: Vec<Job>,
+        jobs: Vec<Attempt>,
         order: Order,
     ) -> Vec<UnitOutcome> {
         let mut outcomes = Vec::with_capacity(jobs.len());
         let mut batch = Vec::with_capacity(jobs.len());
-        for job in jobs {
+        for attempt in jobs {
             let (reply, outcome) = oneshot::channel();
-            batch.push(Item { leader, job, reply });
+            batch.push(Item { leader, attempt, reply });
             outcomes.push(outcome);
         }
         self.link.send(batch, order).await;
@@ -220,9 +221,9 @@ impl Forwarder {
         results
     }
 
-    pub(crate) async fn append(&self, leader: NodeId, job: Job) -> UnitOutcome {
+    pub(crate) async fn append(&self, leader: NodeId, attempt: Attempt) -> UnitOutcome {
         let (reply, outcome) = oneshot::channel();
-        let item = Item { leader, job, reply };
+        let item = Item { leader, attempt, reply };
         if self.sender.try_send(item).is_err() {
             return Err(AppendError::Overloaded { retry_after_ms: 50 });
         }
@@ -250,7 +251,7 @@ impl Link {
 
     /// Responds to each item. A further message leaves when the one before it is answered.
     async fn send(&self, mut batch: Vec<Item>, order: Order) {
-        let bytes: usize = batch.iter().map(|item| item.job.byte_length()).sum();
+        let bytes: usize = batch.iter().map(|item| item.attempt.job.byte_length()).sum();
         let mut lifetime_ms = LIFETIME_MS + bytes as u64 / SLOW_LINK_BYTES_PER_MS;
         loop {
             batch.retain(|item| !item.reply.is_closed());
@@ -284,12 +285,12 @@ impl Link {
         let most = if self.is_older.load(Ordering::Relaxed) { for_older } else { JOBS_MAX };
         let (mut jobs, mut bytes) = (Vec::with_capacity(batch.len().min(most)), 0);
         for item in batch.iter().take(most) {
-            match JobMessage::new(&item.job) {
+            match item.attempt.to_message() {
                 Ok(message) if bytes < MESSAGE_BYTES => jobs.push(message),
                 Err(error) if jobs.is_empty() => return Err(error),
                 _ => break,
             }
-            bytes += item.job.byte_length();
+            bytes += item.attempt.job.byte_length();
         }
         Ok(ForwardRequest {
             more: jobs.split_off(for_older.min(jobs.len())),

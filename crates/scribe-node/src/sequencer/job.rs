@@ -95,6 +95,38 @@ impl Job {
     }
 }
 
+/// One attempt of a node to append a job.
+///
+/// A node retries a job with an unknown outcome, and relies on the idempotency key to prevent a second copy. An erasure
+/// removes derived keys, however. The leader therefore needs to know where an earlier copy can be.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    pub job: Job,
+    /// Set if an earlier attempt may have appended the job: a tree size from before the first attempt.
+    pub unknown_since: Option<TreeSize>,
+}
+
+impl From<Job> for Attempt {
+    fn from(job: Job) -> Self {
+        Self { job, unknown_since: None }
+    }
+}
+
+impl Attempt {
+    pub(crate) fn to_message(&self) -> Result<JobMessage, AppendError> {
+        let unknown_since = self.unknown_since.map(TreeSize::get);
+        Ok(JobMessage { unknown_since, ..JobMessage::new(&self.job)? })
+    }
+
+    pub(crate) fn from_message(
+        message: JobMessage,
+        sender: NodeId,
+    ) -> Result<Self, MalformedMessage> {
+        let unknown_since = message.unknown_since.map(TreeSize::new);
+        Ok(Self { job: message.job(sender)?, unknown_since })
+    }
+}
+
 /// Jobs forwarded to the leader.
 #[derive(Clone, PartialEq, Message)]
 pub struct ForwardRequest {
@@ -147,6 +179,9 @@ pub struct JobMessage {
     /// The transaction's idempotency key is named, although it has the shape of a stream's.
     #[prost(bool, tag = "12")]
     named: bool,
+    /// See [`Attempt::unknown_since`].
+    #[prost(uint64, optional, tag = "13")]
+    unknown_since: Option<u64>,
 }
 
 fn has_stream_key(transaction: &Transaction) -> bool {

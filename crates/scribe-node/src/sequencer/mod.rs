@@ -623,6 +623,9 @@ impl Task {
         {
             return Ok(verdict);
         }
+        if unit.may_repeat_erased(&self.store)? {
+            return Ok(Verdict::Refuse { error: AppendError::UnknownOutcome, saw: None });
+        }
         if !unit.erasures.is_empty()
             && let Err(error) = judge_erasures(unit, &self.store, overlay.next_index, now_ms)?
         {

@@ -8,7 +8,7 @@ use std::io;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{LeafKind, Prev};
 use scribe_proof::tree::HashReader as _;
-use scribe_store::internal::is_unused;
+use scribe_store::internal::{is_unused, may_have_forgotten};
 use smallvec::SmallVec;
 
 use super::derived::is_same_request;
@@ -121,6 +121,19 @@ impl Unit {
                 Ok(used.map(|(_, earlier)| earlier.clone()))
             }
             _ => self.search_earlier(wanted, store),
+        }
+    }
+
+    /// Whether this is a node's retry whose first copy can have been erased together with its idempotency key.
+    ///
+    /// Call this after the key was not found: an erasure is visible before it removes a key, so this order misses none.
+    pub(super) fn may_repeat_erased(&self, store: &Store) -> io::Result<bool> {
+        // All operations under a derived idempotency key write to the same key.
+        match (self.unknown_since, &self.idempotency, self.operations.first()) {
+            (Some(since), Some(wanted), Some(write)) => {
+                may_have_forgotten(store, &write.key, &wanted.fingerprint, since)
+            }
+            _ => Ok(false),
         }
     }
 

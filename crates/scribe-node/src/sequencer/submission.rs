@@ -185,6 +185,8 @@ pub(crate) struct Unit {
     /// What the operations say, if they are erasure entries.
     pub erasures: Box<[Planned]>,
     pub idempotency: Option<Idempotency>,
+    /// Set if an earlier attempt may have appended this unit: a tree size from before the first attempt.
+    pub unknown_since: Option<TreeSize>,
     pub compared: Option<Compared>,
     pub searched: Option<Box<Searched>>,
     pub replies: SmallVec<[Reply; 1]>,
@@ -632,6 +634,7 @@ fn unit(
         if_epoch: None,
         erasures: Box::default(),
         idempotency,
+        unknown_since: None,
         compared: None,
         searched: None,
         replies: smallvec![reply],

@@ -51,6 +51,7 @@ mod cluster_late;
 mod cluster_network;
 mod cluster_now;
 mod cluster_process;
+mod cluster_retries;
 mod cluster_segments;
 mod consensus_alone;
 mod descriptors;

@@ -29,7 +29,7 @@ use crate::sequencer::Unit;
 use crate::sequencer::derived::stream_tag;
 use crate::sequencer::error::AppendError;
 use crate::sequencer::forward::{CheckpointWish, Forwarder};
-use crate::sequencer::job::Job;
+use crate::sequencer::job::{Attempt, Job};
 use crate::sequencer::order::Order;
 use crate::sequencer::{Collector, Reply, UnitAppended, UnitOutcome};
 
@@ -101,7 +101,9 @@ impl Writing {
     pub(crate) async fn append_jobs(&self, mut jobs: Vec<Job>, order: Order) -> Vec<UnitOutcome> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         if self.base.is_alone {
-            return self.append_once(jobs, order, deadline).await;
+            return self
+                .append_once(jobs.into_iter().map(Attempt::from).collect(), order, deadline)
+                .await;
         }
         if let Some(removed) = self.base.consensus.removed() {
             return vec![Err(AppendError::Unavailable(removed)); jobs.len()];
@@ -110,8 +112,13 @@ impl Writing {
         // For each job: whether an earlier attempt had an unknown outcome.
         let mut unknown = vec![false; jobs.len()];
         let mut pause = PAUSES.0;
+        let size = self.base.applied_size();
         loop {
-            let mut outcomes = self.append_once(jobs.clone(), order, deadline).await;
+            let attempts = jobs.iter().zip(&unknown).map(|(job, unknown)| Attempt {
+                job: job.clone(),
+                unknown_since: unknown.then_some(size),
+            });
+            let mut outcomes = self.append_once(attempts.collect(), order, deadline).await;
             for (outcome, unknown) in outcomes.iter_mut().zip(&mut unknown) {
                 remember_unknown(outcome, unknown);
             }
@@ -168,7 +175,7 @@ impl Writing {
         if !self.base.is_alone {
             return Either::Right(Box::pin(self.append_in_cluster(job)));
         }
-        let submitted = self.submit(job);
+        let submitted = self.submit(job.into());
         Either::Left(async {
             let receiver = submitted.await;
             match select(receiver, pin!(late)).await {
@@ -186,8 +193,10 @@ impl Writing {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut pause = PAUSES.0;
         let mut unknown = false;
+        let size = self.base.applied_size();
         loop {
-            let once = self.append_one(job.clone());
+            let attempt = Attempt { job: job.clone(), unknown_since: unknown.then_some(size) };
+            let once = self.append_one(attempt);
             let mut outcome = tokio::time::timeout_at(deadline, once)
                 .await
                 .unwrap_or(Err(AppendError::UnknownOutcome));
@@ -200,7 +209,7 @@ impl Writing {
     }
 
     /// Tries once. The caller has a deadline.
-    async fn append_one(&self, job: Job) -> UnitOutcome {
+    async fn append_one(&self, job: Attempt) -> UnitOutcome {
         let leadership = *self.base.leadership.borrow();
         match leadership {
             Leadership::Leading { .. } => {
@@ -219,7 +228,7 @@ impl Writing {
     }
 
     /// Submits at once if it can, so that the future of a waiting write holds no copy of the job.
-    fn submit(&self, job: Job) -> impl Future<Output = oneshot::Receiver<UnitOutcome>> {
+    fn submit(&self, job: Attempt) -> impl Future<Output = oneshot::Receiver<UnitOutcome>> {
         let (sender, receiver) = oneshot::channel();
         let (store, sequencer) = (&self.base.store, &self.base.sequencer);
         let mut later = None;
@@ -240,7 +249,7 @@ impl Writing {
     /// Tries once to append several jobs in order.
     async fn append_once(
         &self,
-        jobs: Vec<Job>,
+        jobs: Vec<Attempt>,
         order: Order,
         deadline: Instant,
     ) -> Vec<UnitOutcome> {
@@ -271,7 +280,7 @@ impl Writing {
     /// outcome.
     pub(crate) async fn append_here(
         &self,
-        jobs: Vec<Job>,
+        jobs: Vec<Attempt>,
         order: Order,
         deadline: Instant,
     ) -> Vec<UnitOutcome> {
@@ -305,7 +314,7 @@ impl Writing {
     }
 
     /// Checks a job as far as possible without the sequencer. `None` if that has answered it.
-    fn prepare(&self, job: Job, reply: Reply) -> Option<Box<Unit>> {
+    fn prepare(&self, Attempt { job, unknown_since }: Attempt, reply: Reply) -> Option<Box<Unit>> {
         if self.base.follows_archive() {
             let reason = "this node follows an archive, and takes no writes".to_owned();
             reply.send(Err(AppendError::Unavailable(reason)));
@@ -341,7 +350,10 @@ impl Writing {
             Job::Erasure(write) => preparer.erasure(write, reply),
         };
         match prepared {
-            Ok(unit) => Some(unit),
+            Ok(mut unit) => {
+                unit.unknown_since = unknown_since;
+                Some(unit)
+            }
             Err((error, reply)) => {
                 reply.send(Err(error));
                 None

@@ -8,6 +8,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::erasures::{Erasures, Logged};
+use crate::ledger::filter::{SHARED, is_derived};
 use crate::ledger::level::FormatLevel;
 use crate::limits::IDEMPOTENCY_WINDOW_MS;
 use crate::store::segment::erased::{sealed_filter, sweeps_from};
@@ -41,6 +42,31 @@ impl Store {
             puts.add(&found);
         }
         Ok(puts)
+    }
+
+    /// Applies the filter's rules for derived idempotency keys to a put whose index is only known to be `since` or later.
+    pub(crate) fn may_have_forgotten(
+        &self,
+        key: &[u8],
+        fingerprint: &[u8; 16],
+        since: TreeSize,
+    ) -> io::Result<bool> {
+        if !is_derived(fingerprint) {
+            return Ok(false);
+        }
+        let sealed = self.log().sealed_records();
+        let size = self.applied_size();
+        self.with_erasures(|all| {
+            if fingerprint.ends_with(&SHARED) {
+                return sealed_filter(all, &sealed, size).shared_below > since
+                    || all.erases_key(key, since.next_index(), size);
+            }
+            all.entries_from(since.next_index()).any(|entry| {
+                entry.erasure.erases()
+                    && entry.erasure.keys.has(key)
+                    && matches!(entry.erasure.action, Action::Erase { below, .. } if below > since)
+            })
+        })
     }
 
     /// The puts, erased before leaf `from`, whose key hashes may have become old enough for the sweeps up to `below`.
