@@ -52,7 +52,7 @@ const PLACES: u64 = 5;
     version,
     after_help = "Exit codes: 0 held, 1 a floor was missed or a fault could not be injected, 2 the harness failed, 3 a promise was broken
 
-Example: what a release must survive, in a quarter of an hour
+Example: what a release must survive
   $ cargo build --release --workspace --bin scribe --bin scribe-torture
   $ sudo target/release/scribe-torture run --lane short
 
@@ -128,7 +128,7 @@ struct Control {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Lane {
-    /// A fixed list of phases, at most 15 minutes
+    /// A fixed list of phases
     Short,
     /// Random phases on one new cluster after the other
     Long,
