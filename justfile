@@ -13,7 +13,7 @@ run *arguments:
 [group("check")]
 check: ci
 
-# Some steps of CI, or all; `.ci/run --help` names them
+# Some steps of CI, or `all` for the long run; `.ci/run --help` names them
 [group("check")]
 ci *steps:
     .ci/run {{steps}}
@@ -49,7 +49,7 @@ bench *arguments:
 failover rounds="50":
     cargo build --release
     SCRIBE_BIN="$PWD/target/release/scribe" SCRIBE_FAILOVER_ROUNDS={{rounds}} SCRIBE_ROLLING_CYCLES=3 \
-      SCRIBE_POOL_WRITES=100000 cargo test --workspace --test it cluster_process -- --nocapture --test-threads 1
+      SCRIBE_POOL_WRITES=100000 TEST_SCALE=full cargo test --workspace --test it cluster_process -- --include-ignored --nocapture --test-threads 1
 
 # Ten million forged proofs, tiles, notes, policies, receipts and evidence files against the verifier, in a release build
 [group("faults")]
@@ -80,7 +80,7 @@ fuzz target="all" seconds="600":
 # 10,000 bytes of a data directory and of a tile export flipped, each audited; what is not noticed is listed
 [group("faults")]
 audit-flips flips="10000":
-    SCRIBE_AUDIT_FLIPS={{flips}} cargo test --workspace --test it audit_flips -- --nocapture
+    TEST_SCALE=full SCRIBE_AUDIT_FLIPS={{flips}} cargo test --workspace --test it audit_flips -- --nocapture
 
 # Whole clusters in a simulated world, each from one seed: faults, then none, and a judge (docs/testing.md)
 [group("faults")]

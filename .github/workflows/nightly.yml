@@ -18,6 +18,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
+          - name: all checks at full volume
+            run: sudo -E env "PATH=$PATH" .ci/run all
           - name: simulator
             run: just sim --seeds 500 --seconds 20 --from $((GITHUB_RUN_NUMBER * 1000))
           - name: lives
@@ -34,6 +36,9 @@ jobs:
             run: sudo -E env "PATH=$PATH" just torture
     steps:
       - uses: actions/checkout@v4
+        with:
+          # Some checks read the files of earlier releases.
+          fetch-depth: 0
       - run: rustup toolchain install stable --profile minimal && rustup default stable
       - run: sudo apt-get update && sudo apt-get install -y just nftables e2fsprogs strace faketime eatmydata
       - run: ${{ matrix.run }}

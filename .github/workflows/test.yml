@@ -44,10 +44,10 @@ jobs:
         if: matrix.name == 'interop'
       - run: .ci/run lanes sim
         if: matrix.name == 'simulator'
-      - run: .ci/run build unit large walk commands packaging
+      - run: .ci/run build unit walk commands packaging
         if: matrix.name == 'tests'
       # These make network namespaces and mount small disks. They come last, because they leave files of root.
-      - run: sudo -E env "PATH=$PATH" .ci/run test
+      - run: sudo -E env "PATH=$PATH" .ci/run large test
         if: matrix.name == 'tests'
       - run: sudo -E env "PATH=$PATH" packaging/check alerts target/debug/scribe
         if: matrix.name == 'tests'

@@ -123,6 +123,7 @@ fn json_numbers_keep_their_digits() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn limits_stop_endless_input() {
     let endless = |byte| BufReader::new(io::repeat(byte));
     refused(

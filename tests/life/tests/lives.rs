@@ -5,6 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
+use scribe_scale::scaled;
+
 const LIFE: &str = env!("CARGO_BIN_EXE_scribe-life");
 
 fn run(command: &mut Command) -> (Option<i32>, String) {
@@ -19,12 +21,15 @@ fn run(command: &mut Command) -> (Option<i32>, String) {
 
 #[test]
 fn drawn_lives_keep_every_promise() {
-    let (code, said) = run(Command::new(LIFE).args(["--seed=1", "--lives=4", "--steps=10"]));
-    assert!(code == Some(0) && said.contains("\n4 lives, 4"), "{said}");
+    let lives = scaled(1, 4);
+    let (code, said) =
+        run(Command::new(LIFE).args(["--seed=1", &format!("--lives={lives}"), "--steps=10"]));
+    assert!(code == Some(0) && said.contains(&format!("\n{lives} lives, {lives}")), "{said}");
 }
 
 /// Only the first node is told the size of the segments. The others evict, so they have it from the ledger.
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn evicted_ledger_grows_is_lost_and_comes_back() {
     let life = "s3+archive close revoke evict grow store-flaky lose-all restore evict drill";
     let (code, said) = run(Command::new(LIFE).args(["--replay", life]));
@@ -32,6 +37,7 @@ fn evicted_ledger_grows_is_lost_and_comes_back() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn events_are_found_after_eviction_and_a_restore() {
     let life = "s3+archive stream evict grow add-index evidence lose-all restore find evidence";
     let (code, said) = run(Command::new(LIFE).args(["--replay", life]));
@@ -46,6 +52,7 @@ fn erased_values_stay_gone_after_eviction_a_join_and_a_restore() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn erasure_keeps_its_promises_when_something_else_goes_wrong() {
     let lives = [
         "folder flip-bit close erase-refused:1 hold-import",

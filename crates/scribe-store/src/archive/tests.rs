@@ -26,6 +26,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 use scribe_proof::hash::{Hash, empty_root};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_scale::scaled;
 
 use super::bucket::{Bucket, CHECKPOINT, PublicFile};
 use super::cursor::{Cursor, LOG_PREFIX, Place};
@@ -400,7 +401,7 @@ async fn world(seed: u64, ignores_conditions: bool) -> Option<String> {
 #[tokio::test]
 async fn archive_is_one_history_and_holds_what_was_called_archived() {
     let worlds = std::env::var("SCRIBE_ARCHIVE_WORLDS").ok().and_then(|text| text.parse().ok());
-    let worlds = futures::stream::iter(0..worlds.unwrap_or(300));
+    let worlds = futures::stream::iter(0..worlds.unwrap_or(scaled(40, 300)));
     // A real store takes its time for each request.
     let judged = worlds.map(async |seed| (seed, world(seed, false).await)).buffer_unordered(8);
     let judged: Vec<_> = judged.collect().await;
@@ -461,7 +462,7 @@ async fn overlap_is_reported_and_later_gaps_are_filled() {
 
 #[tokio::test]
 async fn lost_pieces_are_created_again_without_overlap() {
-    for seed in 0..200 {
+    for seed in 0..scaled(30, 200) {
         let mut chance = SmallRng::seed_from_u64(seed);
         let store = Arc::new(Faulty::new(seed));
         let direct = Bucket::in_store(Arc::clone(&store.inner));

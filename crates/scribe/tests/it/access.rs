@@ -14,6 +14,7 @@ use scribe_client::wire::{AccessChange, AccessRequest, AccessToken, Principal, P
 use scribe_client::{Client, Token};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::Leaf;
+use scribe_scale::{scaled, variants};
 use serde_json::json;
 
 use crate::clocks::{MINUTE, Off, world};
@@ -135,7 +136,7 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
     ];
     let follower = cluster.all_but(leader)[0];
     let mut cells = 0;
-    for through in [leader, follower] {
+    for through in variants(1, [leader, follower]) {
         let server = TestServer::over(cluster.node(through)).await;
         for client in &clients {
             let token = client.token.as_ref();
@@ -252,7 +253,7 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
             }
         }
     }
-    assert!(cells > 2_500, "{cells} cells");
+    assert!(cells > scaled(1_250, 2_500), "{cells} cells");
 }
 
 /// Writers go on through a follower and the leader while their principal is removed, and leadership moves.

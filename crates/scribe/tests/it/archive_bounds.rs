@@ -125,6 +125,7 @@ async fn node_that_joins_takes_from_the_leader_what_the_archive_has_wrong() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn copy_for_reading_evicts_at_its_start_and_later() {
     let (store, home) = (store(), tempfile::tempdir().unwrap());
     let ledger = archived(&store, 700).await;
@@ -152,6 +153,7 @@ async fn copy_for_reading_evicts_at_its_start_and_later() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn restore_to_a_point_evicts_to_its_new_archive() {
     let [old, new, home, other] = [(); 4].map(|()| tempfile::tempdir().unwrap());
     let ledger =

@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 
 use scribe::observers::audit::{AuditError, AuditReport};
 use scribe_proof::{Tile, TilePath};
+use scribe_scale::scaled;
 
 use crate::audit_support::Kept;
 use crate::files::files;
 
-const FLIPS: u64 = 500;
 const SEED: u64 = 0x5c71_be1e_d6e7_0004;
 
 type Audit = fn(&Kept) -> Result<AuditReport, AuditError>;
@@ -186,7 +186,7 @@ impl<'a> Attack<'a> {
             })
             .collect();
         let content: u64 = sizes.iter().map(|(_, content, _)| content).sum();
-        for _ in 0..number("SCRIBE_AUDIT_FLIPS", FLIPS) {
+        for _ in 0..number("SCRIBE_AUDIT_FLIPS", scaled(60, 500)) {
             let mask = 1 << random.below(8);
             match random.below(4) {
                 0 => {
@@ -210,10 +210,10 @@ impl<'a> Attack<'a> {
         }
     }
 
-    /// Truncates, deletes and lengthens every file, and swaps neighbours.
+    /// Truncates, deletes and lengthens every file (every fourth in a short run), and swaps neighbours.
     fn files(&mut self) {
         let all = files(&self.directory);
-        for name in &all {
+        for name in all.iter().step_by(scaled(4, 1)) {
             let path = self.path(name);
             let bytes = fs::read(&path).unwrap();
             for length in [0, bytes.len() / 2, bytes.len().saturating_sub(1)] {
@@ -232,7 +232,7 @@ impl<'a> Attack<'a> {
             self.judge(name, Change::Delete, "deletion", false);
             fs::write(&path, &bytes).unwrap();
         }
-        for pair in all.windows(2) {
+        for pair in all.windows(2).step_by(scaled(4, 1)) {
             let (a, b) = (self.path(&pair[0]), self.path(&pair[1]));
             if fs::read(&a).unwrap() == fs::read(&b).unwrap() || a.parent() != b.parent() {
                 continue;

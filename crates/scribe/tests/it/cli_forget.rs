@@ -214,6 +214,7 @@ fn period_costs_a_range_and_deletes_no_stream() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn one_confirm_or_cancel_takes_all_3000_requests() {
     let node = fill(Served::start(), 3_000);
     run(&node, 0, "erasure guard --delay 1ms");
@@ -317,6 +318,7 @@ async fn order_takes_only_what_its_plan_has_shown() {
 
 /// A transaction is in the ledger whole or not at all. So a crash leaves what an export up to that transaction has.
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn rerun_finishes_an_order_that_ends_after_any_transaction() {
     let node = fill(Served::start(), 1_030);
     let before = size(&node);

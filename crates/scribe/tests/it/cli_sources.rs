@@ -149,6 +149,7 @@ fn truncation_and_deletion_each_record_one_gap() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn exports_that_differ_in_one_line_are_both_sent() {
     let node = Served::start();
     step(&node, 0, "3000 events", "n 3000 >log-mon; SEND");
@@ -757,6 +758,7 @@ fn from_end_skips_once_and_knows_its_files_again() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn long_lines_become_pieces_or_several_events() {
     let settings = ["serve", "--http-addr", "127.0.0.1:0", "--value-length-max", "100000"];
     let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &settings);

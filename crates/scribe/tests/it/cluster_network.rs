@@ -553,6 +553,7 @@ fn refusal(error: &Error) -> String {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn majority_serves_while_a_follower_is_cut_off() {
     in_namespaces("a follower is cut off", async |run| {
         let follower = run.leader().await % NODES + 1;
@@ -582,6 +583,7 @@ fn majority_serves_while_the_leader_is_cut_off() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn majority_serves_while_the_leader_receives_nothing() {
     in_namespaces("the leader receives nothing", async |run| {
         let leader = run.leader().await;
@@ -595,6 +597,7 @@ fn majority_serves_while_the_leader_receives_nothing() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn majority_serves_while_the_leader_reaches_no_peer() {
     in_namespaces("the leader reaches no peer", async |run| {
         let leader = run.leader().await;
@@ -608,6 +611,7 @@ fn majority_serves_while_the_leader_reaches_no_peer() {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn cluster_serves_while_one_packet_of_five_is_lost() {
     in_namespaces("one packet of five is lost", async |run| {
         run.network.lose(20);

@@ -175,6 +175,7 @@ async fn with_lagging_voter(values: usize) -> (TestCluster, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn voter_that_lacks_a_few_large_entries_has_not_caught_up() {
     let (cluster, back) = with_lagging_voter(40).await;
     let leader = cluster.leader().await;

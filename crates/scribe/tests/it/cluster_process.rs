@@ -12,6 +12,7 @@ use futures::StreamExt as _;
 use rand::RngExt as _;
 use scribe_client::wire::{BulkLine, BulkReply};
 use scribe_client::{Client, Wait};
+use scribe_scale::scaled;
 
 use crate::process_load::{Load, Record};
 use crate::processes::{
@@ -21,7 +22,7 @@ use crate::test_cluster::eventually;
 
 /// Limit for the first write through every survivor after a kill.
 const FAILOVER_MAX: Duration = Duration::from_secs(5);
-/// Sealed segments to compare after the kills.
+/// Sealed segments to compare after the kills, in a full run. Filling them costs more than the kills.
 const SEALED_MIN: u64 = 2;
 
 /// Time from `since` until a write through this node is acknowledged.
@@ -41,7 +42,7 @@ async fn acknowledged_after(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_leader_is_replaced_soon_and_no_write_is_lost() {
-    let rounds = number("SCRIBE_FAILOVER_ROUNDS", 3);
+    let rounds = number("SCRIBE_FAILOVER_ROUNDS", scaled(1, 3));
     let mut cluster = Processes::start().await;
     let record = Arc::new(Record::default());
     let load = Load::through_each(&cluster, 24, &record);
@@ -113,7 +114,7 @@ async fn fill_segments(cluster: &Processes, record: &Arc<Record>) {
     for batch in 0.. {
         let sealed = cluster.nodes.values();
         let sealed = sealed.map(|node| node.metric("scribe_sealed_segments")).min();
-        if sealed >= Some(SEALED_MIN) {
+        if sealed >= Some(scaled(0, SEALED_MIN)) {
             return;
         }
         let puts = (0..8).map(|n| {
@@ -139,7 +140,7 @@ async fn rolling_restart_under_64_writers_fails_no_call() {
         for id in cluster.ids() {
             let before = record.count();
             eventually("the load is acknowledged", async || {
-                record.count() > before + 500 || load.any_ended()
+                record.count() > before + scaled(100, 500) || load.any_ended()
             })
             .await;
             let led = cluster.leader().await == id;
@@ -208,6 +209,7 @@ async fn write_both_ways(cluster: &Processes, run: &str, writes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn calls_between_nodes_reuse_connections() {
     let writes = number("SCRIBE_POOL_WRITES", 6_000);
     let mut cluster = Processes::start().await;

@@ -15,6 +15,7 @@ use crate::test_cluster::eventually;
 use crate::test_ledger::{TestLedger, put};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn entries_around_a_lost_object_are_exported_and_imported() {
     let folder = tempfile::tempdir().unwrap();
     let ledger = TestLedger::start_with(|options| {

@@ -213,6 +213,7 @@ async fn proxy(server: SocketAddr) -> SocketAddr {
 
 /// More lines than sockets and buffers hold.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn answer_begins_after_the_upload_has_ended() {
     const LINES: u64 = 120_000;
     let server = TestServer::start().await;
@@ -256,6 +257,7 @@ async fn answer_begins_after_the_upload_has_ended() {
 
 /// The client reads the answer at the end. Equal refusals take memory once; too many different ones end the upload.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn refused_lines_take_bounded_memory() {
     let server = TestServer::start().await;
     let equal = "{\"key\":\"\",\"value\":\"1\"}\n".repeat(100_000);

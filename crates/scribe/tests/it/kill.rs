@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rand::RngExt;
 use scribe_client::{Client, RetryPolicy};
+use scribe_scale::scaled;
 
 use crate::processes::{command, ok};
 
@@ -92,7 +93,8 @@ async fn verify(url: &str, from: u64, acknowledged: &Acknowledged) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kill_9_loses_no_acknowledged_write() {
-    let rounds: usize = std::env::var("SCRIBE_KILL_ROUNDS").map_or(5, |text| text.parse().unwrap());
+    let rounds: usize =
+        std::env::var("SCRIBE_KILL_ROUNDS").map_or(scaled(2, 5), |text| text.parse().unwrap());
     let directory = tempfile::tempdir().unwrap();
     let acknowledged = Acknowledged::default();
     let mut verified = 0;
@@ -106,6 +108,8 @@ async fn kill_9_loses_no_acknowledged_write() {
                 tokio::spawn(write_until_killed(server.url.clone(), round, writer, acknowledged))
             })
             .collect();
+        let has_begun = async || acknowledged.lock().len() > before;
+        crate::test_cluster::eventually("a write is acknowledged", has_begun).await;
         // The random moment is the test: from the first write to sealing and publishing.
         let moment = Duration::from_millis(rand::rng().random_range(1..700));
         tokio::time::sleep(moment).await;

@@ -58,6 +58,7 @@ async fn footer_of_an_evicted_segment_is_read_when_it_is_needed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn list_of_many_segments_comes_in_pages() {
     let store = store();
     let small = |options: &mut NodeOptions| {

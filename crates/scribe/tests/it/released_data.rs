@@ -39,36 +39,43 @@ use crate::test_cluster::{eventually, free_address};
 use crate::test_ledger::{put, start_again};
 
 /// Declares the tests of each release. The list only grows.
+///
+/// `cargo test` opens a data directory of each release, and the other files of the newest one. `.ci/run large` runs the rest.
 macro_rules! releases {
-    ($($name:ident = $commit:literal: [$($test:ident),*],)*) => {
+    ($($name:ident = $commit:literal: [$($test:ident),*], large: [$($large:ident),*],)*) => {
         const RELEASES: &[&str] = &[$($commit),*];
         $(mod $name {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $test() {
                 super::$test($commit).await;
             })*
+            $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "large: `.ci/run large` runs it"]
+            async fn $large() {
+                super::$large($commit).await;
+            })*
         })*
     };
 }
 
 releases! {
-    e80232d = "e80232d": [directory_and_proofs, export_and_tiles, witness_state, cluster],
-    e116450 = "e116450": [directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted],
-    r5683db7 = "5683db7": [
-        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
+    e80232d = "e80232d": [directory_and_proofs], large: [export_and_tiles, witness_state, cluster],
+    e116450 = "e116450": [directory_and_proofs], large: [export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted],
+    r5683db7 = "5683db7": [directory_and_proofs], large: [
+        export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables
     ],
-    r9840f157 = "9840f157": [
-        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
+    r9840f157 = "9840f157": [directory_and_proofs], large: [
+        export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
         packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories
     ],
     r0a537a7f = "0a537a7f": [
-        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
+        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
         packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows
-    ],
+    ], large: [evicted],
 }
 
 fn data() -> PathBuf {

@@ -65,6 +65,7 @@ fn has_any(path: &Path, wanted: &[&[u8]]) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn nodes_agree_across_erasures_and_restarts_and_keep_no_record() {
     let mut cluster = TestCluster::with(3, |options| {
         (options.segment_bytes_max, options.segment_leaves_max) = (1 << 20, 5_000);

@@ -11,6 +11,7 @@ use scribe_proof::Policy;
 use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::evidence::signed::{Row, SignedResult, Statement, Verifier};
 use scribe_proof::field::show_time;
+use scribe_scale::scaled;
 use serde_json::{Value, json};
 
 use crate::access::{admit, named, send};
@@ -160,11 +161,11 @@ async fn file_and_query_agree_for_random_questions() {
     };
     let mut rows = 0;
     // Questions at the same time share a time mark.
-    for first in (0..1_000).step_by(10) {
+    for first in (0..scaled(150, 1_000)).step_by(10) {
         rows +=
             futures::future::join_all((first..first + 10).map(compare)).await.iter().sum::<usize>();
     }
-    assert!(rows > 3_000, "{rows}");
+    assert!(rows > scaled(450, 3_000), "{rows}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

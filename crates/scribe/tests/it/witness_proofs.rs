@@ -41,6 +41,7 @@ async fn relay(node: TcpStream, target: SocketAddr, delay: Duration) -> std::io:
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "large: `.ci/run large` runs it"]
 async fn proofs_of_each_node_have_two_slow_witnesses_beside_a_writer() {
     let mut a = TestWitness::prepare("witness.example/a").await;
     let mut b = TestWitness::prepare("witness.example/b").await;

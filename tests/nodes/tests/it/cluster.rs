@@ -7,6 +7,7 @@ use scribe_node::consensus::PeerAddress;
 use scribe_node::node::{AdminError, AppendError, Change, Condition, Write};
 use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
+use scribe_scale::scaled;
 use scribe_store::keys::LastSigned;
 
 use crate::files::copy_dir;
@@ -88,7 +89,7 @@ async fn no_write_of_a_call_overtakes_one_that_was_refused_while_leadership_chan
         }
     });
     let transfers = async {
-        for round in 0..30 {
+        for round in 0..scaled(4, 30) {
             cluster.make_leader(round % 3 + 1).await;
         }
         stop.store(true, Ordering::Relaxed);

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use scribe_node::node::options::NodeOptions;
 use scribe_node::node::{AppendError, Appended, Node};
 use scribe_proof::index::TreeSize;
+use scribe_scale::scaled;
 use scribe_store::store::view::index::IndexKind;
 use scribe_store::world::disk::Disk;
 use scribe_store::world::disk::simulated::SimDisk;
@@ -100,11 +101,14 @@ async fn power_cut_loses_no_acknowledged_write() {
             break;
         }
         cuts += 1;
-        // Every operation of the start, then every third: frames and segments repeat the same steps.
-        cut += if cut < 60 { 1 } else { 3 };
+        // A full run takes every operation of the start, then every third: frames and segments repeat the same steps.
+        cut += scaled(5, 1) * if cut < 60 { 1 } else { 3 };
     }
     println!("{cuts} power cuts survived");
-    assert!(cuts > 60, "only {cuts} cuts: the run must be long enough to seal segments");
+    assert!(
+        cuts > scaled(12, 60),
+        "only {cuts} cuts: the run must be long enough to seal segments"
+    );
 }
 
 /// Control: the checks must find the writes that a disk without syncs loses.

@@ -6,6 +6,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use scribe_proof::Question;
 use scribe_proof::hash::Hash;
 use scribe_proof::leaf::{KEY_LENGTH_MAX, LeafKind, Prev};
+use scribe_scale::scaled;
 
 use super::packing::{has_run_to_pack, pack_run};
 use super::*;
@@ -203,7 +204,7 @@ fn state_is_right_after_a_power_cut() {
     let made = Made::new(9_216);
     let [first, then, due] = [5_000, 9_000, 9_216].map(TreeSize::new);
     let (expected, expected_then) = (made.state(then), made.state(due));
-    for operation in 0..200 {
+    for operation in (0..200).step_by(scaled(3, 1)) {
         let disk = SimDisk::new();
         let order = open(&disk);
         disk.crash_at(operation);

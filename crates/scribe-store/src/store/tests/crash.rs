@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use scribe_scale::variants;
+
 use super::model::*;
 use crate::store::view::Store;
 use crate::store::view::index::IndexKind;
@@ -59,7 +61,9 @@ fn a_power_cut_at_any_operation_loses_nothing() {
         let disk = SimDisk::new();
         disk.crash_at(operation);
         let (acknowledged, applied) = work(&disk, &model);
-        for image in [disk.crash(operation), disk.crash(!operation), disk.kill()] {
+        for image in
+            variants(operation, [disk.crash(operation), disk.crash(!operation), disk.kill()])
+        {
             let (store, report) =
                 match Store::open(Arc::new(image.clone()), Path::new(DIR), IDENTITY, options()) {
                     Ok(opened) => opened,

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use scribe_proof::index::LeafIndex;
+use scribe_scale::{scaled, variants};
 
 use super::model::*;
 use crate::archive::source::{Committed, Source as _};
@@ -411,7 +412,7 @@ fn follow(disk: &SimDisk, leader: &Leader, committed: usize, tail: &[Frame]) -> 
 fn power_cut_during_install_leaves_state_before_or_after() {
     let leader = Leader::of_two_terms(70, 26);
     let sealed = leader.sealed_frames();
-    for count in [4, 60] {
+    for count in variants(1, [4, 60]) {
         let tail = divergent(&leader, 26, count);
         let whole = SimDisk::new();
         assert_eq!(follow(&whole, &leader, 26, &tail), (26, true));
@@ -421,7 +422,9 @@ fn power_cut_during_install_leaves_state_before_or_after() {
             let disk = SimDisk::new();
             disk.crash_at(operation);
             let (acknowledged, installed) = follow(&disk, &leader, 26, &tail);
-            for image in [disk.crash(operation), disk.crash(!operation), disk.kill()] {
+            for image in
+                variants(operation, [disk.crash(operation), disk.crash(!operation), disk.kill()])
+            {
                 let opened = Store::open(
                     Arc::new(image.clone()),
                     Path::new(DIR),
@@ -462,7 +465,7 @@ fn power_cut_during_install_leaves_state_before_or_after() {
                         "operation {operation}: segment {number} differs"
                     );
                 }
-                if operation % 3 == 0 {
+                if operation % scaled(4, 3) == 0 {
                     follower.check(|_, _| {}).unwrap();
                     leader.model.compare(&follower);
                     leader.model.compare_remembered(&follower);
@@ -470,7 +473,7 @@ fn power_cut_during_install_leaves_state_before_or_after() {
                 follower.shutdown();
             }
         }
-        assert!(seen.0 > 50 && seen.1 > 5, "{seen:?}");
+        assert!(seen.0 > scaled(16, 50) && seen.1 > scaled(1, 5), "{seen:?}");
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use scribe_proof::index::LeafIndex;
+use scribe_scale::{scaled, variants};
 
 use super::model::*;
 use crate::store::incoming::replace::{Finished, Verdict};
@@ -317,7 +318,9 @@ fn a_power_cut_at_any_operation_leaves_the_damaged_file_or_the_good_one() {
         let disk = harmed.kill();
         disk.crash_at(disk.operations() + operation);
         let repaired = repair_all(&disk);
-        for image in [disk.crash(operation), disk.crash(!operation), disk.kill()] {
+        for image in
+            variants(operation, [disk.crash(operation), disk.crash(!operation), disk.kill()])
+        {
             let found = image.bytes(path).unwrap();
             assert!(found == damaged || found == *good, "operation {operation}");
             assert!(found == *good || !repaired, "operation {operation}: undone");
@@ -345,7 +348,10 @@ fn a_power_cut_at_any_operation_leaves_the_damaged_file_or_the_good_one() {
             store.shutdown();
         }
     }
-    assert!(seen[0] > 10 && seen[1] > 2 && seen[2] > 5, "{seen:?}");
+    assert!(
+        seen[0] > scaled(3, 10) && seen[1] > scaled(0, 2) && seen[2] > scaled(1, 5),
+        "{seen:?}"
+    );
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use scribe_proof::index::TreeSize;
+use scribe_scale::scaled;
 
 use super::model::*;
 use crate::store::segment::frame::LogId;
@@ -19,7 +20,7 @@ use crate::world::disk::real::RealDisk;
 use crate::world::disk::simulated::SimDisk;
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: scaled(4, 24), ..ProptestConfig::default() })]
 
     #[test]
     fn store_equals_the_model(
@@ -32,7 +33,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 6, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: scaled(1, 6), ..ProptestConfig::default() })]
 
     #[test]
     fn store_on_disk_equals_the_model(

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use scribe_scale::scaled;
 #[derive(Debug, Clone)]
 enum Step {
     /// Number of frames, and private bytes of each.
@@ -259,7 +260,7 @@ fn random_script(seed: u64) -> Vec<Step> {
 #[test]
 fn nothing_acknowledged_is_lost_in_random_scripts() {
     let count = std::env::var("SCRIBE_CRASH_SCRIPTS").ok().and_then(|count| count.parse().ok());
-    for seed in 0..count.unwrap_or(3) {
+    for seed in 0..count.unwrap_or(scaled(1, 3)) {
         let script = random_script(seed);
         for (preallocate, pipelined) in [(false, false), (true, false), (true, true)] {
             let violations = crash_everywhere(&small(preallocate), &script, pipelined, 2, false);

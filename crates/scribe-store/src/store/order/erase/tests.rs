@@ -142,6 +142,7 @@ fn open(disk: &SimDisk) -> Sorter {
 }
 
 #[test]
+#[ignore = "large: `.ci/run large` runs it"]
 fn state_is_the_same_on_every_way_or_superseded() {
     let (events, disk) = (Events::default(), SimDisk::new());
     let (mut sorter, mut chance) = (open(&disk), SmallRng::seed_from_u64(3));
