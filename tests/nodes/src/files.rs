@@ -38,6 +38,25 @@ pub fn flip(path: &Path, offset: usize) {
     file.write_all_at(&[byte[0] ^ 0x20], offset as u64).unwrap();
 }
 
+/// Returns a file's bytes without its trailing blocks of zeros, and its full length.
+///
+/// An open segment is preallocated, so nearly all of its 64 MiB are zeros that are expensive to copy or hash.
+fn read_without_blank_end(path: &Path) -> (Vec<u8>, u64) {
+    static BLANK: [u8; 65_536] = [0; 65_536];
+    let file = File::open(path).unwrap();
+    let mut block = BLANK.to_vec();
+    let mut bytes = Vec::new();
+    let mut length = 0;
+    while let count @ 1.. = file.read_at(&mut block, length as u64).unwrap() {
+        if block[..count] != BLANK[..count] {
+            bytes.resize(length, 0);
+            bytes.extend_from_slice(&block[..count]);
+        }
+        length += count;
+    }
+    (bytes, length as u64)
+}
+
 /// Copies a directory with its modes. Files that exist are overwritten.
 pub fn copy_dir(from: &Path, to: &Path) {
     if from.ends_with("index") {
@@ -50,7 +69,11 @@ pub fn copy_dir(from: &Path, to: &Path) {
         if entry.file_type().unwrap().is_dir() {
             copy_dir(&entry.path(), &target);
         } else {
-            fs::copy(entry.path(), target).unwrap();
+            let (bytes, length) = read_without_blank_end(&entry.path());
+            let copy = File::create(target).unwrap();
+            copy.set_permissions(entry.path().metadata().unwrap().permissions()).unwrap();
+            copy.write_all_at(&bytes, 0).unwrap();
+            copy.set_len(length).unwrap();
         }
     }
 }
@@ -63,11 +86,12 @@ pub fn wait_for_closed_index(index: &Path) {
     lock.lock().unwrap();
 }
 
-/// Every file below a directory with the hash of its bytes, to show that a command changed nothing.
+/// Every file below a directory with a hash of its bytes and length, to show that a command changed nothing.
 pub fn contents(directory: &Path) -> Vec<(String, scribe_proof::Hash)> {
     let with_hash = |name: String| {
-        let hash = scribe_proof::hash::sha256(&fs::read(directory.join(&name)).unwrap());
-        (name, hash)
+        let (mut bytes, length) = read_without_blank_end(&directory.join(&name));
+        bytes.extend(length.to_be_bytes());
+        (name, scribe_proof::hash::sha256(&bytes))
     };
     files(directory).into_iter().map(with_hash).collect()
 }
@@ -75,13 +99,13 @@ pub fn contents(directory: &Path) -> Vec<(String, scribe_proof::Hash)> {
 /// Deletes a file and creates it again with a later creation time. ext4 usually gives the new file the same inode.
 pub fn recreate(path: &Path) {
     let created = || path.metadata().unwrap().created().ok();
-    let bytes = std::fs::read(path).unwrap();
+    let bytes = fs::read(path).unwrap();
     let first = created();
     // Without creation times only the inode distinguishes the files, so the old one is kept in use.
-    let _old = first.is_none().then(|| std::fs::File::open(path).unwrap());
+    let _old = first.is_none().then(|| File::open(path).unwrap());
     loop {
-        std::fs::remove_file(path).unwrap();
-        std::fs::write(path, &bytes).unwrap();
+        fs::remove_file(path).unwrap();
+        fs::write(path, &bytes).unwrap();
         if first.is_none() || created() != first {
             return;
         }

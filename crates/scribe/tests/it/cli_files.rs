@@ -9,8 +9,9 @@ use crate::processes::{binary, outcome};
 fn shell(node: &Served, line: &str) -> (i32, String) {
     let path =
         format!("{}:{}", binary().parent().unwrap().display(), std::env::var("PATH").unwrap());
-    let mut command = std::process::Command::new("bash");
-    command.args(["-o", "pipefail", "-c", line]).current_dir(node.path("."));
+    // To look a program up in a changed `PATH`, Rust forks the whole test process, which is far slower than a spawn.
+    let mut command = std::process::Command::new("/usr/bin/env");
+    command.args(["bash", "-o", "pipefail", "-c", line]).current_dir(node.path("."));
     let (code, stdout, stderr) = outcome(command.env("PATH", path).env("SCRIBE_SERVER", &node.url));
     (code, stdout + &stderr)
 }
