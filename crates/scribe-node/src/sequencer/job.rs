@@ -114,7 +114,8 @@ impl From<Job> for Attempt {
 
 impl Attempt {
     pub(crate) fn to_message(&self) -> Result<JobMessage, AppendError> {
-        let unknown_since = self.unknown_since.map(TreeSize::get);
+        // The genesis entry precedes every write, so size 1 is as good a bound as size 0.
+        let unknown_since = self.unknown_since.map_or(0, |size| size.get().max(1));
         Ok(JobMessage { unknown_since, ..JobMessage::new(&self.job)? })
     }
 
@@ -122,7 +123,8 @@ impl Attempt {
         message: JobMessage,
         sender: NodeId,
     ) -> Result<Self, MalformedMessage> {
-        let unknown_since = message.unknown_since.map(TreeSize::new);
+        let unknown_since =
+            (message.unknown_since > 0).then(|| TreeSize::new(message.unknown_since));
         Ok(Self { job: message.job(sender)?, unknown_since })
     }
 }
@@ -179,9 +181,9 @@ pub struct JobMessage {
     /// The transaction's idempotency key is named, although it has the shape of a stream's.
     #[prost(bool, tag = "12")]
     named: bool,
-    /// See [`Attempt::unknown_since`].
-    #[prost(uint64, optional, tag = "13")]
-    unknown_since: Option<u64>,
+    /// See [`Attempt::unknown_since`]; 0 if it is not set.
+    #[prost(uint64, tag = "13")]
+    unknown_since: u64,
 }
 
 fn has_stream_key(transaction: &Transaction) -> bool {
