@@ -176,9 +176,13 @@ pub fn policy(node: &Node) -> Policy {
     Policy::parse(&node.ledger().policy).unwrap()
 }
 
+/// Appends in parts, because all writes of one call share the deadline of one request.
 pub async fn append_all(node: &Node, writes: impl Iterator<Item = Write>) {
-    for outcome in node.append_many(writes.collect()).await {
-        outcome.unwrap();
+    let mut writes = writes.peekable();
+    while writes.peek().is_some() {
+        for outcome in node.append_many(writes.by_ref().take(5_000).collect()).await {
+            outcome.unwrap();
+        }
     }
 }
 

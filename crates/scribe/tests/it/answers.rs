@@ -15,6 +15,7 @@ use scribe_proof::{Answer, Question};
 use crate::audit::audit_directory;
 use crate::cli_node::Served;
 use crate::files::copy_dir;
+use crate::sorting_support::when_sorted;
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, append_all, delete, put, wait_until};
@@ -135,7 +136,7 @@ async fn every_node_proves_the_same_under_a_majority() {
             let node = cluster.node(id);
             let covers = node.barrier().await.unwrap();
             let all = Question::list(b"", None);
-            let answered = node.answer(all.clone(), None, covers).await.unwrap();
+            let answered = when_sorted(|| node.answer(all.clone(), None, covers)).await;
             let answer = Answer::parse(&answered.text).unwrap();
             let found = answer.verify(&policy, &all, None).unwrap();
             let listed: BTreeMap<_, _> = found
@@ -147,7 +148,7 @@ async fn every_node_proves_the_same_under_a_majority() {
             // An earlier size, under the same checkpoint.
             let at = TreeSize::new(30);
             let question = Question::latest(b"k4");
-            let answered = node.answer(question.clone(), Some(at), covers).await.unwrap();
+            let answered = when_sorted(|| node.answer(question.clone(), Some(at), covers)).await;
             let answer = Answer::parse(&answered.text).unwrap();
             let found = answer.verify(&policy, &question, Some(at)).unwrap();
             let index = found.versions.first().map(|found| found.index);
@@ -249,7 +250,7 @@ async fn large_run_is_merged_before_it_is_due_and_without_a_question() {
     let ledger = TestLedger::start_with(|options| options.segment_bytes_max = 64 << 20).await;
     let node = &ledger.node;
     ledger.put("first", "value").await;
-    node.answer(Question::latest(b"first"), None, node.applied_size()).await.unwrap();
+    when_sorted(|| node.answer(Question::latest(b"first"), None, node.applied_size())).await;
     for part in 0..263 {
         append_all(node, (0..1_000).map(|key| put(&format!("{key}/{part}"), ""))).await;
     }
@@ -257,7 +258,7 @@ async fn large_run_is_merged_before_it_is_due_and_without_a_question() {
     eventually("the run is merged", async || run.exists()).await;
     append_all(node, (0..8_000).map(|key| put(&format!("{key}/last"), ""))).await;
     // The node verifies each answer. This one is from that run.
-    node.answer(Question::latest(b"7/7"), None, node.applied_size()).await.unwrap();
+    when_sorted(|| node.answer(Question::latest(b"7/7"), None, node.applied_size())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -270,7 +271,10 @@ async fn state_entries_are_not_in_the_key_index() {
         for key in 0..100 {
             ledger.put(&format!("{round}/{key}"), &"v".repeat(1_000)).await;
         }
-        ledger.node.answer(Question::latest(b"k"), None, ledger.node.applied_size()).await.unwrap();
+        when_sorted(|| {
+            ledger.node.answer(Question::latest(b"k"), None, ledger.node.applied_size())
+        })
+        .await;
     }
     wait_until(|| ledger.node.sealed_segments() >= 2).await;
     for _ in 0..2 {

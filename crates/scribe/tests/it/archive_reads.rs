@@ -13,6 +13,7 @@ use scribe_store::internal::with_packing;
 use crate::archive_erasure_support::{archive_all, erase};
 use crate::archive_support::{archive, store};
 use crate::search::{add_index, event, of_user};
+use crate::sorting_support::when_sorted;
 use crate::test_cluster::eventually;
 use crate::test_ledger::{TestLedger, append_all, delete, put};
 
@@ -79,7 +80,9 @@ async fn search_history_and_scan_read_each_byte_once() {
         let search = async {
             let mut paging = Paging::default();
             paging.all = true;
-            let found = node.find(&of_user(7), paging, node.applied_size()).await.unwrap();
+            let found =
+                when_sorted(|| async { node.find(&of_user(7), paging, node.applied_size()).await })
+                    .await;
             assert_eq!(found.entries.iter().filter(|(entry, _)| is_right(entry)).count(), 100);
         };
         assert_eq!(cost(node, search).await[0], 1);

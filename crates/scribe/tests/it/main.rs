@@ -97,6 +97,7 @@ mod search_erasure;
 mod secrets;
 mod sign_in;
 mod signed_results;
+mod sorting_support;
 mod support;
 mod test_witness;
 mod verified;

@@ -17,6 +17,7 @@ use scribe_proof::{LeafIndex, Policy, Search, SearchAnswer};
 use serde_json::{Value, json};
 
 use crate::access::{admit, below_orders, named, send};
+use crate::sorting_support::when_sorted;
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, append_all, delete, policy, put};
@@ -79,7 +80,7 @@ pub(crate) async fn evidence(
     let mut request = EvidenceRequest::new(asked, Default::default());
     for (count, node) in nodes.iter().cycle().enumerate() {
         request.size = node.barrier().await.unwrap();
-        let part = node.evidence(&request).await.unwrap();
+        let part = when_sorted(|| node.evidence(&request)).await;
         for line in part.text.lines() {
             indexes.extend(
                 verifier.line(line.as_bytes()).unwrap().iter().map(|hit| hit.version.index.get()),
@@ -111,7 +112,7 @@ async fn compare(nodes: &[&Node], search: &Search, all: bool) -> usize {
     let (mut paging, mut found) = (Paging::default(), Vec::new());
     (paging.all, paging.limit) = (all, 700);
     loop {
-        let page = node.find(search, paging, size).await.unwrap();
+        let page = when_sorted(|| node.find(search, paging, size)).await;
         found.extend(page.entries.iter().map(|(entry, event_ms)| (*event_ms, entry.index.get())));
         paging.after = page.next.map(|next| (next, page.at));
         if paging.after.is_none() {
@@ -184,8 +185,12 @@ async fn any_node_writes_the_next_part_while_writers_and_other_readers_go_on() {
             let node = nodes[number % 3];
             node.append(put("e/other", &event(1, 5))).await.unwrap();
             let size = node.barrier().await.unwrap();
-            node.search_answer(&Search::new("e/", "day", "99"), None, None, size).await.unwrap();
-            node.answer(scribe_proof::Question::latest(b"e/other"), None, size).await.unwrap();
+            when_sorted(|| async {
+                node.search_answer(&Search::new("e/", "day", "99"), None, None, size).await
+            })
+            .await;
+            when_sorted(|| node.answer(scribe_proof::Question::latest(b"e/other"), None, size))
+                .await;
         }
     };
     let search = of_user(1);
@@ -227,10 +232,16 @@ async fn node_with_a_wrong_tag_gets_no_majority() {
     let size = leader.append(put("e/2", &event(1, 2))).await.unwrap().tree_size;
     let index = leader.field_index("e/", "user.id").await.unwrap();
     // The build that the declaration began must not come in between.
-    leader.find(&of_user(1), Paging::default(), size).await.unwrap();
+    when_sorted(|| async { leader.find(&of_user(1), Paging::default(), size).await }).await;
     index.sorter.forget();
     index.sorter.at(size, &Hiding(leader, &index, hidden)).unwrap();
-    assert_eq!(leader.find(&of_user(1), Paging::default(), size).await.unwrap().entries.len(), 1);
+    assert_eq!(
+        when_sorted(|| async { leader.find(&of_user(1), Paging::default(), size).await })
+            .await
+            .entries
+            .len(),
+        1
+    );
     assert_eq!(compare(&[leader], &of_user(1), true).await, 2);
 }
 

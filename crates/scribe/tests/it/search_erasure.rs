@@ -15,6 +15,7 @@ use scribe_proof::{Hash, LeafIndex};
 use crate::audit_indexes::{indexed, run, says};
 use crate::erasure_support::{files_with, order, wait_done};
 use crate::search::{add_index, event, evidence, of_user};
+use crate::sorting_support::when_sorted;
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, append_all, policy, put};
@@ -41,7 +42,7 @@ async fn found(node: &Node, user: u64) -> (Vec<u64>, u64) {
     let (proved, indexes, _) = evidence(&[node], all_of(user), &policy(node)).await;
     let (erased, mut paging) = (proved.searched.unwrap().erased, Paging::default());
     paging.all = true;
-    let page = node.find(&of_user(user), paging, proved.at).await.unwrap();
+    let page = when_sorted(|| async { node.find(&of_user(user), paging, proved.at).await }).await;
     assert_eq!((page.matches, page.erased), (indexes.len() as u64, erased));
     (indexes, erased)
 }
@@ -127,7 +128,10 @@ async fn old_root_hash_confirms_a_guess_only_with_the_salt() {
     for user in [3, 197, 5, 8] {
         indexes.push(ledger.put("e/stream", &event(user, 1)).await.index.get());
     }
-    let (_, old) = node.search_answer(&of_user(3), None, None, node.applied_size()).await.unwrap();
+    let (_, old) = when_sorted(|| async {
+        node.search_answer(&of_user(3), None, None, node.applied_size()).await
+    })
+    .await;
     let (rule, old_root) = (old.state.rule, old.state.runs[0].1);
     let secret = node.entry(LeafIndex::new(indexes.remove(1))).unwrap().unwrap();
     let (salt, leaf_ms) =
@@ -158,7 +162,10 @@ async fn old_root_hash_confirms_a_guess_only_with_the_salt() {
         record
     };
     assert_eq!(confirmed(&unblinded), None);
-    let (_, new) = node.search_answer(&of_user(197), None, Some(old.at), old.at).await.unwrap();
+    let (_, new) = when_sorted(|| async {
+        node.search_answer(&of_user(197), None, Some(old.at), old.at).await
+    })
+    .await;
     assert_eq!((new.records.len(), new.erased), (0, 1));
     assert_eq!(new.state.runs[0].1, root_with(FieldRecord::erased(secret.index, leaf_ms)));
 }
@@ -174,15 +181,15 @@ async fn erasure_between_two_pages_is_counted() {
         (ledger.put("e/stream", &event(1, 3)).await.tree_size, Paging::default());
     paging.all = true;
     let mut request = EvidenceRequest::new(all_of(1), size);
-    let part = node.evidence(&request).await.unwrap();
-    let page = node.find(&of_user(1), paging, size).await.unwrap();
+    let part = when_sorted(|| node.evidence(&request)).await;
+    let page = when_sorted(|| async { node.find(&of_user(1), paging, size).await }).await;
     erase(node, "e/", &[late]).await;
 
     paging.after = Some((page.next.unwrap(), page.at));
-    let page = node.find(&of_user(1), paging, size).await.unwrap();
+    let page = when_sorted(|| async { node.find(&of_user(1), paging, size).await }).await;
     assert_eq!((page.entries.len(), page.matches, page.erased), (1, 1_001, 1));
     request.cursor = part.next;
-    let text = part.text + &node.evidence(&request).await.unwrap().text;
+    let text = part.text + &when_sorted(|| node.evidence(&request)).await.text;
     let mut verifier = Verifier::new(policy(node));
     text.lines().for_each(|line| drop(verifier.line(line.as_bytes())));
     let proved = verifier.finish().unwrap();
@@ -255,7 +262,10 @@ async fn searches_go_on_while_their_results_are_erased() {
             erase(leader, "e/", &[*index]).await;
             gone.lock().insert(*index);
             // One more state, at least.
-            leader.search_answer(&of_user(1), None, None, leader.applied_size()).await.unwrap();
+            when_sorted(|| async {
+                leader.search_answer(&of_user(1), None, None, leader.applied_size()).await
+            })
+            .await;
         }
     };
     tokio::join!(erasing, read(1), read(2), read(3));
