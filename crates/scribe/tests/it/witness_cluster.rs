@@ -123,18 +123,19 @@ async fn checkpoint_gains_cosignatures_without_waiting_for_them() {
     let (origin, cosigned) = living.witness().sizes()[0].clone();
     assert_eq!(origin, node.ledger().origin);
     assert!(cosigned >= size, "{cosigned} of {size}");
-    let metrics = scribe::node::metrics::render(node);
     let value = |name: &str, witness: &str| {
+        let metrics = scribe::node::metrics::render(node);
         let line =
             format!("scribe_outside_witness_{name}{{witness=\"witness.example/{witness}\"}} ");
         let found = metrics.lines().find_map(|found| found.strip_prefix(&line));
         found.map(|value| value.parse::<u64>().unwrap()).unwrap()
     };
-    assert_eq!(value("cosigned_size_leaves", "living"), cosigned.get());
+    // The task of each witness updates its metrics last, and no receipt waits for them.
+    wait_until(|| value("cosigned_size_leaves", "living") == living.witness().sizes()[0].1.get())
+        .await;
+    wait_until(|| value("failing", "away") == 1 && value("failures_total", "away") >= 1).await;
     assert_eq!(value("failing", "living"), 0);
     assert_eq!(value("cosigned_size_leaves", "away"), 0);
-    assert_eq!(value("failing", "away"), 1);
-    assert!(value("failures_total", "away") >= 1);
     assert_eq!(value("forks_total", "living") + value("forks_total", "away"), 0);
 }
 
@@ -218,8 +219,9 @@ async fn restarted_node_learns_the_size_its_witness_knows() {
     let node = cluster.node(1);
     wait_for_cosignature(node, size, &key).await;
     let (_, stats) = node.outside_witnesses().next().unwrap();
+    // A node shows a cosignature before it counts it.
+    wait_until(|| stats.cosigned_size.load(Ordering::Relaxed) >= size.get()).await;
     assert_eq!(stats.failures.load(Ordering::Relaxed), 0);
-    assert!(stats.cosigned_size.load(Ordering::Relaxed) >= size.get());
     assert!(refused() <= before + 1, "asked wrongly {} times", refused());
 }
 
