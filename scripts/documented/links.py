@@ -23,7 +23,7 @@ RELEASED = "tests/releases/links.txt"
 # The sources of messages, alerts, installed files and the clients' documentation.
 SHIPPED = (
     "crates/*/src/*", "crates/*/ui/*", "packaging", "scribe.toml", "clients",
-    ":!*/tests/*", ":!*/test/*", ":!*tests.rs", ":!*_test.go", ":!clients/liar", ":!crates/scribe-oracle",
+    ":!*/tests/*", ":!*/test/*", ":!*tests.rs", ":!*_test.go",
 )  # fmt: skip
 # What no user of a crate's program sees: comments, unit tests, and the line breaks within a string.
 UNSEEN = re.compile(r"^ *(?://|/?\* ).*|^#\[cfg\(test\)\]\nmod \w+ \{(?s:.*?)^\}|\\\n *", re.M)

@@ -175,11 +175,12 @@ fn no_files_use_each_other_in_a_circle() {
     let mut broken =
         Report::new("files use each other in a circle: move what they share below them");
     for package in PACKAGES {
-        let house = House::of(&format!("crates/{package}/src"));
+        let house = House::of(&format!("{package}/src"));
         let arrows = house.arrows();
         for circle in circles(&arrows) {
             let names: Vec<String> = circle.iter().map(|module| module.join("::")).collect();
-            let known = package == "scribe-proof" && CIRCLES.iter().any(|known| **known == names);
+            let known =
+                package == "crates/scribe-proof" && CIRCLES.iter().any(|known| **known == names);
             if !known {
                 broken.at(&house.files[&circle[0]], 1, names.join(", "));
             }

@@ -13,15 +13,15 @@ const SKIPPED: [&str; 7] =
     [".git", "target", "scribe-data", "scribe-keys", "scribe-cluster", "node_modules", "snapshots"];
 
 pub(crate) const PACKAGES: [&str; 9] = [
-    "scribe",
-    "scribe-audit",
-    "scribe-node",
-    "scribe-store",
-    "scribe-proof",
-    "scribe-client",
-    "scribe-convert",
-    "scribe-postgres",
-    "scribe-oracle",
+    "crates/scribe",
+    "crates/scribe-audit",
+    "crates/scribe-node",
+    "crates/scribe-store",
+    "crates/scribe-proof",
+    "crates/scribe-client",
+    "crates/scribe-convert",
+    "crates/scribe-postgres",
+    "tests/oracle",
 ];
 /// The sources of the node's four crates. A folder's name is in one of them only.
 pub(crate) const NODE_SOURCES: [&str; 4] = [
@@ -118,7 +118,7 @@ fn ledger_and_access_are_pure() {
 fn the_oracle_is_pure() {
     let mut broken =
         Report::new("scribe-oracle judges without a clock, a disk, a socket, chance or waiting");
-    let files = rust_files("crates/scribe-oracle/src");
+    let files = rust_files("tests/oracle/src");
     assert!(!files.is_empty(), "the oracle has moved: tell this test where");
     for file in files.iter().filter(|file| !file.is_test()) {
         for (number, code) in file.code() {
@@ -152,12 +152,12 @@ fn only_the_state_machine_asks_the_ledger() {
 fn crates_keep_apart() {
     let mut broken = Report::new("nothing points back");
     for (package, never) in [
-        ("scribe-proof", ["scribe_client", "scribe::"]),
-        ("scribe-client", ["scribe::", "openraft"]),
+        ("crates/scribe-proof", ["scribe_client", "scribe::"]),
+        ("crates/scribe-client", ["scribe::", "openraft"]),
         // The oracle shares only hashes and trees with the ledger.
-        ("scribe-oracle", ["scribe_client", "scribe::"]),
+        ("tests/oracle", ["scribe_client", "scribe::"]),
     ] {
-        for file in rust_files(&format!("crates/{package}/src")) {
+        for file in rust_files(&format!("{package}/src")) {
             for (number, code) in file.code() {
                 for name in never {
                     if names(&code, name.trim_end_matches(':')) && code.contains(name) {
@@ -300,7 +300,7 @@ fn only_the_command_line_prints() {
         "libraries do not print: data goes through cli/output.rs, talk through tracing",
     );
     for package in PACKAGES {
-        let source = format!("crates/{package}/src");
+        let source = format!("{package}/src");
         for file in rust_files(&source) {
             if file.within(&source, "cli/") || file.is_test() {
                 continue;
@@ -449,7 +449,8 @@ impl SourceFile {
         let names = |name: &std::ffi::OsStr| {
             name == "tests.rs" || name.to_string_lossy().ends_with("tests")
         };
-        self.path.iter().any(names)
+        // The top folder `tests/` does not count: the oracle's source is held to the product's rules.
+        self.path.strip_prefix(root()).unwrap_or(&self.path).iter().skip(1).any(names)
     }
 
     /// Numbered lines without comments. A `//` after a space ends a line; block comments are not used.

@@ -444,7 +444,7 @@ mod tests {
         let gaps = scribe_oracle::mix::gaps(&ROUTES.iter().map(row).collect::<Vec<_>>());
         assert!(
             gaps.is_empty(),
-            "{gaps:#?}\nhint: see draw.rs and forms.rs in scribe-oracle/src/mix"
+            "{gaps:#?}\nhint: see draw.rs and forms.rs in tests/oracle/src/mix"
         );
     }
 

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     /// The example of the format's page. Its head has 48 bytes, and each of its two blocks 28.
-    const EXAMPLE: &[u8] = include_bytes!("../../../tests/fuzz/corpus/packed_bytes/example");
+    const EXAMPLE: &[u8] = include_bytes!("../../fuzz/corpus/packed_bytes/example");
 
     #[test]
     fn copy_without_a_head_or_with_a_bad_block_is_still_searched() {
