@@ -57,15 +57,15 @@ forge cases="10000000" seed="random":
     SCRIBE_FORGE_CASES={{cases}} SCRIBE_FORGE_SEED={{seed}} \
       cargo test --release -p scribe-ledger-proof --test proof forge:: -- --nocapture
 
-# The clients against a node that lies, then each without each of its rules (clients/liar/README.md)
+# The clients against a node that lies, then each without each of its rules (tests/clients/liar/README.md)
 [group("faults")]
 liar calls="20000" *scribe:
-    CLIENTS_LIAR_CALLS={{calls}} clients/run {{scribe}}
+    CLIENTS_LIAR_CALLS={{calls}} tests/clients/run {{scribe}}
 
-# gunicorn and a Node service write through HAProxy while a node is cut off (root; clients/programs/README.md)
+# gunicorn and a Node service write through HAProxy while a node is cut off (root; tests/clients/programs/README.md)
 [group("other programs")]
 programs *scribe:
-    clients/programs/run {{scribe}}
+    tests/clients/programs/run {{scribe}}
 
 # Change the verifier in every small way: some test must notice (cargo install cargo-mutants; hours)
 [group("faults")]
@@ -172,7 +172,7 @@ follow scribe="target/release/scribe" *arguments="cases":
 # The Python, JavaScript and Go clients against real nodes
 [group("other programs")]
 clients *arguments:
-    clients/run {{arguments}}
+    tests/clients/run {{arguments}}
 
 # Build and test wheels, npm packages, Debian package and archive in target/packages; see --help
 [group("package")]

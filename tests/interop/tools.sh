@@ -1,4 +1,4 @@
-# Programs that tests/interop/run and clients/run need, installed if they are missing. To be sourced, with $work a directory.
+# Programs that tests/interop/run and tests/clients/run need, installed if they are missing. To be sourced, with $work a directory.
 #
 # Caches are outside the tree (INTEROP_CACHE, default ~/.cache/scribe-interop).
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)

@@ -1,4 +1,4 @@
-// Erasure, with the shared vectors and a real node: SCRIBE names the binary. The lies about it are in clients/liar.
+// Erasure, with the shared vectors and a real node: SCRIBE names the binary. The lies about it are in tests/clients/liar.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';

@@ -1,4 +1,4 @@
-"""Erasure, with the shared vectors and a real node. The lies about it are in clients/liar."""
+"""Erasure, with the shared vectors and a real node. The lies about it are in tests/clients/liar."""
 
 from __future__ import annotations
 

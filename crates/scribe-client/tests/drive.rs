@@ -1,4 +1,4 @@
-//! Runs calls of the Rust client for the lying node: one JSON object a line, as `clients/liar/README.md` says.
+//! Runs calls of the Rust client for the lying node: one JSON object a line, as `tests/clients/liar/README.md` says.
 
 use std::time::Duration;
 

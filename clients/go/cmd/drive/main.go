@@ -1,4 +1,4 @@
-// Command drive runs calls of the Go client for the lying node: one JSON object a line, as clients/liar/README.md says.
+// Command drive runs calls of the Go client for the lying node: one JSON object a line, as tests/clients/liar/README.md says.
 package main
 
 import (

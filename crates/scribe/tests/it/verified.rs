@@ -1,4 +1,4 @@
-//! The verified calls of the Rust client and of the command line, against a real node. `clients/liar` has the lies.
+//! The verified calls of the Rust client and of the command line, against a real node. `tests/clients/liar` has the lies.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};

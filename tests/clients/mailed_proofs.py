@@ -1,6 +1,6 @@
 """Gives true receipts and answers with changed white space to each judge, and checks its verdicts against PROOF-11.
 
-python clients/mailed_proofs.py JUDGE...
+python tests/clients/mailed_proofs.py JUDGE...
 """
 
 import json
@@ -13,7 +13,7 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-VECTORS = Path(__file__).resolve().parents[1] / "testdata/vectors"
+VECTORS = Path(__file__).resolve().parents[2] / "testdata/vectors"
 # Each change, and whether a proof survives it.
 ENDS = {"": True, "\n": True, "\ufeff": True, " \t\r\n\r\ufeff\n": True, "\u00a0": False, "\f": False, "x": False}
 LINE_ENDS = {"\n": True, "\r\n": True, "\r": False, "\r\r\n": False, " \n": False}

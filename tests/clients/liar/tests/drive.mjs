@@ -1,6 +1,6 @@
 // Runs calls of the JavaScript client for the lying node: one JSON object a line, as ../README.md says.
 import { createInterface } from 'node:readline';
-import { connect } from '../../js/src/index.js';
+import { connect } from '../../../../clients/js/src/index.js';
 
 const options = ({ if_index: ifIndex, if_absent: ifAbsent, idempotency_key: idempotencyKey, by }) =>
   ({ ifIndex, ifAbsent, idempotencyKey, metadata: by && { by } });

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from itertools import islice, takewhile
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from calls import Calls, others_write
 from erasures import Eraser, try_erasures
 from judge import FalseResult, Json, Judge, need
@@ -38,7 +38,7 @@ from signed import SIGNED_LIES
 from signed_calls import check_signed, signed_calls
 from table import NAMES, PIN, is_current, tour
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 BUILDING = threading.Lock()
 # A new ledger after so many calls keeps histories short.
 CALLS_OF_A_LEDGER = 2_000
@@ -51,15 +51,16 @@ WITH_FILTER = ("rust", "cli")
 def driver(client: str, scribe: str, root: Path, work: Path) -> list[str]:
     """The command that starts a client's driver. `root` is the repository, or a copy."""
     clients = root / "clients"
+    liar = root / "tests/clients/liar"
     match client:
         case "python":
-            return ["env", f"PYTHONPATH={clients}/python/src", sys.executable, "-B", f"{clients}/liar/drive.py"]
+            return ["env", f"PYTHONPATH={clients}/python/src", sys.executable, "-B", f"{liar}/drive.py"]
         case "js":
-            return ["node", f"{clients}/liar/tests/drive.mjs"]
+            return ["node", f"{liar}/tests/drive.mjs"]
         case "console":
-            return ["node", "--experimental-detect-module", "--no-warnings", f"{clients}/liar/tests/drive-console.mjs"]
+            return ["node", "--experimental-detect-module", "--no-warnings", f"{liar}/tests/drive-console.mjs"]
         case "cli":
-            return [sys.executable, "-B", f"{clients}/liar/drive_cli.py", scribe]
+            return [sys.executable, "-B", f"{liar}/drive_cli.py", scribe]
         case "go":
             subprocess.run(["go", "build", "-trimpath", "-o", work / "drive", "./cmd/drive"], cwd=clients / "go", check=True)
             return [str(work / "drive")]
@@ -90,7 +91,7 @@ def rust_driver(root: Path, work: Path) -> str:
 
 def copy_sources(work: Path) -> Path:
     skipped = shutil.ignore_patterns("node_modules", "target", ".*")
-    for name in ["clients", *tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["members"]]:
+    for name in ["clients", "tests/clients", *tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["members"]]:
         shutil.copytree(ROOT / name, work / "copy" / name, ignore=skipped)
     for name in ("Cargo.toml", "Cargo.lock"):
         shutil.copy2(ROOT / name, work / "copy")

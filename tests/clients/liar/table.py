@@ -10,8 +10,8 @@ from calls import others_write
 from judge import Json, Judge
 from proxy import Liar
 
-PAGE = Path(__file__).resolve().parents[1] / "README.md"
-BEGIN, END = "<!-- made by clients/liar/run.py --write-table -->\n", "<!-- end of the table -->\n"
+PAGE = Path(__file__).resolve().parents[3] / "clients/README.md"
+BEGIN, END = "<!-- made by tests/clients/liar/run.py --write-table -->\n", "<!-- end of the table -->\n"
 NAMES = {"python": "Python", "js": "JavaScript", "go": "Go", "rust": "Rust", "cli": "`scribe`", "console": "console"}
 ANSWERS, PIN, TOKEN = "answers of a list, to keep", "pin across restarts", "token apart from the address"
 QUERY = "query, each result proved to be in the ledger"
@@ -121,7 +121,7 @@ def cell(client: str, row: str, passed: set[str]) -> str:
     numbers = [number for number, (clients, names, _) in enumerate(GAPS, 1) if client in clients and row in names]
     if (row in passed) == bool(numbers):
         found = "passes it and has a reason" if numbers else "neither passes it nor has a reason"
-        raise SystemExit(f"error: `{row}`: {client} {found}; hint: correct GAPS in clients/liar/table.py")
+        raise SystemExit(f"error: `{row}`: {client} {found}; hint: correct GAPS in tests/clients/liar/table.py")
     return f"no ({numbers[0]})" if numbers else "yes"
 
 

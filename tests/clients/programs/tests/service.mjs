@@ -2,7 +2,7 @@
 // clients. It never calls process.exit(), so it ends only if the clients leave nothing behind.
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { connect } from '../../js/src/index.js';
+import { connect } from '../../../../clients/js/src/index.js';
 
 const trust = { vkey: readFileSync('ledger.vkey', 'utf8'), token: readFileSync('token', 'utf8') };
 const ledgers = {};
