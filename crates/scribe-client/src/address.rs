@@ -138,7 +138,7 @@ fn configuration(
     pins: Vec<Hash>,
     named: Vec<CertificateDer<'static>>,
 ) -> Result<ClientConfig, rustls::Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crate::internal::tls_provider();
     let mut roots = RootCertStore::empty();
     for certificate in &named {
         roots.add(certificate.clone())?;

@@ -38,6 +38,8 @@ pub mod client;
 pub mod code;
 mod erased;
 pub mod error;
+#[doc(hidden)]
+pub mod internal;
 pub mod order_file;
 mod outcome;
 pub mod retry;

@@ -40,6 +40,13 @@ fn one_loop_runs_the_duties() {
 }
 
 #[test]
+fn one_function_chooses_the_tls_provider() {
+    let rule = "call `scribe_client::internal::tls_provider` (decision 49)";
+    let folders = ["crates", "tests/nodes"];
+    only_in(rule, &folders, &["default_provider("], &["scribe-client/src/internal.rs"]);
+}
+
+#[test]
 fn tasks_start_boxed() {
     let rule = "tokio's code for a task is compiled for each type: use `internal::spawn` or `blocking::run`";
     let mut broken = Report::new(rule);

@@ -17,6 +17,7 @@ use rustls::{
     AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore,
     ServerConfig, SignatureScheme,
 };
+use scribe_client::internal::tls_provider;
 
 use super::certificates::{PeerName, fingerprint};
 use super::{PkiError, RefusalCode};
@@ -104,10 +105,6 @@ impl fmt::Debug for TlsIdentity {
     }
 }
 
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
-}
-
 fn certificates(pem: &str, what: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found = CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<Vec<_>, _>>()
@@ -138,11 +135,11 @@ fn material(
     signed_by(&chain[0], &chain[1..], &roots, begins_ms / 1_000 + 1).map_err(TlsError::Mismatch)?;
 
     let versions = &[&rustls::version::TLS13];
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider())
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), tls_provider())
         .allow_unauthenticated()
         .build()
         .map_err(|error| TlsError::Malformed { what: "CA certificate", text: error.to_string() })?;
-    let mut server = ServerConfig::builder_with_provider(provider())
+    let mut server = ServerConfig::builder_with_provider(tls_provider())
         .with_protocol_versions(versions)
         .map_err(TlsError::Mismatch)?
         .with_client_cert_verifier(verifier)
@@ -150,7 +147,7 @@ fn material(
         .map_err(TlsError::Mismatch)?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
-    let mut client = ClientConfig::builder_with_provider(provider())
+    let mut client = ClientConfig::builder_with_provider(tls_provider())
         .with_protocol_versions(versions)
         .map_err(TlsError::Mismatch)?
         .with_root_certificates(roots)
@@ -181,18 +178,18 @@ fn signed_by(
         roots,
         intermediates,
         UnixTime::since_unix_epoch(std::time::Duration::from_secs(at_seconds)),
-        provider().signature_verification_algorithms.all,
+        tls_provider().signature_verification_algorithms.all,
     )
 }
 
 /// The configuration of a node that joins: it has no certificate, and knows the fingerprint of the cluster's CA.
 pub(crate) fn joining(ca_fingerprint: [u8; 32]) -> Result<Arc<ClientConfig>, rustls::Error> {
-    let mut client = ClientConfig::builder_with_provider(provider())
+    let mut client = ClientConfig::builder_with_provider(tls_provider())
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(PinnedCa {
             fingerprint: ca_fingerprint,
-            provider: provider(),
+            provider: tls_provider(),
         }))
         .with_no_client_auth();
     client.resumption = Resumption::disabled();
