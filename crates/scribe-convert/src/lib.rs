@@ -9,6 +9,8 @@ mod conversion;
 mod csv;
 mod error;
 pub mod input;
+#[doc(hidden)]
+pub mod internal;
 mod ion;
 mod json;
 mod key_table;

@@ -50,8 +50,8 @@ fn one_function_chooses_the_tls_provider() {
 fn tasks_start_boxed() {
     let rule = "tokio's code for a task is compiled for each type: use `internal::spawn` or `blocking::run`";
     let mut broken = Report::new(rule);
-    // The last one starts its work before it awaits it.
-    let places = ["world/blocking.rs", "world/task.rs", "import/offline.rs"];
+    // The import starts its work before it awaits it. The forwarder must not depend on the store.
+    let places = ["world/blocking.rs", "world/task.rs", "import/offline.rs", "forwarding/state.rs"];
     for file in NODE_SOURCES.into_iter().flat_map(rust_files) {
         if file.is_test() || places.iter().any(|place| file.path.ends_with(place)) {
             continue;

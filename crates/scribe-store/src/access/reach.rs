@@ -1,5 +1,6 @@
 //! Which keys a name covers.
 
+pub use scribe_client::internal::{may_read, may_write};
 use scribe_client::wire::Principal;
 use scribe_proof::erasure::Keys;
 use scribe_proof::readable::show_key;
@@ -21,14 +22,6 @@ impl KeyRange<'_> {
     pub const ALL: KeyRange<'static> = KeyRange { start: b"", end: None };
 }
 
-/// Whether a name covers one key. A name that ends in `/` covers all keys below it, any other name only itself.
-fn covers_key(name: &str, key: &[u8]) -> bool {
-    match name.ends_with('/') {
-        true => key.starts_with(name.as_bytes()),
-        false => key == name.as_bytes(),
-    }
-}
-
 /// Whether a name covers a whole range of keys.
 fn covers_range(name: &str, range: &KeyRange<'_>) -> bool {
     let Some(end) = range.end else { return false };
@@ -42,19 +35,9 @@ fn covers_range(name: &str, range: &KeyRange<'_>) -> bool {
     range.start >= name.as_bytes() && end <= &beyond[..]
 }
 
-/// Whether the principal may read this key.
-pub fn may_read(principal: &Principal, key: &[u8]) -> bool {
-    principal.read_all || principal.read.iter().any(|name| covers_key(name, key))
-}
-
 /// Whether the principal may read every key of the range. One of its names must cover all of it.
 pub fn may_read_range(principal: &Principal, range: &KeyRange<'_>) -> bool {
     principal.read_all || principal.read.iter().any(|name| covers_range(name, range))
-}
-
-/// Whether the principal may write this key.
-pub fn may_write(principal: &Principal, key: &[u8]) -> bool {
-    principal.write_all || principal.write.iter().any(|name| covers_key(name, key))
 }
 
 /// The keys that a name covers.
@@ -126,6 +109,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use scribe_client::internal::covers_key;
 
     fn range<'a>(start: &'a str, end: &'a str) -> KeyRange<'a> {
         KeyRange { start: start.as_bytes(), end: Some(end.as_bytes()) }

@@ -10,6 +10,7 @@ use std::os::unix::fs::{
 use std::path::{Path, PathBuf};
 
 use scribe_convert::input::Document;
+pub use scribe_convert::internal::parent_of;
 use scribe_proof::key::{KeyType, SigningKey};
 
 use super::error::KeyError;
@@ -199,14 +200,6 @@ pub fn remove_leftovers(dir: &Path) {
         {
             tracing::warn!(path = %entry.path().display(), %error, "cannot remove a temporary file");
         }
-    }
-}
-
-/// The directory of a file.
-pub fn parent_of(path: &Path) -> &Path {
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
     }
 }
 

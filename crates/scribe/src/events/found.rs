@@ -1,8 +1,9 @@
 //! Collects the events of a body, within the limits of one request.
 
+use scribe_client::internal::MIB;
+
 use super::extent::Malformed;
 use super::reader::Doubt;
-use crate::limits::MIB;
 
 /// Events in one request. More would take the node longer than a shipper waits.
 const EVENTS_MAX: usize = 1_000_000;

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::io::{self, BufRead};
 
 use bytes::Bytes;
+use scribe_client::internal::MIB;
 use scribe_client::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
 use scribe_convert::input::{Encoding, without_mark};
 use scribe_convert::rows;
@@ -12,7 +13,6 @@ use super::extent::Text;
 use super::found::{Found, ROOM_MAX};
 use super::reader::{self, Doubt, Layout, Sink};
 use super::review::InputWarning;
-use crate::limits::MIB;
 
 /// An event and its line ends fit into a request.
 const EVENT_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX - 8;

@@ -3,11 +3,11 @@
 //! The first lines decide whether the text has *lines* or JSON *documents*, because a pipe may never end. No content
 //! stops the reader: what it does not understand is an event of text, and its [`Sink`] hears of each doubt.
 
+use scribe_client::internal::MIB;
 use serde::de::IgnoredAny;
 
 use super::envelope::{self, ITSELF};
 use super::extent::{End, Text, begins, extent, is_json};
-use crate::limits::MIB;
 
 /// JSON lines whose first line is cut off break the rules of one JSON value within so many lines.
 const DECIDING_LINES: usize = 3;

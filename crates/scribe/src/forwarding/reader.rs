@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use scribe_client::internal::PAGE_LIMIT_MAX;
 use scribe_client::wire::{At, QueryEntry, QueryPage};
 use scribe_client::{Client, ErrorCode, QueryRequest};
 use scribe_proof::readable::show_key;
@@ -15,7 +16,6 @@ use super::options::Options;
 use super::outage::Outage;
 use super::record::Record;
 use super::state::Position;
-use crate::limits;
 use crate::sources::remote::may_pass;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -68,7 +68,7 @@ impl<'a> Reader<'a> {
         request.since = last.map(|last| last.index);
         (request.at, request.oldest_first) = (None, true);
         let mut pages = self.client.query(&request);
-        while let Some(page) = pages.next(limits::PAGE_LIMIT_MAX as u64).await? {
+        while let Some(page) = pages.next(PAGE_LIMIT_MAX as u64).await? {
             let earlier = page.entries.partition_point(|found| found.entry.index < from);
             last = page.entries[..earlier].last().map(position).or(last);
             if earlier < page.entries.len() {
@@ -182,7 +182,7 @@ impl<'a> Reader<'a> {
         request.oldest_first = true;
         let mut pages = self.client.query(&request);
         let mut unconfirmed = self.last;
-        while let Some(mut page) = pages.next(limits::PAGE_LIMIT_MAX as u64).await? {
+        while let Some(mut page) = pages.next(PAGE_LIMIT_MAX as u64).await? {
             if let Some(last) = unconfirmed {
                 if page.tree_size <= last.index {
                     return self.expect_lag(last, page.tree_size).await.map(|()| None);

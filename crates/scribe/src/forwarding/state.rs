@@ -5,11 +5,10 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::HexHash;
+use scribe_convert::internal::{is_stream, parent_of, read_text};
 use serde::{Deserialize, Serialize};
 
 use super::error::Error;
-use crate::keys::parent_of;
-use crate::world::{blocking, files};
 
 const VERSION: u32 = 1;
 const LENGTH_MAX: u64 = 64 << 10;
@@ -69,7 +68,7 @@ impl StateFile {
     /// Another process has it, it is of another route, or it cannot be read.
     pub(crate) fn open(path: &Path, route: Route, from: Option<u64>) -> Result<Self, Error> {
         let shown = path.display();
-        if files::is_stream(path) || path.is_dir() || path.is_symlink() && !path.exists() {
+        if is_stream(path) || path.is_dir() || path.is_symlink() && !path.exists() {
             let rule = format!("--state must be a regular file, found `{shown}`");
             return Err(Error::input(
                 rule,
@@ -90,7 +89,7 @@ impl StateFile {
             ),
             TryLockError::Error(error) => failed("lock", &lock_path, error),
         })?;
-        let state = match files::read_text(&path, LENGTH_MAX) {
+        let state = match read_text(&path, LENGTH_MAX) {
             Ok(text) => parse(&text, &route, from)
                 .map_err(|(rule, hint)| Error::input(format!("`{shown}` {rule}"), hint))?,
             Err(error) if error.kind() == ErrorKind::NotFound => None,
@@ -133,7 +132,8 @@ impl StateFile {
     async fn save(&mut self, after: Option<Position>, from: Option<u64>) -> Result<(), Error> {
         let state = State { version: VERSION, route: self.route.clone(), after, from };
         let path = self.path.clone();
-        let saved = blocking::io(move || replace(&path, &state).map(|()| state)).await;
+        let saving = tokio::task::spawn_blocking(move || replace(&path, &state).map(|()| state));
+        let saved = saving.await.unwrap_or_else(|error| Err(std::io::Error::other(error)));
         let failed = |error| Error::File { action: "write", path: self.path.clone(), error };
         self.state = Some(saved.map_err(failed)?);
         Ok(())

@@ -1,5 +1,7 @@
 //! Commits events together with their position, in transactions that the ledger takes.
 
+use scribe_client::wire::RECEIPTS_MAX;
+
 use super::catalog::{FirstEvent, KnownPosition};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{Commit, StreamEntry, Transaction};
@@ -7,7 +9,6 @@ use super::listing::private_hash;
 use super::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Start};
 use super::reading::{Event, Progress};
 use super::source::Source;
-use crate::limits::RECEIPTS_MAX;
 
 /// Bytes of a batch of several events. As JSON, it stays below nginx's default limit for a request body.
 const BATCH_LENGTH_MAX: usize = 750_000;

@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 
+use scribe_client::wire::KEYS_GET_MAX;
+
 use super::error::Error;
 use super::ledger::{Commitment, EndEvent, Ends, Ledger};
 use super::listing::{FileId, FileListing, ListedFile, private_hash};
 use super::position::{Header, Number, Position, Start, State};
 use super::reading::Progress;
-use crate::limits::KEYS_GET_MAX;
 
 /// A position, and what this process has learned about its file.
 pub(super) struct KnownPosition {

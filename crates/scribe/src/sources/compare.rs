@@ -3,6 +3,9 @@
 //! Each version of a position directly follows the entries of its events. So its history says which entry has the
 //! file's first event, its second, and so on. An entry's receipt tells whether it has an event's bytes.
 
+use scribe_client::internal::MIB;
+use scribe_client::wire::RECEIPTS_MAX;
+
 use super::catalog::KnownPosition;
 use super::error::Error;
 use super::ledger::{History, Ledger, Order, StoredEvent};
@@ -11,7 +14,6 @@ use super::position::{Batch, Cursor, Header, Position, Span};
 use super::reading::{Events, Progress};
 use super::survey::SurveyedFile;
 use crate::events::input::InputFormat;
-use crate::limits::{MIB, RECEIPTS_MAX};
 
 /// Files can share so many events by chance: a banner, a header, a footer.
 pub(super) const SHARED_EVENTS_MAX: u64 = 100;

@@ -6,6 +6,8 @@
 use std::collections::HashSet;
 use std::path::Path;
 
+use scribe_client::wire::RECEIPTS_MAX;
+
 use super::catalog::Catalog;
 use super::compare::SHARED_EVENTS_MAX;
 use super::error::{Error, FileProblem, ProblemKind};
@@ -17,7 +19,6 @@ use super::status::count_of;
 use super::survey::SurveyedFile;
 use super::walk::{FileStart, Overlap, Walk};
 use crate::events::input::InputFormat;
-use crate::limits::RECEIPTS_MAX;
 
 /// A new file may overlap so many newest positions.
 pub(super) const RECENT_POSITIONS: usize = 8;

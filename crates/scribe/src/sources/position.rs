@@ -321,7 +321,7 @@ impl Header {
             && version > VERSION
         {
             let rule = format!("{key} has version {version}, this program reads version {VERSION}");
-            return Err(Error::refused(rule, crate::ledger::level::NEWER_HINT));
+            return Err(Error::refused(rule, scribe_client::internal::NEWER_HINT));
         }
         let stored: StoredRecord<T> =
             serde_json::from_slice(value).map_err(|error| foreign(key, error))?;

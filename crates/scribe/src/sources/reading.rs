@@ -5,6 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use bytes::Bytes;
+use scribe_client::internal::TRANSACTION_BYTES_MAX;
 
 use super::error::{Error, FileProblem, ProblemKind};
 use super::lines::{EventEnd, Line, Lines};
@@ -14,7 +15,6 @@ use super::snapshot::{Snapshot, SnapshotReader};
 use crate::events::input::{self, Fault, InputFormat};
 use crate::events::review::InputWarning;
 use crate::events::text::{self, BUFFER_LENGTH, Scrutiny};
-use crate::limits::TRANSACTION_BYTES_MAX;
 
 /// A longer line is several events. The rest of a transaction is for keys, metadata and the position. Each release must
 /// split a file into the same events, so this number is a part of the format.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use scribe_client::client::Wait;
+use scribe_client::internal::{may_read, may_write};
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{
     At, EntryView, Kind, MEDIA_JSON, Operation, Principal, PutOperation, RECEIPTS_MAX,
@@ -19,7 +20,6 @@ use super::error::Error;
 use super::ledger::{Commit, Commitment, Ledger, Order, Transaction, Version};
 use super::position::{Header, PREFIX};
 use super::status::Status;
-use crate::access::reach::{may_read, may_write};
 
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// As a JSON string, a text with many escapes could grow sixfold, and pass the limit of a request.

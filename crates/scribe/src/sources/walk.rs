@@ -6,13 +6,14 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
+use scribe_client::internal::MIB;
+
 use super::error::Error;
 use super::ledger::StoredEvent;
 use super::position::{Batch, Span};
 use super::reading::{Event, Events, Progress, is_document};
 use super::survey::SurveyedFile;
 use crate::events::input::InputFormat;
-use crate::limits::MIB;
 
 /// So many changed lines in a row are noticed as changes, and so many erased ones are passed.
 const CHANGED_AHEAD: usize = 16;
