@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rustls::crypto::CryptoProvider;
 
 use crate::wire::Principal;
@@ -31,6 +32,35 @@ pub fn may_read(principal: &Principal, key: &[u8]) -> bool {
 /// Whether the principal may write this key.
 pub fn may_write(principal: &Principal, key: &[u8]) -> bool {
     principal.write_all || principal.write.iter().any(|name| covers_key(name, key))
+}
+
+/// The events of one request, in order.
+#[derive(Debug)]
+pub struct EventList {
+    /// The request's body, unpacked.
+    pub body: Bytes,
+    /// Events that are not in the body as they are stored: OTLP records as JSON.
+    pub made: Bytes,
+    /// Start and end of each event. `made` counts as if it followed `body`.
+    pub spans: Vec<(u32, u32)>,
+}
+
+impl EventList {
+    /// The length of each event.
+    pub fn lengths(&self) -> impl Iterator<Item = usize> {
+        self.spans.iter().map(|(start, end)| (end - start) as usize)
+    }
+
+    /// Each event.
+    pub fn iter(&self) -> impl Iterator<Item = Bytes> {
+        self.spans.iter().map(|&(start, end)| {
+            let (start, end, length) = (start as usize, end as usize, self.body.len());
+            match start < length {
+                true => self.body.slice(start..end),
+                false => self.made.slice(start - length..end - length),
+            }
+        })
+    }
 }
 
 /// The cryptography of every TLS configuration that we build. Decision 49 explains the choice.

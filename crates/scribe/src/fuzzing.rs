@@ -81,7 +81,7 @@ targets! {
     http_headers => crate::http::fuzzing::http_headers,
     bulk_line => crate::http::fuzzing::bulk_line,
     /// What a shipper sends to a stream.
-    stream_body => crate::events::fuzzing::stream_body,
+    stream_body => crate::http::fuzzing::streams::stream_body,
     json_body => crate::http::fuzzing::json_body,
     last_signed => crate::keys::fuzzing::last_signed,
     /// What a witness remembers of a log.
@@ -94,7 +94,7 @@ targets! {
     /// What `scribe append` reads.
     appended_file => crate::cli::fuzzing::appended_file,
     /// A source's position, and the lines of its file.
-    source_input => crate::sources::fuzzing::source_input,
+    source_input => scribe_ship::sources::fuzzing::source_input,
     /// The openings beside an exported bundle.
     openings => crate::export::fuzzing::openings,
     /// A file of another system.

@@ -44,16 +44,14 @@
 
 mod aliases;
 pub mod cli;
-mod events;
-mod forwarding;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
-pub mod http;
-mod sources;
 
 #[doc(hidden)]
 pub use scribe_audit::{export, observers};
+#[doc(inline)]
+pub use scribe_http::http;
 #[doc(hidden)]
 pub use scribe_node::{cluster, consensus, node, publisher, sequencer};
 #[doc(hidden)]
@@ -67,8 +65,9 @@ pub use crate::consensus::ConsensusNode;
 #[doc(inline)]
 pub use crate::node::options::StartError;
 #[doc(inline)]
+pub use scribe_proof::{LeafIndex, Receipt, TreeSize, VerifierKey};
+
 pub use crate::node::{
     AppendError, Appended, At, Condition, Entry, Node, NodeOptions, Operation, ReadError, Watch,
     Write, init_cluster,
 };
-pub use scribe_proof::{LeafIndex, Receipt, TreeSize, VerifierKey};

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 PYTHON, JS = "python/src/scribe_ledger/", "js/src/"
-RUST, CONSOLE = "../crates/scribe-client/src/", "../crates/scribe/ui/lib/"
+RUST, CONSOLE = "../crates/scribe-client/src/", "../crates/scribe-http/ui/lib/"
 
 # For each client and rule: the file, a text that it has once, and what takes its place.
 RULES: dict[str, dict[str, tuple[str, str, str]]] = {

@@ -582,7 +582,7 @@ def exported(scribe, directory, page, port):
     """The same files beside an exported ledger, on a web server that knows nothing."""
     site = directory / "site"
     subprocess.run([scribe, "export", "--tiles", site, "--values", "--server", f"http://127.0.0.1:{port}"], check=True, capture_output=True)
-    shutil.copytree(pathlib.Path(__file__).parents[3] / "crates/scribe/ui", site / "ui")
+    shutil.copytree(pathlib.Path(__file__).parents[3] / "crates/scribe-http/ui", site / "ui")
     handler = functools.partial(QuietFiles, directory=site)
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler)
     threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -10,7 +10,7 @@ from typing import Any
 from spelling import Json, Spelling, Unnameable
 
 # A program names their modules as parts of `scribe`.
-INNER_CRATES = ("scribe_store", "scribe_node", "scribe_audit")
+INNER_CRATES = ("scribe_store", "scribe_node", "scribe_audit", "scribe_http")
 # No program reaches these modules through a package.
 UNPROMISED = ("internal", "fuzzing")
 TYPES = ("struct", "enum", "trait", "type_alias")

@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use scribe::access::rules::Credential;
-use scribe::node::{AppendError, Appended, Condition, Write, WriteKind, Writer};
 use scribe_client::Token;
 use scribe_client::wire::{AccessChange, AccessToken, Principal, Public};
+use scribe_node::node::{AppendError, Appended, Condition, Write, WriteKind, Writer};
 use scribe_oracle::{
     Answer, Change, ClientId, Consistency, Filter, NodeId, Outcome, Read, Request as Asked, Step,
     WatchId, Write as AskedWrite,
@@ -20,6 +19,7 @@ use scribe_proof::Question;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Metadata;
 use scribe_proof::sha256;
+use scribe_store::access::rules::Credential;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use scribe::cluster::files::create_cluster;
-use scribe::consensus::PeerAddress;
-use scribe::world::disk::Disk as _;
+use scribe_node::cluster::files::create_cluster;
+use scribe_node::consensus::PeerAddress;
 use scribe_oracle::{NodeId, packed, segment};
+use scribe_store::world::disk::Disk as _;
 use turmoil::Sim;
 
 use crate::archive::store::Store;
@@ -189,8 +189,8 @@ impl Cluster {
         restart_ms: u64,
         what: &str,
         image: impl FnOnce(
-            &scribe::world::disk::simulated::SimDisk,
-        ) -> scribe::world::disk::simulated::SimDisk,
+            &scribe_store::world::disk::simulated::SimDisk,
+        ) -> scribe_store::world::disk::simulated::SimDisk,
     ) {
         let machine = self.machine(id);
         let down = machine.is_down();

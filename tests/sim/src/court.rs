@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use scribe::node::Entry;
+use scribe_node::node::Entry;
 use scribe_oracle::{
     Checked, Judge, Moment, NodeId, OperationId, Outcome, Proved, Seen, Version, Violation,
 };

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use memchr::memmem;
 use parking_lot::{Mutex, MutexGuard};
-use scribe::node::Entry;
+use scribe_node::node::Entry;
 use scribe_oracle::{
     ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, packed, segment,
 };

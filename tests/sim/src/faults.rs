@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use scribe::world::disk::simulated::{DiskFault, DiskOperation};
+use scribe_store::world::disk::simulated::{DiskFault, DiskOperation};
 use turmoil::Sim;
 
 use crate::archive::{self, store::Trouble};

@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe::node::Entry;
 use scribe_client::Token;
 use scribe_client::wire::{AccessChange, AccessToken, Principal};
+use scribe_node::node::Entry;
 use scribe_oracle::mix::{self, FIELD, Ledger, Mix, PREFIX, Response, Row};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::{TreeSize, VerifierKey};

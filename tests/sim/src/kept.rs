@@ -1,7 +1,7 @@
 //! Checks that a node still has after a start what was on its disk before. Clients would not notice a loss as long as
 //! the other nodes make up for it.
 
-use scribe::node::Node;
+use scribe_node::node::Node;
 
 #[derive(Debug, Default)]
 pub struct Kept {

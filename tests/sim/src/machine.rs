@@ -6,19 +6,19 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe::cluster::files::ClusterFiles;
-use scribe::cluster::join::join;
-use scribe::cluster::peer::{JoinToken, PeerTimeouts};
-use scribe::consensus::{ConsensusOptions, PeerAddress};
-use scribe::node::Node;
-use scribe::node::options::NodeOptions;
-use scribe::store::view::index::IndexKind;
-use scribe::store::view::index::memory::MemoryIndex;
-use scribe::world::descriptors::Descriptors;
-use scribe::world::disk::Disk as _;
-use scribe::world::disk::simulated::SimDisk;
-use scribe::world::{Clock, Entropy, World};
+use scribe_node::cluster::files::ClusterFiles;
+use scribe_node::cluster::join::join;
+use scribe_node::cluster::peer::{JoinToken, PeerTimeouts};
+use scribe_node::consensus::{ConsensusOptions, PeerAddress};
+use scribe_node::node::Node;
+use scribe_node::node::options::NodeOptions;
 use scribe_store::internal::with_packing;
+use scribe_store::store::view::index::IndexKind;
+use scribe_store::store::view::index::memory::MemoryIndex;
+use scribe_store::world::descriptors::Descriptors;
+use scribe_store::world::disk::Disk as _;
+use scribe_store::world::disk::simulated::SimDisk;
+use scribe_store::world::{Clock, Entropy, World};
 use tokio::sync::mpsc;
 
 use crate::archive::store::Store;
@@ -174,7 +174,7 @@ impl Machine {
             data_dir,
             key_dir: home.join(&name),
             archive,
-            entry_cache_bytes: cache_bytes.unwrap_or(scribe::limits::ENTRY_CACHE_BYTES),
+            entry_cache_bytes: cache_bytes.unwrap_or(scribe_store::limits::ENTRY_CACHE_BYTES),
             raft_addr: address(id),
             raft_listen: format!("0.0.0.0:{RAFT_PORT}"),
             raft_plaintext: true,
@@ -271,7 +271,7 @@ impl Machine {
         // Now, before other nodes can make up for a loss.
         self.check_disk();
         let (http, accepted) = mpsc::unbounded_channel();
-        tokio::spawn(scribe::http::serve_in_memory(accepted, node.clone()));
+        tokio::spawn(scribe_http::http::serve_in_memory(accepted, node.clone()));
         let mut fatal = std::pin::pin!(node.fatal());
         loop {
             tokio::select! {

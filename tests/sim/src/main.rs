@@ -1,7 +1,7 @@
 //! `scribe-sim`: whole nodes of Scribe Ledger in a simulated world, where one seed decides everything.
 //!
 //! One process and one thread run three to seven nodes with their real consensus, sequencer, publisher, store and peer
-//! network code. Sockets ([turmoil]), disks ([`scribe::world::disk::simulated`]), clocks and randomness (also libc's
+//! network code. Sockets ([turmoil]), disks ([`scribe_store::world::disk::simulated`]), clocks and randomness (also libc's
 //! `getrandom`, by [mad_turmoil]) are simulated. A failure replays with one command.
 //!
 //! Not simulated: TLS, the index database, and power cuts of the key directories and of restored

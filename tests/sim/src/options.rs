@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use scribe::node::Writer;
+use scribe_node::node::Writer;
 
 use crate::chance::Chance;
 
@@ -233,7 +233,7 @@ impl ArchiveShape {
             keep_all_percent: *chance.pick(&[0, 30]),
             tiles: chance.percent(50),
             first: chance.percent(25),
-            entry_cache_bytes: *chance.pick(&[0, scribe::limits::ENTRY_CACHE_BYTES]),
+            entry_cache_bytes: *chance.pick(&[0, scribe_store::limits::ENTRY_CACHE_BYTES]),
             store_ms_max: *chance.pick(&[2, 10, 40]),
             sudden_loss: chance.percent(40),
         }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
-use scribe::node::Purpose;
-use scribe::world::Clock as _;
+use scribe_node::node::Purpose;
 use scribe_proof::hash::Hash;
+use scribe_store::world::Clock as _;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use scribe::store::paths::ERASING_NAME;
-use scribe::world::disk::simulated::SimDisk;
-use scribe::world::disk::{Disk, DiskFile, Open};
+use scribe_store::store::paths::ERASING_NAME;
+use scribe_store::world::disk::simulated::SimDisk;
+use scribe_store::world::disk::{Disk, DiskFile, Open};
 use serde_json::json;
 use tokio::time::sleep;
 

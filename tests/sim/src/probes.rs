@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use scribe::node::{AppendError, Appended, Condition, ReadError, Write, WriteKind, Writer};
+use scribe_node::node::{AppendError, Appended, Condition, ReadError, Write, WriteKind, Writer};
 use scribe_oracle::{ClientId, NodeId, OperationId, Request as Asked, Write as AskedWrite};
 use scribe_proof::answer::Found;
 use scribe_proof::index::LeafIndex;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use scribe::cluster::peer::JoinToken;
-use scribe::node::{
+use scribe_client::wire::{AccessChange, AccessRequest};
+use scribe_node::cluster::peer::JoinToken;
+use scribe_node::node::{
     AccessError, AdminError, AppendError, Appended, ArchiveError, Change, Entry, Node, Purpose,
     ReadError, Write,
 };
-use scribe_client::wire::{AccessChange, AccessRequest};
 use scribe_proof::answer::Found;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};

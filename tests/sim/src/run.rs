@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use scribe::keys::LastSigned;
-use scribe::node::{Entry, Node};
 use scribe_client::wire::{AccessChange, AccessRecord, Principal, SignInChange, SignInRecord};
+use scribe_node::node::{Entry, Node};
 use scribe_oracle::{Checked, NodeId, NodeState};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, SIGN_IN_SUBTYPE, SystemKind};
 use scribe_proof::order::{MemoryRun, Record, State, runs};
+use scribe_store::keys::LastSigned;
 use serde::{Deserialize, Serialize};
 use turmoil::Sim;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use scribe::node::{Entry, EvidenceRequest, Node, Paging};
+use scribe_node::node::{Entry, EvidenceRequest, Node, Paging};
 use scribe_proof::evidence::{Asked, Verifier};
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::{Search, VerifierKey};

@@ -9,12 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::tidy::{NODE_SOURCES, PACKAGES, Report, SourceFile, root, rust_files};
 
 /// Folders of the node's crates from top to bottom. All may use the others (limits, codecs).
-const FLOORS: [&str; 19] = [
+const FLOORS: [&str; 18] = [
     "cli",
     "forwarding",
     "sources",
     "http",
-    "events",
     "node",
     "publisher",
     "sequencer",
@@ -130,11 +129,26 @@ fn the_state_of_a_room_is_private() {
 #[test]
 fn http_asks_only_the_node() {
     let mut broken = Report::new("http/ reads requests and writes responses: let the node decide");
-    for file in rust_files("crates/scribe/src/http") {
+    for file in rust_files("crates/scribe-http/src/http") {
         for (number, code) in file.code() {
             let texts = ["consensus()", "scribe_store::internal"];
             if let Some(text) = texts.iter().find(|text| code.contains(**text)) {
                 broken.at(&file, number, format!("`{text}`"));
+            }
+        }
+    }
+    broken.check();
+}
+
+#[test]
+fn http_keeps_its_released_log_targets() {
+    let mut broken =
+        Report::new("embedding programs filter on `scribe::http`: name the event's `target:`");
+    for file in rust_files("crates/scribe-http/src") {
+        let code = code(&file);
+        for level in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
+            if code.split(level).skip(1).any(|rest| !rest.trim_start().starts_with("target:")) {
+                broken.at(&file, 1, format!("`{level}…)` has the default target"));
             }
         }
     }

@@ -12,8 +12,11 @@ const FILE_LINES_MAX: usize = 900;
 const SKIPPED: [&str; 7] =
     [".git", "target", "scribe-data", "scribe-keys", "scribe-cluster", "node_modules", "snapshots"];
 
-pub(crate) const PACKAGES: [&str; 9] = [
+pub(crate) const PACKAGES: [&str; 12] = [
     "crates/scribe",
+    "crates/scribe-events",
+    "crates/scribe-ship",
+    "crates/scribe-http",
     "crates/scribe-audit",
     "crates/scribe-node",
     "crates/scribe-store",
@@ -23,9 +26,12 @@ pub(crate) const PACKAGES: [&str; 9] = [
     "crates/scribe-postgres",
     "tests/oracle",
 ];
-/// The sources of the node's four crates. A folder's name is in one of them only.
-pub(crate) const NODE_SOURCES: [&str; 4] = [
+/// The sources of `scribe` and its inner crates. A folder's name is in one of them only.
+pub(crate) const NODE_SOURCES: [&str; 7] = [
     "crates/scribe/src",
+    "crates/scribe-events/src",
+    "crates/scribe-ship/src",
+    "crates/scribe-http/src",
     "crates/scribe-audit/src",
     "crates/scribe-node/src",
     "crates/scribe-store/src",

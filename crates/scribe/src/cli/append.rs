@@ -13,16 +13,16 @@ use std::time::Duration;
 
 use scribe_convert::input::Encoding;
 use scribe_convert::rows;
+use scribe_events::envelope::{PATH_STEPS_MAX, is_path};
+use scribe_events::input::InputFormat;
+use scribe_events::reader::Layout;
+use scribe_ship::sources::preview::{FilePreview, Preview};
+use scribe_ship::sources::status::count_of;
 
 use super::args::{ClientArgs, KeyArgs, parse_delimiter, parse_duration};
 use super::common::verifying::proved::ProofArgs;
 use super::common::writes::WaitArgs;
 use super::output::{Failure, Output};
-use crate::events::envelope::{PATH_STEPS_MAX, is_path};
-use crate::events::input::InputFormat;
-use crate::events::reader::Layout;
-use crate::sources::preview::{FilePreview, Preview};
-use crate::sources::status::count_of;
 
 /// A dry run names the files that have nothing new only if they are few.
 const KNOWN_FILES_SHOWN_MAX: usize = 20;

@@ -6,6 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use scribe_ship::forwarding::Forwarder;
+use scribe_ship::forwarding::error::Error;
+use scribe_ship::forwarding::options::Options;
+use scribe_ship::forwarding::progress::Progress;
+use scribe_ship::forwarding::receiver::{Receiver, ReceiverOptions};
+use scribe_ship::forwarding::record::RecordFormat;
+use scribe_ship::forwarding::state::StateFile;
 use scribe_store::internal::spawn;
 use tokio_util::sync::CancellationToken;
 
@@ -15,13 +22,6 @@ use super::common::serving::metrics::serve_metrics_at;
 use super::common::serving::signals::stop_signal;
 use super::output::{Failure, say};
 use super::settings::units::parse_bytes;
-use crate::forwarding::Forwarder;
-use crate::forwarding::error::Error;
-use crate::forwarding::options::Options;
-use crate::forwarding::progress::Progress;
-use crate::forwarding::receiver::{Receiver, ReceiverOptions};
-use crate::forwarding::record::RecordFormat;
-use crate::forwarding::state::StateFile;
 
 /// Send all events below a prefix to a SIEM, or to another HTTP receiver
 ///

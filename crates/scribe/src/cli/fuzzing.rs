@@ -20,7 +20,7 @@ pub(crate) fn converted_file(data: &[u8]) {
     let mut checker = Checker::recognize(&output).expect("the opening entry comes first");
     for line in output.trim_ascii_end().split(|byte| *byte == b'\n') {
         checker.add(line).expect("no line was changed");
-        crate::http::check_line(&line.to_vec().into()).expect("a node takes the line");
+        scribe_http::internal::check_line(&line.to_vec().into()).expect("a node takes the line");
     }
     checker.finish().expect("the closing entry comes last");
 }
@@ -33,7 +33,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 
 /// A file of events: it gives the same events however it arrives, and none that a request cannot hold.
 pub(crate) fn appended_file(data: &[u8]) {
-    use crate::events::input;
+    use scribe_events::input;
     let format = input::InputFormat::default();
     let read = |at_once: usize| {
         let mut events = Vec::new();

@@ -13,7 +13,7 @@ use scribe_proof::{
     SignedCheckpoint, SigningKey, inclusion, leaf_hash, search,
 };
 
-use crate::access::{admit, named};
+use crate::access_support::{admit, named};
 use crate::audit::{grow, with_other_leaf};
 use crate::processes::{command, outcome};
 use crate::support::TestServer;

@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 use scribe_rig::{Server, Signal};
 
 use crate::cli_node::Served;
-use crate::http_tls::Certificates;
 use crate::processes::{command, outcome, signal};
+use crate::test_certificates::Certificates;
 use crate::test_cluster::free_address;
 
 fn run(dir: &Path, arguments: &[&str]) -> (i32, String, String) {
@@ -104,7 +104,7 @@ fn systemd_unit_of_a_member_starts_no_lone_ledger() {
 
 #[test]
 fn commands_use_https_and_name_certificate_errors() {
-    let certificates = Certificates::new();
+    let certificates = Certificates::generate();
     let (cert, key) = (certificates.certificate(), certificates.key());
     let (cert, key) = (cert.to_str().unwrap(), key.to_str().unwrap());
     let dir = tempfile::tempdir().unwrap();
@@ -139,7 +139,7 @@ fn commands_use_https_and_name_certificate_errors() {
 
 #[test]
 fn cluster_up_serves_https() {
-    let certificates = Certificates::new();
+    let certificates = Certificates::generate();
     let (cert, key) = (certificates.certificate(), certificates.key());
     let (cert, key) = (cert.to_str().unwrap(), key.to_str().unwrap());
     let dir = tempfile::tempdir().unwrap();
@@ -189,7 +189,7 @@ fn cluster_up_checks_settings_before_it_starts_nodes() {
 
 #[test]
 fn failed_certificate_reload_is_not_logged_as_done() {
-    let certificates = Certificates::new();
+    let certificates = Certificates::generate();
     let (cert, key) = (certificates.certificate(), certificates.key());
     let whole = std::fs::read(&cert).unwrap();
     let dir = tempfile::tempdir().unwrap();

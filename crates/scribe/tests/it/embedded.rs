@@ -8,7 +8,7 @@ use scribe::{
 };
 use scribe_client::wire::{AccessChange, Public};
 
-use crate::access::change;
+use crate::access_support::change;
 use crate::test_cluster::{TestCluster, free_address};
 use crate::test_ledger::TestLedger;
 

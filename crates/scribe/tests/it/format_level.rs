@@ -214,10 +214,14 @@ async fn older_member_blocks_the_first_issuer_by_name() {
     let mut cluster = TestCluster::new(3).await;
     cluster.make_leader(1).await;
     let old = stand_in(&mut cluster, 3, 1, E116450).await;
-    let issuer = serde_json::json!([crate::sign_in::app(&serde_json::json!({}))]);
+    let issuer = serde_json::json!([crate::access_support::app(&serde_json::json!({}))]);
     eventually("the refusal names the member", async || {
-        let refused =
-            crate::sign_in::try_apply(cluster.node(1), serde_json::json!([]), issuer.clone()).await;
+        let refused = crate::access_support::try_apply(
+            cluster.node(1),
+            serde_json::json!([]),
+            issuer.clone(),
+        )
+        .await;
         refused.unwrap_err().to_string().contains(
             "an issuer of JWTs needs format level 7 on every member, but node 3 runs version",
         )

@@ -5,9 +5,9 @@ use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use scribe::limits::MIB;
 use scribe_client::wire::Principal;
 
-use crate::access::{admit, named};
-use crate::http_streams::{PROTOBUF, field, gzip, ok, post, stored, stored_text};
+use crate::access_support::{admit, named};
 use crate::processes::command;
+use crate::stream_support::{PROTOBUF, field, gzip, ok, post, stored, stored_text};
 use crate::support::TestServer;
 
 /// Sends a body to the route and through the command. Returns the events of both, and what both said.

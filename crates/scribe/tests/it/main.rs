@@ -1,16 +1,11 @@
-//! Tests that need HTTP, a command or the public library. Those of nodes alone are in `tests/nodes/`.
+//! Tests that need a command or the public library. `docs/testing.md` says where the others are.
 
-mod access;
-mod access_current;
-mod access_limits;
-mod access_rights;
 mod answers;
 mod archive_bounds;
 mod archive_commands;
 mod archive_doubts;
 mod archive_encryption;
 mod archive_facts;
-mod archive_reads;
 mod audit;
 mod audit_erasures;
 mod audit_flips;
@@ -44,17 +39,11 @@ mod cli_signed;
 mod cli_sources;
 mod cli_verify_filter;
 mod cli_ways_back;
-mod client_writes;
-mod cluster_distant;
-mod cluster_late;
 #[cfg(target_os = "linux")]
 mod cluster_network;
-mod cluster_now;
 mod cluster_process;
-mod cluster_retries;
 mod cluster_segments;
 mod consensus_alone;
-mod descriptors;
 mod embedded;
 mod equivocation;
 mod erasure_lasting;
@@ -62,23 +51,7 @@ mod export_erasures;
 mod export_gaps;
 mod format_later;
 mod format_level;
-mod http_bulk;
-mod http_cluster;
-mod http_connections;
-mod http_erasures;
-mod http_keys;
-mod http_ledger;
-mod http_lists;
-mod http_meanings;
-mod http_pages;
-mod http_prove;
-mod http_query;
-mod http_receipts;
 mod http_stream_bodies;
-mod http_streams;
-mod http_tiles;
-mod http_tls;
-mod http_watch;
 mod kill;
 mod member;
 mod missing_value;
@@ -86,28 +59,23 @@ mod monitor;
 mod next_year;
 mod old_ledger;
 mod packing;
+mod paused_node;
 mod process_load;
 mod processes;
 mod recovery;
 mod released_data;
 mod restore;
 mod retries;
-mod search;
 mod search_erasure;
 mod secrets;
-mod sign_in;
-mod signed_results;
-mod sorting_support;
-mod support;
-mod test_witness;
 mod verified;
-mod verified_erasures;
-mod witness_cluster;
 mod witness_process;
-mod witness_proofs;
-mod witness_server;
 
 use scribe_nodes::{
     archive_erasure_support, archive_support, clocks, erasure_support, files, namespaces,
-    peer_support, publishing, test_cluster, test_ledger,
+    publishing, test_cluster, test_ledger,
+};
+use scribe_servers::{
+    access_support, order_support, search_support, sorting_support, stream_support, support,
+    test_certificates, test_witness,
 };

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use scribe_proof::LeafIndex;
 use serde_json::json;
 
-use crate::access::{admit, below_orders};
+use crate::access_support::{admit, below_orders};
 use crate::cli_files::{expect, versions};
 use crate::cli_node::Served;
 use crate::clocks::{MINUTE, Off, world};
 use crate::erasure_support::{erase, files_with, wait_done};
-use crate::http_erasures::order;
+use crate::order_support::order;
 use crate::processes::{command, outcome};
 use crate::support::{Reply, TestServer};
 use crate::test_cluster::TestCluster;

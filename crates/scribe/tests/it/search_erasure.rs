@@ -14,7 +14,7 @@ use scribe_proof::{Hash, LeafIndex};
 
 use crate::audit_indexes::{indexed, run, says};
 use crate::erasure_support::{files_with, order, wait_done};
-use crate::search::{add_index, event, evidence, of_user};
+use crate::search_support::{add_index, event, evidence, of_user};
 use crate::sorting_support::when_sorted;
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};

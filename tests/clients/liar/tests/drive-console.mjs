@@ -2,7 +2,7 @@
 // shows beside a green verdict. Nothing is drawn, so a few objects stand in for the browser.
 import { createInterface } from 'node:readline';
 
-const UI = new URL('../../../../crates/scribe/ui/', import.meta.url);
+const UI = new URL('../../../../crates/scribe-http/ui/', import.meta.url);
 const storage = (items = new Map()) =>
   ({ getItem: (name) => items.get(name) ?? null, setItem: (name, text) => items.set(name, text), removeItem: (name) => items.delete(name) });
 const realFetch = fetch, profiles = new Map();

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use scribe::archive::cursor::{Cursor, Place};
-use scribe::store::segment::format::SegmentHeader;
 use scribe_oracle::segment::differ_only_in_private;
 use scribe_proof::index::TreeSize;
+use scribe_store::archive::cursor::{Cursor, Place};
+use scribe_store::store::segment::format::SegmentHeader;
 
 #[derive(Debug, Default)]
 pub struct Accepted {

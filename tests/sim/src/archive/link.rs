@@ -13,8 +13,8 @@ use object_store::{
     ObjectMeta, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult,
     Result,
 };
-use scribe::limits::ARCHIVE_SILENCE_MS;
-use scribe::world::is_blocked;
+use scribe_store::limits::ARCHIVE_SILENCE_MS;
+use scribe_store::world::is_blocked;
 use tokio::time::{sleep, timeout};
 
 use super::store::{Store, Trouble};

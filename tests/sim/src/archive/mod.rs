@@ -16,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use scribe::node::{Node, Published};
-use scribe::store::paths::{LOG_DIR, file_path};
-use scribe::store::segment::frame::LogIndex;
+use scribe_node::node::{Node, Published};
 use scribe_oracle::mix::Mix;
 use scribe_proof::index::TreeSize;
+use scribe_store::store::paths::{LOG_DIR, file_path};
+use scribe_store::store::segment::frame::LogIndex;
 use turmoil::Sim;
 
 use self::restore::{Job, Restorer};

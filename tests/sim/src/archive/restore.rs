@@ -8,16 +8,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe::keys::LastSigned;
-use scribe::keys::names::{LAST_SIGNED_FILE, LEDGER_KEY_FILE};
-use scribe::node::repair::{TrustError, Trusted, trust_checkpoint};
-use scribe::node::restore::{RestoreError, Restored, Until, restore_with_erasures};
-use scribe::node::{Node, NodeOptions, Published, Writer};
-use scribe::store::view::index::IndexKind;
-use scribe::store::view::index::memory::MemoryIndex;
-use scribe::world::disk::real::RealDisk;
+use scribe_node::node::repair::{TrustError, Trusted, trust_checkpoint};
+use scribe_node::node::restore::{RestoreError, Restored, Until, restore_with_erasures};
+use scribe_node::node::{Node, NodeOptions, Published, Writer};
 use scribe_oracle::{NodeId, NodeState};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::keys::LastSigned;
+use scribe_store::keys::names::{LAST_SIGNED_FILE, LEDGER_KEY_FILE};
+use scribe_store::store::view::index::IndexKind;
+use scribe_store::store::view::index::memory::MemoryIndex;
+use scribe_store::world::disk::real::RealDisk;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 

@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+pub use scribe_client::internal::EventList;
 use scribe_client::wire::{MEDIA_JSON, StreamAppended, event_content_type};
 use scribe_proof::leaf::{LeafError, Metadata};
 use tokio::time::Instant;
@@ -46,39 +47,6 @@ fn part_length(part: &[Version]) -> usize {
     match part.last().and_then(|last| last.piece) {
         Some((number, all)) if number < all => PIECE_LENGTH_MAX,
         _ => limits::FRAME_BYTES_TARGET,
-    }
-}
-
-/// The events of one request, in order.
-#[derive(Debug)]
-pub struct EventList {
-    /// The request's body, unpacked.
-    pub body: Bytes,
-    /// Events that are not in the body as they are stored: OTLP records as JSON.
-    pub made: Bytes,
-    /// Start and end of each event. `made` counts as if it followed `body`.
-    pub spans: Vec<(u32, u32)>,
-}
-
-impl EventList {
-    fn len(&self) -> usize {
-        self.spans.len()
-    }
-
-    /// The length of each event.
-    pub fn lengths(&self) -> impl Iterator<Item = usize> {
-        self.spans.iter().map(|(start, end)| (end - start) as usize)
-    }
-
-    /// Each event.
-    pub fn iter(&self) -> impl Iterator<Item = Bytes> {
-        self.spans.iter().map(|&(start, end)| {
-            let (start, end, length) = (start as usize, end as usize, self.body.len());
-            match start < length {
-                true => self.body.slice(start..end),
-                false => self.made.slice(start - length..end - length),
-            }
-        })
     }
 }
 
@@ -349,7 +317,7 @@ impl Stream<'_> {
         let transaction = |place: usize| {
             let (part, types) = (&versions[start(place)..start(place + 1)], &types[start(place)..]);
             let position = position + start(place);
-            let is_all = part.len() == self.request.events.len()
+            let is_all = part.len() == self.request.events.spans.len()
                 && part.iter().all(|one| one.piece.is_none());
             let is_shared = self.request.is_named_by_body && !is_all;
             Ok::<_, LeafError>(Transaction {

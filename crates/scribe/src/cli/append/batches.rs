@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use scribe_events::input::{is_element, is_line};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::inputs::{Inputs, Warnings};
 use super::stoppable::Stop;
 use crate::cli::output::Failure;
-use crate::events::input::{is_element, is_line};
 
 /// A batch of several events stays below nginx's default limit for a request body.
 const BATCH_LENGTH_MAX: usize = 1_000_000;

@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use indicatif::ProgressBar;
+use scribe_events::input::{self, Fault, InputFormat};
+use scribe_events::review::{ContentCounts, InputWarning, csv_warning, excerpt};
+use scribe_events::text::{self, Scrutiny};
+use scribe_ship::sources::preview::{FilePreview, Preview};
 use sha2::{Digest as _, Sha256};
 
 use super::stoppable::{Stop, Stoppable};
 use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
-use crate::events::input::{self, Fault, InputFormat};
-use crate::events::review::{ContentCounts, InputWarning, csv_warning, excerpt};
-use crate::events::text::{self, Scrutiny};
-use crate::sources::preview::{FilePreview, Preview};
 use crate::world::blocking;
 
 const WARNINGS_MAX: usize = 16;

@@ -9,6 +9,10 @@ use indicatif::ProgressBar;
 use scribe_client::client::Append;
 use scribe_client::wire::{MEDIA_JSON, StreamAppended};
 use scribe_client::{Client, Error, ErrorCode, VerifyingClient};
+use scribe_events::input::InputFormat;
+use scribe_events::review::{ContentCounts, seems_json};
+use scribe_ship::sources::remote::{RETRY_PAUSE, may_pass};
+use scribe_ship::sources::status::count_of;
 use serde::Serialize;
 
 use super::Arguments;
@@ -18,10 +22,6 @@ use super::runs::{RunName, was_begun};
 use super::stoppable::Stop;
 use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
 use crate::cli::output::{Failure, ProgressUnit, progress, say, show_key};
-use crate::events::input::InputFormat;
-use crate::events::review::{ContentCounts, seems_json};
-use crate::sources::remote::{RETRY_PAUSE, may_pass};
-use crate::sources::status::count_of;
 
 /// How long a pipe is read on after a signal. A service that is stopped still logs the requests that it finishes.
 const WRITER_GRACE: Duration = Duration::from_secs(30);

@@ -6,13 +6,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use scribe_client::wire::{MEDIA_JSON, RECEIPTS_MAX};
 use scribe_client::{Client, Error, ErrorCode};
+use scribe_ship::sources::ledger::Commitment;
+use scribe_ship::sources::position::PREFIX;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::cli::output::{Failure, say, show_time};
 use crate::codec::Hex;
-use crate::sources::ledger::Commitment;
-use crate::sources::position::PREFIX;
 
 /// Leaves room for the number of a batch.
 const NAME_LENGTH_MAX: usize = 200;

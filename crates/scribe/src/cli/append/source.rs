@@ -8,6 +8,14 @@ use std::time::{Duration, Instant};
 use indicatif::{HumanBytes, ProgressBar};
 use scribe_client::client::Wait;
 use scribe_client::{Client, ErrorCode, Keys};
+use scribe_events::input::InputFormat;
+use scribe_ship::sources::check::CheckReport;
+use scribe_ship::sources::error::Error;
+use scribe_ship::sources::position::Header;
+use scribe_ship::sources::remote::{RETRY_PAUSE, Remote};
+use scribe_ship::sources::sender::Sender;
+use scribe_ship::sources::source::Source;
+use scribe_ship::sources::status::{Counts, Status, count_of};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -16,14 +24,6 @@ use crate::cli::common::erasure::erasures::{entries, in_words};
 use crate::cli::common::serving::metrics::serve_metrics_at;
 use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
 use crate::cli::output::{Exit, Failure, Output, ProgressUnit, progress, say, shell_word};
-use crate::events::input::InputFormat;
-use crate::sources::check::CheckReport;
-use crate::sources::error::Error;
-use crate::sources::position::Header;
-use crate::sources::remote::{RETRY_PAUSE, Remote};
-use crate::sources::sender::Sender;
-use crate::sources::source::Source;
-use crate::sources::status::{Counts, Status, count_of};
 
 /// After a signal, a follower has so long to send the last lines. They stay in their files if it cannot.
 const LAST_PASS_TIMEOUT: Duration = Duration::from_secs(10);

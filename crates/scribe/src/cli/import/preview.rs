@@ -10,6 +10,7 @@ use scribe_client::Client;
 use scribe_client::wire::BulkLine;
 use scribe_client::wire::bulk::{BulkChange, BulkOperation};
 use scribe_convert::{Checker, Summary};
+use scribe_http::internal::check_line;
 use scribe_proof::readable;
 use serde::Serialize;
 
@@ -22,7 +23,6 @@ use super::lines::{LineReader, parse_export};
 use super::reading::read_line;
 use super::whole::Export;
 use super::{Arguments, Input, REPORTED_MAX, copy_failed, copy_line};
-use crate::http::check_line;
 use crate::limits::PAGE_LIMIT_MAX;
 
 /// Entries shown from each end, and existing keys shown.

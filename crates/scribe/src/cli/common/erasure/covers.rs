@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, ErrorCode, Keys};
+use scribe_ship::sources;
 
 use super::erasures::{in_words, send, show_counts, transaction_of};
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, say, shell_word, show_key};
-use crate::sources;
 
 /// Counts and judges a request, and writes nothing.
 pub(crate) async fn count(

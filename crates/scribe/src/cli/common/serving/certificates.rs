@@ -7,13 +7,13 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use scribe_http::internal::Dates;
 use tokio::signal::unix::Signal;
 use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::cli::output::Failure;
 use crate::cluster::files::{CERTIFICATE_FILE, ClusterFiles};
 use crate::http::options::HttpOptions;
-use crate::http::server::tls::Dates;
 use crate::http::{HttpTls, HttpTlsError};
 use crate::node::Node;
 use crate::node::options::NodeOptions;
@@ -78,7 +78,7 @@ impl Certificates {
                 }
                 _ = clock.tick() => {
                     let own = self.http.as_deref().filter(|tls| tls.own_ca().is_some());
-                    if own.is_some_and(|tls| tls.dates().own.0 > now_ms()) {
+                    if own.is_some_and(|tls| Dates::of(tls).own.0 > now_ms()) {
                         self.renew(node);
                     }
                     continue;
@@ -137,7 +137,7 @@ impl Certificates {
             report("towards other nodes", prolonged.and_then(|()| self.reload_node(node)));
         }
         if let Some(tls) = self.http.as_deref().filter(|tls| tls.own_ca().is_some()) {
-            let own = tls.dates().own;
+            let own = Dates::of(tls).own;
             // It begins in the future if the clock was wrong when it was made.
             if ends_soon(own, now_ms) || own.0 > now_ms {
                 report("towards clients", tls.reload().map_err(Error::from));

@@ -16,6 +16,6 @@ pub(crate) async fn serve_metrics_at(
     let listener = listener
         .map_err(|error| Failure::listen(format!("cannot listen on {address}: {error}"), &error))?;
     let line = format!("metrics at http://{}/metrics", listener.local_addr());
-    spawn(http::serve_metrics(listener, render));
+    spawn(scribe_http::internal::serve_metrics(listener, render));
     Ok(line)
 }

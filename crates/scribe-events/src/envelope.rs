@@ -1,0 +1,123 @@
+//! Objects that hold a list of events.
+
+use super::extent::{Malformed, begins, each_element, each_field, is_json};
+
+/// An object with more fields is an event, whatever lists it has.
+const FIELDS_MAX: usize = 8;
+/// How deep a list is suspected, as in `hits.hits`.
+const SUSPECTED_DEPTH: usize = 3;
+const NAME_LENGTH_MAX: usize = 64;
+/// Each step of a path is a pass over the envelope.
+pub const PATH_STEPS_MAX: usize = 8;
+/// The path of a value that is itself the list.
+pub(super) const ITSELF: &str = ".";
+
+/// The value of a field that the object has exactly once.
+fn field<'a>(object: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
+    memchr::memmem::find(object, wanted.as_bytes())?;
+    let mut found = None;
+    let read = each_field(object, |name, value| {
+        let is_second = name == wanted.as_bytes() && found.replace(value).is_some();
+        if is_second { Err(Malformed) } else { Ok(()) }
+    });
+    read.ok().and(found)
+}
+
+pub fn is_path(path: &str) -> bool {
+    !path.is_empty() && path.split(['.', '/']).count() <= PATH_STEPS_MAX
+}
+
+/// The list at a path: names with dots between them, or a JSON Pointer. `null` is an empty list.
+pub(super) fn list_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
+    let value = match path.strip_prefix('/') {
+        Some(pointer) => pointer.split('/').try_fold(object, |outer, name| {
+            field(outer, &name.replace("~1", "/").replace("~0", "~"))
+        }),
+        None => field(object, path).or_else(|| path.split('.').try_fold(object, field)),
+    }?;
+    if value == b"null" { Some(b"[]") } else { value.starts_with(b"[").then_some(value) }
+}
+
+/// The texts before and after an envelope's list that must not be dropped. An envelope that was cut off runs into the
+/// next one, so they may have events if they are no valid JSON.
+pub(super) fn damaged_around<'a>(object: &'a [u8], list: &[u8]) -> [Option<&'a [u8]>; 2] {
+    if !object.as_ptr_range().contains(&list.as_ptr()) {
+        // The list was `null`.
+        return [None, Some(object.trim_ascii()).filter(|object| !is_json(object))];
+    }
+    let (before, rest) = object.split_at(list.as_ptr().addr() - object.as_ptr().addr());
+    let after = &rest[list.len()..];
+    let is_whole = is_json(&[before, &b"[]"[..], after].concat());
+    [before, after].map(|text| (!is_whole && text.contains(&b'[')).then_some(text.trim_ascii()))
+}
+
+/// The names of an envelope's fields that are not on the way to its list, for a message.
+pub(super) fn fields_around(object: &[u8], list: &[u8]) -> Option<String> {
+    // In place of the list, so that it is not measured again.
+    const STAND_IN: &[u8] = b"[\0]";
+    let start = list.as_ptr().addr().checked_sub(object.as_ptr().addr())?;
+    let after = object.get(start + list.len()..)?;
+    let envelope = [&object[..start], STAND_IN, after].concat();
+    let (mut names, mut inner) = (Vec::new(), Some(envelope.trim_ascii()));
+    for _ in 0..PATH_STEPS_MAX {
+        let Some(outer) = inner.take() else { break };
+        // A damaged envelope is stored as text, so nothing of it is dropped.
+        let _ = each_field::<Malformed>(outer, |name, value| {
+            if memchr::memmem::find(value, STAND_IN).is_some() {
+                inner = Some(value);
+            } else if names.len() < FIELDS_MAX {
+                let name = String::from_utf8_lossy(&name[..name.len().min(NAME_LENGTH_MAX)]);
+                names.push(scribe_proof::readable::line(&name));
+            }
+            Ok(())
+        });
+    }
+    let more = if names.len() == FIELDS_MAX { ", …" } else { "" };
+    (!names.is_empty()).then(|| names.join(", ") + more)
+}
+
+/// The items of a Kubernetes `EventList`.
+pub(super) fn kubernetes_items(object: &[u8]) -> Option<&[u8]> {
+    (field(object, "kind")? == b"\"EventList\"").then(|| list_at(object, "items"))?
+}
+
+/// Whether an object has the one field of OTLP logs, and no other.
+pub(super) fn is_like_otlp(object: &[u8]) -> bool {
+    let mut count = 0;
+    let only_one = |_, _| {
+        count += 1;
+        if count == 1 { Ok(()) } else { Err(Malformed) }
+    };
+    (begins(object, b"{\"resourceLogs\"") || begins(object, b"{\"resource_logs\""))
+        && each_field(object, only_one).is_ok()
+}
+
+/// The path of a list of objects that is most of this event. It is a guess, so it only leads to a warning.
+pub(super) fn suspected_list(event: &[u8]) -> Option<String> {
+    // Most events end here, unparsed.
+    let head = &event[..event.len().min(event.len() / 2 + NAME_LENGTH_MAX)];
+    memchr::memchr_iter(b'[', head).find(|at| begins(&event[*at..], b"[{\""))?;
+    let (mut value, mut path, mut has_others) = (event.trim_ascii(), Vec::new(), false);
+    while value.starts_with(b"{") && path.len() < SUSPECTED_DEPTH {
+        let mut fields = Vec::new();
+        let read = each_field(value, |name, inner| {
+            fields.push((name, inner));
+            if fields.len() > FIELDS_MAX { Err(Malformed) } else { Ok(()) }
+        });
+        has_others |= fields.len() > 1;
+        let (name, longest) = read.ok().and(fields.into_iter().max_by_key(|one| one.1.len()))?;
+        // A warning shows the name as a part of a command.
+        let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-@:.".contains(byte);
+        let is_shown = name.len() <= NAME_LENGTH_MAX && name.iter().all(is_plain);
+        path.push(str::from_utf8(name).ok().filter(|_| is_shown).unwrap_or("FIELD"));
+        value = longest;
+    }
+    let mut count = 0;
+    let _ = each_element(value, |_| {
+        count += 1;
+        if count == 1 { Ok(()) } else { Err(Malformed) }
+    });
+    let is_most = !has_others || value.len() > event.len() / 2 && (count > 1 || !is_json(value));
+    (is_most && begins(value, b"[{\""))
+        .then(|| if path.is_empty() { ITSELF.to_owned() } else { path.join(".") })
+}

@@ -1,0 +1,300 @@
+//! Gives a text of any length to the nodes' reader of events, and makes each event fit into a request.
+
+use std::cell::Cell;
+use std::io::{self, BufRead};
+
+use bytes::Bytes;
+use scribe_client::internal::MIB;
+use scribe_client::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
+use scribe_convert::input::{Encoding, without_mark};
+use scribe_convert::rows;
+
+use super::extent::Text;
+use super::found::{Found, ROOM_MAX};
+use super::reader::{self, Doubt, Layout, Sink};
+use super::review::InputWarning;
+
+/// An event and its line ends fit into a request.
+const EVENT_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX - 8;
+/// The longest envelope.
+const ENVELOPE_LENGTH_MAX: usize = 256 * MIB;
+/// One endless line must not fill the memory. The reader must still see that it is too long for an event.
+const WINDOW_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX + MIB;
+
+const HEADER_HINT: &str =
+    "if the file has no header, name its columns: --header 'time,user,action'";
+
+/// How the user wants a file read.
+#[derive(Debug, Clone, Default)]
+pub struct InputFormat {
+    pub encoding: Option<Encoding>,
+    pub layout: Layout,
+    /// Each row of a table is an event.
+    pub csv: Option<rows::Options>,
+    /// The first line that a table lacks.
+    pub csv_header: Option<String>,
+}
+
+#[derive(Debug)]
+pub enum Fault {
+    Io(io::Error),
+    Content { rule: String, hint: String },
+}
+
+/// With `is_strict`, content that would be stored badly is a fault. Else it is a warning, because a pipe cannot be
+/// mended and read again.
+///
+/// # Errors
+/// Also if the text cannot be read, or ends inside a JSON document.
+pub fn read(
+    text: impl BufRead,
+    format: &InputFormat,
+    is_strict: bool,
+    take: &mut dyn FnMut(Bytes),
+    warn: &mut dyn FnMut(InputWarning),
+) -> Result<(), Fault> {
+    let (error, has_ended) = (&Cell::new(None), &Cell::new(false));
+    let mut events = Fitter { is_strict, take, warn, error, has_ended };
+    if let Some(options) = &format.csv {
+        let header =
+            format.csv_header.as_ref().map(|names| format!("{names}\n")).unwrap_or_default();
+        return read_rows(&mut io::Read::chain(header.as_bytes(), text), options, &mut events);
+    }
+    let layout = &format.layout;
+    let opens_lists = layout.events_in.is_some();
+    let mut window = Window {
+        text,
+        bytes: Vec::new(),
+        start: 0,
+        lines: 0,
+        opens_lists,
+        is_envelope: None,
+        error,
+        has_ended,
+    };
+    match reader::read(&mut window, layout, &mut events) {
+        Ok(_) => events.check_input(),
+        Err(Fault::Content { rule, hint }) => {
+            window.drop_skipped();
+            Err(Fault::Content { rule: format!("{rule} in line {}", window.lines + 1), hint })
+        }
+        Err(fault) => Err(fault),
+    }
+}
+
+fn read_rows(
+    text: &mut dyn BufRead,
+    options: &rows::Options,
+    events: &mut Fitter<'_>,
+) -> Result<(), Fault> {
+    let fault = |error: scribe_convert::Error| match error.kind {
+        scribe_convert::ErrorKind::Io(kind) => Fault::Io(io::Error::new(kind, error.message)),
+        _ => Fault::Content {
+            rule: error.message,
+            hint: error.hint.unwrap_or_else(|| {
+                "mend the file, or take each line as one event with --lines".to_owned()
+            }),
+        },
+    };
+    let mut objects = rows::CsvObjects::open(text, options).map_err(|mut error| {
+        error.hint = Some(
+            error
+                .hint
+                .map_or_else(|| HEADER_HINT.to_owned(), |hint| format!("{hint}; {HEADER_HINT}")),
+        );
+        fault(error)
+    })?;
+    for note in objects.take_notes() {
+        (events.warn)(InputWarning::new(note).hint(HEADER_HINT));
+    }
+    loop {
+        let object = objects.read().map_err(fault)?;
+        objects.take_notes().into_iter().map(InputWarning::new).for_each(&mut *events.warn);
+        let Some(object) = object else { return Ok(()) };
+        events.event(object.as_bytes())?;
+    }
+}
+
+/// The part of a text that the reader looks at.
+struct Window<'a, R> {
+    text: R,
+    bytes: Vec<u8>,
+    start: usize,
+    /// Line ends before `bytes`.
+    lines: usize,
+    opens_lists: bool,
+    /// Whether the value at `start` may hold a list of events. It is decided when the window is full.
+    is_envelope: Option<bool>,
+    error: &'a Cell<Option<io::Error>>,
+    has_ended: &'a Cell<bool>,
+}
+
+impl<R> Window<'_, R> {
+    fn drop_skipped(&mut self) {
+        self.lines += memchr::memchr_iter(b'\n', &self.bytes[..self.start]).count();
+        self.bytes.drain(..std::mem::take(&mut self.start));
+    }
+
+    /// How many bytes the window may still take.
+    fn room(&mut self) -> usize {
+        let rest = &self.bytes[self.start..];
+        if rest.len() < WINDOW_LENGTH_MAX {
+            self.is_envelope = None;
+            return WINDOW_LENGTH_MAX - rest.len();
+        }
+        let is_envelope = *self.is_envelope.get_or_insert_with(|| {
+            let has = |name: &&str| memchr::memmem::find(rest, name.as_bytes()).is_some();
+            matches!(rest.trim_ascii_start(), [b'{' | b'[', ..])
+                && (self.opens_lists
+                    || ["\"items\"", "\"resourceLogs\"", "\"resource_logs\""].iter().any(has))
+        });
+        if is_envelope { ENVELOPE_LENGTH_MAX.saturating_sub(rest.len()) } else { 0 }
+    }
+}
+
+impl<R: BufRead> Text for Window<'_, R> {
+    fn rest(&self) -> &[u8] {
+        &self.bytes[self.start..]
+    }
+
+    fn skip(&mut self, length: usize) {
+        self.start += length;
+    }
+
+    fn more(&mut self) -> bool {
+        let room = self.room();
+        if self.has_ended.get() || room == 0 {
+            return false;
+        }
+        self.drop_skipped();
+        let next =
+            self.text.fill_buf().map_err(|error| self.error.set(Some(error))).unwrap_or_default();
+        let length = next.len().min(room);
+        self.bytes.extend_from_slice(&next[..length]);
+        self.text.consume(length);
+        self.has_ended.set(length == 0);
+        length > 0
+    }
+
+    fn may_wait(&self) -> bool {
+        true
+    }
+}
+
+struct Fitter<'a> {
+    is_strict: bool,
+    take: &'a mut dyn FnMut(Bytes),
+    warn: &'a mut dyn FnMut(InputWarning),
+    error: &'a Cell<Option<io::Error>>,
+    has_ended: &'a Cell<bool>,
+}
+
+impl Fitter<'_> {
+    /// To the reader, an error looks like the end. What it has cut short is no event.
+    fn check_input(&self) -> Result<(), Fault> {
+        self.error.take().map_or(Ok(()), |error| Err(Fault::Io(error)))
+    }
+
+    fn refuse_or_warn(
+        &mut self,
+        rule: String,
+        hint: &'static str,
+        instead: &'static str,
+    ) -> Result<(), Fault> {
+        if self.is_strict {
+            return Err(Fault::Content { rule, hint: hint.to_owned() });
+        }
+        (self.warn)(InputWarning { instead: Some(instead), ..InputWarning::new(rule).hint(hint) });
+        Ok(())
+    }
+}
+
+impl Sink for Fitter<'_> {
+    type Error = Fault;
+
+    fn event(&mut self, event: &[u8]) -> Result<(), Fault> {
+        self.check_input()?;
+        // Files that were joined keep their later byte order marks.
+        let event = without_mark(event);
+        if event.len() > EVENT_LENGTH_MAX {
+            self.refuse_or_warn(
+                format!("an event has at most {EVENT_LENGTH_MAX} bytes, found more"),
+                "--events-in opens a list of events; `scribe put --file` stores a whole file as one value",
+                "it is stored as several events",
+            )?;
+        }
+        for part in event.chunks(EVENT_LENGTH_MAX).filter(|part| !part.trim_ascii().is_empty()) {
+            let mut part = part.to_vec();
+            // A request has lines, or valid JSON.
+            if !is_line(&part) && !is_element(&part) {
+                (self.warn)(InputWarning::new(
+                    "an event of several lines is no JSON; its line ends are stored as spaces",
+                ));
+                part.iter_mut()
+                    .filter(|byte| matches!(byte, b'\r' | b'\n'))
+                    .for_each(|end| *end = b' ');
+            }
+            (self.take)(part.into());
+        }
+        Ok(())
+    }
+
+    fn otlp(&mut self, object: &[u8]) -> Result<bool, Fault> {
+        let mut found = Found::new(object, ROOM_MAX);
+        match found.otlp(object) {
+            Ok(is_otlp) => found.events().try_for_each(|event| self.event(event)).map(|()| is_otlp),
+            Err(error) => {
+                let hint = "take each line as one event with --lines";
+                self.refuse_or_warn(error.to_string(), hint, "it is stored unopened")
+                    .map(|()| false)
+            }
+        }
+    }
+
+    fn doubt(&mut self, doubt: Doubt) -> Result<(), Fault> {
+        self.check_input()?;
+        match doubt {
+            Doubt::Unopened(path) => {
+                let hint = format!(
+                    "--events-in {path} opens such a list, and drops all fields around it: not if they say who acted, or when"
+                );
+                (self.warn)(InputWarning::new("what seems to be a list of events is taken as one event").hint(hint));
+                Ok(())
+            }
+            Doubt::Dropped(names) => {
+                let rule = format!("--events-in drops the fields around the list: {names}");
+                let hint = "if they say who acted or where, first copy them into each event, as with jq";
+                (self.warn)(InputWarning::new(rule).hint(hint));
+                Ok(())
+            }
+            Doubt::NoList => self.refuse_or_warn(
+                "--events-in names a list in each JSON value, found a value without it, or one that is cut off".to_owned(),
+                "check the name and its letter case; a dot leads into an object, as in hits.hits",
+                "it is stored as one event",
+            ),
+            Doubt::Comment => self.refuse_or_warn(
+                "JSON of several lines must begin the input, found a comment before it".to_owned(),
+                "remove the comment, or take each line as one event with --lines",
+                "the comment is stored as an event",
+            ),
+            Doubt::Cut if self.has_ended.get() => Err(Fault::Content {
+                rule: "input that begins as JSON must be whole, found it cut off".to_owned(),
+                hint: "mend it, or take each line as one event with --lines".to_owned(),
+            }),
+            Doubt::Cut => self.refuse_or_warn(
+                format!("an event has at most {EVENT_LENGTH_MAX} bytes, and a JSON object with a list of events {ENVELOPE_LENGTH_MAX}, found more"),
+                "if it is a list of events, open it first, as with jq -c '.items[]'",
+                "it is cut there",
+            ),
+        }
+    }
+}
+
+pub fn is_line(event: &[u8]) -> bool {
+    memchr::memchr(b'\n', event).is_none()
+}
+
+/// Whether an event can be sent in a JSON array.
+pub fn is_element(event: &[u8]) -> bool {
+    event.trim_ascii().len() == event.len() && event_content_type(event) == MEDIA_JSON
+}

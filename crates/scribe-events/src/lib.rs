@@ -1,0 +1,25 @@
+//! Finds the events in a text: in the body of a request, in a file, or in a pipe.
+//!
+//! ```text
+//! body.rs      the events of a request to a stream
+//! input.rs     the events of a file or a pipe, of any length; text.rs unpacks and decodes it first
+//! reader.rs    what both share: lines, arrays and envelopes
+//! review.rs    what a user should know about an input before it is stored
+//! ```
+//!
+//! This is an inner part of the crate `scribe-ledger`. Depend on that crate: only its paths are promised.
+
+#![warn(clippy::unwrap_used)]
+
+pub mod body;
+pub mod compressed_files;
+pub mod envelope;
+mod extent;
+pub mod found;
+pub mod input;
+pub mod message;
+mod otlp;
+pub mod packing;
+pub mod reader;
+pub mod review;
+pub mod text;

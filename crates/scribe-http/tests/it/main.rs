@@ -1,0 +1,45 @@
+//! Tests that need the HTTP server, but no command. `docs/testing.md` says where the others are.
+
+mod access;
+mod access_current;
+mod access_limits;
+mod access_rights;
+mod archive_reads;
+mod client_writes;
+mod cluster_distant;
+mod cluster_late;
+mod cluster_now;
+mod cluster_retries;
+mod descriptors;
+mod http_bulk;
+mod http_cluster;
+mod http_connections;
+mod http_erasures;
+mod http_keys;
+mod http_ledger;
+mod http_lists;
+mod http_meanings;
+mod http_pages;
+mod http_prove;
+mod http_query;
+mod http_receipts;
+mod http_streams;
+mod http_tiles;
+mod http_tls;
+mod http_watch;
+mod search;
+mod sign_in;
+mod signed_results;
+mod verified_erasures;
+mod witness_cluster;
+mod witness_proofs;
+mod witness_server;
+
+use scribe_nodes::{
+    archive_erasure_support, archive_support, clocks, erasure_support, files, peer_support,
+    publishing, test_cluster, test_ledger,
+};
+use scribe_servers::{
+    access_support, order_support, search_support, sorting_support, stream_support, support,
+    test_certificates, test_witness,
+};

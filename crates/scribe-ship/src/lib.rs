@@ -1,0 +1,9 @@
+//! The senders: [`sources`] ships files into a ledger, and [`forwarding`] ships entries from a ledger to an HTTP receiver.
+//! Both are clients of a node, and depend on neither the store nor the node.
+//!
+//! This is an inner part of the crate `scribe-ledger`. Depend on that crate: only its paths are promised.
+
+#![warn(clippy::unwrap_used)]
+
+pub mod forwarding;
+pub mod sources;

@@ -1,0 +1,109 @@
+//! Files that a person has made from a log: an extract, joined logs, or a rotated log that `jq` has rewritten.
+//!
+//! Their bytes may match no event, and they may have erased lines. So names and times decide: rotation makes a file of
+//! older lines, and gives it a number or a date. Files that are written within one tick of the clock have equal times,
+//! which do not tell which file is older. The events decide in that case.
+
+use std::cmp::Ordering;
+
+use scribe_events::compressed_files::ENDINGS;
+
+use super::error::{Error, FileProblem, ProblemKind};
+use super::ledger::{History, Order};
+use super::listing::{FileId, FileListing, is_in_place, shown};
+use super::position::{Number, State};
+use super::reading::is_document;
+use super::source::Source;
+use super::survey::SurveyedFile;
+
+/// Whether a name is a log's with a word after it, as `audit.log.all`. `app-error.log` is no form of `app`.
+fn adds_word(log: &str, name: &str) -> bool {
+    let suffix = &name[log.len()..];
+    let has_extension = log.rsplit('/').next().is_some_and(|name| name.contains('.'));
+    let mut words = suffix.split(|letter: char| !letter.is_alphabetic());
+    (has_extension || suffix.starts_with('.'))
+        && words.any(|word| word.len() > 1 && word != "log" && !ENDINGS.contains(&word))
+}
+
+impl Source<'_> {
+    /// The position of the log after which this file is named, if no rotation can have made it.
+    ///
+    /// `is_known` says that the file begins with the events of a position, as a rotated file from a backup does.
+    pub(super) fn log_of_handmade(
+        &self,
+        surveyed: &SurveyedFile,
+        is_known: bool,
+        listing: &FileListing,
+    ) -> Result<Option<Number>, Error> {
+        if is_document(&self.format) {
+            return Ok(None);
+        }
+        let file = &surveyed.snapshot.file;
+        for log in file.earlier_names() {
+            let is_followed = |number: &Number| {
+                *number <= listing.earlier_positions && self.catalog.has_its_file(*number, listing)
+            };
+            let Some(number) = self.catalog.of_path(&log).filter(is_followed) else { continue };
+            let position = &self.catalog.get(number).position;
+            let has_word = adds_word(&log, &file.name());
+            if !has_word && (is_known || position.state != State::Open || !is_in_place(position)) {
+                continue;
+            }
+            let began_ns = self.first_seen_ns(number)?;
+            let earlier = || self.catalog.all().take(number - 1).map(|(_, known)| &known.position);
+            // Some loggers never rename a file: `audit.log.1` is then the successor of `audit.log`.
+            let is_renamed_by_rotation = || {
+                earlier().any(|old| old.file.starts_with(&log) && old.stamp.modified_ns <= began_ns)
+            };
+            // A process may still write to a file that was rotated unseen.
+            let is_rewritten = earlier().any(|old| FileId::of(old) == file.id());
+            let born_ns = file.stamp.born_ns.filter(|_| !is_rewritten).unwrap_or(i64::MAX);
+            let is_handmade = match born_ns.min(file.stamp.modified_ns).cmp(&began_ns) {
+                Ordering::Less => false,
+                // Rotation explains a numbered file that ends in the tick in which the log begins.
+                Ordering::Equal => has_word && self.may_repeat_events_of(&log, surveyed)?,
+                Ordering::Greater => has_word || is_renamed_by_rotation(),
+            };
+            if is_handmade {
+                return Ok(Some(number));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether the file contains an event of this log or its rotated files, or an erasure makes that impossible to tell.
+    fn may_repeat_events_of(&self, log: &str, file: &SurveyedFile) -> Result<bool, Error> {
+        for (number, _) in self.catalog.all().filter(|(_, it)| it.position.file.starts_with(log)) {
+            let overlap = self.walker().overlap(number, file, true)?;
+            if overlap.equal > 0 || overlap.has_erased {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The refusal of a file for which [`Source::log_of_handmade`] has found this position.
+    pub(super) fn handmade_from(&self, number: Number) -> Error {
+        let log = shown(self.catalog.get(number).position.file.as_ref());
+        Error::File(FileProblem::new(
+            ProblemKind::Unfit,
+            format!(
+                "it is named after {log}, but no rotation has made it, so it may have lines that were sent or erased"
+            ),
+            "move it away. If it is an older log that was never sent, give it its time with `touch -d`; another log needs another name",
+        ))
+    }
+
+    /// When the position's file was last changed before its first events were sent.
+    fn first_seen_ns(&self, number: Number) -> Result<i64, Error> {
+        let (key, versions) =
+            (self.header.position_key(number), 0..self.catalog.get(number).index + 1);
+        let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
+        let first = history.read()?.ok_or(Error::Outdated)?;
+        Ok(self
+            .header
+            .decode_position(&key, first.index, first.value.as_deref())?
+            .stamp
+            .modified_ns)
+    }
+}

@@ -1,0 +1,217 @@
+//! What a source needs of a ledger. Each call waits out the faults that may pass.
+
+use std::ops::Range;
+
+use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
+
+use super::error::Error;
+use super::position::{Batch, Span};
+
+/// One version of a key below `sources/`.
+#[derive(Debug, Clone)]
+pub struct Version {
+    pub(super) index: u64,
+    /// `None` if it is erased or a tombstone.
+    pub(super) value: Option<Vec<u8>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    OldestFirst,
+    NewestFirst,
+}
+
+/// Tells whether an entry has a given value, without the right to read it.
+#[derive(Debug, Clone)]
+pub struct Commitment {
+    pub(super) opening: Opening,
+    pub(super) hash: Hash,
+}
+
+impl Commitment {
+    /// `None` if the entry is erased.
+    pub fn of(receipt: Receipt) -> Option<Commitment> {
+        let hash = Leaf::parse(&receipt.leaf).ok()?.commitment;
+        Some(Commitment { opening: receipt.opening?, hash })
+    }
+
+    /// Of a value that is in no ledger.
+    fn unsalted(value: &[u8]) -> Commitment {
+        let opening = Opening { salt: Default::default(), metadata: Vec::new() };
+        Commitment { hash: commitment(&opening.salt, &opening.metadata, value), opening }
+    }
+
+    pub fn is_of(&self, value: &[u8]) -> bool {
+        commitment(&self.opening.salt, &self.opening.metadata, value) == self.hash
+    }
+}
+
+/// The first and the last event of an earlier file, unless they are erased.
+pub(super) struct Ends {
+    pub(super) first: Option<EndEvent>,
+    pub(super) last: Option<EndEvent>,
+}
+
+/// An event that is looked for in each line of a new file. A commitment for each line would cost more than the load.
+pub(super) enum EndEvent {
+    /// Its private hash: this process has read it.
+    Read(u64),
+    Stored {
+        commitment: Commitment,
+        length: Option<u64>,
+    },
+}
+
+impl EndEvent {
+    /// `hash` is the private hash of `bytes`.
+    pub(super) fn is_of(&self, bytes: &[u8], hash: u64) -> bool {
+        match self {
+            EndEvent::Read(own) => *own == hash,
+            EndEvent::Stored { commitment, length } => {
+                length.is_none_or(|own| own == bytes.len() as u64) && commitment.is_of(bytes)
+            }
+        }
+    }
+}
+
+/// Tells whether an event in the ledger has given bytes.
+pub(super) struct StoredEvent {
+    pub(super) place: Span,
+    /// One for each of its entries; `None` for an erased one.
+    commitments: Vec<Option<Commitment>>,
+}
+
+impl StoredEvent {
+    /// Each place is that of one event.
+    pub(super) fn fetch(ledger: &dyn Ledger, places: &[Span]) -> Result<Vec<StoredEvent>, Error> {
+        let indexes: Vec<u64> = places.iter().flat_map(|place| place.indexes()).collect();
+        let mut commitments = ledger.commitments(&indexes)?.into_iter();
+        if commitments.len() != indexes.len() {
+            return Err(Error::Outdated);
+        }
+        let stored = |place: &Span| StoredEvent {
+            place: *place,
+            commitments: commitments.by_ref().take(place.indexes().count()).collect(),
+        };
+        Ok(places.iter().map(stored).collect())
+    }
+
+    /// An event that a dry run takes as stored.
+    pub(super) fn unsent(index: u64, bytes: &[u8]) -> StoredEvent {
+        let place = Span { index, batch: Batch::Events(1) };
+        StoredEvent { place, commitments: vec![Some(Commitment::unsalted(bytes))] }
+    }
+
+    pub(super) fn is_erased(&self) -> bool {
+        self.commitments.iter().all(Option::is_none)
+    }
+
+    /// An erased entry passes for any bytes.
+    pub(super) fn is_of(&self, bytes: &[u8]) -> bool {
+        let pieces = bytes.chunks(match self.place.batch {
+            Batch::Pieces { length, .. } => usize::try_from(length).unwrap_or(usize::MAX),
+            _ => usize::MAX,
+        });
+        pieces.len() == self.commitments.len()
+            && pieces
+                .zip(&self.commitments)
+                .all(|(piece, commitment)| commitment.as_ref().is_none_or(|it| it.is_of(piece)))
+    }
+}
+
+/// One new version of the stream.
+pub(crate) struct StreamEntry<'a> {
+    pub(super) value: &'a [u8],
+    pub(super) content_type: &'static str,
+    /// Which piece of how many, from 1.
+    pub(super) piece: Option<(usize, usize)>,
+}
+
+/// Appended whole or not at all, in the order of its fields.
+pub struct Transaction<'a> {
+    /// A key whose newest version must have this index.
+    pub(super) check: Option<(String, u64)>,
+    /// Key and value.
+    pub(super) gap: Option<(String, Vec<u8>)>,
+    pub(super) entries: Vec<StreamEntry<'a>>,
+    pub(super) key: String,
+    pub(super) value: Vec<u8>,
+    /// The index of the key's newest version; `None` if it must have none.
+    pub(super) if_index: Option<u64>,
+}
+
+pub enum Commit {
+    /// The index of the transaction's last entry.
+    Appended(u64),
+    /// The longest entry is above the node's limit for a value.
+    ValueTooLong(scribe_client::Error),
+    /// The transaction is above a limit of a proxy or of the principal. A shorter one may pass.
+    TooLarge(scribe_client::Error),
+}
+
+pub trait Ledger {
+    /// The sources that this token can list.
+    fn source_names(&self) -> Result<Vec<String>, Error>;
+
+    /// The newest version of each key.
+    fn latest(&self, keys: &[String]) -> Result<Vec<Option<Version>>, Error>;
+
+    /// The first versions of a key among these indexes, at most `limit`. None only if there is none.
+    fn history(
+        &self,
+        key: &str,
+        indexes: Range<u64>,
+        order: Order,
+        limit: u64,
+    ) -> Result<Vec<Version>, Error>;
+
+    /// For each of these entries of the stream; `None` for an erased one.
+    fn commitments(&self, indexes: &[u64]) -> Result<Vec<Option<Commitment>>, Error>;
+
+    /// # Errors
+    /// [`Error::Outdated`] if a condition fails. An earlier attempt of the same transaction may be the cause.
+    fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error>;
+}
+
+/// The versions of a key, page by page. Pages grow, because many readers need only the first versions.
+pub(super) struct History<'a> {
+    ledger: &'a dyn Ledger,
+    key: String,
+    indexes: Range<u64>,
+    order: Order,
+    limit: u64,
+    page: std::vec::IntoIter<Version>,
+}
+
+impl<'a> History<'a> {
+    pub(super) fn new(
+        ledger: &'a dyn Ledger,
+        key: &str,
+        indexes: Range<u64>,
+        order: Order,
+    ) -> Self {
+        History {
+            ledger,
+            key: key.to_owned(),
+            indexes,
+            order,
+            limit: 8,
+            page: Vec::new().into_iter(),
+        }
+    }
+
+    pub(super) fn read(&mut self) -> Result<Option<Version>, Error> {
+        if self.page.len() == 0 && !self.indexes.is_empty() {
+            let page =
+                self.ledger.history(&self.key, self.indexes.clone(), self.order, self.limit)?;
+            match (page.last(), self.order) {
+                (None, _) => self.indexes = 0..0,
+                (Some(last), Order::OldestFirst) => self.indexes.start = last.index + 1,
+                (Some(last), Order::NewestFirst) => self.indexes.end = last.index,
+            }
+            self.limit = (8 * self.limit).min(1_000);
+            self.page = page.into_iter();
+        }
+        Ok(self.page.next())
+    }
+}

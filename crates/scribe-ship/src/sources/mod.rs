@@ -1,0 +1,54 @@
+//! Sources: each line of a file arrives once (`docs/shippers.md`, decision 42).
+//!
+//! A sender keeps no state. How far it has read a file is a *position*, which it commits in one transaction with the
+//! events. So both are in the ledger or neither is, whatever dies, and a restore takes both back. A condition on the
+//! position refuses each transaction that rests on old knowledge.
+//!
+//! The hard part is to tell which position a file belongs to, because rotation changes names, inodes and bytes. No
+//! hash of a file is stored: it would confirm a guess after an erasure. The events' own receipts tell.
+//!
+//! ```text
+//! sender.rs     one pass over the files: in which order, and which gaps; verdicts.rs has the files that it leaves alone
+//! transfer.rs   sends one file; batches.rs makes its transactions
+//! check.rs      --check
+//! preview.rs    --dry-run
+//! source.rs     what these three share: which position a file belongs to; compare.rs compares it with one
+//! edits.rs      which events a new file shares with an earlier one; walk.rs looks for them
+//! handmade.rs   files that are named after a log, but that no rotation has made
+//! catalog.rs    the positions in memory; other_sources.rs asks those of other sources
+//! survey.rs     a file's length and faults, before it is sent
+//! reading.rs    the events of a file, from any place; lines.rs and snapshot.rs are below it
+//! listing.rs    which files there are
+//! ledger.rs     what a source needs of a ledger; remote.rs asks a node
+//! position.rs   the stored format
+//! ```
+//!
+//! All of it blocks, and runs on a thread of its own.
+
+mod batches;
+mod catalog;
+pub mod check;
+mod compare;
+mod edits;
+pub mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
+mod handmade;
+pub mod ledger;
+mod lines;
+mod listing;
+mod other_sources;
+pub mod position;
+pub mod preview;
+mod reading;
+pub mod remote;
+pub mod sender;
+mod snapshot;
+pub mod source;
+pub mod status;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod transfer;
+mod verdicts;
+mod walk;

@@ -1,0 +1,286 @@
+//! The events of a file, from any place in it.
+
+use std::cell::Cell;
+use std::io::{self, BufReader, Read};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+
+use bytes::Bytes;
+use scribe_client::internal::TRANSACTION_BYTES_MAX;
+use scribe_events::input::{self, Fault, InputFormat};
+use scribe_events::review::InputWarning;
+use scribe_events::text::{self, BUFFER_LENGTH, Scrutiny};
+
+use super::error::{Error, FileProblem, ProblemKind};
+use super::lines::{EventEnd, Line, Lines};
+use super::listing::private_hash;
+use super::position::Cursor;
+use super::snapshot::{Snapshot, SnapshotReader};
+
+/// A longer line is several events. The rest of a transaction is for keys, metadata and the position. Each release must
+/// split a file into the same events, so this number is a part of the format.
+pub(super) const EVENT_LENGTH_MAX: usize = 15 << 20;
+const _: () = assert!(EVENT_LENGTH_MAX < TRANSACTION_BYTES_MAX);
+/// Bytes of events that the thread of a document hands over at once.
+const PARCEL_LENGTH: usize = 1 << 18;
+const WARNINGS_MAX: usize = 16;
+
+/// Whether files are split by their content, and not at each line end. Such a file is read from its start each time.
+pub(super) fn is_document(format: &InputFormat) -> bool {
+    format.csv.is_some() || format.layout.events_in.is_some()
+}
+
+/// A cursor, and a private hash of the events up to it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Mark {
+    pub(super) cursor: Cursor,
+    pub(super) digest: u64,
+}
+
+/// How far this process has read a file. With it, the process knows the file again without asking the ledger.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Progress {
+    pub(super) end: Mark,
+    /// The mark before the last event, if this process has read that event.
+    pub(super) before_last: Option<Mark>,
+    /// The digest lacks the first events.
+    pub(super) is_partial: bool,
+}
+
+impl Progress {
+    pub(super) fn at(cursor: Cursor) -> Progress {
+        Progress {
+            end: Mark { cursor, digest: 0 },
+            before_last: None,
+            is_partial: cursor.events > 0,
+        }
+    }
+
+    pub(super) fn cursor(&self) -> Cursor {
+        self.end.cursor
+    }
+}
+
+pub(super) struct Event {
+    pub(super) bytes: Vec<u8>,
+    pub(super) ending: EventEnd,
+    /// It is the rest of a line whose beginning is another event.
+    pub(super) is_remainder: bool,
+    pub(super) after: Progress,
+}
+
+pub(super) struct Events<'a> {
+    snapshot: &'a Snapshot,
+    splitter: Splitter,
+    progress: Progress,
+    pub(super) is_compressed: bool,
+    /// An offset in the text is one in the file, but for a byte order mark.
+    pub(super) is_verbatim: bool,
+}
+
+enum Splitter {
+    Lines(Lines),
+    Document(Document),
+}
+
+impl<'a> Events<'a> {
+    /// # Errors
+    /// The file has changed, cannot be read, or is no text.
+    pub(super) fn open(
+        snapshot: &'a Snapshot,
+        format: &InputFormat,
+        from: Progress,
+    ) -> Result<Events<'a>, Error> {
+        let failed = |error: io::Error| snapshot.explain(FileProblem::of_io(&error));
+        let mut opened =
+            text::open(snapshot.read_from(0)?, format.encoding, Scrutiny::File).map_err(failed)?;
+        let Cursor { events, offset, inside_line, .. } = from.cursor();
+        let splitter = if is_document(format) {
+            let mut document =
+                Document::start(snapshot.read_from(0)?, format.clone()).map_err(failed)?;
+            for _ in 0..events {
+                document.read().map_err(|problem| snapshot.explain(problem))?;
+            }
+            Splitter::Document(document)
+        } else if let Some(start) = opened.verbatim_from {
+            let mut bytes = snapshot.read_from(start + offset)?;
+            let offset = if events == 0 { bytes.skip_hole().saturating_sub(start) } else { offset };
+            let text = Box::new(BufReader::with_capacity(BUFFER_LENGTH, bytes));
+            Splitter::Lines(Lines::new(text, offset, events == 0, inside_line))
+        } else {
+            io::copy(&mut opened.text.by_ref().take(offset), &mut io::sink()).map_err(failed)?;
+            Splitter::Lines(Lines::new(opened.text, offset, events == 0, inside_line))
+        };
+        let (is_compressed, is_verbatim) = (opened.is_compressed, opened.verbatim_from.is_some());
+        Ok(Events { snapshot, splitter, progress: from, is_compressed, is_verbatim })
+    }
+
+    /// After the last event that was read.
+    pub(super) fn progress(&self) -> Progress {
+        self.progress
+    }
+
+    /// # Errors
+    /// As [`Events::open`], or the file is damaged.
+    pub(super) fn read(&mut self) -> Result<Option<Event>, Error> {
+        self.read_up_to(EVENT_LENGTH_MAX as u64)
+    }
+
+    /// As [`Events::read`], but a longer line ends after `limit` bytes: so it was sent, while it was unfinished.
+    pub(super) fn read_up_to(&mut self, limit: u64) -> Result<Option<Event>, Error> {
+        let limit = limit.clamp(1, EVENT_LENGTH_MAX as u64) as usize;
+        let read = match &mut self.splitter {
+            Splitter::Lines(lines) => {
+                let line = lines.read(limit).map_err(|error| FileProblem::of_io(&error));
+                line.map(|line| line.map(|line| (line, lines.offset())))
+            }
+            Splitter::Document(document) => {
+                let is_remainder = document.last_length == EVENT_LENGTH_MAX;
+                let whole = |bytes| (Line { bytes, ending: EventEnd::Whole, is_remainder }, 0);
+                document.read().map(|event| event.map(whole))
+            }
+        };
+        let read = read.map_err(|problem| self.snapshot.explain(problem))?;
+        let Some((Line { bytes, ending, is_remainder }, offset)) = read else { return Ok(None) };
+        let before = self.progress.end;
+        let cursor = Cursor {
+            events: before.cursor.events + 1,
+            bytes: before.cursor.bytes + bytes.len() as u64,
+            offset,
+            inside_line: ending != EventEnd::Whole,
+        };
+        self.progress.end = Mark { cursor, digest: private_hash((before.digest, &bytes)) };
+        self.progress.before_last = Some(before);
+        Ok(Some(Event { bytes, ending, is_remainder, after: self.progress }))
+    }
+
+    /// After the last event: whether more bytes could still turn the file's end into another event.
+    pub(super) fn has_open_end(&self) -> bool {
+        match &self.splitter {
+            Splitter::Lines(lines) => lines.ends_with_zeros(),
+            Splitter::Document(document) => !document.ends_with_line_end,
+        }
+    }
+
+    /// After the last event.
+    pub(super) fn take_warnings(&mut self) -> Vec<InputWarning> {
+        match &mut self.splitter {
+            Splitter::Lines(_) => Vec::new(),
+            Splitter::Document(document) => std::mem::take(&mut document.warnings),
+        }
+    }
+}
+
+enum Parcel {
+    Events(Vec<Vec<u8>>),
+    End { warnings: Vec<InputWarning>, ends_with_line_end: bool },
+    Fault(Fault),
+}
+
+/// The readers of tables and envelopes call back with each event. On a thread of their own, they can be asked for the next.
+struct Document {
+    parcels: Receiver<Parcel>,
+    events: std::vec::IntoIter<Vec<u8>>,
+    /// The length of the event that was read last.
+    last_length: usize,
+    has_ended: bool,
+    warnings: Vec<InputWarning>,
+    ends_with_line_end: bool,
+}
+
+impl Document {
+    fn start(bytes: SnapshotReader, format: InputFormat) -> io::Result<Document> {
+        let (sender, parcels) = sync_channel(1);
+        std::thread::Builder::new().spawn(move || {
+            let end = split(bytes, &format, &sender).unwrap_or_else(Parcel::Fault);
+            // The receiver may have seen enough.
+            let _ = sender.send(end);
+        })?;
+        let events = Vec::new().into_iter();
+        Ok(Document {
+            parcels,
+            events,
+            last_length: 0,
+            has_ended: false,
+            warnings: Vec::new(),
+            ends_with_line_end: false,
+        })
+    }
+
+    fn read(&mut self) -> Result<Option<Vec<u8>>, FileProblem> {
+        while self.events.len() == 0 && !self.has_ended {
+            match self.parcels.recv() {
+                Ok(Parcel::Events(events)) => self.events = events.into_iter(),
+                Ok(Parcel::End { warnings, ends_with_line_end }) => {
+                    self.has_ended = true;
+                    self.warnings = warnings;
+                    self.ends_with_line_end = ends_with_line_end;
+                }
+                Ok(Parcel::Fault(Fault::Io(error))) => return Err(FileProblem::of_io(&error)),
+                Ok(Parcel::Fault(Fault::Content { rule, hint })) => {
+                    return Err(FileProblem::new(ProblemKind::OtherSplitting, rule, hint));
+                }
+                Err(_) => {
+                    return Err(FileProblem::of_io(&io::Error::other("its reader has failed")));
+                }
+            }
+        }
+        Ok(self.events.next().inspect(|event| self.last_length = event.len()))
+    }
+}
+
+/// Sends the events of a document, and returns the last parcel.
+fn split(
+    bytes: SnapshotReader,
+    format: &InputFormat,
+    sender: &SyncSender<Parcel>,
+) -> Result<Parcel, Fault> {
+    let text = text::open(bytes, format.encoding, Scrutiny::File).map_err(Fault::Io)?.text;
+    let (is_wanted, last_byte, error) = (&Cell::new(true), &Cell::new(b'\n'), &Cell::new(None));
+    let text =
+        BufReader::with_capacity(BUFFER_LENGTH, WatchedText { text, is_wanted, last_byte, error });
+    let (mut parcel, mut length, mut warnings) = (Vec::new(), 0, Vec::new());
+    let take = &mut |event: Bytes| {
+        length += event.len();
+        if event.len() > EVENT_LENGTH_MAX {
+            parcel.extend(event.chunks(EVENT_LENGTH_MAX).map(<[u8]>::to_vec));
+        } else {
+            parcel.push(event.into());
+        }
+        if length >= PARCEL_LENGTH {
+            length = 0;
+            is_wanted.set(sender.send(Parcel::Events(std::mem::take(&mut parcel))).is_ok());
+        }
+    };
+    let warn = &mut |warning: InputWarning| {
+        if warnings.len() < WARNINGS_MAX && !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    };
+    input::read(text, format, false, take, warn)
+        .map_err(|fault| error.take().map_or(fault, Fault::Io))?;
+    let _ = sender.send(Parcel::Events(parcel));
+    Ok(Parcel::End { warnings, ends_with_line_end: matches!(last_byte.get(), b'\n' | b'\r') })
+}
+
+struct WatchedText<'a, R> {
+    text: R,
+    is_wanted: &'a Cell<bool>,
+    last_byte: &'a Cell<u8>,
+    /// The reader of tables would keep only its words.
+    error: &'a Cell<Option<io::Error>>,
+}
+
+impl<R: Read> Read for WatchedText<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if !self.is_wanted.get() {
+            return Err(io::Error::other("no more events are wanted"));
+        }
+        let length = self.text.read(buffer).map_err(|error| {
+            let kind = error.kind();
+            self.error.set(Some(error));
+            io::Error::from(kind)
+        })?;
+        buffer[..length].last().into_iter().for_each(|last| self.last_byte.set(*last));
+        Ok(length)
+    }
+}

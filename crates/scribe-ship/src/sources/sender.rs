@@ -1,0 +1,665 @@
+//! Sends the new events of a source's files. With `--follow`, it repeats this until it is stopped.
+//!
+//! A *pass* lists the files, and goes on with each position's own file. Then it identifies the other files, oldest
+//! first. Last, it records a gap for each open position whose file it has not found. Whenever a file changes under it,
+//! it begins again with a new listing: so the lines of a rotated file precede those of its successor.
+
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use scribe_events::compressed_files::without_ending;
+use scribe_events::review::ContentCounts;
+
+use super::batches::{Committer, Update};
+use super::compare::{Comparison, SHARED_EVENTS_MAX};
+use super::edits::{Kinship, erased_lines};
+use super::error::{Error, FileProblem, ProblemKind};
+use super::listing::{FileId, FileListing, ListedFile, shown};
+use super::position::{Gap, GapKind, Number, Position, State};
+use super::reading::{Progress, is_document};
+use super::snapshot::Snapshot;
+use super::source::{Identity, Source};
+use super::status::count_of;
+use super::survey::{Depth, SurveyedFile};
+use super::transfer::{FileEnd, Transfer};
+use super::verdicts::{Reason, Verdicts};
+use super::walk::Overlap;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A pass that finds nothing is followed by a longer pause if it was costly, as over a folder of many files.
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(10);
+/// An idle follower reads its newest position so often. It notices a restore by that.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// A file that changes under so many passes in a row is left for later, so that it does not starve the others.
+const RESTARTS_MAX: u32 = 10;
+/// A follower sends a new table once it has not changed for `TABLE_QUIET`, or `TABLE_WAIT_MAX` after it appeared.
+const TABLE_QUIET: Duration = Duration::from_secs(5);
+const TABLE_WAIT_MAX: Duration = Duration::from_secs(60);
+const RESTART_PAUSE: Duration = Duration::from_millis(10);
+
+pub struct Sender<'a> {
+    source: Source<'a>,
+    committer: Committer,
+    is_from_end: bool,
+    verdicts: Verdicts,
+    restarts: HashMap<PathBuf, u32>,
+    /// The files that have had new events since the last whole pass.
+    sent: HashSet<FileId>,
+    /// The files without a position that the last whole pass has held back.
+    held: Vec<ListedFile>,
+    /// All files of that pass, if it held any back.
+    listed_with_held: HashSet<FileId>,
+    /// When each table was first seen that is still being written.
+    new_tables: HashMap<FileId, Instant>,
+    contents: ContentCounts,
+    /// Bytes of the files that this pass has not begun.
+    later_bytes: u64,
+}
+
+impl<'a> Sender<'a> {
+    /// Loads the positions. `daily_limit` is that of the principal, in bytes.
+    ///
+    /// # Errors
+    /// A position is erased, or is of another stream or splitting.
+    pub fn start(
+        mut source: Source<'a>,
+        from_end: bool,
+        daily_limit: Option<u64>,
+    ) -> Result<Sender<'a>, Error> {
+        source.load()?;
+        let is_from_end = from_end && source.begins_at_end();
+        if !from_end {
+            source.expect_no_other_sender()?;
+        }
+        Ok(Sender {
+            source,
+            committer: Committer::new(daily_limit),
+            is_from_end,
+            verdicts: Verdicts::default(),
+            restarts: HashMap::new(),
+            sent: HashSet::new(),
+            held: Vec::new(),
+            listed_with_held: HashSet::new(),
+            new_tables: HashMap::new(),
+            contents: ContentCounts::default(),
+            later_bytes: 0,
+        })
+    }
+
+    /// The index of the source's newest entry.
+    pub fn newest_index(&self) -> Option<u64> {
+        let catalog = &self.source.catalog;
+        catalog.newest().map(|number| catalog.get(number).index)
+    }
+
+    /// Writes the newest position again, without events.
+    ///
+    /// # Errors
+    /// The ledger refuses, or has another version of it.
+    pub fn repeat_newest_position(&mut self) -> Result<(), Error> {
+        let Some(number) = self.source.catalog.newest() else { return Ok(()) };
+        self.set_state(number, self.source.catalog.get(number).position.state, None)
+    }
+
+    #[cfg(test)]
+    pub(super) fn held_files(&self) -> u64 {
+        self.source.status.counts().held_files
+    }
+
+    /// Sends all that the files have now.
+    ///
+    /// # Errors
+    /// The ledger refuses, or another sender runs. The problem of one file is only counted.
+    pub fn catch_up(&mut self) -> Result<(), Error> {
+        let mut vain_reloads = 0;
+        loop {
+            let (began, newest) = (Instant::now(), self.newest_index());
+            match self.pass() {
+                Ok(()) => {
+                    self.source.status.counts().complete_at = Some(began);
+                    self.restarts.clear();
+                    self.sent.clear();
+                    return Ok(());
+                }
+                Err(Error::FileChanged) => std::thread::sleep(RESTART_PAUSE),
+                Err(Error::Outdated) => {
+                    self.reload()?;
+                    vain_reloads = if self.newest_index() == newest { vain_reloads + 1 } else { 0 };
+                    if vain_reloads > RESTARTS_MAX {
+                        let rule = format!(
+                            "the positions below {} name entries that the ledger lacks",
+                            self.source.header.prefix()
+                        );
+                        return Err(Error::refused(
+                            rule,
+                            "they may be from an import of another ledger; start a new --source with --from-end",
+                        ));
+                    }
+                }
+                // After a restore, an index may be another key's or beyond the end.
+                Err(Error::Refused { .. }) if self.is_outdated()? => self.reload()?,
+                Err(Error::Ledger(error))
+                    if error.problem().is_some_and(|problem| problem.status == 400)
+                        && self.is_outdated()? =>
+                {
+                    self.reload()?
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Sends what comes, until `stop` gets a message. Then it makes a last pass. `caught_up` is called after the first.
+    ///
+    /// # Errors
+    /// As [`Sender::catch_up`].
+    pub fn follow(&mut self, stop: &Receiver<()>, caught_up: impl FnOnce()) -> Result<(), Error> {
+        self.source.is_following = true;
+        self.catch_up()?;
+        caught_up();
+        let (mut pause, mut checked) = (POLL_INTERVAL, Instant::now());
+        while stop.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+            if checked.elapsed() >= RECHECK_INTERVAL {
+                checked = Instant::now();
+                if self.is_outdated()? {
+                    self.reload()?;
+                }
+            }
+            let (began, newest) = (Instant::now(), self.newest_index());
+            self.catch_up()?;
+            let spent = began.elapsed();
+            pause = if self.newest_index() == newest {
+                (10 * spent).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)
+            } else {
+                POLL_INTERVAL.saturating_sub(spent)
+            };
+        }
+        self.catch_up()
+    }
+
+    /// Whether the ledger has another version of the newest position than this process knows.
+    pub(super) fn is_outdated(&self) -> Result<bool, Error> {
+        let Source { ledger, header, catalog, .. } = &self.source;
+        let key = header.position_key(catalog.newest().unwrap_or(1));
+        let found = ledger.latest(&[key])?.pop().flatten();
+        Ok(found.map(|version| version.index) != self.newest_index())
+    }
+
+    pub(super) fn reload(&mut self) -> Result<(), Error> {
+        self.verdicts = Verdicts::default();
+        self.committer.reload(&mut self.source)?;
+        self.is_from_end &= self.source.begins_at_end();
+        Ok(())
+    }
+
+    fn pass(&mut self) -> Result<(), Error> {
+        let listing = &self.source.list();
+        self.source.catalog.listed_after = self.newest_index();
+        if self.is_from_end {
+            Source::expect_old_files(listing)?;
+        }
+        self.source.expect_matches(listing)?;
+        self.verdicts.refresh(&self.source, listing);
+        let files = self.source.sort(listing);
+        // Newest first, and before the known files: then an older file has all that was written before a newer one began.
+        let mut others = Vec::new();
+        for file in files.others.into_iter().rev() {
+            others.extend(self.attempt(file, |_| Snapshot::take(file))?);
+        }
+        others.reverse();
+        let unread = |(number, file): &(Number, &ListedFile)| {
+            let position = &self.source.catalog.get(*number).position;
+            file.stamp.size.saturating_sub(if position.at_end {
+                position.stamp.size
+            } else {
+                position.cursor.offset
+            })
+        };
+        let known_bytes: Vec<u64> = files.with_position.iter().map(unread).collect();
+        self.later_bytes = known_bytes
+            .iter()
+            .copied()
+            .chain(others.iter().map(|other| other.file.stamp.size))
+            .sum();
+        self.source.status.counts().bytes_to_read = self.later_bytes;
+        self.source.status.counts().unread_bytes = self.later_bytes;
+        let mut surveyed = self.survey_first_files(&others)?;
+        for ((number, file), bytes) in files.with_position.into_iter().zip(known_bytes) {
+            self.later_bytes -= bytes;
+            if !self.is_from_end {
+                self.attempt(file, |sender| sender.continue_file(number, file, listing))?;
+            }
+        }
+        for snapshot in others {
+            let listed = snapshot.file.clone();
+            self.later_bytes -= listed.stamp.size;
+            self.attempt(&listed, |sender| {
+                let file = surveyed
+                    .remove(&listed.path)
+                    .map_or_else(|| sender.source.survey(snapshot, Depth::Whole), Ok)?;
+                sender.take_file(&file, listing)
+            })?;
+        }
+        self.finish(listing)
+    }
+
+    fn finish(&mut self, listing: &FileListing) -> Result<(), Error> {
+        let (mut problems, mut unfinished_lines) = (listing.problems.clone(), 0);
+        let mut growing_tables = 0;
+        for (path, reason) in self.verdicts.all() {
+            match reason {
+                Reason::Problem(problem) => problems.push((path.to_owned(), problem.clone())),
+                Reason::NothingNew { has_unfinished_line } => {
+                    unfinished_lines += u64::from(*has_unfinished_line)
+                }
+                Reason::GrowingTable => growing_tables += 1,
+                Reason::Copy { .. } => {}
+            }
+        }
+        problems.sort_by(|one, other| one.0.cmp(&other.0));
+        for (path, problem) in &problems {
+            let level = if problem.kind == ProblemKind::Incomplete { "note" } else { "warning" };
+            let message = format!("{level}: {} {problem}", shown(path));
+            self.source.status.say_once(&message, &message);
+        }
+        let held =
+            problems.iter().filter(|(_, problem)| problem.kind != ProblemKind::Incomplete).count();
+        if self.is_from_end {
+            if held > 0 {
+                let rule = format!(
+                    "--from-end must read each file to its end, found {} that it cannot",
+                    count_of(held as u64, "file")
+                );
+                return Err(Error::refused(
+                    rule,
+                    "mend that, or leave these files out, and run the command again",
+                ));
+            }
+            Committer::commit_start(&mut self.source)?;
+            self.is_from_end = false;
+        }
+        for number in self.source.lost(listing, &problems) {
+            let gap = self.source.gap(GapKind::Missing, number);
+            self.set_state(number, State::Missing, Some(gap))?;
+            let hint = "hint: if it was rotated, a pattern such as 'audit.log*' also finds the rotated files; a file that turns up later is still read";
+            self.source.status.say_once(hint, hint);
+        }
+        self.record_unsent_files(listing)?;
+        for warning in std::mem::take(&mut self.contents).warnings() {
+            // The numbers differ each time, and the words do not.
+            let subject: String =
+                warning.rule.chars().filter(|letter| !letter.is_ascii_digit()).collect();
+            self.source.status.say_once(subject, format_args!("warning: {warning}"));
+        }
+        let mut counts = self.source.status.counts();
+        counts.files = listing.files.len() as u64;
+        let is_known = |file: &&ListedFile| {
+            let has_position = || {
+                self.source.catalog.of_file(file).is_some_and(|number| {
+                    self.source.catalog.get(number).position.last_index.is_some()
+                })
+            };
+            !self.sent.contains(&file.id())
+                && self
+                    .verdicts
+                    .get(file)
+                    .map_or_else(has_position, |reason| matches!(reason, Reason::Copy { .. }))
+        };
+        counts.known_files = listing.files.iter().filter(is_known).count() as u64;
+        counts.unfinished_lines = unfinished_lines;
+        counts.held_files = held as u64;
+        counts.incomplete_files = (problems.len() - held) as u64 + growing_tables;
+        counts.unread_bytes = 0;
+        Ok(())
+    }
+
+    /// Records a gap for each file that was held back, and is gone now. It has no position yet, so it gets one.
+    fn record_unsent_files(&mut self, listing: &FileListing) -> Result<(), Error> {
+        // Compression keeps a file's time. A table may have grown since the last pass, so its name counts, too.
+        let is_gone = |held: &ListedFile| {
+            let is_packed = |file: &ListedFile| {
+                file.path != held.path
+                    && without_ending(file.name().as_bytes()) == held.name().as_bytes()
+                    && file.stamp.modified_ns >= held.stamp.modified_ns
+            };
+            // Unrelated files can have equal times. A file that was already there counts only if it can be a copy.
+            let is_moved = |file: &ListedFile| {
+                file.stamp.has_time_of(&held.stamp)
+                    && (file.stamp.size == held.stamp.size
+                        || !self.listed_with_held.contains(&file.id()))
+            };
+            !listing
+                .files
+                .iter()
+                .any(|file| file.id() == held.id() || is_moved(file) || is_packed(file))
+        };
+        while let Some(place) = self.held.iter().position(is_gone) {
+            let held = self.held.swap_remove(place);
+            let (number, file) = (self.source.catalog.len() + 1, held.name().into_owned());
+            let unread_bytes = Some(held.stamp.size);
+            let gap = Gap {
+                kind: GapKind::Missing,
+                position: number,
+                file: file.clone(),
+                events: 0,
+                offset: 0,
+                unread_bytes,
+            };
+            let position =
+                Position { file, stamp: held.stamp, state: State::Missing, ..Position::default() };
+            let update =
+                Update { number, position, progress: None, first_hash: None, gap: Some(gap) };
+            self.committer
+                .commit(&mut self.source, update, &[])
+                .inspect_err(|_| self.held.push(held))?;
+        }
+        let is_held = |file: &&ListedFile| {
+            let has_unsent_events = match self.verdicts.get(file) {
+                Some(Reason::Problem(problem)) => problem.kind != ProblemKind::Incomplete,
+                reason => matches!(reason, Some(Reason::GrowingTable)),
+            };
+            has_unsent_events && self.source.catalog.of_file(file).is_none()
+        };
+        self.held = listing.files.iter().filter(is_held).cloned().collect();
+        self.listed_with_held.clear();
+        if !self.held.is_empty() {
+            self.listed_with_held.extend(listing.files.iter().map(ListedFile::id));
+        }
+        Ok(())
+    }
+
+    /// The first position fixes a source's splitting permanently. So a single run reads all files before it writes.
+    fn survey_first_files(
+        &self,
+        files: &[Snapshot],
+    ) -> Result<HashMap<PathBuf, SurveyedFile>, Error> {
+        let mut surveyed = HashMap::new();
+        if self.source.is_following || self.source.catalog.len() > 0 {
+            return Ok(surveyed);
+        }
+        for snapshot in files {
+            self.source.status.counts().surveyed_bytes += snapshot.file.stamp.size;
+            let file = self.source.survey(snapshot.clone(), Depth::Whole);
+            let problem = match &file {
+                Ok(file) => file.whole.as_ref().and_then(|whole| whole.objection.as_ref()),
+                Err(Error::File(problem)) => Some(problem),
+                Err(_) => None,
+            };
+            if let Some(problem) =
+                problem.filter(|problem| problem.kind == ProblemKind::OtherSplitting)
+            {
+                let rule = format!(
+                    "cannot send `{}`: {}; nothing was written",
+                    shown(&snapshot.file.path),
+                    problem.rule
+                );
+                return Err(Error::refused(rule, problem.hint.clone().unwrap_or_default()));
+            }
+            surveyed.extend(file.ok().map(|file| (snapshot.file.path.clone(), file)));
+        }
+        Ok(surveyed)
+    }
+
+    /// Does the work for one file, unless it is left alone. Its problem does not end the pass.
+    fn attempt<T>(
+        &mut self,
+        file: &ListedFile,
+        work: impl FnOnce(&mut Self) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        if self.verdicts.get(file).is_some() {
+            return Ok(None);
+        }
+        let events = self.source.status.counts().events;
+        let outcome = work(self);
+        if self.source.status.counts().events > events {
+            self.sent.insert(file.id());
+            self.restarts.remove(&file.path);
+        }
+        let problem = match outcome {
+            Ok(done) => return Ok(Some(done)),
+            Err(Error::File(problem)) => problem,
+            Err(Error::FileChanged) => {
+                let restarts = self.restarts.entry(file.path.clone()).or_default();
+                *restarts += 1;
+                if *restarts <= RESTARTS_MAX {
+                    return Err(Error::FileChanged);
+                }
+                let rule = "it is rewritten all the time".to_owned();
+                FileProblem { kind: ProblemKind::Incomplete, rule, hint: None }
+            }
+            Err(error) => return Err(error),
+        };
+        let wait = match problem.kind {
+            ProblemKind::Incomplete => Some(POLL_INTERVAL_MAX),
+            ProblemKind::Unreadable => Some(Duration::ZERO),
+            ProblemKind::Unfit | ProblemKind::OtherSplitting => None,
+        };
+        self.verdicts.set(file, Reason::Problem(problem), wait);
+        Ok(None)
+    }
+
+    /// Goes on with a position's own file.
+    fn continue_file(
+        &mut self,
+        number: Number,
+        listed: &ListedFile,
+        listing: &FileListing,
+    ) -> Result<(), Error> {
+        let position = &self.source.catalog.get(number).position;
+        if position.state == State::Closed && self.source.is_sent(number, listed) {
+            return Ok(());
+        }
+        // The listing may be older than the last line of this file.
+        let stays_open =
+            position.state == State::Open && !listing.has_ended(listed, &position.file);
+        if stays_open && listed.refreshed().is_ok_and(|now| self.source.is_sent(number, &now)) {
+            return Ok(());
+        }
+        let position = position.clone();
+        let file = self.source.survey(Snapshot::take(listed)?, Depth::Known)?;
+        let Some(sent) = self.source.resume(number, &file)? else {
+            let gap = self.source.gap_of_replaced(number);
+            self.set_state(number, State::Replaced, gap)?;
+            // A copy of the old content may have appeared since the listing.
+            return Err(Error::FileChanged);
+        };
+        self.send(number, position, &file, (sent, None), listing)
+    }
+
+    /// Sends a file that no position was read from.
+    fn take_file(&mut self, file: &SurveyedFile, listing: &FileListing) -> Result<(), Error> {
+        let listed = &file.snapshot.file;
+        let Some(whole) = &file.whole else { return Ok(()) };
+        if self.is_table_being_written(file) {
+            self.verdicts.set(listed, Reason::GrowingTable, Some(POLL_INTERVAL));
+            return Ok(());
+        }
+        let is_new = file.length().0 == 0 || self.is_from_end;
+        let similar =
+            match if is_new { Identity::New(None) } else { self.source.identify(file, listing)? } {
+                Identity::Known(number, found) => {
+                    return self.take_over(number, &found, file, listing);
+                }
+                Identity::New(similar) => similar,
+            };
+        if let Some(objection) = &whole.objection {
+            return Err(Error::File(objection.clone()));
+        }
+        if file.length().0 == 0 {
+            let reason = Reason::NothingNew { has_unfinished_line: whole.has_unfinished_line };
+            self.verdicts.set(listed, reason, (!file.is_final).then_some(POLL_INTERVAL));
+            return Ok(());
+        }
+        let mut position = Position { file: listed.name().into_owned(), ..Position::default() };
+        let related = if is_new {
+            None
+        } else {
+            self.source.walker().relation(file, similar.map(|(number, _)| number), listing)?
+        };
+        let has_new_lines = !is_new && related.as_ref().is_none_or(|it| !it.covers(file));
+        if has_new_lines && let Some(log) = self.source.log_of_handmade(file, false, listing)? {
+            return Err(self.source.handmade_from(log));
+        }
+        let name = shown(&listed.path);
+        let name_of =
+            |number: Number| shown(self.source.catalog.get(number).position.file.as_ref());
+        let mut shared = None;
+        match (related, similar) {
+            (Some(relation), _) => {
+                let earlier = relation.earlier[0];
+                relation.expect_no_erased_lines(&name_of(earlier))?;
+                let words = relation.in_words(&name_of(earlier));
+                let level = if relation.is_shared() { "note" } else { "warning" };
+                let is_beside_original = self.source.catalog.has_its_file(earlier, listing);
+                // It may still be written. With a position, its next lines would count as new.
+                if relation.is_only_cleaned()
+                    && !is_document(&self.source.format)
+                    && (is_beside_original || relation.overlap.removed_after > 0)
+                {
+                    let note = format!("note: {name} {words}");
+                    self.source.status.say_once(&note, &note);
+                    let wait = whole.has_unfinished_line.then(|| file.snapshot.time_until_quiet());
+                    self.verdicts.set(listed, Reason::Copy { of: earlier, is_beside_original }, wait);
+                    return Ok(());
+                }
+                self.source.status.say(format_args!("{level}: {name} {words}"));
+                position.repeats = (relation.kinship == Kinship::Changed).then_some(earlier);
+                if relation.is_shared() {
+                    position.shares_with = relation.earlier;
+                    shared = Some(relation.overlap);
+                }
+            }
+            (None, Some((earlier, found))) if found.equal > SHARED_EVENTS_MAX => self.source.status.say(format_args!(
+                "warning: {name} has {} events in common with {}, but differs; it is a new file, and is sent from its first line",
+                found.equal,
+                name_of(earlier)
+            )),
+            (None, _) => {}
+        }
+        let number = self.source.catalog.len() + 1;
+        self.send(number, position, file, (Progress::default(), shared), listing)
+    }
+
+    /// Only a whole export shows whether it overlaps an earlier one. A table that never rests is a log, and is sent after a minute.
+    fn is_table_being_written(&mut self, file: &SurveyedFile) -> bool {
+        let source = &self.source;
+        let may_overlap =
+            source.is_following && source.format.csv.is_some() && source.catalog.len() > 0;
+        let id = file.snapshot.file.id();
+        let waits = may_overlap
+            && !self.is_from_end
+            && !file.is_compressed
+            && file.snapshot.age() < TABLE_QUIET
+            && self.new_tables.entry(id).or_insert_with(Instant::now).elapsed() < TABLE_WAIT_MAX;
+        if !waits {
+            self.new_tables.remove(&id);
+        }
+        waits
+    }
+
+    /// Lets a file continue a position whose events it has.
+    fn take_over(
+        &mut self,
+        number: Number,
+        found: &Comparison,
+        file: &SurveyedFile,
+        listing: &FileListing,
+    ) -> Result<(), Error> {
+        let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
+        let position = &self.source.catalog.get(number).position;
+        let original = shown(position.file.as_ref());
+        let is_beside_original = self.source.catalog.has_its_file(number, listing);
+        self.source.warn_of_erased_places(listed, found);
+        if found.is_shorter || is_beside_original && file.length().1 <= found.end.cursor().bytes {
+            let note = format!("note: {name} is a copy: its events were sent from {original}");
+            self.source.status.say_once(&note, &note);
+            // Its unfinished line may turn out to be new.
+            let has_unfinished_line =
+                file.whole.as_ref().is_some_and(|whole| whole.has_unfinished_line);
+            let wait = has_unfinished_line.then(|| file.snapshot.time_until_quiet());
+            self.verdicts.set(listed, Reason::Copy { of: number, is_beside_original }, wait);
+            return Ok(());
+        }
+        if file.length().1 > found.end.cursor().bytes
+            && let Some(log) = self.source.log_of_handmade(file, true, listing)?
+        {
+            return Err(self.source.handmade_from(log));
+        }
+        self.source.say_if_uncompared(number, listed, found);
+        let mut position = Position { file: listed.name().into_owned(), ..position.clone() };
+        if file.length().1 > found.end.cursor().bytes
+            && let Some(relation) = self.source.walker().later_overlaps(file, number)?
+        {
+            let other = shown(self.source.catalog.get(relation.earlier[0]).position.file.as_ref());
+            relation.expect_no_erased_lines(&other)?;
+            self.source.status.say(format_args!("note: {name} {}", relation.in_words(&other)));
+            position.shares_with = relation.earlier;
+        }
+        self.send(number, position, file, (found.end, None), listing)
+    }
+
+    /// Sends the events after `sent`, but for those that the ledger has from another file.
+    fn send(
+        &mut self,
+        number: Number,
+        position: Position,
+        file: &SurveyedFile,
+        (sent, shared): (Progress, Option<Overlap>),
+        listing: &FileListing,
+    ) -> Result<(), Error> {
+        let Sender { source, committer, later_bytes, .. } = self;
+        // The position names them, so a run that has ended among the common events can go on.
+        let unwalked = if shared.is_none() { &position.shares_with[..] } else { &[] };
+        let mut shared = shared.unwrap_or_default();
+        for earlier in
+            unwalked.iter().filter(|earlier| (1..=source.catalog.len()).contains(*earlier))
+        {
+            shared.merge(&source.walker().overlap(*earlier, file, true)?);
+            if shared.may_renew_erased {
+                return Err(erased_lines(&shown(
+                    source.catalog.get(*earlier).position.file.as_ref(),
+                )));
+            }
+        }
+        let listed = &file.snapshot.file;
+        let has_grown = position.at_end
+            && FileId::of(&position) == listed.id()
+            && (position.state == State::Open || position.stamp.size < listed.stamp.size);
+        let transfer = Transfer {
+            source,
+            committer,
+            listing,
+            file,
+            number,
+            position,
+            sent,
+            shared,
+            is_written_once: file.is_compressed || file.is_written_once && !has_grown,
+            later_bytes: *later_bytes,
+        };
+        if self.is_from_end {
+            return transfer.skip();
+        }
+        let (has_unfinished_line, wait) = match transfer.send(&mut self.contents)? {
+            FileEnd::Nothing => return Ok(()),
+            FileEnd::UnfinishedLine => (true, file.snapshot.time_until_quiet()),
+            FileEnd::Zeros { after_text } => (after_text, Duration::ZERO),
+        };
+        self.verdicts.set(
+            &file.snapshot.file,
+            Reason::NothingNew { has_unfinished_line },
+            Some(wait),
+        );
+        Ok(())
+    }
+
+    fn set_state(&mut self, number: Number, state: State, gap: Option<Gap>) -> Result<(), Error> {
+        let known = self.source.catalog.get(number);
+        let position = Position { state, ..known.position.next() };
+        let first_hash = known.first_hash();
+        let update = Update { number, position, progress: known.progress, first_hash, gap };
+        self.committer.commit(&mut self.source, update, &[]).map(drop)
+    }
+}

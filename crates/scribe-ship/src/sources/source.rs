@@ -1,0 +1,534 @@
+//! Which position a file belongs to.
+//!
+//! 1. A file with a position's inode, birth, size and time of change is that position's, and is not read.
+//! 2. A log with that inode that has grown is the same if its first and its last known events are.
+//! 3. Any other file is compared with each candidate in all its events. Name and first event only choose the candidates.
+//!    A file that none has is searched for the events of an earlier file (`edits.rs`).
+//! 4. Where erasures have left nothing to compare, lengths must fit, and so must inode, name or time.
+
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+
+use scribe_events::input::InputFormat;
+
+use super::catalog::{Catalog, FirstEvent};
+use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
+use super::edits::Walker;
+use super::error::{Error, FileProblem, ProblemKind};
+use super::ledger::Ledger;
+use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
+use super::position::{Gap, GapKind, Header, Number, Position, State};
+use super::reading::{Events, Progress, is_document};
+use super::snapshot::Snapshot;
+use super::status::{Status, count_of};
+use super::survey::{Depth, SurveyedFile};
+
+pub struct Source<'a> {
+    pub(super) ledger: &'a dyn Ledger,
+    pub(super) header: Header,
+    pub(super) format: InputFormat,
+    pub(super) catalog: Catalog,
+    pub(super) status: Status,
+    pub(super) is_following: bool,
+    lister: Lister,
+}
+
+pub(super) enum Identity {
+    /// As far as both reach, the file has the events of this position.
+    Known(Number, Comparison),
+    /// With the position that has most of its events at the same places.
+    New(Option<(Number, Comparison)>),
+}
+
+#[derive(PartialEq, Eq)]
+enum Verdict {
+    Same,
+    /// Only the lengths fit.
+    Undecidable,
+    Other,
+}
+
+/// The files of a listing that have content, or had it.
+#[derive(Default)]
+pub(super) struct SortedFiles<'a> {
+    /// Each with the position that was last read from it, in the order of the positions.
+    pub(super) with_position: Vec<(Number, &'a ListedFile)>,
+    /// Oldest first.
+    pub(super) others: Vec<&'a ListedFile>,
+}
+
+impl<'a> Source<'a> {
+    /// Asks the ledger nothing yet.
+    ///
+    /// # Errors
+    /// An argument is a pipe, a device or a wrong pattern.
+    pub fn new(
+        ledger: &'a dyn Ledger,
+        header: Header,
+        format: InputFormat,
+        arguments: Vec<PathBuf>,
+        status: Status,
+    ) -> Result<Source<'a>, Error> {
+        let lister = Lister::new(arguments)?;
+        Ok(Source {
+            ledger,
+            header,
+            format,
+            catalog: Catalog::default(),
+            status,
+            is_following: false,
+            lister,
+        })
+    }
+
+    pub(super) fn load(&mut self) -> Result<(), Error> {
+        self.catalog.load(self.ledger, &self.header)
+    }
+
+    /// Whether `--from-end` applies: the source has sent nothing yet. A service repeats the flag at each start.
+    pub(super) fn begins_at_end(&self) -> bool {
+        !self.catalog.has_start
+            && self.catalog.all().all(|(_, known)| known.position.last_index.is_none())
+    }
+
+    pub(super) fn list(&mut self) -> FileListing {
+        let mut listing = self.lister.list();
+        listing.earlier_positions = self.catalog.len();
+        for (_, position) in self.catalog.open() {
+            if !listing.has(FileId::of(position)) && !is_in_place(position) {
+                listing.add_renamed(position);
+            }
+        }
+        listing
+    }
+
+    /// # Errors
+    /// An argument names nothing. A pattern may, once the source has files.
+    pub(super) fn expect_matches(&self, listing: &FileListing) -> Result<(), Error> {
+        let seems_mistyped = || {
+            listing.files.is_empty()
+                && self.catalog.open().any(|(_, position)| is_in_place(position))
+        };
+        let is_known = |argument: &PathBuf| {
+            let path = std::path::absolute(argument).unwrap_or_default();
+            self.catalog.len() > 0
+                && super::listing::pattern(argument).is_some()
+                && !seems_mistyped()
+                || self
+                    .catalog
+                    .open()
+                    .any(|(_, position)| Path::new(&position.file).starts_with(&path))
+        };
+        for argument in &listing.unmatched {
+            let rule = format!("no file matches `{}`", argument.display());
+            if !self.is_following && !is_known(argument) {
+                return Err(Error::refused(
+                    rule,
+                    "check the name; with --follow, the command waits for files",
+                ));
+            }
+            self.status.say_once(&rule, format_args!("warning: {rule}"));
+        }
+        Ok(())
+    }
+
+    /// # Errors
+    /// An argument names nothing, so it may be mistyped.
+    pub(super) fn expect_old_files(listing: &FileListing) -> Result<(), Error> {
+        let found = match listing.unmatched.first() {
+            Some(argument) => format!("none for `{}`", argument.display()),
+            None if listing.files.is_empty() => "none".to_owned(),
+            None => return Ok(()),
+        };
+        Err(Error::refused(
+            format!("--from-end starts after the files that are there now, found {found}"),
+            "check the name; if there are no old lines, leave --from-end out",
+        ))
+    }
+
+    pub(super) fn sort<'b>(&self, listing: &'b FileListing) -> SortedFiles<'b> {
+        let mut sorted = SortedFiles::default();
+        let mut own: HashMap<Number, &ListedFile> = HashMap::new();
+        for file in &listing.files {
+            // A snapshot of a file system has files with the same inodes. The newest is the file itself.
+            let other =
+                self.catalog.of_file(file).map_or(Some(file), |number| own.insert(number, file));
+            sorted.others.extend(other.filter(|other| other.stamp.size > 0));
+        }
+        sorted.with_position.extend(own);
+        sorted.with_position.sort_unstable_by_key(|(number, _)| *number);
+        sorted
+    }
+
+    /// Whether the position says that this file has nothing new.
+    pub(super) fn is_sent(&self, number: Number, file: &ListedFile) -> bool {
+        let position = &self.catalog.get(number).position;
+        position.at_end && position.stamp == file.stamp
+    }
+
+    pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<SurveyedFile, Error> {
+        SurveyedFile::new(snapshot, &self.format, depth, !self.is_following)
+    }
+
+    pub(super) fn walker(&self) -> Walker<'_> {
+        Walker {
+            ledger: self.ledger,
+            header: &self.header,
+            format: &self.format,
+            catalog: &self.catalog,
+        }
+    }
+
+    /// The open positions whose files cannot be found. A file that cannot be read yet may be one of them.
+    pub(super) fn lost(
+        &self,
+        listing: &FileListing,
+        problems: &[(PathBuf, FileProblem)],
+    ) -> Vec<Number> {
+        let may_hide = |(path, problem): &(PathBuf, FileProblem), old: &Path| match problem.kind {
+            ProblemKind::Incomplete => path.parent() == old.parent(),
+            ProblemKind::Unreadable => {
+                old.starts_with(path) || path.to_string_lossy().starts_with(&*old.to_string_lossy())
+            }
+            ProblemKind::Unfit | ProblemKind::OtherSplitting => false,
+        };
+        let lost = self.catalog.open().filter(|(_, position)| {
+            !listing.has(FileId::of(position))
+                && !is_in_place(position)
+                && !problems.iter().any(|problem| may_hide(problem, position.file.as_ref()))
+        });
+        lost.map(|(number, _)| number).collect()
+    }
+
+    /// The gap after a position.
+    pub(super) fn gap(&self, kind: GapKind, number: Number) -> Gap {
+        let known = self.catalog.get(number);
+        let position = &known.position;
+        // An offset counts the bytes of unpacked text, so the two compare only for a plain log.
+        let read = if position.at_end { position.stamp.size } else { position.cursor.offset };
+        let unread_bytes = known
+            .size_seen
+            .checked_sub(read)
+            .filter(|unread| *unread > 0 && read > 0 && kind != GapKind::SplitLine);
+        let (events, offset) = (position.cursor.events, position.cursor.offset);
+        Gap { kind, position: number, file: position.file.clone(), events, offset, unread_bytes }
+    }
+
+    /// The gap to record if a position's own file has other content now.
+    pub(super) fn gap_of_replaced(&self, number: Number) -> Option<Gap> {
+        (self.catalog.get(number).position.state == State::Open)
+            .then(|| self.gap(GapKind::Cut, number))
+    }
+
+    /// Where a position's own file goes on; `None` if it has other content now.
+    pub(super) fn resume(
+        &mut self,
+        number: Number,
+        file: &SurveyedFile,
+    ) -> Result<Option<Progress>, Error> {
+        let known = self.catalog.get(number);
+        let (progress, stamp) = (known.progress, known.position.stamp);
+        if stamp == file.snapshot.file.stamp {
+            return Ok(Some(progress.unwrap_or(Progress::at(known.position.cursor))));
+        }
+        let has_grown = file.snapshot.file.stamp.size > stamp.size;
+        if has_grown && !file.is_written_once && !self.beginning_like(&[number], file)?.is_empty() {
+            let found = match progress.filter(|progress| progress.before_last.is_some()) {
+                Some(progress) => self.read_last_again(file, progress)?,
+                None => Some(self.comparer(number, file).last_events()?)
+                    .filter(|sample| sample.agrees() && !sample.is_shorter)
+                    .map(|sample| sample.end),
+            };
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        let comparison = self.compare(number, file)?;
+        let is_same = comparison.agrees() && !comparison.is_shorter;
+        if is_same && !has_grown {
+            self.say_if_uncompared(number, &file.snapshot.file, &comparison);
+        }
+        // A table that only grows would warn at each run, if rows in its middle counted.
+        let is_last_erased = comparison.last_erased == Some(comparison.end.cursor().events);
+        if is_same && (!has_grown || is_last_erased) {
+            self.warn_of_erased_places(&file.snapshot.file, &comparison);
+        }
+        Ok(is_same.then_some(comparison.end))
+    }
+
+    /// Says so if only lengths tell that a file is a position's.
+    pub(super) fn say_if_uncompared(&self, number: Number, file: &ListedFile, found: &Comparison) {
+        if found.equal == 0 && found.uncompared() > 0 {
+            let [name, original] =
+                [&*file.path, self.catalog.get(number).position.file.as_ref()].map(shown);
+            self.status.say(format_args!(
+                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
+                count_of(found.uncompared(), "event")
+            ));
+        }
+    }
+
+    /// A new row of an export can stand in the place of an erased row, and have its length. Nothing tells the two apart.
+    pub(super) fn warn_of_erased_places(&self, file: &ListedFile, found: &Comparison) {
+        if let Some(last) =
+            found.last_erased.filter(|_| found.equal > 0 && is_document(&self.format))
+        {
+            let warning = format!(
+                "warning: {} has {} in the place of erased events, up to row {last}: neither compared nor sent\n\
+                 hint: if such a row is new, append it without --source",
+                shown(&file.path),
+                count_of(found.erased, "row")
+            );
+            self.status.say_once(&warning, &warning);
+        }
+    }
+
+    /// The same progress, if the file still has its last event there.
+    fn read_last_again(
+        &self,
+        file: &SurveyedFile,
+        progress: Progress,
+    ) -> Result<Option<Progress>, Error> {
+        let Some(before) = progress.before_last else { return Ok(None) };
+        let from = Progress { end: before, before_last: None, ..progress };
+        self.read_again(file, from, progress)
+    }
+
+    /// Reads the events between two places again. Returns the later one, if they are the same as before.
+    fn read_again(
+        &self,
+        file: &SurveyedFile,
+        from: Progress,
+        to: Progress,
+    ) -> Result<Option<Progress>, Error> {
+        let mut events = Events::open(&file.snapshot, &self.format, from)?;
+        let end = to.cursor();
+        for number in from.cursor().events + 1..=end.events {
+            let left = end.bytes.saturating_sub(events.progress().cursor().bytes);
+            let event = if number == end.events && end.inside_line {
+                events.read_up_to(left)
+            } else {
+                events.read()
+            };
+            // A line that had its line end must still have it.
+            if event?.is_none_or(|event| {
+                number == end.events && event.after.cursor().inside_line && !end.inside_line
+            }) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(events.progress()).filter(|found| found.end.digest == to.end.digest))
+    }
+
+    /// The positions among these whose first event may be the file's.
+    fn beginning_like(
+        &mut self,
+        numbers: &[Number],
+        file: &SurveyedFile,
+    ) -> Result<Vec<Number>, Error> {
+        self.catalog.ask_for_first_events(self.ledger, numbers)?;
+        let mut first_event = None;
+        let mut alike = Vec::new();
+        for number in numbers {
+            let known = self.catalog.get(*number);
+            let is_alike = match &known.first {
+                FirstEvent::Hash(hash) => *hash == file.first_hash,
+                _ if known.position.first_length != file.first_length => false,
+                FirstEvent::Commitment(commitment) => {
+                    if first_event.is_none() {
+                        first_event =
+                            Events::open(&file.snapshot, &self.format, Progress::default())?
+                                .read()?;
+                    }
+                    first_event.as_ref().is_some_and(|event| commitment.is_of(&event.bytes))
+                }
+                FirstEvent::NotAsked | FirstEvent::Opaque { .. } => true,
+            };
+            alike.extend(is_alike.then_some(*number));
+        }
+        Ok(alike)
+    }
+
+    fn comparer<'b>(&'b self, number: Number, file: &'b SurveyedFile) -> Comparer<'b> {
+        let Source { ledger, header, format, catalog, .. } = self;
+        Comparer {
+            ledger: *ledger,
+            header,
+            format,
+            key: header.position_key(number),
+            known: catalog.get(number),
+            file,
+        }
+    }
+
+    /// Compares all events. A file that this process has read before, under any name, needs no receipts.
+    pub(super) fn compare(&self, number: Number, file: &SurveyedFile) -> Result<Comparison, Error> {
+        let known = self.catalog.get(number);
+        if let Some(progress) = known.progress.filter(|progress| !progress.is_partial)
+            && matches!(known.first, FirstEvent::Hash(hash) if hash == file.first_hash)
+            && let Some(end) = self.read_again(file, Progress::default(), progress)?
+        {
+            return Ok(Comparison { equal: end.cursor().events, end, ..Comparison::default() });
+        }
+        self.comparer(number, file).all()
+    }
+
+    /// `file` must be surveyed whole.
+    ///
+    /// # Errors
+    /// Also if erasures leave it open whether the file is new.
+    pub(super) fn identify(
+        &mut self,
+        file: &SurveyedFile,
+        listing: &FileListing,
+    ) -> Result<Identity, Error> {
+        let (listed, (events, bytes)) = (&file.snapshot.file, file.length());
+        let mut candidates = Vec::from_iter(self.catalog.of_file(listed));
+        candidates.extend(self.catalog.of_earlier_names(listed));
+        candidates.extend(self.catalog.of_same_name(listed));
+        candidates.extend(self.catalog.of_first_hash(file.first_hash));
+        let (mut tried, mut is_undecidable) = (HashSet::new(), false);
+        let (mut same, mut similar) = (None::<(Number, Comparison)>, None::<(Number, Comparison)>);
+        for is_second_round in [false, true] {
+            // These cost a receipt and a hash each, so a file that its name has found does without them.
+            if is_second_round {
+                candidates =
+                    self.beginning_like(&self.catalog.of_first_length(file.first_length), file)?;
+                // Of a file that is wholly erased, only a copy can be known.
+                candidates.retain(|number| {
+                    let known = self.catalog.get(*number);
+                    !matches!(known.first, FirstEvent::Opaque { has_last: false })
+                        || known.position.cursor.bytes == bytes
+                        || self.may_be_compressed_form(*number, file, listing)
+                });
+            }
+            for number in candidates.drain(..).filter(|number| tried.insert(*number)) {
+                let found = self.compare(number, file)?;
+                let reach =
+                    |found: &Comparison| (found.equal + found.uncompared(), !found.is_shorter);
+                match self.judge(number, file, &found, listing) {
+                    Verdict::Same
+                        if reach(&found) >= (events, true) && found.end.cursor().bytes >= bytes =>
+                    {
+                        return Ok(Identity::Known(number, found));
+                    }
+                    Verdict::Same if same.is_none_or(|(_, best)| reach(&best) < reach(&found)) => {
+                        same = Some((number, found))
+                    }
+                    Verdict::Undecidable => is_undecidable = true,
+                    Verdict::Other if found.equal > similar.map_or(0, |(_, best)| best.equal) => {
+                        similar = Some((number, found))
+                    }
+                    Verdict::Same | Verdict::Other => {}
+                }
+            }
+        }
+        match same {
+            // An erased entry matches any line. So a file that has lost lines can look like a shorter copy.
+            Some((number, found))
+                if found.is_shorter
+                    && found.erased > 0
+                    && self
+                        .walker()
+                        .earlier_form(file, Some(number), listing)?
+                        .is_some_and(|(_, overlap)| overlap.equal > found.equal) =>
+            {
+                Ok(Identity::New(same))
+            }
+            Some((number, found)) if self.ends_in_erased_end(number, &found, listing)? => {
+                Err(Error::File(FileProblem::new(
+                    ProblemKind::Unfit,
+                    format!(
+                        "it is shorter than what was sent from {}, and its last lines stand in the place of erased events, so they may be new",
+                        shown(self.catalog.get(number).position.file.as_ref())
+                    ),
+                    "if they are new, append them without --source; then remove them from the file",
+                )))
+            }
+            Some((number, found)) => Ok(Identity::Known(number, found)),
+            // An edited file is known by its later events, if only the first ones are erased.
+            None if is_undecidable
+                && self.walker().earlier_form(file, None, listing)?.is_none() =>
+            {
+                Err(Error::File(FileProblem::new(
+                    ProblemKind::Unfit,
+                    "by its length or its name, it may be an earlier file whose events are erased or left out",
+                    "if it is, move it away; if it is new, send it with another --source",
+                )))
+            }
+            None => Ok(Identity::New(similar)),
+        }
+    }
+
+    /// Whether a shorter file stands in for a log, and ends among its erased last events. It is a copy, or cleaned and continued.
+    fn ends_in_erased_end(
+        &self,
+        number: Number,
+        found: &Comparison,
+        listing: &FileListing,
+    ) -> Result<bool, Error> {
+        let last = |position: &Position| position.last_index;
+        Ok(found.is_shorter
+            && found.last_erased == Some(found.end.cursor().events)
+            && !is_document(&self.format)
+            && !self.catalog.has_its_file(number, listing)
+            && self.catalog.commitments(self.ledger, &[number], last)?.is_empty())
+    }
+
+    /// Whether the file may be what rotation has made of an open position's file, under any name.
+    fn may_be_compressed_form(
+        &self,
+        number: Number,
+        file: &SurveyedFile,
+        listing: &FileListing,
+    ) -> bool {
+        let position = &self.catalog.get(number).position;
+        file.is_compressed
+            && position.state == State::Open
+            && !self.catalog.has_its_file(number, listing)
+            && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
+    }
+
+    fn judge(
+        &self,
+        number: Number,
+        file: &SurveyedFile,
+        found: &Comparison,
+        listing: &FileListing,
+    ) -> Verdict {
+        let (listed, position) = (&file.snapshot.file, &self.catalog.get(number).position);
+        if !found.agrees() || found.equal == 0 && found.is_shorter {
+            // Lines were perhaps removed from it. An export, in contrast, is expected to be replaced by a shorter one.
+            let may_be_edited = found.equal + found.differing == 0
+                && (position.state == State::Closed || file.is_compressed)
+                && position.file == listed.name()
+                && self.format.csv.is_none()
+                && (position.cursor.events / 2..position.cursor.events).contains(&file.length().0)
+                && position.cursor.events > SHARED_EVENTS_MAX;
+            return if may_be_edited { Verdict::Undecidable } else { Verdict::Other };
+        }
+        let is_all = file.length().1 == position.cursor.bytes;
+        let has_moved = !self.catalog.has_its_file(number, listing);
+        // A log that has only its start lines is rotated, and its successor begins with the same ones.
+        let is_successor = !has_moved
+            && position.cursor.events <= SHARED_EVENTS_MAX
+            && position.file.starts_with(&*listed.name())
+            && listed.stamp.born_ns > position.stamp.born_ns;
+        if is_successor {
+            return Verdict::Other;
+        }
+        let is_same = found.equal > 0
+            || self.may_be_compressed_form(number, file, listing)
+            || self.catalog.of_file(listed) == Some(number)
+            || is_all && listed.stamp.has_time_of(&position.stamp)
+            || has_moved && is_all && self.catalog.of_same_name(listed) == Some(number)
+            || has_moved && self.catalog.of_earlier_names(listed).contains(&number);
+        if is_same {
+            Verdict::Same
+        } else if is_all && position.cursor.events > SHARED_EVENTS_MAX {
+            Verdict::Undecidable
+        } else {
+            Verdict::Other
+        }
+    }
+}

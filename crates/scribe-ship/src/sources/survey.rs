@@ -1,0 +1,220 @@
+//! Reads a file through before it is sent: how many events it has, whether it is complete, and what is wrong with it.
+
+use std::time::Duration;
+
+use scribe_events::input::InputFormat;
+use scribe_events::reader::{list_in_line, opens_json_of_several_lines};
+use scribe_events::review::{InputWarning, csv_warning};
+
+use super::error::{Error, FileProblem, ProblemKind};
+use super::lines::EventEnd;
+use super::listing::private_hash;
+use super::reading::{Event, Events, Progress, is_document};
+use super::snapshot::Snapshot;
+
+/// A single run waits so long for a document that was just saved, before it takes the document's end as final.
+const SAVED_AFTER: Duration = Duration::from_secs(2);
+const LINES_HINT: &str = "--lines says that each line is one event";
+
+/// A file that can be read.
+pub(super) struct SurveyedFile {
+    pub(super) snapshot: Snapshot,
+    pub(super) first_length: u64,
+    pub(super) first_hash: u64,
+    /// Its last line will not get longer.
+    pub(super) is_final: bool,
+    /// It is compressed or a document, and so not expected to grow.
+    pub(super) is_written_once: bool,
+    pub(super) is_compressed: bool,
+    pub(super) is_verbatim: bool,
+    /// `None` for a known log, which is read only from its position on.
+    pub(super) whole: Option<WholeFile>,
+}
+
+#[derive(Default)]
+pub(super) struct WholeFile {
+    /// After the last event that can be sent now.
+    pub(super) end: Progress,
+    pub(super) has_unfinished_line: bool,
+    pub(super) warnings: Vec<InputWarning>,
+    /// Why the file must not be sent as a new one.
+    pub(super) objection: Option<FileProblem>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    /// A log is only opened.
+    Known,
+    Whole,
+}
+
+impl SurveyedFile {
+    /// `may_sleep` is for a command that will not come back to the file.
+    ///
+    /// # Errors
+    /// The file has changed, is incomplete, or cannot be read.
+    pub(super) fn new(
+        snapshot: Snapshot,
+        format: &InputFormat,
+        depth: Depth,
+        may_sleep: bool,
+    ) -> Result<SurveyedFile, Error> {
+        let is_quiet = snapshot.is_quiet();
+        let surveyed = SurveyedFile::read(snapshot.clone(), format, depth, is_quiet);
+        // A fault in a document that was just changed may be its unfinished end.
+        let problem = match &surveyed {
+            Err(Error::File(problem)) if is_document(format) && !is_quiet => problem,
+            _ => return surveyed,
+        };
+        if !matches!(problem.kind, ProblemKind::Incomplete | ProblemKind::OtherSplitting) {
+            return surveyed;
+        }
+        if may_sleep {
+            std::thread::sleep(SAVED_AFTER.saturating_sub(snapshot.age()));
+            if Snapshot::take(&snapshot.file)?.file.stamp == snapshot.file.stamp {
+                return SurveyedFile::read(snapshot, format, depth, true);
+            }
+        }
+        Err(Error::File(FileProblem { kind: ProblemKind::Incomplete, ..problem.clone() }))
+    }
+
+    fn read(
+        snapshot: Snapshot,
+        format: &InputFormat,
+        depth: Depth,
+        is_quiet: bool,
+    ) -> Result<SurveyedFile, Error> {
+        let mut events = Events::open(&snapshot, format, Progress::default())?;
+        let is_final = is_quiet || events.is_compressed;
+        let is_written_once = events.is_compressed || is_document(format);
+        let first = events.read()?;
+        let (first_length, first_hash) = first
+            .as_ref()
+            .map_or((0, 0), |first| (first.bytes.len() as u64, private_hash(&first.bytes)));
+        let whole = if depth == Depth::Known && !is_written_once {
+            None
+        } else if is_document(format) {
+            Some(read_document(&mut events, format, is_final)?)
+        } else {
+            Some(read_lines(&mut events, first, &snapshot, format, is_final)?)
+        };
+        let is_verbatim = events.is_verbatim && !is_written_once;
+        let is_compressed = events.is_compressed;
+        drop(events);
+        Ok(SurveyedFile {
+            snapshot,
+            first_length,
+            first_hash,
+            is_final,
+            is_written_once,
+            is_compressed,
+            is_verbatim,
+            whole,
+        })
+    }
+
+    /// The events that can be sent now, and the sum of their lengths. Both are 0 unless the whole file was read.
+    pub(super) fn length(&self) -> (u64, u64) {
+        self.whole
+            .as_ref()
+            .map_or((0, 0), |whole| (whole.end.cursor().events, whole.end.cursor().bytes))
+    }
+
+    /// Whether an event must wait for the rest of its line.
+    pub(super) fn is_unfinished(&self, event: &Event) -> bool {
+        event.ending == EventEnd::File && !self.is_final
+    }
+}
+
+fn read_document(
+    events: &mut Events<'_>,
+    format: &InputFormat,
+    is_final: bool,
+) -> Result<WholeFile, Error> {
+    while events.read()?.is_some() {}
+    let warnings = events.take_warnings();
+    let objection =
+        warnings.iter().find(|warning| warning.instead.is_some()).map(|fault| FileProblem {
+            kind: ProblemKind::OtherSplitting,
+            rule: fault.rule.clone(),
+            hint: fault.hint.clone(),
+        });
+    // JSON shows by itself that it is complete. A row does not.
+    if !is_final && events.has_open_end() && (format.csv.is_some() || objection.is_some()) {
+        let rule = "its last line has no line end".to_owned();
+        return Err(Error::File(FileProblem { kind: ProblemKind::Incomplete, rule, hint: None }));
+    }
+    Ok(WholeFile { end: events.progress(), has_unfinished_line: false, warnings, objection })
+}
+
+fn read_lines(
+    events: &mut Events<'_>,
+    first: Option<Event>,
+    snapshot: &Snapshot,
+    format: &InputFormat,
+    is_final: bool,
+) -> Result<WholeFile, Error> {
+    let mut whole = WholeFile::default();
+    let Some(first) = first else { return Ok(whole) };
+    let objection = |rule: &str, hint: &str| {
+        Some(FileProblem::new(ProblemKind::OtherSplitting, rule, format!("{hint}; {LINES_HINT}")))
+    };
+    let guesses = !format.layout.only_lines;
+    let csv = csv_warning(&snapshot.file.path, &first.bytes).filter(|_| guesses);
+    // A log's first line may be a list by chance. Each of its lines is not.
+    let mut list = list_in_line(&first.bytes).filter(|_| guesses);
+    // A line of a log has a line end. An array that a program has saved seldom has one.
+    let may_be_log = first.ending == EventEnd::Whole && !snapshot.file.name().contains(".json")
+        || snapshot.file.name().contains(".jsonl");
+    list.take_if(|path| path == "." && may_be_log && first.bytes.trim_ascii().starts_with(b"["));
+    if guesses
+        && first.bytes.contains(&0)
+        && first.bytes.iter().any(|byte| matches!(byte, 1..=8 | 0xf8..))
+    {
+        let hint = format!("name only the logs, as in 'FOLDER/*.log*'; {LINES_HINT}");
+        whole.objection = Some(FileProblem::new(
+            ProblemKind::Unfit,
+            "a source takes text, found binary data",
+            hint,
+        ));
+    } else if guesses
+        && first.ending == EventEnd::Whole
+        && opens_json_of_several_lines(&first.bytes)
+    {
+        whole.objection = objection(
+            "a source takes each line as one event, found JSON of several lines",
+            "--events-in . takes each element of an array, or each object, and --events-in FIELD those of the list in that field",
+        );
+    }
+    let mut next = Some(first);
+    while let Some(event) = next {
+        if event.ending == EventEnd::File && !is_final {
+            whole.has_unfinished_line = true;
+            break;
+        }
+        whole.end = event.after;
+        list.take_if(|_| list_in_line(&event.bytes).is_none());
+        if event.ending == EventEnd::Limit && whole.warnings.is_empty() {
+            let rule = format!(
+                "a line has more than {} bytes, and is stored as several events",
+                event.bytes.len()
+            );
+            whole.warnings.push(InputWarning::new(rule));
+        }
+        if csv.is_some() && memchr::memchr_iter(b'"', &event.bytes).count() % 2 == 1 {
+            whole.objection = objection(
+                "a source takes each line as one event, found CSV with a row of several lines",
+                "--csv stores each row as a JSON object",
+            );
+        }
+        next = events.read()?;
+    }
+    if let Some(path) = list {
+        whole.objection = objection(
+            "a source takes each line as one event, found that each line seems to be a list of events",
+            &format!("--events-in {path} opens such a list, and drops all fields around it"),
+        );
+    }
+    whole.warnings.extend(csv);
+    Ok(whole)
+}

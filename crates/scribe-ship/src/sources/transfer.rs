@@ -1,0 +1,226 @@
+//! Sends the new events of one file, and moves its position.
+
+use scribe_events::review::ContentCounts;
+
+use super::batches::{Committer, QueuedEvent, Update};
+use super::error::Error;
+use super::listing::{FileId, FileListing, shown};
+use super::position::{Batch, GapKind, Number, Position, Span, State};
+use super::reading::{Events, Progress, is_document};
+use super::source::Source;
+use super::survey::SurveyedFile;
+use super::walk::Overlap;
+
+/// A position with so many spans has about 4 kB.
+const SPANS_MAX: usize = 100;
+
+/// What follows the last event that a file had to send.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileEnd {
+    Nothing,
+    UnfinishedLine,
+    /// NFS shows zeros for bytes that have not arrived, and can fill them in without a change of the stamp.
+    Zeros {
+        after_text: bool,
+    },
+}
+
+pub(super) struct Transfer<'t, 'a> {
+    pub(super) source: &'t mut Source<'a>,
+    pub(super) committer: &'t mut Committer,
+    pub(super) listing: &'t FileListing,
+    pub(super) file: &'t SurveyedFile,
+    /// That of the file's position, or the next one.
+    pub(super) number: Number,
+    /// Has what stays the same in the position's later versions.
+    pub(super) position: Position,
+    /// After the events that are in the ledger.
+    pub(super) sent: Progress,
+    /// The events that the ledger has from another file.
+    pub(super) shared: Overlap,
+    /// The file is compressed, or is a document that was never seen to grow.
+    pub(super) is_written_once: bool,
+    /// Bytes of the files that come after this one in the pass.
+    pub(super) later_bytes: u64,
+}
+
+/// Events that are read and not sent.
+#[derive(Default)]
+struct Queue {
+    events: Vec<QueuedEvent>,
+    bytes: usize,
+}
+
+impl Transfer<'_, '_> {
+    pub(super) fn send(mut self, contents: &mut ContentCounts) -> Result<FileEnd, Error> {
+        let file = self.file;
+        let has_more = file.whole.as_ref().is_none_or(|whole| {
+            whole.has_unfinished_line || file.length().1 > self.sent.cursor().bytes
+        });
+        let mut queue = Queue::default();
+        let end = if has_more {
+            self.send_full_batches(&mut queue, contents)
+        } else {
+            Ok(FileEnd::Nothing)
+        };
+        let is_at_end = matches!(end, Ok(FileEnd::Nothing));
+        // What was read before the file was cut may be nowhere else now.
+        while !queue.events.is_empty() && matches!(end, Ok(_) | Err(Error::FileChanged)) {
+            self.send_batch(&mut queue, is_at_end)?;
+        }
+        let end = end?;
+        self.note_end(is_at_end)?;
+        Ok(end)
+    }
+
+    /// Writes a position after all events of the file, without them.
+    pub(super) fn skip(mut self) -> Result<(), Error> {
+        let Some(whole) = &self.file.whole else { return Ok(()) };
+        let mut update = self.update(whole.end, !whole.has_unfinished_line);
+        update.position.batch = Batch::Skipped(whole.end.cursor().events);
+        self.commit(update, &[]).map(drop)
+    }
+
+    /// Writes a position after events that the ledger has from another file.
+    fn note_known(&mut self, known: &mut Vec<Span>, after: Progress) -> Result<(), Error> {
+        let mut update = self.update(after, false);
+        update.position.set_known(std::mem::take(known));
+        self.commit(update, &[])?;
+        self.advance(after);
+        Ok(())
+    }
+
+    fn advance(&mut self, after: Progress) {
+        self.sent = after;
+        self.position = self.source.catalog.get(self.number).position.clone();
+        self.source.status.counts().unread_bytes = self.later_bytes + self.unread_bytes();
+    }
+
+    fn send_full_batches(
+        &mut self,
+        queue: &mut Queue,
+        contents: &mut ContentCounts,
+    ) -> Result<FileEnd, Error> {
+        let file = self.file;
+        for warning in file.whole.iter().flat_map(|whole| &whole.warnings) {
+            let name = shown(&file.snapshot.file.path);
+            self.source.status.say_once(&warning.rule, format_args!("warning: {name}: {warning}"));
+        }
+        let mut events = Events::open(&file.snapshot, &self.source.format, self.sent)?;
+        let mut known: Vec<Span> = Vec::new();
+        loop {
+            let (event, after_text) = match events.read()? {
+                Some(event) if file.is_unfinished(&event) => (None, true),
+                event => (event, false),
+            };
+            let Some(event) = event else {
+                let has_zeros = !file.is_final && !file.is_written_once && events.has_open_end();
+                let end = if after_text { FileEnd::UnfinishedLine } else { FileEnd::Nothing };
+                return Ok(if has_zeros { FileEnd::Zeros { after_text } } else { end });
+            };
+            let number = event.after.cursor().events;
+            if let Some(place) = self.shared.place_of(number) {
+                while !queue.events.is_empty() {
+                    self.send_batch(queue, false)?;
+                }
+                if !known.last_mut().is_some_and(|last| last.extend(place)) {
+                    known.push(place);
+                }
+                if known.len() == SPANS_MAX || self.shared.place_of(number + 1).is_none() {
+                    self.note_known(&mut known, event.after)?;
+                }
+                continue;
+            }
+            queue.bytes += event.bytes.len();
+            queue.events.push(QueuedEvent { content_type: contents.add(&event.bytes), event });
+            while !queue.events.is_empty()
+                && self.committer.is_full(queue.events.len(), queue.bytes)
+            {
+                self.send_batch(queue, false)?;
+            }
+        }
+    }
+
+    /// Sends the first events of the queue, unless the ledger wants fewer. `is_at_end` says that the file has no others.
+    fn send_batch(&mut self, queue: &mut Queue, is_at_end: bool) -> Result<(), Error> {
+        let count = self.committer.next_batch(&queue.events);
+        let batch = &queue.events[..count];
+        let after = batch[count - 1].event.after;
+        let mut update = self.update(after, is_at_end && count == queue.events.len());
+        // By this gap, `scribe forget` finds the other parts of a line. A remainder always begins a batch.
+        let has_beginning = self.sent.cursor().inside_line || is_document(&self.source.format);
+        if batch[0].event.is_remainder && has_beginning {
+            update.gap = Some(self.source.gap(GapKind::SplitLine, self.number));
+        }
+        if self.commit(update, batch)? {
+            queue.bytes -=
+                queue.events.drain(..count).map(|queued| queued.event.bytes.len()).sum::<usize>();
+            self.advance(after);
+        }
+        Ok(())
+    }
+
+    /// Writes a position without events, if it says something new: the file is another one, or is read to its end.
+    fn note_end(&mut self, is_at_end: bool) -> Result<(), Error> {
+        if self.number > self.source.catalog.len() {
+            return Ok(());
+        }
+        let update = self.update(self.sent, is_at_end);
+        let known = self.source.catalog.get_mut(self.number);
+        let (old, new) = (&known.position, &update.position);
+        let is_news = FileId::of(old) != FileId::of(new)
+            || old.state != new.state
+            || is_at_end && !(old.at_end && old.stamp == new.stamp);
+        if is_news {
+            return self.commit(update, &[]).map(drop);
+        }
+        known.progress = update.progress;
+        known.size_seen = new.stamp.size;
+        Ok(())
+    }
+
+    fn commit(&mut self, update: Update, events: &[QueuedEvent]) -> Result<bool, Error> {
+        self.committer.commit(self.source, update, events)
+    }
+
+    /// The position after these events.
+    fn update(&self, after: Progress, at_end: bool) -> Update {
+        let Transfer { listing, file, position: earlier, .. } = self;
+        let listed = &file.snapshot.file;
+        let is_closed =
+            at_end && (self.is_written_once || listing.has_ended(listed, &earlier.file));
+        let position = Position {
+            // A renamed file may still grow until its old name has a successor.
+            file: if is_closed { listed.name().into_owned() } else { earlier.file.clone() },
+            stamp: listed.stamp,
+            cursor: after.cursor(),
+            at_end,
+            state: if is_closed { State::Closed } else { State::Open },
+            shares_with: match after.cursor().events < self.shared.end() {
+                true => earlier.shares_with.clone(),
+                false => Vec::new(),
+            },
+            first_length: file.first_length,
+            // A first line that was sent unfinished may have grown since.
+            first_index: earlier.first_index.filter(|_| earlier.first_length == file.first_length),
+            ..earlier.next()
+        };
+        Update {
+            number: self.number,
+            position,
+            progress: Some(after),
+            first_hash: Some(file.first_hash),
+            gap: None,
+        }
+    }
+
+    /// About how many bytes of the file come after the events that are sent.
+    fn unread_bytes(&self) -> u64 {
+        let (size, (_, all), sent) =
+            (self.file.snapshot.file.stamp.size, self.file.length(), self.sent.cursor());
+        if self.file.is_verbatim || all == 0 {
+            return size.saturating_sub(sent.offset);
+        }
+        (size as f64 * all.saturating_sub(sent.bytes) as f64 / all as f64) as u64
+    }
+}

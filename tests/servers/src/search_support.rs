@@ -1,0 +1,43 @@
+//! Events with a field index, and evidence files for searches among them.
+
+use scribe_node::node::{EvidenceRequest, Node};
+use scribe_proof::evidence::{Asked, Proved, Verifier};
+use scribe_proof::{Policy, Search};
+use serde_json::json;
+
+use crate::sorting_support::when_sorted;
+
+pub async fn add_index(node: &Node) {
+    node.add_index("e/", "user.id", Some("at")).await.unwrap();
+}
+
+pub fn event(user: u64, day: u64) -> String {
+    // The same moment in another zone.
+    let (hour, zone) = [("00", "Z"), ("02", "+02:00")][(user + day) as usize % 2];
+    json!({"user": {"id": user}, "at": format!("2026-03-{:02}T{hour}:00:00{zone}", day + 1), "day": day}).to_string()
+}
+
+pub fn of_user(user: u64) -> Search {
+    Search::new("e/", "user.id", user.to_string())
+}
+
+/// Verifies a file whose parts come from these nodes in turn. Returns the results' leaf indexes, and the number of parts.
+pub async fn evidence(nodes: &[&Node], asked: Asked, policy: &Policy) -> (Proved, Vec<u64>, usize) {
+    let (mut verifier, mut indexes) = (Verifier::new(policy), Vec::new());
+    let mut request = EvidenceRequest::new(asked, Default::default());
+    for (count, node) in nodes.iter().cycle().enumerate() {
+        request.size = node.barrier().await.unwrap();
+        let part = when_sorted(|| node.evidence(&request)).await;
+        for line in part.text.lines() {
+            indexes.extend(
+                verifier.line(line.as_bytes()).unwrap().iter().map(|hit| hit.version.index.get()),
+            );
+        }
+        request.cursor = part.next;
+        if request.cursor.is_none() {
+            indexes.sort_unstable();
+            return (verifier.finish().unwrap(), indexes, count + 1);
+        }
+    }
+    unreachable!()
+}
