@@ -35,7 +35,7 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
         "FIND-4 fork": (PYTHON + "find.py", "yield from core.accept(found.largest)", "pass"),
         "FIND-4 stale": (PYTHON + "find.py", "if found.reach < known:", "if False:"),
         "ERASE-2 covers": (PYTHON + "entries.py", "check_covers(erasure, proof.leaf, proof.leaf_index)", "pass"),
-        "ERASE-2 request": (PYTHON + "erasure.py", "and not self.requested and", "and"),
+        "ERASE-2 request": (PYTHON + "records.py", "and not self.requested and", "and"),
         "ERASE-2 fork": (PYTHON + "core.py", "self.accept(proof.note)\n        self._erasure", "()\n        self._erasure"),
     },
     "js": {

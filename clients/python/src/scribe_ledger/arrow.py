@@ -8,24 +8,32 @@ from __future__ import annotations
 
 import os
 import secrets
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from collections.abc import Generator, Iterator
+from typing import TYPE_CHECKING, Any, Protocol
 
+from .core import Core
+from .entries import Key
 from .errors import InvalidArgument
+from .steps import Progress, Steps
 from .table import Row, read_table
 from .verify import Note
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from .blocking import Ledger, Progress
-    from .entries import Key
-
 GROUP_ROWS = 100_000
 GROUP_BYTES = 64 * 1024 * 1024
 
 
-def to_arrow(ledger: Ledger, *, prefix: Key = "", progress: Progress | None = None, ground: bool = False) -> pa.Table:
+class BlockingLedger(Protocol):
+    """The part of `Ledger` that reading a table uses."""
+
+    _core: Core
+
+    def _drive(self, steps: Steps[Any]) -> Generator[Any, None, Any]: ...
+
+
+def to_arrow(ledger: BlockingLedger, *, prefix: Key = "", progress: Progress | None = None, ground: bool = False) -> pa.Table:
     """All versions of all keys, or of those that begin with `prefix`, as one table in memory.
 
     `ground` adds a last column: why a value of the kind `erased` is gone, such as `request` or `lost`.
@@ -37,7 +45,12 @@ def to_arrow(ledger: Ledger, *, prefix: Key = "", progress: Progress | None = No
 
 
 def export_parquet(
-    ledger: Ledger, path: str | os.PathLike[str], *, prefix: Key = "", progress: Progress | None = None, ground: bool = False
+    ledger: BlockingLedger,
+    path: str | os.PathLike[str],
+    *,
+    prefix: Key = "",
+    progress: Progress | None = None,
+    ground: bool = False,
 ) -> int:
     """Writes all versions of all keys to a Parquet file, and returns the number of rows.
 
@@ -60,7 +73,7 @@ def export_parquet(
     return rows
 
 
-def _tables(ledger: Ledger, prefix: Key, progress: Progress | None, ground: bool) -> Iterator[pa.Table]:
+def _tables(ledger: BlockingLedger, prefix: Key, progress: Progress | None, ground: bool) -> Iterator[pa.Table]:
     """An empty table with the schema, then rows in groups. They count when the iteration ends without an error."""
     try:
         import pyarrow as pa
@@ -84,7 +97,7 @@ def _tables(ledger: Ledger, prefix: Key, progress: Progress | None, ground: bool
     return _groups(ledger, prefix, progress, pa, pa.schema(fields))
 
 
-def _groups(ledger: Ledger, prefix: Key, progress: Progress | None, pa: Any, schema: Any) -> Iterator[pa.Table]:
+def _groups(ledger: BlockingLedger, prefix: Key, progress: Progress | None, pa: Any, schema: Any) -> Iterator[pa.Table]:
     pages = ledger._drive(read_table(ledger._core, prefix, progress))
     note: Note = next(pages)
     schema = schema.with_metadata({"scribe.checkpoint": note.text})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence, Sized
+from collections.abc import Generator, Iterable, Iterator, Sequence, Sized
 from concurrent.futures import CancelledError, Future
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, Unpack, overload
@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar, Unpack, overload
 import httpx2
 
 from .arguments import check_items
+from .arrow import to_arrow
 from .core import At, Core, OnErased, is_verified
 from .direct import Client
 from .download import download
@@ -53,6 +54,7 @@ from .query import QueryOptions, QueryResult, Scan, UnverifiedQueryResult
 from .results import QueryResults
 from .sent import Sent
 from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Raised, Read, Run, Send, Steps
+from .steps import Progress as Progress
 from .transaction import Transaction
 from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
 from .watching import WatchState
@@ -62,7 +64,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Stream = tuple[httpx2.Response, Pool[Client]]
-Progress = Callable[[int, int | None], object]
 File = str | os.PathLike[str] | Store
 
 
@@ -319,8 +320,6 @@ class Ledger:
 
     def to_arrow(self, *, prefix: Key = "", progress: Progress | None = None, ground: bool = False) -> pyarrow.Table:
         """All versions of all keys as one table in memory, proved complete. See `scribe_ledger.export_parquet`."""
-        from .arrow import to_arrow
-
         return to_arrow(self, prefix=prefix, progress=progress, ground=ground)
 
     def _write(self, sent: Sent, wait: str) -> IncludedValue | Appended[IncludedValue]:

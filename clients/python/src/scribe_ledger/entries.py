@@ -5,26 +5,22 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
-from datetime import UTC, datetime, timedelta
 from typing import Any, Generic, SupportsBytes, TypedDict, TypeVar
 from uuid import UUID
 
 from .arguments import buffer_of, json_value, wrong
 from .erasure import Erasure, check_covers, check_done, erasure_of
 from .errors import Erased, InvalidArgument, VerificationFailed
+from .records import EPOCH as EPOCH
+from .records import Entry as Entry
+from .records import Included as Included
+from .records import to_time as to_time
 from .verify import KINDS, NOT_ASSERTED, Proof, Trust, parse_metadata, restore, verify
 
 Key = str | bytes
 Value = str | bytes | Mapping[str, Any] | list[Any] | tuple[Any, ...] | int | float
 """What is neither text nor bytes is stored as JSON."""
 T = TypeVar("T")
-
-EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_TIME_MAX = 253_402_300_799_999  # the end of the year 9999, where datetime ends
-
-
-def to_time(ms: int) -> datetime:
-    return EPOCH + timedelta(milliseconds=min(max(ms, 0), _TIME_MAX))
 
 
 def key_bytes(key: Key) -> bytes:
@@ -61,35 +57,6 @@ def encode_value(value: object) -> tuple[bytes, str]:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, repr=False)
-class Entry:
-    """One version of a key."""
-
-    key_bytes: bytes
-    index: int
-    kind: str
-    """`put`, or `delete`; for receipts of the ledger's own entries also `system`."""
-    timestamp_ms: int
-
-    def __repr__(self) -> str:
-        return f"<{type(self).__name__} {self.key!r} index={self.index} kind={self.kind} time={self.time.isoformat()}>"
-
-    @property
-    def key(self) -> str:
-        """The key as text. Bytes that are not UTF-8 become surrogates, as in file names from `os.listdir`."""
-        return self.key_bytes.decode("utf-8", "surrogateescape")
-
-    @property
-    def time(self) -> datetime:
-        """When it was appended, by the ledger's clock."""
-        return to_time(self.timestamp_ms)
-
-    @property
-    def deleted(self) -> bool:
-        """Whether this entry deletes the key. Its value is then empty."""
-        return self.kind == "delete"
-
-
-@dataclass(frozen=True, kw_only=True, slots=True, repr=False)
 class Unverified(Entry):
     """What the node says, without a proof."""
 
@@ -107,24 +74,6 @@ class Unverified(Entry):
     @property
     def text(self) -> str | None:
         return None if self.value is None else self.value.decode()
-
-
-@dataclass(frozen=True, kw_only=True, slots=True, repr=False)
-class Included(Entry):
-    """A version that is in the ledger: this is proved. It need not be the key's latest version."""
-
-    author: str
-    """Who wrote it, by the ledger's word: `p3` is the principal with this id."""
-    previous: int | None
-    """Index of the key's previous version, if the write had a condition and there was one."""
-    leaf_hash: str
-    tree_size: int = field(compare=False)
-    """Size of the signed tree that it was verified against."""
-    origin: str
-    receipt: str = field(compare=False)
-    """Keep it: it proves the same to anyone, offline."""
-    erasure: Erasure | None = field(default=None, compare=False)
-    """In a history: the entry that erased the value. This is proved, too."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, repr=False)

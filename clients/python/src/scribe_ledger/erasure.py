@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 import struct
-from dataclasses import dataclass, field
 
 from .errors import NeedsNewerVersion, VerificationFailed
+from .records import Erasure as Erasure
 from .verify import Leaf, Proof, check
 
 ACTIONS = ("erase", "hold", "retain", "guard", "end", "done", "allow")
@@ -15,43 +15,6 @@ IN_ARCHIVE = ("none", "replaced", "may_keep_versions")
 REFERENCE = "[A-Za-z0-9._-]{0,64}"
 
 _FIXED = struct.Struct(">BBBBQQQQH")
-
-
-@dataclass(frozen=True, kw_only=True, slots=True)
-class Erasure:
-    """An erasure entry that is in the ledger: this is proved. What its action does not use is `None`."""
-
-    index: int
-    timestamp_ms: int
-    author: str
-    action: str
-    """`erase`, `hold`, `retain`, `guard`, `end`, `done` or `allow`."""
-    requested: bool
-    """It is only a request, and has no effect."""
-    start: bytes
-    """The first key of its range."""
-    end: bytes | None
-    """The first key after its range."""
-    reference: str
-    basis: int | None
-    """The request that it confirms, or the rule of retention that it follows."""
-    ground: str | None = None
-    below: int | None = None
-    """It erases puts below this index. Or it reports the erasures below it as done."""
-    only_index: int | None = None
-    age_ms: int | None = None
-    second_author: bool | None = None
-    ends: int | None = None
-    principal: int | None = None
-    in_archive: str | None = None
-    receipt: str = field(default="", repr=False, compare=False)
-    """Keep it: it proves the same to anyone, offline."""
-
-    def covers(self, key: bytes, index: int) -> bool:
-        """Whether it erases the value of a put with this key and index."""
-        in_range = self.start <= key and (self.end is None or key < self.end)
-        is_reached = index < (self.below or 0) and self.only_index in (None, index)
-        return self.action == "erase" and not self.requested and in_range and is_reached
 
 
 def parse_erasure(leaf: Leaf, index: int, receipt: str = "") -> Erasure:

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
-if TYPE_CHECKING:
-    from .entries import Included
-    from .erasure import Erasure
-    from .forget import OrderStatus
+from .records import Erasure, Included, OrderStatus
 
 TEXT_MAX = 1_000
 

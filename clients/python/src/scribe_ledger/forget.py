@@ -31,6 +31,8 @@ from .errors import (
 )
 from .outcome import WriteProgress
 from .query import _moment
+from .records import OrderStatus as OrderStatus
+from .records import WaitingRequests as WaitingRequests
 from .steps import Answer, Steps
 from .verify import verify
 
@@ -67,34 +69,6 @@ class HeldPart:
     place: str
     values: int
     until_ms: int | None
-
-
-@dataclass(frozen=True, kw_only=True)
-class WaitingRequests:
-    """One author's requests under one reference. All can be confirmed from `ready_ms` on."""
-
-    author: str
-    first: int
-    values: int
-    places: tuple[str, ...]
-    ready_ms: int
-
-
-@dataclass(frozen=True, kw_only=True)
-class OrderStatus:
-    """How far an order is, by the node's word. docs/api.md describes the fields."""
-
-    reference: str
-    tree_size: int
-    state: str
-    """`requested`, `unfinished`, `cancelled`, `in_force`, `done` or `none`."""
-    values: int
-    newest: int | None
-    began_ms: int | None
-    places: tuple[str, ...]
-    waiting: tuple[WaitingRequests, ...]
-    cancelled_values: int
-    partial: bool
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,23 +3,30 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from typing import Any, Protocol
 
 from .arguments import check_callback, to_flag
-from .errors import OutcomeUnknown, ScribeError, UnexpectedAnswer
+from .entries import IncludedValue
+from .errors import Erased, OutcomeUnknown, ScribeError, UnexpectedAnswer
 from .outcome import WriteProgress
 from .sent import Sent, reopen_overtaken
 from .steps import END, Both, Emit, Next, Raised, Steps
-
-if TYPE_CHECKING:
-    from .core import Core
 
 PART_MAX = 1024 * 1024  # bytes of one part of an upload: the limit of many proxies
 LINES_MAX = 1_000
 SENT_AHEAD = "the next part of the writes was sent ahead, and may be appended too"
 
 Line = tuple[Sent, bytes]
+
+
+class Uploader(Protocol):
+    """The part of `Core` that an upload uses."""
+
+    def known(self) -> int: ...
+    def meet(self) -> Steps[None]: ...
+    def confirm(self, sent: Sequence[Sent]) -> Steps[list[IncludedValue | Erased]]: ...
+    def _upload(self, part: list[Line]) -> Steps[ScribeError | None]: ...
 
 
 class _UnreadWarning:
@@ -34,14 +41,16 @@ class _UnreadWarning:
             )
 
 
-def put_many(core: Core, total: int | None, progress: Callable[[int, int | None], object] | None, ahead: bool) -> Steps[None]:
+def put_many(
+    core: Uploader, total: int | None, progress: Callable[[int, int | None], object] | None, ahead: bool
+) -> Steps[None]:
     """With `ahead`, the next part is sent while one is verified."""
     check_callback(progress, "progress")
     return _put_parts(core, total, progress, to_flag(ahead, "send_ahead"), _UnreadWarning())
 
 
 def _put_parts(
-    core: Core, total: int | None, progress: Callable[[int, int | None], object] | None, ahead: bool, unread: _UnreadWarning
+    core: Uploader, total: int | None, progress: Callable[[int, int | None], object] | None, ahead: bool, unread: _UnreadWarning
 ) -> Steps[None]:
     unread.is_read = True
     done, failed, is_sent = 0, None, False
@@ -121,7 +130,7 @@ def _collect(waiting: Line | None) -> Steps[tuple[list[Line], Line | None]]:
     return part, waiting
 
 
-def _send(core: Core, part: list[Line], known: int) -> Steps[ScribeError | None]:
+def _send(core: Uploader, part: list[Line], known: int) -> Steps[ScribeError | None]:
     """Returns why some lines have no result."""
     for sent, _ in part:
         sent.known = known

@@ -93,3 +93,4 @@ class Lost(NamedTuple):
 
 Step = Send | Read | Pause | Run | Next | Emit | Both
 Steps = Generator[Step, Any, T]
+Progress = Callable[[int, int | None], object]
