@@ -74,7 +74,7 @@ class System:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser("benches/verified-put", description=__doc__)
+    parser = argparse.ArgumentParser("just measure verified-put", description=__doc__)
     parser.add_argument("builds", nargs="+", metavar="SCRIBE[,SRC]", help="a release build, and its clients/python/src")
     parser.add_argument("--rounds", type=int, default=9)
     parser.add_argument("--seconds", type=float, default=1, help="of one turn")

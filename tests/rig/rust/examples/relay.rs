@@ -1,4 +1,4 @@
-//! A TCP relay on loopback that delays bytes, for `benches/distance`. It needs only the standard library.
+//! A TCP relay on loopback that delays bytes, for `just measure distance`. It needs only the standard library.
 //!
 //! `relay FROM TO` listens on the port FROM, and connects to the port TO. Each line on stdin sets the round trip in
 //! microseconds, and is confirmed on stdout. The relay ends with its stdin.
