@@ -1,19 +1,34 @@
 //! What the crate `scribe-ledger` needs from this one, and does not re-export. No release promises these names.
+//!
+//! A function that returns a `BoxFuture` keeps a large future in this crate, so that an edit of a route does not recompile it.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use scribe_client::wire::MemberLink;
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::consensus::NodeId;
 use crate::ledger::level::{Feature, FormatLevel};
-use crate::node::{
-    AdminError, AppendError, Appended, ErasureOrder, MemberStatus, Node, OrderError, Ordered,
-    Published, ReadError, Write,
-};
+use crate::node::{AdminError, AppendError, Appended, Inner, Node, Published, ReadError, Write};
+use crate::node::{access, archiving, erasing, members, proving, reading};
 use crate::sequencer::order::Order;
+
+/// The parts of a node whose public methods our other crates call directly.
+#[expect(missing_docs, reason = "ARCHITECTURE.md describes each room")]
+pub struct Rooms<'a> {
+    pub access: &'a access::Access,
+    pub archiving: &'a archiving::Archiving,
+    pub erasing: &'a erasing::Erasing,
+    pub members: &'a members::Members,
+    pub proofs: &'a proving::Proofs,
+    pub reading: &'a reading::Reading,
+}
+
+/// Borrows the rooms of a node.
+pub fn rooms(node: &Node) -> Rooms<'_> {
+    let Inner { access, archiving, erasing, members, proofs, reading, .. } = &*node.inner;
+    Rooms { access, archiving, erasing, members, proofs, reading }
+}
 
 /// Memory that clients can make the node use.
 pub mod budget {
@@ -44,44 +59,15 @@ pub mod sign_in {
     use std::sync::Arc;
 
     use futures::future::BoxFuture;
-    use scribe_client::wire::{
-        AccessChanged, AccessLogEntryWithSignIn, AccessRequest, SignInProvider, SignInRequest,
-        SignInRules,
-    };
+    use scribe_client::wire::{AccessChanged, AccessRequest, SignInRequest};
     pub use scribe_store::internal::sign_in::{Jwt, JwtRefusal, RefusalCause, SignedIn};
 
     use crate::access::rules::Rules;
     pub use crate::node::access::reads::{ReadRequest, notes_for_forgetting};
     pub use crate::node::access::sign_in::SignInError;
-    use crate::node::{AccessError, AdmitError, AppendError, Node, Purpose, ReadError};
+    use crate::node::{AccessError, AppendError, Node};
 
-    /// Rules that are current enough for the purpose, and whether a refusal by them is final.
-    pub async fn rules_for(
-        node: &Node,
-        purpose: Purpose,
-    ) -> Result<(Arc<Rules>, bool), AdmitError> {
-        node.inner.access.rules_for(purpose).await
-    }
-
-    /// Verifies a JWT by these rules, and with the keys that the node has. `chosen` names a principal.
-    ///
-    /// # Errors
-    /// Newer rules or keys may say otherwise: see [`verify_afresh`].
-    pub fn verify(
-        node: &Node,
-        rules: &Rules,
-        jwt: &Jwt,
-        chosen: Option<&str>,
-    ) -> Result<SignedIn, JwtRefusal> {
-        node.inner.access.sign_in(rules, jwt, chosen)
-    }
-
-    /// Whether the issuer still publishes the key that has signed a token, as far as the node knows.
-    pub fn has_key_of(node: &Node, signed_in: &SignedIn) -> bool {
-        node.inner.access.has_key_of(signed_in)
-    }
-
-    /// As [`verify`], after a question to the leader, and perhaps to the issuer. Also returns the current rules.
+    /// Verifies a JWT after a question to the leader, and perhaps to the issuer. Also returns the current rules.
     pub fn verify_afresh<'a>(
         node: &'a Node,
         jwt: &'a Jwt,
@@ -108,21 +94,6 @@ pub mod sign_in {
         let SignInRequest { if_epoch, changes, sign_in, .. } = request;
         let request = AccessRequest { if_epoch, changes, keep_open: false };
         Box::pin(node.inner.access.change_access(request, sign_in, uid))
-    }
-
-    /// The issuers and identities after the applied entries. It waits for this node's first fetch of each issuer's keys.
-    pub fn rules(node: &Node) -> BoxFuture<'_, Result<SignInRules, ReadError>> {
-        Box::pin(node.inner.access.sign_in_rules())
-    }
-
-    /// Where the console can sign in. It waits likewise.
-    pub fn providers(node: &Node) -> BoxFuture<'_, Result<Vec<SignInProvider>, ReadError>> {
-        Box::pin(node.inner.access.sign_in_providers())
-    }
-
-    /// As [`Node::access_log`], with the changes of issuers and identities.
-    pub fn log(node: &Node) -> BoxFuture<'_, Result<Vec<AccessLogEntryWithSignIn>, ReadError>> {
-        Box::pin(node.inner.access.access_log())
     }
 }
 
@@ -239,19 +210,10 @@ pub mod query {
 /// Signed results.
 pub mod signed {
     use futures::future::BoxFuture;
-    use scribe_proof::TreeSize;
     use scribe_proof::evidence::signed::SignedQuery;
 
     pub use crate::node::proving::signed::{FilePart, FilePosition};
     use crate::node::{Node, ReadError};
-
-    /// The `at` and `as_of_ms` of a file that begins now. `at` is the size that the user has named, if any.
-    pub fn horizon(
-        node: &Node,
-        at: Option<TreeSize>,
-    ) -> BoxFuture<'_, Result<(u64, u64), ReadError>> {
-        Box::pin(node.inner.proofs.horizon(at))
-    }
 
     /// The next page of a file, or without a position its first. Any node can write it.
     pub fn part<'a>(
@@ -260,30 +222,6 @@ pub mod signed {
         position: Option<FilePosition>,
     ) -> BoxFuture<'a, Result<FilePart, ReadError>> {
         Box::pin(node.inner.proofs.signed_part(asked, position))
-    }
-}
-
-/// What a search could not look at.
-pub mod unsearched {
-    use scribe_client::wire::Unsearched;
-    use scribe_proof::{Search, TreeSize};
-
-    use crate::node::{Found, Node, Paging, SearchError};
-
-    /// As [`Node::find`], with the versions that were not searched for `reason` in place of the results.
-    pub async fn page(
-        node: &Node,
-        search: &Search,
-        reason: Unsearched,
-        paging: Paging,
-        size: TreeSize,
-    ) -> Result<Found, SearchError> {
-        node.inner.proofs.unsearched(search, reason, paging, size).await
-    }
-
-    /// How many of a search's erased versions are lost, if the node can count them now.
-    pub async fn lost(node: &Node, search: &Search, at: TreeSize) -> Option<u64> {
-        node.inner.proofs.lost_versions(search, at).await.ok().flatten()
     }
 }
 
@@ -301,20 +239,6 @@ pub async fn raise_level(node: &Node, level: u32, dry_run: bool) -> Result<(), A
 pub use scribe_store::internal::{CompactErasures, spawn};
 
 pub use crate::node::erasing::order::Scope;
-
-/// As [`Node::order_erasure`], around holds or for all versions of some keys.
-pub async fn order_erasure(
-    node: &Node,
-    order: ErasureOrder,
-    scope: Scope,
-) -> Result<Ordered, OrderError> {
-    node.inner.erasing.order_within(order, scope).await
-}
-
-/// Why retention has stopped, by the leader's word.
-pub async fn retention_problem(node: &Node) -> Option<String> {
-    node.inner.erasing.leaders_retention_problem().await
-}
 
 /// How many requests one confirmation of the erasure entry at `index` carries out.
 pub fn requests_with(node: &Node, index: LeafIndex) -> usize {
@@ -343,21 +267,6 @@ pub fn removed(node: &Node) -> Option<String> {
 /// The address at which a member takes clients.
 pub fn http_addr(node: &Node, id: NodeId) -> Option<String> {
     node.consensus().peer_address(id).map(|address| address.http_addr)
-}
-
-/// Why the node has not applied what was committed before this call, if so.
-pub async fn why_behind(node: &Node) -> Option<String> {
-    node.inner.members.why_behind().await
-}
-
-/// The status of each member, and the ids of those that writes can count on.
-pub async fn dependable_members(node: &Node) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
-    node.inner.members.dependable_members().await
-}
-
-/// How far each member that answers is from this node, and how far it lags.
-pub async fn links(node: &Node, members: &[MemberStatus]) -> Vec<MemberLink> {
-    node.inner.members.links(members).await
 }
 
 /// As [`Node::append_many`], but the leader appends no write behind a refused one.
@@ -399,19 +308,6 @@ pub fn take_new_keys(
 pub use crate::node::api::watching::WatchPages;
 pub use crate::node::survivor::SurvivorLog;
 pub use scribe_store::internal::without_archive;
-
-/// Brings the evicted ones of these entries into the cache together, before the caller reads them one by one. Blocks.
-///
-/// # Errors
-/// The archive does not answer.
-pub fn read_ahead(node: &Node, indexes: impl Iterator<Item = LeafIndex>) -> Result<(), ReadError> {
-    node.inner.reading.read_ahead(indexes)
-}
-
-/// Stored and plain bytes of the archive's log, if this node knows them.
-pub fn archive_bytes(node: &Node) -> Option<(u64, u64)> {
-    node.inner.archiving.archive_bytes()
-}
 
 /// Applies the erasures that may explain what looked like damage. Returns whether that worked.
 pub async fn learn_erasures(node: &Node) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use scribe_node::internal::WatchPages;
+use scribe_node::internal::rooms;
 use scribe_node::node::{Entry, Node, Paging};
 use scribe_proof::erasure::Keys;
 use scribe_proof::{LeafIndex, TreeSize};
@@ -134,10 +135,8 @@ async fn entry_among_small_pieces_takes_few_requests() {
     }
     ledger.restart().await;
     let node = &ledger.node;
-    eventually("the leader has listed", async || {
-        scribe_node::internal::archive_bytes(node).is_some()
-    })
-    .await;
+    eventually("the leader has listed", async || rooms(node).archiving.archive_bytes().is_some())
+        .await;
     eventually("the table is saved", async || ledger.options.data_dir.join("PIECES").exists())
         .await;
     let read = async {

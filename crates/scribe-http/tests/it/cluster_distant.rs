@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use scribe_node::consensus::PeerAddress;
+use scribe_node::internal::rooms;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -153,7 +154,7 @@ async fn status_shows_round_trip_and_lag_in_bytes() {
         let mut members = leader.cluster_status().await;
         members.retain(|one| one.member.node_id != far);
         members.extend(before.iter().filter(|one| one.member.node_id == far).cloned());
-        let link = scribe_node::internal::links(leader, &members).await.pop().unwrap();
+        let link = rooms(leader).members.links(&members).await.pop().unwrap();
         link.lag_bytes.is_some_and(|lag| (120_000..130_000).contains(&lag))
     })
     .await;

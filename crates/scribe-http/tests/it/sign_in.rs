@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use scribe_client::wire::{AccessChange, Principal};
-use scribe_node::internal::sign_in;
-use scribe_node::node::{AccessError, Node};
+use scribe_node::node::Node;
 use scribe_rig::jwt::Signer;
 use serde_json::{Value, json};
 

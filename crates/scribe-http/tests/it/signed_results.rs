@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use scribe_client::wire::Principal;
+use scribe_node::internal::rooms;
 use scribe_node::node::{Change, Order};
 use scribe_proof::Policy;
 use scribe_proof::erasure::{Action, Keys};
@@ -374,7 +375,7 @@ async fn customer_learns_no_other_name_after_retention_or_an_erasure_around_a_ho
                 scribe_node::node::Writer::Operator(1),
             );
             let scope = scribe_node::internal::Scope { except_held: true, all_versions: false };
-            scribe_node::internal::order_erasure(node, order, scope).await.unwrap();
+            rooms(node).erasing.order_within(order, scope).await.unwrap();
         }
         let get = async |token: &scribe_client::Token, target: &str| {
             let reply = send(&server, Some(token), "GET", target, None).await;

@@ -6,7 +6,7 @@
 pub(crate) mod access;
 mod administering;
 pub(crate) mod api;
-mod archiving;
+pub(crate) mod archiving;
 pub(crate) mod base;
 mod clock;
 pub mod duties;
@@ -14,7 +14,7 @@ pub(crate) mod erasing;
 pub mod error;
 mod health;
 mod leading;
-mod members;
+pub(crate) mod members;
 pub mod metrics;
 pub mod options;
 mod packing;

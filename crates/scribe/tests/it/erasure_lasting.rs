@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use scribe::archive::Bucket;
 use scribe::node::{ErasureOrder, Node, Order, OrderError, ReadError, Write, Writer};
-use scribe_node::internal::{raise_level, retention_problem};
+use scribe_node::internal::{raise_level, rooms};
 use scribe_proof::erasure::{Action, Keys};
 
 use crate::archive_erasure_support::{SECRET, archive_all, holds, pieces, start_copy};
@@ -183,7 +183,11 @@ async fn each_member_says_that_retention_has_stopped() {
     }
     for id in 1..=3 {
         let says_so = async || {
-            retention_problem(cluster.node(id)).await.is_some_and(|why| why.contains("overdue"))
+            rooms(cluster.node(id))
+                .erasing
+                .leaders_retention_problem()
+                .await
+                .is_some_and(|why| why.contains("overdue"))
         };
         eventually("the member says so", says_so).await;
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use object_store::ObjectStoreExt as _;
+use scribe_node::internal::rooms;
 use scribe_node::node::options::{FollowOptions, NodeOptions};
 use scribe_node::node::repair::{Repair, Trusted, new_keys, repair, trust_checkpoint};
 use scribe_node::node::restore::{Until, follow, restore};
@@ -157,7 +158,7 @@ async fn loss_that_a_read_finds_is_a_gap_without_a_restart() {
     ledger.restart().await;
     let node = &ledger.node;
     eventually("it has listed the archive", async || {
-        scribe_node::internal::archive_bytes(node).is_some()
+        rooms(node).archiving.archive_bytes().is_some()
     })
     .await;
     std::fs::remove_dir_all(folder.join("log/0000000000")).unwrap();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use object_store::ObjectStore;
-use scribe_node::internal::{archive_bytes, raise_level};
+use scribe_node::internal::{raise_level, rooms};
 use scribe_node::node::restore::{Until, restore_with_erasures};
 use scribe_proof::TreeSize;
 use scribe_store::archive::progress::ArchiveOptions;
@@ -55,7 +55,8 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     ledger.options.archive = evicting(&new);
     ledger.restart().await;
     assert_eq!(ledger.value("person").unwrap(), SECRET);
-    let is_shown = async || archive_bytes(&ledger.node) == Some(bytes(&new).await);
+    let is_shown =
+        async || rooms(&ledger.node).archiving.archive_bytes() == Some(bytes(&new).await);
     eventually("the leader knows the bytes", is_shown).await;
     erase(&ledger.node, "person").await;
     eventually("it knows them after an erasure", is_shown).await;

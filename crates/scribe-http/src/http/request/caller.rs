@@ -16,7 +16,8 @@ use http::header::AUTHORIZATION;
 use scribe_client::Token;
 use scribe_client::token::without_tokens;
 use scribe_client::wire::{Principal, Public};
-use scribe_node::internal::sign_in::{self, SignedIn};
+use scribe_node::internal::rooms;
+use scribe_node::internal::sign_in::SignedIn;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::LeafIndex;
@@ -250,7 +251,7 @@ impl Caller {
             return Ok(());
         }
         if let Some(signed_in) = self.signed_in() {
-            let (rules, _) = sign_in::rules_for(&app.node, purpose).await?;
+            let (rules, _) = rooms(&app.node).access.rules_for(purpose).await?;
             let now_ms = app.node.later_time_ms();
             let now = signed_in.check_again(&rules, now_ms)?;
             let now = now.filter(|_| !jwt::is_key_withdrawn(app, signed_in, now_ms));

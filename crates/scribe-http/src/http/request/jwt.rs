@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use scribe_node::internal::rooms;
 use scribe_node::internal::sign_in::{self, Jwt, RefusalCause, SignedIn};
 
 use super::pages;
@@ -59,7 +60,7 @@ pub(super) async fn admit(
     purpose: Purpose,
 ) -> Result<Option<JwtAdmission>, ApiError> {
     let chosen = chosen_principal(fields)?;
-    let (rules, is_current) = sign_in::rules_for(&app.node, purpose).await?;
+    let (rules, is_current) = rooms(&app.node).access.rules_for(purpose).await?;
     let now_ms = app.node.later_time_ms();
     let is_same = |known: &&KnownJwt| {
         known.signed_in.epoch == rules.epoch()
@@ -81,7 +82,8 @@ pub(super) async fn admit(
             return Err(NotAllowed::unknown(&error.to_string(), hint).into());
         }
     };
-    let (rules, is_current, signed_in) = match sign_in::verify(&app.node, &rules, &jwt, chosen) {
+    let (rules, is_current, signed_in) = match rooms(&app.node).access.sign_in(&rules, &jwt, chosen)
+    {
         Ok(signed_in) => (rules, is_current, signed_in),
         Err(refusal) if refusal.cause == RefusalCause::Foreign && !rules.is_closed() => {
             return Ok(None);
@@ -105,7 +107,7 @@ pub(super) async fn admit(
 
 /// Whether the issuer has withdrawn the key of a request that began earlier, such as a watch or an upload.
 pub(crate) fn is_key_withdrawn(app: &App, signed_in: &SignedIn, now_ms: u64) -> bool {
-    !is_recent(signed_in, now_ms) && !sign_in::has_key_of(&app.node, signed_in)
+    !is_recent(signed_in, now_ms) && !rooms(&app.node).access.has_key_of(signed_in)
 }
 
 fn is_recent(signed_in: &SignedIn, now_ms: u64) -> bool {

@@ -9,6 +9,7 @@ use scribe_client::wire::{
     AccessChanged, AccessLogWithSignIn, AccessSelf, AccessSelfWithIdentity, KnownPrincipal,
     OwnIdentity, SignInProviders,
 };
+use scribe_node::internal::rooms;
 use scribe_node::internal::sign_in;
 use serde::de::DeserializeOwned;
 
@@ -95,13 +96,13 @@ fn created(changed: &AccessChanged) -> Reply {
 pub(crate) async fn issuers(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
     app.node.barrier().await?;
-    Ok(fresh(json_reply(&sign_in::rules(&app.node).await?)))
+    Ok(fresh(json_reply(&Box::pin(rooms(&app.node).access.sign_in_rules()).await?)))
 }
 
 /// `GET /v1/sign-in`
 pub(crate) async fn providers(State(app): State<App>) -> Reply {
     let mut shown = SignInProviders::default();
-    shown.providers = sign_in::providers(&app.node).await?;
+    shown.providers = Box::pin(rooms(&app.node).access.sign_in_providers()).await?;
     Ok(fresh(json_reply(&shown)))
 }
 
@@ -110,7 +111,7 @@ pub(crate) async fn log(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
     app.node.barrier().await?;
     let mut log = AccessLogWithSignIn::default();
-    log.changes = sign_in::log(&app.node).await?;
+    log.changes = Box::pin(rooms(&app.node).access.access_log()).await?;
     Ok(fresh(json_reply(&log)))
 }
 

@@ -14,7 +14,7 @@ use scribe_client::wire::{
     Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat,
     json,
 };
-use scribe_node::internal::{dependable_members, http_addr, is_in_touch, links, removed};
+use scribe_node::internal::{http_addr, is_in_touch, removed, rooms};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -34,8 +34,8 @@ const MEMBERS_PREFIX: &str = "/v1/cluster/members/";
 
 /// `GET /v1/cluster`
 pub(crate) async fn cluster(State(app): State<App>) -> Reply {
-    let (statuses, dependable) = dependable_members(&app.node).await;
-    let links = links(&app.node, &statuses).await;
+    let (statuses, dependable) = rooms(&app.node).members.dependable_members().await;
+    let links = rooms(&app.node).members.links(&statuses).await;
     let formats = statuses.iter().filter_map(|status| {
         let known = status.status.as_ref().ok()?.level_known();
         Some(MemberFormat::new(status.member.node_id, known.get()))
@@ -71,7 +71,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
 
 /// `GET /v1/cluster/members`
 pub(crate) async fn members(State(app): State<App>) -> Reply {
-    let (members, _) = members_of(&app, dependable_members(&app.node).await.0);
+    let (members, _) = members_of(&app, rooms(&app.node).members.dependable_members().await.0);
     Ok(fresh(json_reply(&Members { members })))
 }
 

@@ -10,7 +10,7 @@ use scribe_client::wire::{
     NodeErasure, Principal, json,
 };
 use scribe_node::internal::CompactErasures as _;
-use scribe_node::internal::{Scope, order_erasure, requests_with, retention_problem};
+use scribe_node::internal::{Scope, requests_with, rooms};
 use scribe_proof::erasure::{Action, Erasure};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::readable::show_key;
@@ -114,7 +114,7 @@ pub(crate) async fn order(
     let (reference, dry_run) = (asked.reference.unwrap_or_default(), asked.dry_run);
     let scope = Scope { except_held: asked.except_held, all_versions: asked.all_versions };
     let order = ErasureOrder { what, reference, dry_run, idempotency_key, writer };
-    let ordered = order_erasure(&app.node, order, scope).await?;
+    let ordered = rooms(&app.node).erasing.order_within(order, scope).await?;
     let mut told = ErasureOutcome::default();
     (told.values, told.keys, told.current) = (ordered.values, ordered.keys, ordered.current);
     (told.deleted, told.below) = (ordered.deleted, ordered.below.get());
@@ -199,7 +199,7 @@ pub(crate) async fn list(
     })?;
     // Each page would ask the leader.
     if page.next.is_none() && caller.check(Needs::Names).is_ok() {
-        page.retention_problem = retention_problem(&app.node).await;
+        page.retention_problem = rooms(&app.node).erasing.leaders_retention_problem().await;
     }
     Ok(fresh(json_reply(&page)))
 }

@@ -5,6 +5,7 @@ use axum::extract::State;
 use http::header::CACHE_CONTROL;
 use http::{Response, StatusCode};
 use scribe_client::wire::{Diagnosis, Health};
+use scribe_node::internal::rooms;
 
 use crate::http::app::App;
 use crate::http::reply::body::ReplyBody;
@@ -23,7 +24,7 @@ pub(crate) async fn live(State(app): State<App>, Extension(caller): Extension<Ca
 pub(crate) async fn ready(State(app): State<App>, Extension(caller): Extension<Caller>) -> Reply {
     let mut found = now(&app);
     if found.reason.is_none() {
-        found = health(&app, scribe_node::internal::why_behind(&app.node).await);
+        found = health(&app, rooms(&app.node).members.why_behind().await);
     }
     Ok(health_reply(&shown_to(&caller, found)))
 }

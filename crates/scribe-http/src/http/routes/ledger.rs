@@ -8,6 +8,7 @@ use scribe_client::wire::{
     ArchiveRecord, ArchiveReport, ArchiveState, KeyAnnouncement, LedgerInfo, WithFormat,
     WitnessState, Witnesses,
 };
+use scribe_node::internal::rooms;
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Note;
 
@@ -69,8 +70,7 @@ pub(crate) async fn archive(State(app): State<App>) -> Reply {
         taken: status.taken,
     };
     let mut report = ArchiveReport::new(state, record_of(app.node.archive_facts().as_deref()));
-    (report.stored_bytes, report.plain_bytes) =
-        scribe_node::internal::archive_bytes(&app.node).unzip();
+    (report.stored_bytes, report.plain_bytes) = rooms(&app.node).archiving.archive_bytes().unzip();
     Ok(json_reply(&report))
 }
 

@@ -8,6 +8,7 @@ use http::HeaderValue;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::{from_members, to_members};
 use scribe_client::wire::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse, json};
+use scribe_node::internal::rooms;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::transactions::read_json;
@@ -101,7 +102,7 @@ pub(crate) async fn receipts(
         let (node, found, published) = (app.node.clone(), Arc::clone(&found), published.clone());
         let prove = move || {
             let indexes = found.iter().filter_map(|(_, index)| index.as_ref().ok().copied());
-            scribe_node::internal::read_ahead(&node, indexes)?;
+            rooms(&node).reading.read_ahead(indexes)?;
             let prove = |(key, index)| receipt(&node, key, index, published.as_deref());
             found.iter().cloned().map(prove).collect::<Result<Vec<_>, ApiError>>()
         };

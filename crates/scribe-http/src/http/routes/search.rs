@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Response};
 use scribe_client::wire::{FindChart, FindPage, FoundEntry, Unsearched};
-use scribe_node::internal::unsearched;
+use scribe_node::internal::rooms;
 use scribe_proof::evidence::Asked;
 use scribe_proof::field::parse_time_or_day;
 use scribe_proof::field_index::Place;
@@ -139,13 +139,18 @@ pub(crate) async fn find(
     caught_up!(app, {
         let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
         let found = match unsearched_of(&query)? {
-            Some(reason) => unsearched::page(&app.node, &search, reason, paging, size).await,
+            Some(reason) => rooms(&app.node).proofs.unsearched(&search, reason, paging, size).await,
             None => app.node.find(&search, paging, size).await,
         };
         match found {
             Ok(found) => {
                 let lost = match found.erased > 0 && paging.after.is_none() {
-                    true => unsearched::lost(&app.node, &search, found.at).await,
+                    true => rooms(&app.node)
+                        .proofs
+                        .lost_versions(&search, found.at)
+                        .await
+                        .ok()
+                        .flatten(),
                     false => None,
                 };
                 app.make_page(move || Ok(fresh(json_reply(&page(found).with_lost(lost))))).await

@@ -2,6 +2,7 @@
 
 use http::HeaderMap;
 use scribe_node::internal::query::ListedVersions;
+use scribe_node::internal::rooms;
 use scribe_node::internal::signed::{self, FilePosition};
 use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::index::TreeSize;
@@ -95,7 +96,7 @@ pub(super) async fn part(
         let size = read_size(app, at, Consistency::Linearizable, fields).await?;
         (asked.at, asked.as_of_ms) = match at {
             Some(At::Time { timestamp_ms }) => (size.get(), timestamp_ms),
-            _ => signed::horizon(&app.node, at.map(|_| size)).await?,
+            _ => Box::pin(rooms(&app.node).proofs.horizon(at.map(|_| size))).await?,
         };
     }
     let busy = || ApiError::overloaded("too many signed results wait for this node", 1_000);

@@ -14,6 +14,7 @@ use scribe_client::wire::{
     self, KeyEntryWithErasure, KeyListWithErasures, KeyPrefix, KeyVersion, KeysGetWithErasures,
     WithErasure,
 };
+use scribe_node::internal::rooms;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
@@ -317,7 +318,7 @@ fn scan_page(
         if details && folders.is_none() {
             let puts = found.iter().filter(|(_, version)| version.kind == LeafKind::Put);
             let shown = puts.map(|(_, version)| version.index).take(limit - keys.len());
-            scribe_node::internal::read_ahead(node, shown)?;
+            rooms(node).reading.read_ahead(shown)?;
         }
         for (key, version) in found {
             looked_at += 1;

@@ -67,10 +67,8 @@ pub enum AdmitError {
 }
 
 impl Access {
-    pub(crate) async fn rules_for(
-        &self,
-        purpose: Purpose,
-    ) -> Result<(Arc<Rules>, bool), AdmitError> {
+    /// Rules that are current enough for the purpose, and whether a refusal by them is final.
+    pub async fn rules_for(&self, purpose: Purpose) -> Result<(Arc<Rules>, bool), AdmitError> {
         // Boxed, because almost no request waits, and its future must stay small.
         let is_current = self.has_current_rules()
             || (purpose != Purpose::Other && Box::pin(self.wait_for_rules(purpose)).await?);

@@ -54,7 +54,7 @@ pub enum AccessError {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Access {
+pub struct Access {
     base: Arc<Base>,
     members: Members,
     writing: Writing,
@@ -188,7 +188,8 @@ impl Access {
         }
     }
 
-    pub(crate) async fn access_log(&self) -> Result<Vec<AccessLogEntryWithSignIn>, ReadError> {
+    /// As [`crate::node::Node::access_log`], with the changes of issuers and identities.
+    pub async fn access_log(&self) -> Result<Vec<AccessLogEntryWithSignIn>, ReadError> {
         let store = self.base.store.clone();
         let read = crate::world::blocking::io(move || {
             let mut changes = Vec::new();

@@ -34,7 +34,11 @@ pub enum SignInError {
 }
 
 impl Access {
-    pub(crate) fn sign_in(
+    /// Verifies a JWT by these rules, and with the keys that the node has. `chosen` names a principal.
+    ///
+    /// # Errors
+    /// Newer rules or keys may say otherwise: see [`crate::internal::sign_in::verify_afresh`].
+    pub fn sign_in(
         &self,
         rules: &Rules,
         jwt: &Jwt,
@@ -46,7 +50,8 @@ impl Access {
         sign_in(rules, jwt, chosen, self.base.later_time_ms(), keys)
     }
 
-    pub(crate) fn has_key_of(&self, signed_in: &SignedIn) -> bool {
+    /// Whether the issuer still publishes the key that has signed a token, as far as the node knows.
+    pub fn has_key_of(&self, signed_in: &SignedIn) -> bool {
         let Some(key) = &signed_in.fetched_key else { return true };
         // After a change of `ca_file`, the node no longer refreshes the keys that it has fetched with the older CA.
         let rules = self.base.rules.in_memory();
@@ -106,7 +111,8 @@ impl Access {
         })
     }
 
-    pub(crate) async fn sign_in_rules(&self) -> Result<SignInRules, ReadError> {
+    /// The issuers and identities after the applied entries. It waits for this node's first fetch of each issuer's keys.
+    pub async fn sign_in_rules(&self) -> Result<SignInRules, ReadError> {
         let mut shown = sign_in_rules(&*self.base.access().await?);
         self.refresh(shown.issuers.iter(), Occasion::FirstUse).await;
         let problem = |issuer: &Issuer| Some((issuer.name.clone(), self.key_problem(issuer)?));
@@ -114,7 +120,8 @@ impl Access {
         Ok(shown)
     }
 
-    pub(crate) async fn sign_in_providers(&self) -> Result<Vec<SignInProvider>, ReadError> {
+    /// Where the console can sign in. It waits for the same fetches as [`Self::sign_in_rules`].
+    pub async fn sign_in_providers(&self) -> Result<Vec<SignInProvider>, ReadError> {
         let rules = self.base.access().await?;
         let issuers = Vec::from_iter(issuers_of(&rules).filter(|issuer| issuer.console).cloned());
         self.refresh(issuers.iter(), Occasion::FirstUse).await;

@@ -28,7 +28,7 @@ use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Archiving {
+pub struct Archiving {
     base: Arc<Base>,
     members: Members,
     state: Arc<State>,

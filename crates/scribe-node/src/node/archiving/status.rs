@@ -79,7 +79,7 @@ impl Archiving {
     }
 
     /// Stored and plain bytes of the archive's pieces. Only a leader that has listed them knows.
-    pub(crate) fn archive_bytes(&self) -> Option<(u64, u64)> {
+    pub fn archive_bytes(&self) -> Option<(u64, u64)> {
         let archive = self.state.archive.as_ref()?;
         let leads = matches!(*self.base.leadership.borrow(), Leadership::Leading { .. });
         let is_listed = archive.listed.lock().is_some();

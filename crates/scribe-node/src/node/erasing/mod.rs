@@ -39,7 +39,7 @@ use super::proving::Proofs;
 use super::writing::Writing;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Erasing {
+pub struct Erasing {
     base: Arc<Base>,
     members: Members,
     writing: Writing,

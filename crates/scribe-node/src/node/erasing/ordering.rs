@@ -20,7 +20,8 @@ use crate::sequencer::{ErasureWrite, Planned, key_hash};
 use crate::world::blocking;
 
 impl Erasing {
-    pub(crate) async fn order_within(
+    /// As [`crate::node::Node::order_erasure`], around holds or for all versions of some keys.
+    pub async fn order_within(
         &self,
         order: ErasureOrder,
         scope: Scope,

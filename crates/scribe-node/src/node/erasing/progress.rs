@@ -149,7 +149,7 @@ impl Erasing {
     }
 
     /// The same by the leader's word, at any member. A read replica runs no retention, and says nothing.
-    pub(crate) async fn leaders_retention_problem(&self) -> Option<String> {
+    pub async fn leaders_retention_problem(&self) -> Option<String> {
         let health = self.base.consensus.health_check();
         let has_rules =
             self.base.with_erasures(|all| all.retentions().next().is_some()).unwrap_or(false);

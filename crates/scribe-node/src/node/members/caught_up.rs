@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Members {
     /// Why this node has not caught up, if so. For one node, the question is a read barrier.
-    pub(crate) async fn why_behind(&self) -> Option<String> {
+    pub async fn why_behind(&self) -> Option<String> {
         match timeout(CATCH_UP_TIMEOUT, self.base.barrier()).await {
             Ok(confirmed) => confirmed.err().map(|error| error.to_string()),
             Err(_) => Some(format!(

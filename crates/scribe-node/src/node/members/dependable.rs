@@ -16,8 +16,8 @@ use crate::cluster::peer::{CallError, Lane, Wait};
 use crate::consensus::NodeId;
 
 impl Members {
-    /// As [`Self::cluster_status`], with the ids of the members that writes can count on. No other member is shown as ready.
-    pub(crate) async fn dependable_members(&self) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
+    /// As `Self::cluster_status`, with the ids of the members that writes can count on. No other member is shown as ready.
+    pub async fn dependable_members(&self) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
         let (mut members, caught_up) = self.caught_up_members().await;
         let mut others = self.other_voters();
         others.retain(|id| caught_up.contains(id));
@@ -40,7 +40,7 @@ impl Members {
     }
 
     /// Calls the members again that have answered: the first call may have had to open a connection.
-    pub(crate) async fn links(&self, members: &[MemberStatus]) -> Vec<MemberLink> {
+    pub async fn links(&self, members: &[MemberStatus]) -> Vec<MemberLink> {
         let own = self.base.consensus.node_id();
         let applied = |member: &MemberStatus| member.status.as_ref().ok()?.applied_bytes;
         let (leader, mut asked) = (self.base.consensus.health_check().current_leader, Vec::new());

@@ -87,7 +87,7 @@ pub(crate) trait OwnMember: Send + Sync {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Members {
+pub struct Members {
     base: Arc<Base>,
     state: Arc<State>,
 }

@@ -22,7 +22,7 @@ use super::reading::Reading;
 use crate::limits;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Proofs {
+pub struct Proofs {
     base: Arc<Base>,
     members: Members,
     reading: Reading,

@@ -50,8 +50,8 @@ pub struct FilePart {
 }
 
 impl Proofs {
-    /// See [`crate::internal::signed::horizon`].
-    pub(crate) async fn horizon(&self, at: Option<TreeSize>) -> Result<(u64, u64), ReadError> {
+    /// The `at` and `as_of_ms` of a file that begins now. `at` is the size that the user has named, if any.
+    pub async fn horizon(&self, at: Option<TreeSize>) -> Result<(u64, u64), ReadError> {
         let now_ms = self.base.ledger_time_ms();
         self.reading
             .read_size(Some(At::Time { timestamp_ms: now_ms }), Consistency::Linearizable)

@@ -37,8 +37,8 @@ impl Losses {
 }
 
 impl Proofs {
-    /// As [`Self::find`], with the versions that were not searched for `reason` in place of the results.
-    pub(crate) async fn unsearched(
+    /// As `Self::find`, with the versions that were not searched for `reason` in place of the results.
+    pub async fn unsearched(
         &self,
         search: &Search,
         reason: Unsearched,
@@ -69,7 +69,7 @@ impl Proofs {
     }
 
     /// How many of a search's erased versions are lost. `None` if counting takes too long.
-    pub(crate) async fn lost_versions(
+    pub async fn lost_versions(
         &self,
         search: &Search,
         at: TreeSize,

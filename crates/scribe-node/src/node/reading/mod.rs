@@ -45,7 +45,7 @@ pub enum At {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Reading {
+pub struct Reading {
     base: Arc<Base>,
     members: Members,
     time_searches: Arc<Semaphore>,
@@ -136,10 +136,7 @@ impl Reading {
     }
 
     /// Brings the evicted ones of these entries into the cache together, up to a page of bytes. Blocks.
-    pub(crate) fn read_ahead(
-        &self,
-        indexes: impl Iterator<Item = LeafIndex>,
-    ) -> Result<(), ReadError> {
+    pub fn read_ahead(&self, indexes: impl Iterator<Item = LeafIndex>) -> Result<(), ReadError> {
         let (store, mut bytes) = (&self.base.store, 0);
         let evicted: Vec<_> = indexes.filter(|index| store.is_evicted(*index)).collect();
         if evicted.len() < 2 {
