@@ -1,7 +1,8 @@
 //! What a follower counts, as Prometheus text.
 
-use std::fmt::Write as _;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use scribe_client::internal::metric_text;
 
 use crate::name::Name;
 
@@ -144,14 +145,8 @@ impl Metrics {
                 f64::from(is_suspected),
             ),
         ];
-        let mut text = String::new();
-        for (metric, help, value) in metrics {
-            let kind = if metric.ends_with("_total") { "counter" } else { "gauge" };
-            let _ = writeln!(
-                text,
-                "# HELP {metric} {help}.\n# TYPE {metric} {kind}\n{metric}{{name=\"{name}\"}} {value}"
-            );
-        }
-        text
+        let labels = format!("{{name=\"{name}\"}}");
+        let text = |(metric, help, value)| metric_text(metric, &format!("{help}."), &labels, value);
+        metrics.map(text).concat()
     }
 }

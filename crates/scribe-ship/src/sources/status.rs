@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
+use scribe_client::internal::metric_text;
 use serde::Serialize;
 
 /// So many messages are remembered, so that a follower does not repeat them each second.
@@ -126,16 +127,8 @@ impl Status {
                 counts.held_files as f64,
             ),
         ];
-        let mut text = String::new();
-        for (name, help, value) in metrics {
-            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-            // Writing to a String cannot fail.
-            let _ = writeln!(
-                text,
-                "# HELP {name} {help}\n# TYPE {name} {kind}\n{name}{{source=\"{source}\"}} {value}"
-            );
-        }
-        text
+        let labels = format!("{{source=\"{source}\"}}");
+        metrics.map(|(name, help, value)| metric_text(name, help, &labels, value)).concat()
     }
 }
 
