@@ -1,5 +1,7 @@
 //! Definitions that the ledger's own crates share. No release promises these names.
 
+pub mod names;
+
 use std::sync::Arc;
 
 use bytes::Bytes;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use scribe_client::internal::names;
 use scribe_client::wire::{EntryView, Kind, PrevView, WithErasure};
 use scribe_client::{Client, ErrorCode};
 use scribe_proof::readable::{line, show_key};
@@ -97,7 +98,7 @@ impl fmt::Display for RowVersion {
 type Version = WithErasure<EntryView>;
 
 fn operation(version: &Version) -> &str {
-    match version.version.metadata.get("source-operation") {
+    match version.version.metadata.get(names::OPERATION) {
         _ if version.version.kind == Kind::Delete => "tombstone",
         _ if version.erased_by.is_some() => "erased",
         Some(operation) => operation,

@@ -2,15 +2,14 @@
 
 use std::fmt;
 
+pub(crate) use scribe_client::internal::names::{POSITION, SCHEMA};
 use scribe_proof::readable::show_key;
 use serde::{Deserialize, Serialize};
 
 use crate::lsn::Lsn;
 use crate::progress::{counted, grouped};
 
-/// Keys below `NAME/`. Unlike those of tables, they have no dot.
-pub(crate) const POSITION: &str = "position";
-pub(crate) const SCHEMA: &str = "schema";
+/// A key below `NAME/`. Like `POSITION` and `SCHEMA`, and unlike the keys of tables, it has no dot.
 pub(crate) const FINDINGS: &str = "findings";
 pub(crate) const COMPARED: &str = "compared";
 /// Its value lists the tables that the follower is asked to repair.

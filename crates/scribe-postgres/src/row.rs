@@ -1,5 +1,6 @@
 //! A row as the ledger holds it: its key, its JSON, and whether a stored value says the same.
 
+pub(crate) use scribe_client::internal::names::{FORMER_KEY, NEXT_KEY};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
@@ -10,10 +11,6 @@ pub(crate) const KEY_LENGTH_MAX: usize = 1_024;
 pub(crate) const LONG_KEY: &str = "%sha256/";
 /// Longest JSON of a [`Cell::Hashed`].
 const HASHED_LENGTH: usize = 108;
-
-/// In the metadata of a row's first version at a new key, and of its last version at the former one. `scribe forget` reads them.
-pub(crate) const FORMER_KEY: &str = "source-former-key";
-pub(crate) const NEXT_KEY: &str = "source-next-key";
 
 /// The JSON of a [`Cell::Erased`]. No text of a row has its quotes.
 pub(crate) const ERASED: &str = r#"{"erased":true}"#;

@@ -47,6 +47,28 @@ fn one_function_chooses_the_tls_provider() {
 }
 
 #[test]
+fn forget_and_the_senders_share_their_stored_names() {
+    let rule = "`forget` must read what the senders write: use `scribe_client::internal::names`";
+    let folders = [
+        "crates/scribe-client/src",
+        "crates/scribe-node/src",
+        "crates/scribe-postgres/src",
+        "crates/scribe-ship/src",
+    ];
+    let names = [
+        "sources/",
+        "source-operation",
+        "source-lsn",
+        "source-migration",
+        "source-former-key",
+        "source-next-key",
+    ];
+    for name in names {
+        only_in(rule, &folders, &[&format!("\"{name}\"")], &["internal/names.rs"]);
+    }
+}
+
+#[test]
 fn tasks_start_boxed() {
     let rule = "tokio's code for a task is compiled for each type: use `internal::spawn` or `blocking::run`";
     let mut broken = Report::new(rule);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use scribe_client::internal::names;
 use scribe_client::wire::{Operation, PutOperation, TRANSACTION_OPERATIONS_MAX};
 use serde::Serialize;
 
@@ -60,7 +61,7 @@ impl Entry {
         let names = scribe_proof::readable::line(&columns.join(", "));
         let mut text: String = names.chars().take(MIGRATION_LENGTH_MAX).collect();
         text.extend((text.len() < names.len()).then_some('…'));
-        self.metadata.insert("source-migration".to_owned(), text);
+        self.metadata.insert(names::MIGRATION.to_owned(), text);
     }
 
     /// About its bytes in a request.

@@ -10,6 +10,7 @@ mod tests;
 
 use std::collections::{BTreeSet, HashMap};
 
+use scribe_client::internal::names;
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Entry, Metadata};
@@ -71,7 +72,7 @@ pub(super) struct Origin {
 impl Origin {
     pub(super) fn put(&self, key: impl Into<Vec<u8>>, json: String, operation: &str) -> Entry {
         let mut metadata = self.metadata.clone();
-        metadata.insert("source-operation".to_owned(), operation.to_owned());
+        metadata.insert(names::OPERATION.to_owned(), operation.to_owned());
         Entry { key: key.into(), value: Some(json), metadata }
     }
 

@@ -1,5 +1,7 @@
 //! Writes the rows of one table that differ from a snapshot: a first copy, a repair or a migration.
 
+use scribe_client::internal::names;
+
 use super::batch::{Entry, Metadata};
 use super::changes::{BAD_BYTES, Origin, bad_bytes_warning};
 use super::erased_rows::ErasedRows;
@@ -86,7 +88,7 @@ pub(super) async fn copy_rows(
     let Follower { client, name, options, say, .. } = *follower;
     let moved = table.with_new_key();
     let mut layout = moved.layout(name);
-    let metadata = Metadata::from([("source-lsn".to_owned(), snapshot.lsn.to_string())]);
+    let metadata = Metadata::from([(names::LSN.to_owned(), snapshot.lsn.to_string())]);
     let origin = &Origin {
         commit: snapshot.lsn,
         metadata,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
+use scribe_client::internal::names;
 use scribe_client::wire::KEYS_GET_MAX;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -343,7 +344,7 @@ impl<'a> Session<'a> {
         }
         let time = jiff::Timestamp::from_microsecond(commit.time_us).map_err(Error::protocol)?;
         let metadata = Metadata::from([
-            ("source-lsn".to_owned(), commit.lsn.to_string()),
+            (names::LSN.to_owned(), commit.lsn.to_string()),
             ("source-transaction".to_owned(), commit.transaction.to_string()),
             ("source-time".to_owned(), format!("{time:.6}")),
         ]);

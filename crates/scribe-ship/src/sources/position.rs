@@ -3,12 +3,13 @@
 use std::fmt;
 use std::ops::Range;
 
+use scribe_client::internal::names;
 use scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::error::Error;
 
-pub const PREFIX: &str = "sources/";
+pub const PREFIX: &str = names::SOURCES;
 const VERSION: u32 = 1;
 const NAME_LENGTH_MAX: usize = 64;
 /// Entries of events in one transaction. A check, a gap and the position take the rest.
@@ -289,7 +290,7 @@ impl Header {
     }
 
     pub fn gaps_key(&self) -> String {
-        self.prefix() + "gaps"
+        self.prefix() + names::GAPS
     }
 
     pub(super) fn start_key(&self) -> String {

@@ -6,15 +6,13 @@
 use std::collections::VecDeque;
 use std::io;
 
+pub(super) use scribe_client::internal::names::{FORMER_KEY, LSN, MIGRATION, NEXT_KEY, OPERATION};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use crate::limits::PAGE_LIMIT_MAX;
 use crate::store::Store;
 
-pub(super) const OPERATION: &str = "source-operation";
-pub(super) const FORMER_KEY: &str = "source-former-key";
-pub(super) const NEXT_KEY: &str = "source-next-key";
 /// The two versions of a move are neighbours, unless the connector's position comes between them.
 const MOVE_DISTANCE_MAX: u64 = 4;
 
@@ -104,7 +102,7 @@ impl RowReader<'_> {
             if key != stay.key
                 && key.starts_with(prefix.as_bytes())
                 && self.pair(index, OPERATION)?.as_deref() == Some(operations[1])
-                && self.pair(index, "source-lsn")? == self.pair(own, "source-lsn")?
+                && self.pair(index, LSN)? == self.pair(own, LSN)?
             {
                 return Ok(true);
             }

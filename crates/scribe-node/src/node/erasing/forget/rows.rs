@@ -11,7 +11,7 @@ use scribe_proof::readable::{line, show_key};
 use scribe_store::internal::{CompactErasures as _, Put, fold_puts};
 use serde_json::{Map, Value};
 
-use super::row_history::{FORMER_KEY, NEXT_KEY, OPERATION, RowReader, Stay};
+use super::row_history::{FORMER_KEY, MIGRATION, NEXT_KEY, OPERATION, RowReader, Stay};
 use super::selection::Selection;
 use super::status::order_entries;
 use super::tables::Connectors;
@@ -181,7 +181,7 @@ impl RowSearch<'_> {
         for (stay, link) in [(&row[0], FORMER_KEY), (&row[row.len() - 1], NEXT_KEY)] {
             let pair = |name| self.reader.pair(stay.end_with(link), name);
             let may_be_move = match (link, pair(OPERATION)?.as_deref()) {
-                (FORMER_KEY, Some("copy")) => was_rekeyed && pair("source-migration")?.is_some(),
+                (FORMER_KEY, Some("copy")) => was_rekeyed && pair(MIGRATION)?.is_some(),
                 (FORMER_KEY, Some("update" | "repair" | "move"))
                 | (NEXT_KEY, Some("move-delete" | "repair-delete")) => was_rekeyed,
                 _ => {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 
+use scribe_client::internal::names;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -21,7 +22,7 @@ use crate::node::erasing::matching::FilterJudge;
 use crate::store::{ScanRange, Store};
 
 /// Where sources keep their positions and gaps.
-pub(super) const SOURCES: &[u8] = b"sources/";
+pub(super) const SOURCES: &[u8] = names::SOURCES.as_bytes();
 /// A longer line is not joined.
 const JOINED_LENGTH_MAX: usize = 32 * MIB;
 
@@ -52,7 +53,7 @@ pub(super) fn split_lines(
     // By their first entry. Gaps are read newest first, so a line grows at its beginning.
     let mut lines = BTreeMap::<u64, SplitLine>::new();
     for folder in source_folders(store, size)? {
-        let gaps_key = [&folder[..], b"gaps"].concat();
+        let gaps_key = [&folder[..], names::GAPS.as_bytes()].concat();
         let mut below = size;
         loop {
             let gaps = store.history(&gaps_key, below, PAGE_LIMIT_MAX)?;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use scribe_client::internal::names;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::TreeSize;
@@ -62,7 +63,9 @@ impl Connectors {
         let mut schemas = BTreeMap::new();
         for name in BTreeSet::from_iter(names) {
             let latest = |key: &str| store.latest(format!("{name}/{key}").as_bytes(), size);
-            let Some((_, version)) = latest("position")?.zip(latest("schema")?) else { continue };
+            let Some((_, version)) = latest(names::POSITION)?.zip(latest(names::SCHEMA)?) else {
+                continue;
+            };
             // Rows name their other keys themselves, so an erased schema still leaves that.
             let value = store.entry_of(&version)?.value();
             let schema = if value.is_empty() {

@@ -1,0 +1,20 @@
+//! Stored names that sources and the PostgreSQL connector write, and that a node reads to plan `scribe forget`.
+
+/// The prefix of the keys that hold the positions and gaps of sources.
+pub const SOURCES: &str = "sources/";
+/// The key of a source's gaps, below that source's prefix.
+pub const GAPS: &str = "gaps";
+/// The key of a connector's position, below `NAME/`.
+pub const POSITION: &str = "position";
+/// The key of a connector's table definitions, below `NAME/`.
+pub const SCHEMA: &str = "schema";
+/// The metadata field that names the operation which produced a row's version.
+pub const OPERATION: &str = "source-operation";
+/// The metadata field that holds the WAL location of a version's transaction or snapshot.
+pub const LSN: &str = "source-lsn";
+/// The metadata field that describes the migration which rewrote a row.
+pub const MIGRATION: &str = "source-migration";
+/// The metadata field in which a row's first version at a new key names its former key.
+pub const FORMER_KEY: &str = "source-former-key";
+/// The metadata field in which a row's last version at a key names its next key.
+pub const NEXT_KEY: &str = "source-next-key";
