@@ -3,5 +3,6 @@
 #![cfg(test)]
 
 mod arrows;
+mod layers;
 mod one_place;
 mod tidy;

@@ -177,14 +177,6 @@ fn crates_keep_apart() {
 }
 
 #[test]
-fn an_audit_cannot_use_the_code_of_a_running_node() {
-    for (package, never) in [("scribe-audit", "scribe-node"), ("scribe-node", "scribe-audit")] {
-        let manifest = fs::read_to_string(root().join("crates").join(package).join("Cargo.toml"));
-        assert!(!manifest.unwrap().contains(never), "{package} depends on {never}");
-    }
-}
-
-#[test]
 fn each_crate_of_openraft_is_pinned_also_without_our_lock_file() {
     let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
     let (lock, workspace) = (read("Cargo.lock"), read("Cargo.toml"));
@@ -195,17 +187,6 @@ fn each_crate_of_openraft_is_pinned_also_without_our_lock_file() {
     for name in crates {
         assert!(workspace.contains(&format!("\n{name} = {{ version = \"=")), "{name} has no pin");
         assert!(node.contains(&format!("\n{name}.workspace = true")), "the node lacks {name}");
-    }
-}
-
-#[test]
-fn the_follower_is_only_a_client() {
-    let manifest = |package: &str| {
-        fs::read_to_string(root().join("crates").join(package).join("Cargo.toml")).unwrap()
-    };
-    for inner in ["scribe-store", "scribe-node", "scribe-audit"] {
-        assert!(!manifest("scribe-postgres").contains(inner), "the follower depends on {inner}");
-        assert!(!manifest(inner).contains("postgres"), "{inner} knows of PostgreSQL");
     }
 }
 

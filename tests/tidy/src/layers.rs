@@ -1,0 +1,71 @@
+//! The dependencies between crates are those that ARCHITECTURE.md shows.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use crate::tidy::root;
+
+/// Each crate in `crates/`, with the crates that it may depend on, directly or indirectly.
+const LAYERS: [(&str, &str); 12] = [
+    ("scribe", "http node audit store ship postgres events client convert proof"),
+    ("scribe-http", "node audit store events client convert proof"),
+    ("scribe-node", "store client convert proof"),
+    ("scribe-audit", "store client convert proof"),
+    ("scribe-store", "client convert proof"),
+    ("scribe-ship", "events client convert proof"),
+    ("scribe-postgres", "client proof"),
+    ("scribe-events", "client convert proof"),
+    ("scribe-client", "proof"),
+    ("scribe-convert", "proof"),
+    ("scribe-web", "proof"),
+    ("scribe-proof", ""),
+];
+
+/// The names in a crate's tables of dependencies, other than those for its tests.
+fn dependencies(name: &str) -> Vec<String> {
+    let manifest = fs::read_to_string(root().join("crates").join(name).join("Cargo.toml")).unwrap();
+    let tables = manifest.split("\n[").filter_map(|table| table.split_once("]\n"));
+    tables
+        .filter(|(header, _)| header.ends_with("dependencies") && !header.contains("dev-"))
+        .flat_map(|(_, lines)| lines.lines())
+        .filter_map(|line| Some(line.split_once(['.', ' ', '='])?.0.to_owned()))
+        .collect()
+}
+
+#[test]
+fn each_crate_depends_only_on_the_crates_below_it() {
+    for (name, below) in LAYERS {
+        let mut pending = dependencies(name);
+        assert!(!pending.is_empty(), "the manifest of {name} has another form: tell this test");
+        let has_raft = pending.iter().any(|found| found.starts_with("openraft"));
+        assert!(!has_raft || name == "scribe-node", "{name} must not depend on openraft");
+        while let Some(found) = pending.pop() {
+            let Some(short_name) = found.strip_prefix("scribe-") else { continue };
+            let is_allowed = below.split(' ').any(|allowed| allowed == short_name);
+            assert!(is_allowed, "{name} must not depend on {found}; allowed: {below}");
+            pending.extend(dependencies(&found));
+        }
+    }
+}
+
+#[test]
+fn each_crate_has_a_layer() {
+    let folders = fs::read_dir(root().join("crates")).unwrap().map(Result::unwrap);
+    let found: BTreeSet<String> = folders
+        .filter(|folder| folder.path().join("Cargo.toml").exists())
+        .map(|folder| folder.file_name().into_string().unwrap())
+        .collect();
+    assert_eq!(found, LAYERS.map(|(name, _)| name.to_owned()).into());
+}
+
+#[test]
+fn the_container_image_gets_each_member_of_the_workspace() {
+    let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
+    let rules = read("packaging/docker/Dockerfile.dockerignore");
+    for member in read("Cargo.toml").split('"').filter(|text| text.starts_with("tests/")) {
+        assert!(
+            rules.contains(&format!("\n!{member}\n")),
+            "Dockerfile.dockerignore lacks `!{member}`"
+        );
+    }
+}
