@@ -97,7 +97,8 @@ fn one_type_has_the_words_for_not_ready() {
 
 #[test]
 fn errors_that_are_only_text_become_fewer() {
-    let sources = rust_files("crates").into_iter().filter(|file| !file.is_test());
+    let sources =
+        ["crates", "tests/oracle"].into_iter().flat_map(rust_files).filter(|file| !file.is_test());
     let found: usize = sources.map(|file| text_errors(&file)).sum();
     assert!(
         found <= TEXT_ERRORS,
