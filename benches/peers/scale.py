@@ -352,7 +352,9 @@ def end(number: int, _frame: FrameType | None) -> None:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser("just measure scale", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        "just measure scale", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     add = parser.add_argument
     add("binary", type=Path, metavar="BIN", help="a release build of scribe")
     add("--entries", type=positive, required=True, metavar="N", help="the last size")

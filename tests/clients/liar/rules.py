@@ -150,5 +150,5 @@ def without(clients: Path, client: str, rule: str) -> tuple[Path, str]:
     name, old, new = RULES[client][rule]
     text = (clients / name).read_text()
     if text.count(old) != 1:
-        raise SystemExit(f"error: {name} must have `{old}` once, found {text.count(old)}; hint: correct tests/clients/liar/rules.py")
+        raise SystemExit(f"error: {name} must have `{old}` once, found {text.count(old)}; hint: correct {__file__}")
     return clients / name, text.replace(old, new)

@@ -5,7 +5,9 @@ from typing import Any
 
 Json = dict[str, Any]
 
-OWN_CRATES = ("scribe", "scribe_proof", "scribe_client", "scribe_convert", "scribe_store", "scribe_node", "scribe_audit", "scribe_http")
+OWN_CRATES = (
+    "scribe", "scribe_proof", "scribe_client", "scribe_convert", "scribe_store", "scribe_node", "scribe_audit", "scribe_http",
+)  # fmt: skip
 # rustdoc names the module that defines a type of another crate. That module is often private.
 PUBLIC_PLACES = [
     (r"^(core|alloc)::", "std::"),
