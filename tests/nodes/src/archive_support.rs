@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use object_store::memory::InMemory;
+use scribe_node::node::Node;
 use scribe_store::archive::Bucket;
 use scribe_store::archive::progress::ArchiveOptions;
 use scribe_store::world::World;
@@ -48,4 +49,20 @@ pub fn in_folder(folder: &Path, first: bool) -> Option<ArchiveOptions> {
 
 pub fn url_of(folder: &Path) -> String {
     format!("file://{}", folder.display())
+}
+
+/// `archive_keep`, in plain segments. So the nodes that use it pack no files.
+pub const SEGMENTS_KEPT: usize = 3;
+
+/// Segment files in a data directory, whole or not.
+pub fn segments_in(data_dir: &Path) -> usize {
+    let names = ["log", "incoming"].map(|folder| std::fs::read_dir(data_dir.join(folder)));
+    let files = names.into_iter().flatten().flatten().flatten();
+    files
+        .filter(|file| file.path().extension().is_some_and(|end| end == "seg" || end == "part"))
+        .count()
+}
+
+pub fn facts(node: &Node) -> Option<(String, bool)> {
+    node.archive_facts().map(|facts| (facts.url.clone(), facts.first))
 }

@@ -6,6 +6,7 @@ pub mod clocks;
 pub mod erasure_support;
 pub mod files;
 pub mod namespaces;
+pub mod packing_support;
 pub mod peer_support;
 pub mod publishing;
 pub mod test_cluster;

@@ -1,8 +1,10 @@
 //! Events with a field index, and evidence files for searches among them.
 
-use scribe_node::node::{EvidenceRequest, Node};
+use scribe_node::node::{EvidenceRequest, Node, Order};
+use scribe_nodes::erasure_support::order;
+use scribe_proof::erasure::{Ground, Keys};
 use scribe_proof::evidence::{Asked, Proved, Verifier};
-use scribe_proof::{Policy, Search};
+use scribe_proof::{LeafIndex, Policy, Search};
 use serde_json::json;
 
 use crate::sorting_support::when_sorted;
@@ -40,4 +42,16 @@ pub async fn evidence(nodes: &[&Node], asked: Asked, policy: &Policy) -> (Proved
         }
     }
     unreachable!()
+}
+
+/// Erases these versions below a prefix. Returns the last erase entry.
+pub async fn erase(node: &Node, prefix: &str, indexes: &[u64]) -> LeafIndex {
+    let what = Order::Erase {
+        keys: Keys::prefix(prefix.as_bytes()),
+        indexes: Some(indexes.iter().copied().map(LeafIndex::new).collect()),
+        ground: Ground::Request,
+        below: None,
+        tombstones: false,
+    };
+    *order(node, what).await.unwrap().entries.last().unwrap()
 }

@@ -48,3 +48,8 @@ pub fn field(number: u8, content: &[u8]) -> Vec<u8> {
     prost::encode_length_delimiter(content.len(), &mut bytes).unwrap();
     [&bytes, content].concat()
 }
+
+pub async fn assert_metric(server: &TestServer, line: &str) {
+    let metrics = server.get("/metrics").await.text();
+    assert!(metrics.lines().any(|found| found == line), "{line}\n{metrics}");
+}

@@ -1,16 +1,10 @@
-//! The archive's place and `archive_first` are facts of the ledger, not settings of each node.
+//! The operator's commands for a node that has lost its archive setting.
 
 use scribe::node::repair::{Repair, repair};
-use scribe::node::{Change, FormatLevel, Node};
 
-use crate::archive_support::{archive, fill, in_folder, store, url_of};
+use crate::archive_support::{facts, fill, in_folder, url_of};
 use crate::processes::{command, outcome};
-use crate::test_cluster::{TestCluster, eventually};
-use crate::test_ledger::{TestLedger, publish, put};
-
-fn facts(node: &Node) -> Option<(String, bool)> {
-    node.archive_facts().map(|facts| (facts.url.clone(), facts.first))
-}
+use crate::test_ledger::{TestLedger, publish};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so() {
@@ -40,75 +34,4 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
     repair(&ledger.options, Repair::Check, &mut |_, _| {}).unwrap();
     let (code, out, said) = outcome(&mut command(ledger.directory.path(), &["audit", "data"]));
     assert_eq!(code, 0, "{out}{said}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator() {
-    let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let mut ledger =
-        TestLedger::start_with(|options| options.archive = in_folder(old.path(), true)).await;
-    ledger.options.archive = in_folder(old.path(), false);
-    ledger.restart().await;
-    // Only `archive_first` makes it upload: its interval is an hour.
-    let size = publish(&ledger.node, "key").await.size;
-    assert_eq!(ledger.node.archived_size(), Some(size));
-
-    // This may be a typing error.
-    ledger.options.archive = in_folder(new.path(), true);
-    ledger.restart().await;
-    assert_eq!(facts(&ledger.node), Some((url_of(old.path()), true)));
-    ledger.node.record_archive().await.unwrap();
-    publish(&ledger.node, "more").await;
-    assert!(new.path().join("log").exists());
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_operator_records_the_archive_of_an_older_ledger() {
-    let mut ledger = TestLedger::start().await;
-    assert_eq!(ledger.node.record_archive().await.unwrap(), None);
-    ledger.options.archive = archive(&store());
-    ledger.restart().await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
-    assert_eq!((facts(&ledger.node), ledger.node.format_level()), (None, FormatLevel::BASE));
-    ledger.node.record_archive().await.unwrap().unwrap();
-    assert_eq!(ledger.node.format_level(), FormatLevel::RECORDED);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_recorded_one() {
-    let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let mut cluster =
-        TestCluster::with(3, |options| options.archive = in_folder(old.path(), false)).await;
-    eventually("it is recorded", async || (1..=3).all(|id| facts(cluster.node(id)).is_some()))
-        .await;
-    for id in [2, 3] {
-        cluster.stop_and_release(id).await;
-        cluster.change(id, |options| options.archive = in_folder(new.path(), false));
-        cluster.start(id).await;
-    }
-    eventually("node 1 leads", async || cluster.leader().await == 1).await;
-    let first = cluster.node(1);
-    let term = first.health().current_term;
-    // Node 2 may have handed over again before the answer.
-    let _ = first.administer(Change::Transfer(2)).await;
-    eventually("it leads again", async || {
-        first.health().current_term > term && cluster.leader().await == 1
-    })
-    .await;
-    eventually("both are named", async || {
-        first.archive_warnings(&first.cluster_status().await).len() == 2
-    })
-    .await;
-    let refused = first.record_archive().await.unwrap_err().to_string();
-    assert!(refused.contains("different archive settings"), "{refused}");
-    assert!(!new.path().join("log").exists());
-
-    cluster.stop_and_release(1).await;
-    cluster.change(1, |options| options.archive = in_folder(new.path(), false));
-    cluster.start(1).await;
-    let (moved, node) = (Some((url_of(new.path()), false)), cluster.node(1));
-    eventually("the move is recorded", async || facts(node) == moved).await;
-    let size = node.append(put("key", "value")).await.unwrap().tree_size;
-    eventually("it is archived", async || node.wait_archived(size).await.is_ok()).await;
-    assert!(new.path().join("log").exists());
 }

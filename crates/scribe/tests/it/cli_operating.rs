@@ -8,7 +8,7 @@ use scribe_rig::Server;
 use serde_json::Value;
 
 use crate::processes::{command, get, ok, outcome};
-use crate::support::{Connection, TestServer, request};
+use crate::support::{Connection, request};
 
 const TRACE: &str = "5b8aa5a2d2c872e8321cf37308d69df2";
 
@@ -30,25 +30,6 @@ impl Logged {
     fn stop(&mut self) {
         assert!(self.server.stop().unwrap().success());
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_refusal_has_the_id_of_its_header() {
-    let server = TestServer::start().await;
-    // Before the first checkpoint, a tile is refused with another status.
-    let first = server.send("PUT", "/v1/keys/first?wait=published", &[], Some(b"v")).await;
-    assert_eq!(first.status, 201);
-    let mut ids = std::collections::BTreeSet::new();
-    // Keys, tiles and the router each make their replies in another place.
-    for target in ["/v1/keys/absent", "/tile/0/999", "/v1/entries/999", "/nowhere"] {
-        let reply = server.get(target).await;
-        let id = reply.header("x-request-id").unwrap();
-        assert_eq!(reply.json()["request_id"], id, "{target}");
-        assert!(ids.insert(id.to_owned()));
-        assert_eq!(server.send("HEAD", target, &[], None).await.status, reply.status);
-    }
-    let written = server.send("PUT", "/v1/keys/k", &[("x-request-id", "mine")], Some(b"v")).await;
-    assert_eq!((written.status, written.header("x-request-id")), (201, Some("mine")));
 }
 
 #[tokio::test]

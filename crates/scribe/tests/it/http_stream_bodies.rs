@@ -1,13 +1,10 @@
-//! Batches with faults, envelopes, zstd, equal requests and refusals: no event is lost in silence.
+//! The route and the command read faults, envelopes and zstd alike: no event is lost in silence.
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use scribe::limits::MIB;
-use scribe_client::wire::Principal;
 
-use crate::access_support::{admit, named};
 use crate::processes::command;
-use crate::stream_support::{PROTOBUF, field, gzip, ok, post, stored, stored_text};
+use crate::stream_support::{PROTOBUF, assert_metric, field, gzip, ok, post, stored, stored_text};
 use crate::support::TestServer;
 
 /// Sends a body to the route and through the command. Returns the events of both, and what both said.
@@ -23,11 +20,6 @@ async fn both(server: &TestServer, body: &[u8], list: Option<&str>) -> [(Vec<Vec
     let output = tokio::task::spawn_blocking(move || append.output()).await.unwrap().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     [(stored(&server.node, &key), told.to_string()), (stored(&server.node, &other), said)]
-}
-
-async fn assert_metric(server: &TestServer, line: &str) {
-    let metrics = server.get("/metrics").await.text();
-    assert!(metrics.lines().any(|found| found == line), "{line}\n{metrics}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,15 +97,6 @@ async fn list_is_opened_by_its_name_or_else_named_in_a_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retry_of_a_batch_that_an_older_node_misread_is_appended() {
-    let server = TestServer::start().await;
-    let (name, body) = (("idempotency-key", "k"), br#"[{"a":NaN},{}]"#);
-    ok(post(&server, "s", &[name, ("content-type", "application/x-ndjson")], body).await);
-    assert_eq!(ok(post(&server, "s", &[name], body).await)["events"], 2);
-    assert_eq!(ok(post(&server, "s", &[name], body).await)["replayed"], 2);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn zstd_is_read_to_its_last_frame_and_checked() {
     let server = TestServer::start().await;
     let zstd = |text: &[u8]| compress_to_vec(text, CompressionLevel::Uncompressed);
@@ -177,60 +160,4 @@ async fn otlp_is_neither_guessed_nor_dropped() {
     );
     ok(post(&server, "s/v1/logs", &[], &record).await);
     assert_eq!(stored_text(&server.node, "s"), ["{}", "{}"]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn equal_requests_all_count_if_the_sender_asks() {
-    let server = TestServer::start().await;
-    for event in ["grant", "revoke", "grant"] {
-        ok(post(&server, "default", &[], event.as_bytes()).await);
-        ok(post(&server, "all?keep_repeats=true", &[], event.as_bytes()).await);
-        ok(post(
-            &server,
-            "named?keep_repeats=true",
-            &[("idempotency-key", event)],
-            event.as_bytes(),
-        )
-        .await);
-    }
-    assert_eq!(["default", "all", "named"].map(|key| stored(&server.node, key).len()), [2, 3, 2]);
-    assert_metric(&server, "scribe_stream_repeats_dropped_total 1").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn basic_carries_a_token_and_each_refusal_is_counted() {
-    let server = TestServer::start().await;
-    let writer = Principal { write: vec!["s".to_owned()], status: true, ..named("shipper") };
-    let (_, token) = admit(&server.node, 1, writer).await;
-    let basic =
-        |pair: &str| format!("Basic {}", BASE64_STANDARD.encode(pair.replace('T', token.reveal())));
-    for (pair, key, status) in
-        [("any:T", "s", 200), ("T:", "s", 200), ("any:T", "t", 403), ("any:x", "s", 401)]
-    {
-        assert_eq!(
-            post(&server, key, &[("authorization", &basic(pair))], b"{}").await.status,
-            status
-        );
-    }
-    let right = basic(":T");
-    let of_a_page = [
-        ("authorization", &*right),
-        ("origin", "https://example.com"),
-        ("sec-fetch-site", "cross-site"),
-    ];
-    post(&server, "s", &of_a_page, b"{}").await.problem(401, "unauthorized");
-    let metrics = server.send("GET", "/metrics", &of_a_page[..1], None).await.text();
-    for (status, count) in [(401, 2), (403, 1), (413, 0)] {
-        let line = format!("scribe_stream_requests_refused_total{{status=\"{status}\"}} {count}\n");
-        assert!(metrics.contains(&line), "{line}");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn brackets_that_never_close_are_not_read_again_for_each_line() {
-    let server = TestServer::start().await;
-    let elements: Vec<_> = (0..20_000).map(|n| format!(r#"{{"{n}":[1,{{"{n}":1}}"#)).collect();
-    for (body, events) in [("[\n".repeat(200_000), 1), (format!("[{}", elements.join(",")), 2)] {
-        assert_eq!(ok(post(&server, "s", &[], body.as_bytes()).await)["events"], events);
-    }
 }

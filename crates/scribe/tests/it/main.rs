@@ -73,9 +73,9 @@ mod witness_process;
 
 use scribe_nodes::{
     archive_erasure_support, archive_support, clocks, erasure_support, files, namespaces,
-    publishing, test_cluster, test_ledger,
+    packing_support, publishing, test_cluster, test_ledger,
 };
 use scribe_servers::{
-    access_support, order_support, search_support, sorting_support, stream_support, support,
-    test_certificates, test_witness,
+    access_support, search_support, sorting_support, stream_support, support, test_certificates,
+    test_witness,
 };

@@ -2,8 +2,11 @@
 
 mod append;
 mod archive;
+mod archive_bounds;
 mod archive_copy;
+mod archive_encryption;
 mod archive_erasure;
+mod archive_facts;
 mod archive_losses;
 mod archive_packing;
 mod archive_signing;
@@ -20,6 +23,9 @@ mod cluster_stop;
 mod crash;
 mod damage;
 mod erasure;
+mod erasure_lasting;
+mod old_ledger;
+mod packing;
 mod peer_calls;
 mod peer_hostile;
 mod peer_join;
@@ -27,5 +33,5 @@ mod rotation;
 
 use scribe_nodes::{
     archive_erasure_support, archive_support, clocks, erasure_support, files, namespaces,
-    peer_support, publishing, test_cluster, test_ledger,
+    packing_support, peer_support, publishing, test_cluster, test_ledger,
 };
