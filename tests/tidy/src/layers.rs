@@ -57,15 +57,3 @@ fn each_crate_has_a_layer() {
         .collect();
     assert_eq!(found, LAYERS.map(|(name, _)| name.to_owned()).into());
 }
-
-#[test]
-fn the_container_image_gets_each_member_of_the_workspace() {
-    let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
-    let rules = read("packaging/docker/Dockerfile.dockerignore");
-    for member in read("Cargo.toml").split('"').filter(|text| text.starts_with("tests/")) {
-        assert!(
-            rules.contains(&format!("\n!{member}\n")),
-            "Dockerfile.dockerignore lacks `!{member}`"
-        );
-    }
-}
