@@ -68,14 +68,7 @@ impl VerifyingClient {
         };
         let known = self.meet().await?;
         let (key, is_new) = put.how.for_proof(self.proof_wanted(1).await);
-        let WithProof::<Appended> { response: told, proof } = put.transmit().await?;
-        let told = Told {
-            index: told.index,
-            leaf_hash: Some(told.leaf_hash),
-            replayed: told.replayed,
-            is_new,
-        };
-        self.confirm_one(sent, told, proof, known, key).await
+        self.confirm_one(sent, put.transmit().await?, is_new, known, key).await
     }
 
     /// As [`VerifyingClient::put_or_replay_verified`], for a delete (made by [`Client::delete`](crate::Client::delete)).
@@ -86,14 +79,7 @@ impl VerifyingClient {
         let sent = Sent { key: delete.key.clone(), condition: delete.condition, ..Sent::default() };
         let known = self.meet().await?;
         let (key, is_new) = delete.how.for_proof(self.proof_wanted(1).await);
-        let WithProof::<Appended> { response: told, proof } = delete.transmit().await?;
-        let told = Told {
-            index: told.index,
-            leaf_hash: Some(told.leaf_hash),
-            replayed: told.replayed,
-            is_new,
-        };
-        self.confirm_one(sent, told, proof, known, key).await
+        self.confirm_one(sent, delete.transmit().await?, is_new, known, key).await
     }
 
     /// Sends a transaction (made by [`Client::transaction`](crate::Client::transaction)). Verifies each put and delete as
@@ -152,11 +138,13 @@ impl VerifyingClient {
     async fn confirm_one(
         &self,
         sent: Sent,
-        told: Told,
-        proof: Option<Proof>,
+        WithProof { response, proof }: WithProof<Appended>,
+        is_new: bool,
         known: u64,
         idempotency_key: Option<String>,
     ) -> Result<Written, Error> {
+        let Appended { index, leaf_hash, replayed, .. } = response;
+        let told = Told { index, leaf_hash: Some(leaf_hash), replayed, is_new };
         Ok(self.confirm(vec![(sent, told)], proof, known, idempotency_key).await?.swap_remove(0))
     }
 
