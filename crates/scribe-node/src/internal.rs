@@ -240,11 +240,6 @@ pub use scribe_store::internal::{CompactErasures, spawn};
 
 pub use crate::node::erasing::order::Scope;
 
-/// How many requests one confirmation of the erasure entry at `index` carries out.
-pub fn requests_with(node: &Node, index: LeafIndex) -> usize {
-    node.inner.erasing.requests_with(index).map_or(0, |requests| requests.len())
-}
-
 /// Whether the erase entry `by` records a loss, and no order to erase.
 ///
 /// # Errors

@@ -10,7 +10,7 @@ use scribe_client::wire::{
     NodeErasure, Principal, json,
 };
 use scribe_node::internal::CompactErasures as _;
-use scribe_node::internal::{Scope, requests_with, rooms};
+use scribe_node::internal::{Scope, rooms};
 use scribe_proof::erasure::{Action, Erasure};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::readable::show_key;
@@ -236,7 +236,8 @@ pub(crate) async fn one(
 ) -> Reply {
     let (mut view, erases) = find(&app, &caller, &request.map(drop)).await?;
     if view.state == "requested" {
-        let together = requests_with(&app.node, LeafIndex::new(view.index));
+        let requests = rooms(&app.node).erasing.requests_with(LeafIndex::new(view.index));
+        let together = requests.map_or(0, |requests| requests.len());
         view.together = Some(together as u64);
     }
     if erases {

@@ -192,7 +192,7 @@ impl Erasing {
     }
 
     /// The request at `index`, and the others of its transaction, as far as they wait.
-    pub(crate) fn requests_with(&self, index: LeafIndex) -> Result<Vec<Logged>, ReadError> {
+    pub fn requests_with(&self, index: LeafIndex) -> Result<Vec<Logged>, ReadError> {
         self.base.with_erasures(|all| {
             let Some(first) = all.entry(index).map(|entry| entry.transaction) else {
                 return Vec::new();
