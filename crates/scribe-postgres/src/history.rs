@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use scribe_client::internal::names;
+use scribe_client::internal::names::operation::{DELETE, MOVE_DELETE, REPAIR_DELETE, UPDATE};
 use scribe_client::wire::{EntryView, Kind, PrevView, WithErasure};
 use scribe_client::{Client, ErrorCode};
 use scribe_proof::readable::{line, show_key};
@@ -107,7 +108,7 @@ fn operation(version: &Version) -> &str {
 }
 
 fn is_delete(version: &Version) -> bool {
-    matches!(operation(version), "delete" | "repair-delete" | "move-delete" | "detach")
+    matches!(operation(version), DELETE | REPAIR_DELETE | MOVE_DELETE | "detach")
 }
 
 /// Empty if it has no row.
@@ -210,7 +211,7 @@ fn describe(
             old,
             &new,
             table,
-            table.catalog.sends_old_rows && operation(version) == "update",
+            table.catalog.sends_old_rows && operation(version) == UPDATE,
         ),
         None => old,
     };

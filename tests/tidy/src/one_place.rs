@@ -62,6 +62,9 @@ fn forget_and_the_senders_share_their_stored_names() {
         "source-migration",
         "source-former-key",
         "source-next-key",
+        "move-delete",
+        "repair-delete",
+        "piece",
     ];
     for name in names {
         only_in(rule, &folders, &[&format!("\"{name}\"")], &["internal/names.rs"]);

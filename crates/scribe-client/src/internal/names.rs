@@ -18,3 +18,18 @@ pub const MIGRATION: &str = "source-migration";
 pub const FORMER_KEY: &str = "source-former-key";
 /// The metadata field in which a row's last version at a key names its next key.
 pub const NEXT_KEY: &str = "source-next-key";
+/// The metadata field that numbers the pieces of a long event.
+pub const PIECE: &str = "piece";
+
+/// The values of [`OPERATION`] by which a node follows a row from key to key.
+#[expect(missing_docs, reason = "the manual describes each operation")]
+pub mod operation {
+    pub const INSERT: &str = "insert";
+    pub const UPDATE: &str = "update";
+    pub const DELETE: &str = "delete";
+    pub const COPY: &str = "copy";
+    pub const REPAIR: &str = "repair";
+    pub const REPAIR_DELETE: &str = "repair-delete";
+    pub const MOVE: &str = "move";
+    pub const MOVE_DELETE: &str = "move-delete";
+}

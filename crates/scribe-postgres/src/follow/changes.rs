@@ -11,6 +11,7 @@ mod tests;
 use std::collections::{BTreeSet, HashMap};
 
 use scribe_client::internal::names;
+use scribe_client::internal::names::operation::{COPY, DELETE, INSERT, UPDATE};
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Entry, Metadata};
@@ -103,7 +104,7 @@ impl Origin {
         row: &[Cell],
         columns: &[String],
     ) -> Entry {
-        let mut entry = self.row(key, layout, row, "copy");
+        let mut entry = self.row(key, layout, row, COPY);
         entry.mark_migration(columns);
         entry
     }
@@ -388,7 +389,7 @@ impl<'a> RowChange<'a> {
             );
         }
         let is_update = self.old_key.is_some() || self.change.old.cells().is_some();
-        let operation = if is_update { "update" } else { "insert" };
+        let operation = if is_update { UPDATE } else { INSERT };
         let mut entry =
             origin.row(key.as_str(), self.layout, filled.as_ref().unwrap_or(new), operation);
         if self.layout.may_be_swapped && self.lacks_old_row() && current.is_some() {
@@ -442,10 +443,10 @@ impl<'a> RowChange<'a> {
             match (self.whole_old(), value(known, key)) {
                 _ if is_erased(known, key) => {}
                 (Some(old), _) => {
-                    step.entries.push(origin.row(key.as_str(), self.layout, old, "delete"))
+                    step.entries.push(origin.row(key.as_str(), self.layout, old, DELETE))
                 }
                 (None, Some(stored)) => {
-                    step.entries.push(origin.again(key.as_str(), self.layout, stored, "delete"))
+                    step.entries.push(origin.again(key.as_str(), self.layout, stored, DELETE))
                 }
                 (None, None) if self.may_lack_row() => {}
                 (None, None) => step.findings.push(Finding::new(

@@ -1,6 +1,7 @@
 //! Writes the rows of one table that differ from a snapshot: a first copy, a repair or a migration.
 
 use scribe_client::internal::names;
+use scribe_client::internal::names::operation::{COPY, MOVE_DELETE, REPAIR, REPAIR_DELETE};
 
 use super::batch::{Entry, Metadata};
 use super::changes::{BAD_BYTES, Origin, bad_bytes_warning};
@@ -46,13 +47,13 @@ impl Plan<'_> {
         };
         match columns {
             (columns, _) if columns.is_empty() => {
-                self.purges.then(|| origin.row(key, layout, row, "copy"))
+                self.purges.then(|| origin.row(key, layout, row, COPY))
             }
             (columns, _) if layout.unexplained(&columns).is_empty() => {
                 Some(origin.migrated(key, layout, row, &columns))
             }
             _ if self.is_whole => Some(origin.row(key, layout, row, self.operation)),
-            (_, value) => self.purges.then(|| origin.again(key, layout, value, "copy")),
+            (_, value) => self.purges.then(|| origin.again(key, layout, value, COPY)),
         }
     }
 
@@ -60,12 +61,12 @@ impl Plan<'_> {
         let Plan { origin, layout, .. } = self;
         match value {
             Value::Present(value) if !self.is_whole && !self.moves_keys => {
-                self.purges.then(|| origin.again(key, layout, value, "copy")).into_iter().collect()
+                self.purges.then(|| origin.again(key, layout, value, COPY)).into_iter().collect()
             }
             _ if !self.is_whole && !self.moves_keys => Vec::new(),
             // A tombstone has no metadata, so a last version says what made it.
             Value::Present(value) => {
-                let operation = if self.moves_keys { "move-delete" } else { "repair-delete" };
+                let operation = if self.moves_keys { MOVE_DELETE } else { REPAIR_DELETE };
                 let mut last = origin.again(key.clone(), layout, value, operation);
                 if self.moves_keys {
                     last.mark_migration(&layout.migrating());
@@ -165,9 +166,9 @@ async fn write_differences(
     // A repair that was asked for is marked as one, also in a ledger without rows.
     let is_first = pairs.is_first_copy && has_new_keys;
     let (operation, doing, done) = match is_whole {
-        true if is_first => ("copy", "copying", "copied"),
-        true => ("repair", "repairing", "repaired"),
-        false => ("copy", "migrating", "migrated"),
+        true if is_first => (COPY, "copying", "copied"),
+        true => (REPAIR, "repairing", "repaired"),
+        false => (COPY, "migrating", "migrated"),
     };
     let moves_keys = layout.moves_keys() && !table.traces_move() && !is_first;
     let plan = Plan { origin, layout, is_whole, moves_keys, purges: table.work.purges, operation };

@@ -4,6 +4,7 @@
 //! other key, so that `history` and `scribe forget` find the whole row.
 
 use scribe_client::Client;
+use scribe_client::internal::names::operation::{MOVE, MOVE_DELETE};
 use scribe_client::wire::KEYS_GET_MAX;
 
 use super::batch::{BYTES_MAX, Entry};
@@ -173,7 +174,7 @@ impl Mover<'_> {
         let stored = match stored {
             Value::Absent => return None,
             Value::Erased(_) => {
-                let stand_in = origin.put(row.key.as_str(), layout.stand_in(), "move");
+                let stand_in = origin.put(row.key.as_str(), layout.stand_in(), MOVE);
                 return Some((
                     stand_in.with_link(FORMER_KEY, &row.former_key),
                     vec![Entry::tombstone(row.former_key.as_str())],
@@ -209,8 +210,8 @@ impl Mover<'_> {
         MovingRow { former_key, key, .. }: &MovingRow,
         cells: &[Cell],
     ) -> (Entry, Vec<Entry>) {
-        let arrival = self.origin.row(key.as_str(), self.layout, cells, "move");
-        let last = self.origin.row(former_key.as_str(), self.layout, cells, "move-delete");
+        let arrival = self.origin.row(key.as_str(), self.layout, cells, MOVE);
+        let last = self.origin.row(former_key.as_str(), self.layout, cells, MOVE_DELETE);
         (
             arrival.with_link(FORMER_KEY, former_key),
             vec![last.with_link(NEXT_KEY, key), Entry::tombstone(former_key.as_str())],

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use scribe_client::client::Wait;
+use scribe_client::internal::names::PIECE;
 use scribe_client::internal::{may_read, may_write};
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{
@@ -166,7 +167,7 @@ impl Remote {
                 to_members(entry.value)
             };
             let piece =
-                entry.piece.map(|(number, all)| ("piece".to_owned(), format!("{number}/{all}")));
+                entry.piece.map(|(number, all)| (PIECE.to_owned(), format!("{number}/{all}")));
             operations.push(Operation::Put(PutOperation {
                 key: key.clone(),
                 key_base64: key_base64.clone(),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use scribe_client::internal::names::PIECE;
 use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest};
 use scribe_proof::Metadata;
 use scribe_proof::filter::{Content, Version};
@@ -98,7 +99,7 @@ impl FilterJudge {
             }
             _ => return Err(JudgedDifferently(index)),
         }
-        if let Some((_, label)) = metadata.pairs.iter().find(|(name, _)| name == "piece")
+        if let Some((_, label)) = metadata.pairs.iter().find(|(name, _)| name == PIECE)
             && self.pieces.take_value(
                 (version.key.to_vec(), index),
                 position,
@@ -107,7 +108,7 @@ impl FilterJudge {
             )
         {
             let mut metadata = metadata.clone();
-            metadata.pairs.retain(|(name, _)| name != "piece");
+            metadata.pairs.retain(|(name, _)| name != PIECE);
             self.facts.insert(index, (version.author.to_vec(), version.timestamp_ms, metadata));
         }
         Ok(())

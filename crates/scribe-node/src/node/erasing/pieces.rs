@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use scribe_client::internal::names::PIECE;
 use scribe_client::wire::EntryView;
 
 /// A version, by key and index.
@@ -25,7 +26,7 @@ impl Pieces {
     /// Keeps the entry if it is a piece, and says so.
     pub fn take(&mut self, key: &[u8], entry: &EntryView) -> bool {
         let position = entry.transaction.map_or(0, |it| it.position.into());
-        entry.metadata.get("piece").is_some_and(|label| {
+        entry.metadata.get(PIECE).is_some_and(|label| {
             entry.value_bytes().is_ok_and(|value| {
                 self.take_value((key.to_vec(), entry.index), position, label, value)
             })

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 pub use scribe_client::internal::EventList;
+use scribe_client::internal::names::PIECE;
 use scribe_client::wire::{MEDIA_JSON, StreamAppended, event_content_type};
 use scribe_proof::leaf::{LeafError, Metadata};
 use tokio::time::Instant;
@@ -309,7 +310,7 @@ impl Stream<'_> {
         let start = |place: usize| counts[..place].iter().sum::<usize>();
         let _room = request.memory.reserve(self.cost(&versions[..start(counts.len())])).await?;
         let operation = |(version, content_type): (&Version, &&str)| {
-            let piece = version.piece.map(|(n, all)| ("piece".to_owned(), format!("{n}/{all}")));
+            let piece = version.piece.map(|(n, all)| (PIECE.to_owned(), format!("{n}/{all}")));
             let metadata = Metadata::new((*content_type).to_owned(), piece.into_iter().collect())?;
             let kind = WriteKind::Put { metadata, value: version.value.clone() };
             Ok(Operation::Write { key: self.request.key.clone(), kind, condition: Condition::None })

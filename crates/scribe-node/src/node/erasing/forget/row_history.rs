@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::io;
 
+use scribe_client::internal::names::operation::{DELETE, INSERT};
 pub(super) use scribe_client::internal::names::{FORMER_KEY, LSN, MIGRATION, NEXT_KEY, OPERATION};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
@@ -89,9 +90,9 @@ impl RowReader<'_> {
     ) -> io::Result<bool> {
         let own = stay.end_with(link);
         let (operations, near) = if link == FORMER_KEY {
-            (["insert", "delete"], own.saturating_sub(MOVE_DISTANCE_MAX)..=own)
+            ([INSERT, DELETE], own.saturating_sub(MOVE_DISTANCE_MAX)..=own)
         } else {
-            (["delete", "insert"], own..=own + MOVE_DISTANCE_MAX)
+            ([DELETE, INSERT], own..=own + MOVE_DISTANCE_MAX)
         };
         if self.pair(own, OPERATION)?.as_deref() != Some(operations[0]) {
             return Ok(false);

@@ -3,6 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
+use scribe_client::internal::names::operation::{
+    COPY, MOVE, MOVE_DELETE, REPAIR, REPAIR_DELETE, UPDATE,
+};
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::LeafIndex;
@@ -181,9 +184,9 @@ impl RowSearch<'_> {
         for (stay, link) in [(&row[0], FORMER_KEY), (&row[row.len() - 1], NEXT_KEY)] {
             let pair = |name| self.reader.pair(stay.end_with(link), name);
             let may_be_move = match (link, pair(OPERATION)?.as_deref()) {
-                (FORMER_KEY, Some("copy")) => was_rekeyed && pair(MIGRATION)?.is_some(),
-                (FORMER_KEY, Some("update" | "repair" | "move"))
-                | (NEXT_KEY, Some("move-delete" | "repair-delete")) => was_rekeyed,
+                (FORMER_KEY, Some(COPY)) => was_rekeyed && pair(MIGRATION)?.is_some(),
+                (FORMER_KEY, Some(UPDATE | REPAIR | MOVE))
+                | (NEXT_KEY, Some(MOVE_DELETE | REPAIR_DELETE)) => was_rekeyed,
                 _ => {
                     self.connectors.is_partitioned(&stay.key)
                         && self.reader.may_be_partition_move(stay, link, prefix)?

@@ -132,7 +132,7 @@ fn entries_of_event(entry: &Entry) -> io::Result<RangeInclusive<u64>> {
         (before <= position && after < u64::from(leaf.transaction_length) - position)
             .then(|| index - before..=index + after)
     };
-    Ok(entry.metadata()?.get("piece").and_then(of_label).unwrap_or(index..=index))
+    Ok(entry.metadata()?.get(names::PIECE).and_then(of_label).unwrap_or(index..=index))
 }
 
 fn read(store: &Store, index: u64) -> io::Result<Option<Entry>> {
@@ -185,7 +185,7 @@ impl SplitLine {
             // A position is only its writer's claim. It must not cost another writer's event.
             Some(line) if has_one_author => {
                 let mut metadata = first.metadata()?;
-                metadata.pairs.retain(|(name, _)| name != "piece");
+                metadata.pairs.retain(|(name, _)| name != names::PIECE);
                 let version = Version::of(&first_leaf, Content::Value(&line, &metadata));
                 judge.take_joined(&version, &with_value);
             }
