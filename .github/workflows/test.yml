@@ -36,7 +36,7 @@ jobs:
             ~/.cache/scribe-interop
           key: ${{ matrix.name }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', '**/requirements.txt', 'clients/python/pyproject.toml') }}
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
-      - run: .ci/run fmt lint features clippy doc wasm deny
+      - run: .ci/run fmt lint features clippy doc wasm deny context
         if: matrix.name == 'lints'
       - run: .ci/run programs clients
         if: matrix.name == 'clients'
