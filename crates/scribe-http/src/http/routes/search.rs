@@ -138,19 +138,15 @@ pub(crate) async fn find(
     };
     caught_up!(app, {
         let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
+        let proofs = rooms(&app.node).proofs;
         let found = match unsearched_of(&query)? {
-            Some(reason) => rooms(&app.node).proofs.unsearched(&search, reason, paging, size).await,
+            Some(reason) => proofs.unsearched(&search, reason, paging, size).await,
             None => app.node.find(&search, paging, size).await,
         };
         match found {
             Ok(found) => {
                 let lost = match found.erased > 0 && paging.after.is_none() {
-                    true => rooms(&app.node)
-                        .proofs
-                        .lost_versions(&search, found.at)
-                        .await
-                        .ok()
-                        .flatten(),
+                    true => proofs.lost_versions(&search, found.at).await.ok().flatten(),
                     false => None,
                 };
                 app.make_page(move || Ok(fresh(json_reply(&page(found).with_lost(lost))))).await
