@@ -175,5 +175,5 @@ async fn large_run_is_merged_before_it_is_due_and_without_a_question() {
     eventually("the run is merged", async || run.exists()).await;
     append_all(node, (0..8_000).map(|key| put(&format!("{key}/last"), ""))).await;
     // The node verifies each answer. This one is from that run.
-    when_sorted(|| node.answer(Question::latest(b"7/7"), None, node.applied_size())).await;
+    node.answer(Question::latest(b"7/7"), None, node.applied_size()).await.unwrap();
 }

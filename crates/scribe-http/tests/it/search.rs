@@ -143,17 +143,21 @@ async fn any_node_writes_the_next_part_while_writers_and_other_readers_go_on() {
     add_index(cluster.node(cluster.follower().await)).await;
     nodes[0].add_index("e/", "day", None).await.unwrap();
     append_all(nodes[0], (0..2_100).map(|number| put("e/stream", &event(1, number % 28)))).await;
+    let of_day = Search::new("e/", "day", "99");
+    let latest = scribe_proof::Question::latest(b"e/other");
+    // Only the first reads may wait for a sort. Those beside the evidence file must not be refused.
+    for node in nodes {
+        let size = node.barrier().await.unwrap();
+        when_sorted(|| node.search_answer(&of_day, None, None, size)).await;
+        when_sorted(|| node.answer(latest.clone(), None, size)).await;
+    }
     let others = async {
         for number in 0.. {
             let node = nodes[number % 3];
             node.append(put("e/other", &event(1, 5))).await.unwrap();
             let size = node.barrier().await.unwrap();
-            when_sorted(|| async {
-                node.search_answer(&Search::new("e/", "day", "99"), None, None, size).await
-            })
-            .await;
-            when_sorted(|| node.answer(scribe_proof::Question::latest(b"e/other"), None, size))
-                .await;
+            node.search_answer(&of_day, None, None, size).await.unwrap();
+            node.answer(latest.clone(), None, size).await.unwrap();
         }
     };
     let search = of_user(1);
@@ -198,13 +202,7 @@ async fn node_with_a_wrong_tag_gets_no_majority() {
     when_sorted(|| async { leader.find(&of_user(1), Paging::default(), size).await }).await;
     index.sorter.forget();
     index.sorter.at(size, &Hiding(leader, &index, hidden)).unwrap();
-    assert_eq!(
-        when_sorted(|| async { leader.find(&of_user(1), Paging::default(), size).await })
-            .await
-            .entries
-            .len(),
-        1
-    );
+    assert_eq!(leader.find(&of_user(1), Paging::default(), size).await.unwrap().entries.len(), 1);
     assert_eq!(compare(&[leader], &of_user(1), true).await, 2);
 }
 

@@ -248,10 +248,7 @@ async fn searches_go_on_while_their_results_are_erased() {
             erase(leader, "e/", &[*index]).await;
             gone.lock().insert(*index);
             // One more state, at least.
-            when_sorted(|| async {
-                leader.search_answer(&of_user(1), None, None, leader.applied_size()).await
-            })
-            .await;
+            leader.search_answer(&of_user(1), None, None, leader.applied_size()).await.unwrap();
         }
     };
     tokio::join!(erasing, read(1), read(2), read(3));
