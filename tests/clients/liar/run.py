@@ -62,7 +62,7 @@ def driver(client: str, scribe: str, root: Path, work: Path) -> list[str]:
         case "cli":
             return [sys.executable, "-B", f"{liar}/drive_cli.py", scribe]
         case "go":
-            subprocess.run(["go", "build", "-trimpath", "-o", work / "drive", "./cmd/drive"], cwd=clients / "go", check=True)
+            subprocess.run(["go", "build", "-trimpath", "-o", work / "drive", "."], cwd=liar / "go", check=True)
             return [str(work / "drive")]
         case "rust":
             return [rust_driver(root, work)]
