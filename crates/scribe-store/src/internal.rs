@@ -36,13 +36,13 @@ use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::ledger::level::{Feature, FormatLevel};
-use crate::store::Store;
 use crate::store::error::StoreError;
 use crate::store::log::Log;
 use crate::store::log::options::LogIdentity;
 use crate::store::segment::format::SealedSegment;
 use crate::store::view::options::{OpenReport, StoreOptions};
 use crate::store::view::types::{Entry, Version};
+use crate::store::{ProofTree, Store};
 use crate::world::disk::Disk;
 
 /// An erasure clears only the shared idempotency keys of its own streams, and sweeps clear the rest.
@@ -64,6 +64,11 @@ pub mod sign_in {
 
     /// Sign-in entries.
     pub const FEATURE: Feature<'static> = Feature::new("an issuer of JWTs", FormatLevel::SIGN_IN);
+}
+
+/// The stored tree of `size` leaves, for one proof. It does not hash recently used tiles again.
+pub fn stored_tree(store: &Store, size: TreeSize) -> ProofTree<'_> {
+    ProofTree::stored(store, size)
 }
 
 /// The size at which this log seals a segment. A test ledger has its own.

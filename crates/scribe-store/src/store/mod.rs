@@ -42,6 +42,7 @@ pub mod progress;
 mod rewrite;
 pub mod segment;
 mod stray_free;
+mod subtree_roots;
 mod system_copies;
 pub mod system_entries;
 pub mod view;

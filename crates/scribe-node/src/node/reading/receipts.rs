@@ -3,6 +3,7 @@
 use scribe_proof::receipt::{Opening, Receipt};
 use scribe_proof::tree::{HashReader, ProveError};
 use scribe_proof::{Hash, LeafIndex, TreeSize, inclusion, leaf_hash};
+use scribe_store::internal::stored_tree;
 
 use super::Reading;
 use crate::node::{Entry, Published, ReadError};
@@ -62,8 +63,8 @@ impl Reading {
         size: TreeSize,
     ) -> Result<(Hash, Vec<Hash>), ReadError> {
         self.base.within(size)?;
-        let proof =
-            scribe_proof::inclusion::prove(&self.base.store, index, size).map_err(proof_error)?;
+        let proof = inclusion::prove(&stored_tree(&self.base.store, size), index, size)
+            .map_err(proof_error)?;
         let mut leaf = Vec::new();
         HashReader::read(&&self.base.store, 0, index.get(), 1, &mut leaf)?;
         let leaf_hash = leaf
@@ -75,7 +76,8 @@ impl Reading {
 
     pub(crate) fn consistency(&self, old: TreeSize, new: TreeSize) -> Result<Vec<Hash>, ReadError> {
         self.base.within(new)?;
-        scribe_proof::consistency::prove(&self.base.store, old, new).map_err(proof_error)
+        scribe_proof::consistency::prove(&stored_tree(&self.base.store, new), old, new)
+            .map_err(proof_error)
     }
 }
 

@@ -10,11 +10,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
-use scribe_proof::hash::{Hash, node_hash};
+use scribe_proof::hash::Hash;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::tile::{Tile, TilePath};
+use scribe_proof::tree::LEVEL_MAX;
 
 use crate::store::segment::frame::Frame;
+use crate::store::subtree_roots::SubtreeRoots;
 use crate::store::view::types::{Entry, StoredTile, Version};
 
 /// Larger entries are not cached: one of them would push out hundreds.
@@ -25,6 +27,12 @@ const ENTRY_OVERHEAD: u64 = 160;
 const LATEST_OVERHEAD: u64 = 112;
 /// Memory of a cached tile besides its bytes.
 const TILE_OVERHEAD: u64 = 128;
+
+/// The number of recently hashed tiles that are kept for each level. A checkpoint reads the tiles at three tree sizes:
+/// the last signed one, its own, and the applied one.
+const RECENT_TILES: usize = 4;
+
+type RecentTiles = [Mutex<Option<Arc<SubtreeRoots>>>; RECENT_TILES];
 
 /// Most scans whose [`Rest`] is kept, and the memory for all of them.
 const RESTS_MAX: usize = 64;
@@ -98,8 +106,8 @@ impl Weighter<TilePath, StoredTile> for TileWeight {
 #[derive(Debug, Clone)]
 struct NodesWeight;
 
-impl Weighter<Tile, Arc<TileNodes>> for NodesWeight {
-    fn weight(&self, _: &Tile, nodes: &Arc<TileNodes>) -> u64 {
+impl Weighter<Tile, Arc<SubtreeRoots>> for NodesWeight {
+    fn weight(&self, _: &Tile, nodes: &Arc<SubtreeRoots>) -> u64 {
         nodes.byte_length() + TILE_OVERHEAD
     }
 }
@@ -108,7 +116,9 @@ pub(crate) struct Caches {
     entries: Cache<LeafIndex, Entry, EntryWeight>,
     latest: Cache<Box<[u8]>, Option<Version>, LatestWeight>,
     tiles: Cache<TilePath, StoredTile, TileWeight>,
-    proofs: Cache<Tile, Arc<TileNodes>, NodesWeight>,
+    proofs: Cache<Tile, Arc<SubtreeRoots>, NodesWeight>,
+    /// By level. Unlike those in `proofs`, these tiles are not checked against a checkpoint.
+    recent_tiles: [RecentTiles; LEVEL_MAX as usize + 1],
     /// By the leaf with which each scan goes on, oldest first.
     rests: Mutex<VecDeque<(LeafIndex, Rest)>>,
 }
@@ -136,6 +146,7 @@ impl Caches {
             proofs: Cache::with_weighter(proofs, sizes.proof_bytes, NodesWeight),
             entries: Cache::with_weighter(entries, sizes.entry_bytes, EntryWeight),
             latest: Cache::with_weighter(latest, sizes.latest_bytes, LatestWeight),
+            recent_tiles: Default::default(),
             rests: Mutex::default(),
         }
     }
@@ -174,12 +185,24 @@ impl Caches {
         self.tiles.insert(*path, tile.clone());
     }
 
-    pub(crate) fn tile_nodes(&self, tile: &Tile) -> Option<Arc<TileNodes>> {
+    pub(crate) fn tile_nodes(&self, tile: &Tile) -> Option<Arc<SubtreeRoots>> {
         self.proofs.get(tile)
     }
 
-    pub(crate) fn insert_tile_nodes(&self, tile: &Tile, nodes: &Arc<TileNodes>) {
+    pub(crate) fn insert_tile_nodes(&self, tile: &Tile, nodes: &Arc<SubtreeRoots>) {
         self.proofs.insert(*tile, Arc::clone(nodes));
+    }
+
+    /// The roots of the subtrees over these hashes of a tile. They may cover further hashes, too.
+    ///
+    /// The result depends only on `hashes`, so nothing must be cleared when the tree is repaired or replaced.
+    pub(crate) fn subtree_roots(&self, tile: &Tile, hashes: &[Hash]) -> Arc<SubtreeRoots> {
+        let slot =
+            &self.recent_tiles[usize::from(tile.level())][tile.index() as usize % RECENT_TILES];
+        let earlier = slot.lock().clone();
+        let roots = SubtreeRoots::covering(hashes, earlier);
+        *slot.lock() = Some(Arc::clone(&roots));
+        roots
     }
 
     /// The newest version of `key`, if it is cached; `Some(None)`: the key has no version.
@@ -211,49 +234,5 @@ impl Caches {
             // An error says that the key was just pushed out, which is as good.
             let _ = self.latest.replace(key.into(), Some(version), true);
         }
-    }
-}
-
-/// Levels of nodes within a tile, its own hashes included: 256, 128, … 2.
-pub(crate) const ROWS: usize = 8;
-
-/// A tile's hashes, and the roots of the full subtrees over them.
-#[derive(Debug)]
-pub(crate) struct TileNodes {
-    /// Start of each row; row k has the root of every 2^k hashes.
-    rows: [u16; ROWS],
-    nodes: Box<[Hash]>,
-}
-
-impl TileNodes {
-    pub(crate) fn new(hashes: &[Hash]) -> Self {
-        let mut nodes = Vec::with_capacity(hashes.len() * 2);
-        nodes.extend_from_slice(hashes);
-        let mut rows = [0; ROWS];
-        let mut below = 0..hashes.len();
-        for row in &mut rows[1..] {
-            let start = nodes.len();
-            *row = start as u16;
-            let (pairs, _) = nodes[below].as_chunks::<2>();
-            let above: Vec<Hash> =
-                pairs.iter().map(|[left, right]| node_hash(left, right)).collect();
-            nodes.extend_from_slice(&above);
-            below = start..nodes.len();
-        }
-        Self { rows, nodes: nodes.into() }
-    }
-
-    /// The root of the `number`th 2^`height` hashes, if the tile has them all.
-    pub(crate) fn node(&self, height: usize, number: usize) -> Option<Hash> {
-        let start = usize::from(*self.rows.get(height)?);
-        let end = match self.rows.get(height + 1) {
-            Some(next) => usize::from(*next),
-            None => self.nodes.len(),
-        };
-        self.nodes.get(start..end)?.get(number).copied()
-    }
-
-    pub(crate) fn byte_length(&self) -> u64 {
-        (self.nodes.len() * Hash::LENGTH) as u64
     }
 }

@@ -436,7 +436,7 @@ impl Store {
                 applied.get()
             )));
         }
-        root_at(self, size)
+        root_at(&super::proofs::ProofTree::stored(self, size), size)
     }
 }
 

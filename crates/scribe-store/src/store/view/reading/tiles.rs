@@ -15,6 +15,7 @@ use scribe_proof::tile::{Tile, TilePath, push_entry};
 use scribe_proof::tree::{Frontier, HashReader, root_at, tile_root};
 
 use super::entry::slice_of;
+use super::proofs::ProofTree;
 use crate::store::damage::{corrupt, invalid, is_damage};
 use crate::store::order::record::record_length;
 use crate::store::order::{Leaves, Sorted, Sorter, TakeLeaf};
@@ -131,7 +132,7 @@ impl Store {
                 )));
             }
         } else {
-            let edge = Edge { store: self, tile: widest, hashes: &hashes };
+            let edge = ProofTree::stored(self, size).with_tile(&widest, &hashes);
             let found = root_at(&edge, size)?;
             if found != *root {
                 return Err(corrupt(format!(
@@ -317,25 +318,6 @@ impl Page<'_> {
             return Err(corrupt(format!("leaf {} is not in the frame the index says", self.next)));
         }
         Ok(())
-    }
-}
-
-/// The stored tree with one tile as it was read, so that the root covers these bytes, not a second read.
-struct Edge<'a> {
-    store: &'a Store,
-    tile: Tile,
-    hashes: &'a [Hash],
-}
-
-impl HashReader for Edge<'_> {
-    type Error = io::Error;
-
-    fn read(&self, level: u8, start: u64, count: usize, out: &mut Vec<Hash>) -> io::Result<()> {
-        if level == self.tile.level() && start == self.tile.start() && count == self.hashes.len() {
-            out.extend_from_slice(self.hashes);
-            return Ok(());
-        }
-        HashReader::read(self.store, level, start, count, out)
     }
 }
 
