@@ -20,6 +20,7 @@ pub use crate::store::floors::{Floors, has_floors, load_floors, log_id_of, save_
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};
 pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};
 pub use crate::store::pass::Pass;
+pub use crate::store::view::running_root::running_root_confirms;
 pub use crate::store::view::selecting::backlog::Backlog;
 pub use crate::store::view::selecting::page::{Selected, Selection, Visitor};
 pub use crate::store::view::selecting::picker::Stretch;

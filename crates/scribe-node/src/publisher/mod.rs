@@ -7,6 +7,7 @@
 //!
 //! - A signed tree head is never contradicted: the root at the last signed size is recomputed first. Without a record
 //!   of the last signed tree head (`record`), nothing is signed.
+//! - A root of the stored tree is signed only if the running root of the applied entries confirms it.
 //! - An outvoted leader steps down, signs nothing more, and stops.
 //! - The applied entries say which ledger keys sign (`signers`): two while one replaces the other.
 //! - A checkpoint is made on an interval if there are new entries, and at once if a caller waits. Followers show
@@ -178,6 +179,11 @@ enum SignError {
          damaged"
     )]
     Outvoted { size: TreeSize, found: Hash, root: Hash, by: Vec<NodeId> },
+    #[error(
+        "this node's stored tree has the root hash {found} at tree size {size}, which the applied entries do not \
+         confirm, so it was not signed; hint: restart the node to rebuild the tree, and check its memory and disk"
+    )]
+    DamagedTree { size: TreeSize, found: Hash },
 }
 
 impl SignError {
@@ -391,11 +397,10 @@ impl Publisher {
             self.shared.failures.fetch_add(error.may_pass().into(), Ordering::Relaxed);
             error.to_string()
         };
-        let root = self.shared.root_at(size).await.map_err(failed)?;
         let mut recorded = self.shared.signing.lock().await;
-        if !self.shared.may_sign(size).await.map_err(failed)? {
+        let Some(root) = self.shared.root_to_sign(size).await.map_err(failed)? else {
             return Err("the request is late: this node has recorded a larger tree head".to_owned());
-        }
+        };
         self.shared.record_signed(&mut recorded, size, root).await.map_err(failed)?;
         self.shared.failures.store(0, Ordering::Relaxed);
         let checkpoint = Checkpoint::new(self.shared.keys.origin.clone(), size, root);
@@ -743,9 +748,12 @@ impl Task {
             let _signing = shared.signing.lock().await;
             shared.root_to_sign(size).await
         };
+        let is_damaged = matches!(root, Err(SignError::DamagedTree { .. }));
         let (root, can_record) = match root {
             Ok(Some(root)) => (root, true),
             Ok(None) => return Ok(()),
+            // The voters are asked before this node stops: if they outvote it, it hands leadership over.
+            Err(SignError::DamagedTree { found, .. }) => (found, false),
             // The voters are still asked, so that their status says who can sign instead.
             Err(error @ SignError::Record(_)) => {
                 self.could_not_record(&error);
@@ -758,6 +766,9 @@ impl Task {
         let mut answers =
             agree::ask_majority(&shared.consensus, late, root, size, Asks::TreeHead).await;
         match answers.agreement {
+            Agreement::Agreed(_) | Agreement::Open { .. } if is_damaged => {
+                return Err(SignError::DamagedTree { size, found: root });
+            }
             Agreement::Agreed(_) => {}
             Agreement::Open { answered, voters } => {
                 tracing::info!(%size, answered, voters, "too few voters have recomputed the tree head");

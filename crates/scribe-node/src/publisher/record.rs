@@ -2,6 +2,7 @@
 
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
+use scribe_store::internal::running_root_confirms;
 
 use super::{Shared, SignError, record_file};
 use crate::keys::LastSigned;
@@ -54,8 +55,11 @@ impl Shared {
             if found != last.root {
                 return Err(SignError::Contradiction { size: last.size, found, signed: last.root });
             }
-            // From the stored tree, not from a running sum: a bit that flipped in memory must not be signed.
-            Ok(store.root_at(size)?)
+            let found = store.root_at(size)?;
+            if !running_root_confirms(&store, size, &found)? {
+                return Err(SignError::DamagedTree { size, found });
+            }
+            Ok(found)
         });
         checked.await.map_err(std::io::Error::other)?
     }
@@ -125,6 +129,11 @@ impl Shared {
             Err(error @ SignError::Contradiction { .. }) => {
                 tracing::warn!(%error, "a shown checkpoint is not recorded");
                 Ok(())
+            }
+            // The stored tree has the agreed root, so the running root may be wrong. It would go into the next footer.
+            Err(error @ SignError::DamagedTree { .. }) => {
+                self.fail(&error);
+                Err(error)
             }
             Err(error) => Err(error),
         }

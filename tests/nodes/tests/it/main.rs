@@ -22,6 +22,7 @@ mod cluster_resync;
 mod cluster_stop;
 mod crash;
 mod damage;
+mod damaged_tree;
 mod erasure;
 mod erasure_lasting;
 mod old_ledger;

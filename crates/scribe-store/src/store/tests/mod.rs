@@ -8,5 +8,6 @@ mod model;
 mod packing;
 mod repair;
 mod restore;
+mod running_root;
 mod unreadable;
 mod views;

@@ -11,6 +11,7 @@ pub mod open_segment;
 pub mod options;
 pub(crate) mod reading;
 pub mod rebuild;
+pub(crate) mod running_root;
 pub(crate) mod sealer;
 pub(crate) mod selecting;
 pub mod tree;

@@ -167,6 +167,11 @@ impl OpenSegment {
         run.hashes.extend_from_slice(hashes);
     }
 
+    #[cfg(test)]
+    pub(crate) fn flip_last_leaf_hash(&mut self) {
+        self.levels[0].hashes.last_mut().unwrap().0[3] ^= 1;
+    }
+
     /// Adds a write with its idempotency key.
     pub fn push_remembered(&mut self, key_hash: [u8; 16], remembered: Remembered) {
         if key_hash != ZEROS {
