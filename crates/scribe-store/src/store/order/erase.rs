@@ -236,7 +236,7 @@ impl Sorter {
         let mut writer = self.begin(run.leaves.clone(), run.bytes, run.purpose, NEW_NAME)?;
         let mut last = None;
         let mut push = |record: FieldRecord| match last.replace(record) < Some(record) {
-            true => writer.push(Encoded(&record.to_bytes())),
+            true => writer.push(Encoded(&record.to_bytes()), None),
             false => Err(corrupt("the records of a sorted run do not ascend")),
         };
         let mut stay = records(run, source)

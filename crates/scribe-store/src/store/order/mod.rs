@@ -11,6 +11,7 @@ mod ahead;
 mod erase;
 mod file;
 mod matches;
+mod memory;
 pub(crate) mod packing;
 pub(crate) mod record;
 mod run;
@@ -27,14 +28,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
+use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
-use scribe_proof::order::{MemoryRun, Record, State, runs};
+use scribe_proof::order::{Record, State, runs};
 
 pub use self::ahead::Merge;
 use self::ahead::{Ahead, Coming, coming};
 pub use self::erase::{Erasing, Superseded};
 use self::file::{FileRun, Purpose, RunWriter};
+use self::memory::MemoryWriter;
 use self::record::Encoded;
 pub use self::run::Run;
 use self::run::{Scan, name, parse_name};
@@ -487,7 +490,7 @@ impl Sorter {
         let mut writer =
             self.begin(leaves.start..end, bytes.len() as u64, Purpose::Part, NEW_NAME)?;
         for record in records {
-            writer.push(record)?;
+            writer.push(record, None)?;
         }
         self.finish(writer, edition, NEW_NAME)
     }
@@ -517,7 +520,7 @@ impl Sorter {
         while let Some(mut least) = scans.peek_mut() {
             let record = least.0.record();
             if leaves.contains(&record.index()) {
-                writer.push(record)?;
+                writer.push(record, least.0.leaf_hash())?;
                 count += 1;
                 if count % PAGE_LEAVES == 0 {
                     // One less: the run is not ready before it is synced.
@@ -531,6 +534,7 @@ impl Sorter {
                 advanced?;
             }
         }
+        writer.earlier = from.iter().find(|run| run.leaves.start == leaves.start).cloned();
         self.finish(writer, edition, temporary)
     }
 
@@ -544,14 +548,14 @@ impl Sorter {
     ) -> io::Result<Writer> {
         // A field index may have few records for many leaves. A restart must not read all these leaves again.
         let sink = if bytes <= self.in_memory_bytes && purpose != Purpose::DurableState {
-            Sink::Memory(MemoryRun::default())
+            Sink::Memory(MemoryWriter::default())
         } else {
             self.disk.create_dir_all(&self.folder.directory)?;
             self.expect_room(bytes)?;
             let path = self.folder.path(temporary);
             Sink::File(Box::new(RunWriter::create(&*self.disk, &path, leaves.clone(), purpose)?))
         };
-        Ok(Writer { leaves, purpose, bytes: 0, sink })
+        Ok(Writer { leaves, purpose, bytes: 0, sink, earlier: None })
     }
 
     /// Records of so many bytes are on the disk twice: in the parts, and in the merged runs.
@@ -587,9 +591,12 @@ impl Sorter {
     }
 
     fn finish(&self, writer: Writer, edition: u64, temporary: &str) -> io::Result<Run> {
-        let Writer { leaves, purpose, bytes, sink } = writer;
+        let Writer { leaves, purpose, bytes, sink, earlier } = writer;
         let run = match sink {
-            Sink::Memory(run) => return Ok(Run::in_memory(leaves, run, bytes, edition)),
+            Sink::Memory(run) => {
+                let run = run.finish(earlier.as_deref().and_then(Run::memory));
+                return Run::in_memory(leaves, run, bytes, edition);
+            }
             Sink::File(run) => run.finish()?,
         };
         // Crash here: the file has no name of a run, and the next start removes it.
@@ -636,22 +643,21 @@ struct Writer {
     purpose: Purpose,
     bytes: u64,
     sink: Sink,
+    /// A run that may begin with the same records.
+    earlier: Option<Arc<Run>>,
 }
 
 enum Sink {
-    Memory(MemoryRun),
+    Memory(MemoryWriter),
     File(Box<RunWriter>),
 }
 
 impl Writer {
     #[inline]
-    fn push(&mut self, record: Encoded<'_>) -> io::Result<()> {
+    fn push(&mut self, record: Encoded<'_>, hash: Option<Hash>) -> io::Result<()> {
         self.bytes += record.0.len() as u64;
         match &mut self.sink {
-            Sink::Memory(run) => {
-                run.push(&Record::parse(record.0).map_err(|error| corrupt(error.to_string()))?);
-                Ok(())
-            }
+            Sink::Memory(run) => run.push(record, hash),
             Sink::File(run) => run.push(record),
         }
     }

@@ -8,11 +8,12 @@ use std::sync::atomic::{self, AtomicU64};
 use scribe_proof::field_index::{FieldRecord, Place, Tag};
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::order::{MemoryRun, RunReader as _};
+use scribe_proof::order::RunReader as _;
 use scribe_proof::tree::root_at;
 use scribe_proof::{Question, search};
 
-use super::file::{FileRun, Purpose, SCAN_LENGTH};
+use super::file::{FileRun, Purpose};
+use super::memory::RunInMemory;
 use super::record::Encoded;
 use crate::store::damage::corrupt;
 use crate::store::key_start::KeyStart;
@@ -34,14 +35,20 @@ pub struct Run {
 
 #[derive(Debug)]
 enum Data {
-    Memory(MemoryRun),
+    Memory(RunInMemory),
     File(FileRun),
 }
 
 impl Run {
-    pub(super) fn in_memory(leaves: Range<u64>, run: MemoryRun, bytes: u64, edition: u64) -> Run {
+    pub(super) fn in_memory(
+        leaves: Range<u64>,
+        run: RunInMemory,
+        bytes: u64,
+        edition: u64,
+    ) -> io::Result<Run> {
+        let root = Some(root_at(&run, TreeSize::new(run.length()))?);
         let (purpose, edition) = (Purpose::State, edition.into());
-        Run { leaves, root: Some(run.root()), bytes, purpose, edition, data: Data::Memory(run) }
+        Ok(Run { leaves, root, bytes, purpose, edition, data: Data::Memory(run) })
     }
 
     pub(super) fn in_file(
@@ -87,6 +94,19 @@ impl Run {
         }
     }
 
+    pub(super) fn memory(&self) -> Option<&RunInMemory> {
+        match &self.data {
+            Data::Memory(run) => Some(run),
+            Data::File(_) => None,
+        }
+    }
+
+    #[cfg(test)]
+    pub(super) fn memory_mut(&mut self) -> &mut RunInMemory {
+        let Data::Memory(run) = &mut self.data else { panic!("the run is a file") };
+        run
+    }
+
     /// The number of its records. In a field index, not each leaf has one.
     pub fn length(&self) -> u64 {
         match &self.data {
@@ -98,9 +118,7 @@ impl Run {
     /// The positions of the records with a tag at these places.
     pub(super) fn positions(&self, tag: Tag, places: &Range<Place>) -> io::Result<Range<u64>> {
         let rank = |place| match &self.data {
-            Data::Memory(run) => {
-                search::rank(run, &FieldRecord::new(tag, place)).map_err(io::Error::other)
-            }
+            Data::Memory(run) => search::rank(run, &FieldRecord::new(tag, place)),
             Data::File(run) => search::rank(&run.search(false), &FieldRecord::new(tag, place)),
         };
         Ok(rank(places.start)?..rank(places.end)?)
@@ -114,9 +132,7 @@ impl Run {
     ) -> io::Result<()> {
         let mut bytes = Vec::new();
         match &self.data {
-            Data::Memory(run) => {
-                positions.try_for_each(|at| run.record(at, &mut bytes)).map_err(io::Error::other)?
-            }
+            Data::Memory(run) => positions.try_for_each(|at| run.record(at, &mut bytes))?,
             Data::File(run) => {
                 let run = run.search(false);
                 positions.try_for_each(|at| run.record(at, &mut bytes))?;
@@ -137,7 +153,7 @@ impl Run {
         out: &mut Vec<u8>,
     ) -> io::Result<()> {
         match &self.data {
-            Data::Memory(run) => search::show(run, bounds, out).map_err(io::Error::other),
+            Data::Memory(run) => search::show(run, bounds, out),
             Data::File(run) => search::show(&run.search(false), bounds, out),
         }
     }
@@ -154,7 +170,7 @@ impl Run {
         out: &mut Vec<u8>,
     ) -> io::Result<Option<LeafIndex>> {
         match &self.data {
-            Data::Memory(run) => question.show(at, run, out).map_err(io::Error::other),
+            Data::Memory(run) => question.show(at, run, out),
             Data::File(run) => question.show(at, &run.search(memory_only), out),
         }
     }
@@ -184,6 +200,8 @@ pub(super) struct Scan<'a> {
     next_place: u64,
     /// Where the current record is in `bytes`.
     current: Range<usize>,
+    /// The number of records up to and including the current one.
+    count: usize,
     /// See [`Encoded::start`].
     start: (u16, KeyStart),
 }
@@ -196,6 +214,7 @@ impl<'a> Scan<'a> {
             bytes: Vec::new(),
             next_place: 0,
             current: 0..0,
+            count: 0,
             start: Default::default(),
         };
         scan.advance()?;
@@ -204,6 +223,11 @@ impl<'a> Scan<'a> {
 
     pub(super) fn record(&self) -> Encoded<'_> {
         Encoded(&self.bytes[self.current.clone()])
+    }
+
+    /// The leaf hash of the current record, if the run is in memory.
+    pub(super) fn leaf_hash(&self) -> Option<Hash> {
+        self.run.memory()?.leaf_hash(self.count - 1)
     }
 
     /// Moves to the next record. Returns `false` if there is none. Each error has kind `InvalidData`.
@@ -220,6 +244,7 @@ impl<'a> Scan<'a> {
         let record = Encoded::first(&self.bytes[start..]);
         let record = record.ok_or_else(|| corrupt("a record of a sorted run is cut"))?;
         self.current = start..start + record.0.len();
+        self.count += 1;
         self.start = record.start();
         Ok(true)
     }
@@ -228,11 +253,8 @@ impl<'a> Scan<'a> {
         match &self.run.data {
             Data::File(run) => self.next_place = run.scan(self.next_place, &mut self.bytes)?,
             Data::Memory(run) => {
-                self.bytes.clear();
-                while self.next_place < run.length() && self.bytes.len() < SCAN_LENGTH {
-                    run.record(self.next_place, &mut self.bytes).map_err(io::Error::other)?;
-                    self.next_place += 1;
-                }
+                run.checked_records()?.clone_into(&mut self.bytes);
+                self.next_place = run.length();
             }
         }
         Ok(())

@@ -6,6 +6,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use scribe_proof::Question;
 use scribe_proof::hash::Hash;
 use scribe_proof::leaf::{KEY_LENGTH_MAX, LeafKind, Prev};
+use scribe_proof::order::MemoryRun;
 use scribe_scale::scaled;
 
 use super::packing::{has_run_to_pack, pack_run};
@@ -105,6 +106,37 @@ fn state_is_the_same_on_every_way() {
     }
     let size = TreeSize::new(covered);
     assert_eq!(open(&SimDisk::new()).at(size, &made).unwrap().state, made.state(size));
+}
+
+#[test]
+fn state_after_each_leaf_equals_a_plain_sort_across_the_border_of_a_run() {
+    let made = Made::new(5_123);
+    let order = Sorter::open(Arc::new(SimDisk::new()), Path::new("/data"));
+    for size in (1..70).chain(5_117..5_123).map(TreeSize::new) {
+        assert_eq!(order.at(size, &made).unwrap().state, made.state(size));
+    }
+}
+
+#[test]
+fn flipped_bit_in_a_run_in_memory_reaches_no_state() {
+    let made = Made::new(101);
+    let size = TreeSize::new(101);
+    for height in [None, Some(0), Some(1)] {
+        let order = open(&SimDisk::new());
+        order.at(TreeSize::new(100), &made).unwrap();
+        *order.last_asked.lock() = None;
+        {
+            let mut kept = order.kept.lock();
+            let (records, roots) =
+                Arc::get_mut(&mut kept.newest[0]).unwrap().memory_mut().parts_mut();
+            match height {
+                // The first byte of the first record's subtype, which then sorts last.
+                None => records[1] ^= 0x40,
+                Some(height) => roots.flip(height, 0),
+            }
+        }
+        assert_eq!(order.at(size, &made).unwrap().state, made.state(size), "{height:?}");
+    }
 }
 
 /// Counts the looks that merges take, and lets each wait for a permit.
