@@ -11,7 +11,7 @@ pub use crate::archive::note_text::ErasedNote;
 pub use crate::archive::notes::{mark_moved, moved_to};
 pub use crate::archive::past_gaps::{IntactEntries, last_archived};
 pub use crate::archive::scrub::{check_archived, save_scrub_position, scrub_position};
-pub use crate::bulk_hash::bulk_sha256;
+pub use crate::bulk_hash::{bulk_commitment, bulk_sha256, bulk_sha256_of};
 pub use crate::ledger::erasures::compact::CompactErasures;
 pub use crate::pack::file::open_plain;
 #[cfg(feature = "fuzzing")]

@@ -9,10 +9,10 @@ use scribe_proof::erasure::Erasure;
 use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::SigningKey;
-use scribe_proof::leaf::{Metadata, SALT_LENGTH, SystemKind, commitment};
+use scribe_proof::leaf::{Metadata, SALT_LENGTH, SystemKind};
 use scribe_proof::rotation::ROTATION_LENGTH_MAX;
-use scribe_store::internal::bulk_sha256;
 use scribe_store::internal::sign_in::subtype_of;
+use scribe_store::internal::{bulk_commitment, bulk_sha256};
 use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
 
@@ -394,14 +394,14 @@ impl Preparer {
                     true => self.empty_metadata.clone(),
                     false => metadata.encode().map_err(|error| invalid(error.to_string()))?.into(),
                 };
-                let commitment = commitment(&salt, &metadata, &value);
+                let commitment = bulk_commitment(&salt, &metadata, &value);
                 Ok(Content::Put { salt, commitment, metadata, value })
             }
             WriteKind::Delete => {
                 let metadata = self.empty_metadata.clone();
                 Ok(Content::Delete {
                     salt,
-                    commitment: commitment(&salt, &metadata, b""),
+                    commitment: bulk_commitment(&salt, &metadata, b""),
                     metadata,
                 })
             }

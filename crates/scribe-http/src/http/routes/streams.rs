@@ -20,7 +20,7 @@ use scribe_events::reader::{Doubt, Layout};
 use scribe_node::internal::budget::{BUDGET_UNIT, Portion, shrink};
 use scribe_node::internal::stream::{self, StreamError, StreamRequest};
 use scribe_proof::index::LeafIndex;
-use sha2::{Digest as _, Sha256};
+use scribe_store::internal::bulk_sha256_of;
 
 use super::keys::{check_wait, wait_for};
 use crate::http::app::App;
@@ -263,11 +263,7 @@ async fn read_events(
             // The same request with other events would get 422, and its sender would drop it.
             if events.is_corrected || layout.events_in.is_some() {
                 let path = layout.events_in.unwrap_or_default();
-                name = Sha256::new_with_prefix(b"s")
-                    .chain_update(name)
-                    .chain_update(path)
-                    .finalize()
-                    .into();
+                name = bulk_sha256_of(&[b"s", &name, path.as_ref()]).0;
             }
             Ok((events, name, share))
         };
@@ -293,8 +289,7 @@ fn name_of(key: &[u8], idempotency_key: Option<&str>, format: Format, body: &[u8
         (None, Format::Lines) => (b'l', body),
         (None, Format::Protobuf) => (b'p', body),
     };
-    let hash = Sha256::new().chain_update([kind]).chain_update((key.len() as u64).to_be_bytes());
-    hash.chain_update(key).chain_update(rest).finalize().into()
+    bulk_sha256_of(&[&[kind], &(key.len() as u64).to_be_bytes(), key, rest]).0
 }
 
 fn refusal(unreadable: Unreadable) -> ApiError {
