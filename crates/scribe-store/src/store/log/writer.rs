@@ -33,7 +33,8 @@ pub(crate) struct Writer {
     pub(crate) marks: WatermarksFile,
     /// Reused between groups.
     pool: Vec<u8>,
-    /// Whether the last group had at most one entry. With many clients, polling would only take the processor from them.
+    /// Whether the last group had exactly one entry. With many clients, polling would only take the processor from them.
+    /// After a tree head, the client first gets its receipt, which takes longer than the polling lasts.
     serves_one: bool,
     /// False from an install until the next append: `log/` then has only sealed segments.
     pub(crate) may_have_unsealed: bool,
@@ -149,7 +150,7 @@ impl Writer {
     fn append(&mut self, group: Group) -> Result<(), StoreError> {
         self.may_have_unsealed = true;
         let Group { frames, done, .. } = group;
-        self.serves_one = frames.iter().map(|placed| placed.frame.count).sum::<u32>() <= 1;
+        self.serves_one = frames.iter().map(|placed| placed.frame.count).sum::<u32>() == 1;
         let last = frames.last().map(|placed| placed.frame.log_id);
         if let Err(error) = self.write_group(&frames) {
             let first = self.inner.poison(&error.to_string());
