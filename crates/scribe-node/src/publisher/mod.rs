@@ -788,7 +788,9 @@ impl Task {
         }
         let checkpoint = Checkpoint::new(shared.keys.origin.clone(), size, root);
         let text = checkpoint.to_text();
-        let verified = |answers: &Answers| shared.cosigned(&text, &known, answers.agreed()?);
+        let mut good = std::collections::BTreeMap::new();
+        let mut verified =
+            |answers: &Answers| shared.cosigned(&text, &known, answers.agreed()?, &mut good);
         while verified(&answers).is_none() {
             if !answers.hear_next(late).await {
                 tracing::info!(%size, "too few voters have cosigned the tree head");

@@ -141,26 +141,27 @@ impl Shared {
     }
 
     /// The other voters' valid cosignatures. `None` if they and this node are no majority: then nothing may be
-    /// signed.
+    /// signed. `good` keeps those that earlier calls have verified for the same text.
     pub(super) fn cosigned(
         &self,
         text: &str,
         known: &BTreeMap<NodeId, VerifierKey>,
         others: &BTreeMap<NodeId, Found>,
+        good: &mut BTreeMap<NodeId, Signature>,
     ) -> Option<Vec<Signature>> {
-        let mut good = Vec::with_capacity(others.len());
         for (id, found) in others {
             // An invalid cosignature must not spoil the note.
             if let (Some(key), Some(signature)) = (known.get(id), &found.signature)
+                && !good.contains_key(id)
                 && cosignature::verify(text, key, signature).is_ok()
             {
-                good.push(signature.clone());
+                good.insert(*id, signature.clone());
             }
         }
         let voters = self.consensus.voters();
         let own = usize::from(voters.iter().any(|id| self.is_this_node(*id)));
         let enough = good.len() + own > voters.len() / 2;
-        enough.then_some(good)
+        enough.then(|| good.values().cloned().collect())
     }
 
     pub(super) fn is_this_node(&self, id: NodeId) -> bool {
