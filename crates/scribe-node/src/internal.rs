@@ -277,6 +277,11 @@ pub fn wish_checkpoint(node: &Node) -> impl Send + Sync + use<> {
     node.inner.writing.wish_checkpoint()
 }
 
+/// Lets the node stand for election as soon as the lease of a silent leader ends, and not `election_timeout_min` later.
+pub fn stand_when_lease_ends(node: &Node) {
+    node.base().consensus.stand_when_lease_ends();
+}
+
 /// A checkpoint of at least `size` leaves, cosigned by each outside witness that is not away. `None` if the ledger has no
 /// witness, or if none comes in time.
 ///

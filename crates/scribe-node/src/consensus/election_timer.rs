@@ -64,6 +64,8 @@ pub(super) struct ElectionTimer {
     timeout: Duration,
     /// `election_timeout_max`.
     lease: Duration,
+    /// How long this node waits after the lease of a silent leader before it asks for pre-votes.
+    wait_after_lease: Duration,
     leader: Option<NodeId>,
     /// How many messages of leaders have arrived.
     messages: u64,
@@ -87,6 +89,7 @@ impl ElectionTimer {
         Self {
             timeout,
             lease,
+            wait_after_lease: timeout,
             leader: None,
             messages: 0,
             silent_at: now + timeout,
@@ -103,6 +106,10 @@ impl ElectionTimer {
 
     pub(super) fn timeout(&self) -> Duration {
         self.timeout
+    }
+
+    pub(super) fn stand_when_lease_ends(&mut self) {
+        self.wait_after_lease = Duration::ZERO;
     }
 
     pub(super) fn messages(&self) -> u64 {
@@ -126,7 +133,7 @@ impl ElectionTimer {
     /// This node leads. Until a majority has answered it, it still lets its own election finish.
     pub(super) fn lead(&mut self, now: Instant) {
         self.messages += 1;
-        self.silent_at = now + self.lease + self.timeout;
+        self.silent_at = now + self.lease + self.wait_after_lease;
         self.yielded = (0, now);
         (self.gone_since, self.candidacies, self.pause) = (None, 0, FIRST_PAUSE);
     }
@@ -224,6 +231,15 @@ mod tests {
         timer.find_gone(timer.messages(), now);
         assert_eq!(timer.stands_at(Duration::ZERO), now);
         assert!(!timer.hear(3, now) && !timer.is_leader_gone());
+    }
+
+    #[test]
+    fn timeout_follows_the_lease_of_a_silent_leader_unless_it_is_waived() {
+        let (mut timer, now) = following();
+        assert_eq!(timer.stands_at(Duration::ZERO), now + 3 * SECOND);
+        timer.stand_when_lease_ends();
+        timer.hear(1, now);
+        assert_eq!(timer.stands_at(Duration::ZERO), now + 2 * SECOND);
     }
 
     #[test]

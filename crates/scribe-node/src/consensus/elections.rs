@@ -35,6 +35,10 @@ impl ConsensusNode {
         }
     }
 
+    pub(crate) fn stand_when_lease_ends(&self) {
+        self.elections.timer().stand_when_lease_ends();
+    }
+
     /// Acts as if a call had found the leader gone. For the simulation.
     #[cfg(feature = "simulation")]
     pub fn lose_leader(&self) {

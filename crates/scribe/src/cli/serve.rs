@@ -106,6 +106,9 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let options_of_node = options.clone();
     let archive_keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
     let node = start_node(options).await?;
+    if config.has_default_timers() {
+        scribe_node::internal::stand_when_lease_ends(&node);
+    }
     node.scrub_archive(config.archive_scrub());
     if config.http_tls_auto {
         // Only now: a node joins with an empty key directory.
