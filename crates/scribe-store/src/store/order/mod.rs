@@ -42,7 +42,6 @@ use self::record::Encoded;
 pub use self::run::Run;
 use self::run::{Scan, name, parse_name};
 use crate::limits;
-use crate::store::damage::corrupt;
 use crate::world::disk::Disk;
 
 /// Leaves asked for at once, and records merged between two looks whether to go on.
