@@ -1,4 +1,4 @@
-//! Answers about keys, proved as of a size: from every node of a cluster, beside writers, and over HTTP.
+//! Each node of a cluster proves its answers about keys at a given tree size, also during writes and over HTTP.
 
 use std::collections::BTreeMap;
 use std::fs;

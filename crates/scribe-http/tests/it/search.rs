@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use crate::access::send;
 use crate::access_support::{admit, below_orders, named};
 use crate::search_support::{add_index, event, evidence, of_user};
-use crate::sorting_support::when_sorted;
+use crate::sorting_support::{already_sorted, when_sorted};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, append_all, delete, policy, put};
@@ -145,9 +145,11 @@ async fn any_node_writes_the_next_part_while_writers_and_other_readers_go_on() {
     append_all(nodes[0], (0..2_100).map(|number| put("e/stream", &event(1, number % 28)))).await;
     let of_day = Search::new("e/", "day", "99");
     let latest = scribe_proof::Question::latest(b"e/other");
-    // Only the first reads may wait for a sort. Those beside the evidence file must not be refused.
+    let search = of_user(1);
+    // Each node finishes its first sort here. After that, no read may be refused.
     for node in nodes {
         let size = node.barrier().await.unwrap();
+        when_sorted(|| node.search_answer(&search, None, None, size)).await;
         when_sorted(|| node.search_answer(&of_day, None, None, size)).await;
         when_sorted(|| node.answer(latest.clone(), None, size)).await;
     }
@@ -160,10 +162,9 @@ async fn any_node_writes_the_next_part_while_writers_and_other_readers_go_on() {
             node.answer(latest.clone(), None, size).await.unwrap();
         }
     };
-    let search = of_user(1);
     tokio::select! {
         () = others => unreachable!(),
-        count = compare(&nodes, &search, true) => assert!(count >= 2_100),
+        count = already_sorted(compare(&nodes, &search, true)) => assert!(count >= 2_100),
     }
     assert_eq!(compare(&nodes, &of_user(1).between(Some(MARCH + 27 * DAY), None), false).await, 1);
 }

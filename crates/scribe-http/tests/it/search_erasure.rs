@@ -13,7 +13,7 @@ use scribe_proof::{Hash, LeafIndex};
 
 use crate::erasure_support::{files_with, wait_done};
 use crate::search_support::{add_index, erase, event, evidence, of_user};
-use crate::sorting_support::when_sorted;
+use crate::sorting_support::{already_sorted, when_sorted};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, append_all, policy, put};
@@ -226,6 +226,9 @@ async fn searches_go_on_while_their_results_are_erased() {
     add_index(leader).await;
     append_all(leader, (0..40).map(|_| put("e/stream", &event(1, 1)))).await;
     let indexes = found(leader, 1).await.0;
+    for id in 1..=3 {
+        assert_eq!(found(cluster.node(id), 1).await.0, indexes);
+    }
     let gone = parking_lot::Mutex::new(BTreeSet::new());
     let read = async |id: u64| {
         let node = cluster.node(id);
@@ -234,7 +237,8 @@ async fn searches_go_on_while_their_results_are_erased() {
         let ledger = VerifyingClient::new(client, policy(node), MemoryPin::default()).unwrap();
         while gone.lock().len() < 12 {
             let before = gone.lock().clone();
-            let (proved, results, _) = evidence(&[node], all_of(1), &policy(node)).await;
+            let (proved, results, _) =
+                already_sorted(evidence(&[node], all_of(1), &policy(node))).await;
             assert_eq!(proved.results + proved.searched.unwrap().erased, 40);
             let included = ledger.find(of_user(1)).all(true).send().await.unwrap().results;
             let included = included.iter().map(|found| found.version.index().get());

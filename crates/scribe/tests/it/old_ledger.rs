@@ -1,4 +1,4 @@
-//! The new entries of an old ledger can be audited by themselves.
+//! An audit can check the new entries of a ledger without reading the older ones.
 
 use std::path::Path;
 
