@@ -535,7 +535,8 @@ impl Shared {
         }
         // The entries that say which keys sign may not be applied here yet.
         self.wait_applied(signed.checkpoint().size).await?;
-        let checkpoint = self.check_signed(&signed)?;
+        let verified = self.check_signed(&signed)?;
+        let checkpoint = signed.checkpoint();
         let own = self.root_at(checkpoint.size).await.map_err(|error| error.to_string())?;
         if own != checkpoint.root {
             // A node with a wrong tree stops when it applies the agreed tree head.
@@ -551,7 +552,7 @@ impl Shared {
             .into_iter()
             .chain(nodes.values())
             .chain(self.outside.iter().map(Outside::key));
-        let signed = shown::with_known_lines(&signed, known)
+        let signed = shown::with_known_lines(&signed, known, Some(&verified))
             .ok_or("the checkpoint has more signatures than fit")?;
         self.record_shown(checkpoint.size, checkpoint.root).await.map_err(|error| {
             self.unshown.fetch_add(error.may_pass().into(), Ordering::Relaxed);

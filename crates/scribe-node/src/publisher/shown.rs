@@ -19,16 +19,19 @@ use super::Published;
 /// Most checkpoints of states that still collect cosignatures: several of each index.
 const STATES_KEPT: usize = 64;
 
-/// The checkpoint with only those signature lines that verify under one of `keys`, one for each key.
+/// The checkpoint with only those signature lines that verify under one of `keys`, one for each key. The caller has
+/// already checked all lines of the key `verified`.
 pub(super) fn with_known_lines<'a>(
     signed: &SignedCheckpoint,
     keys: impl IntoIterator<Item = &'a VerifierKey>,
+    verified: Option<&VerifierKey>,
 ) -> Option<SignedCheckpoint> {
     let Note { text, signatures } = signed.note();
     let mut known = Note { text: text.clone(), signatures: Vec::new() };
     for key in keys {
         let good =
             signatures.iter().filter(|line| line.is_by(key)).find(|line| match key.key_type() {
+                _ if Some(key) == verified => true,
                 KeyType::Cosignature => cosignature::verify(text, key, line).is_ok(),
                 KeyType::Ed25519 => {
                     let alone = Note { text: text.clone(), signatures: vec![(*line).clone()] };
@@ -198,7 +201,7 @@ mod tests {
             .unwrap();
         }
         let keys = [&ledger(), &known, &forged].map(|key| key.verifier_key().clone());
-        let kept = with_known_lines(&note, &keys).unwrap();
+        let kept = with_known_lines(&note, &keys, None).unwrap();
         assert_eq!(kept.note().text, text);
         let names: Vec<&str> =
             kept.note().signatures.iter().map(|line| line.name.as_str()).collect();
@@ -216,14 +219,14 @@ mod tests {
         note.signatures.insert(0, bad);
         let note = SignedCheckpoint::from_note(note).unwrap();
         let keys = [&ledger(), &key].map(|key| key.verifier_key().clone());
-        assert_eq!(with_known_lines(&note, &keys).unwrap().to_text(), good.to_text());
+        assert_eq!(with_known_lines(&note, &keys, None).unwrap().to_text(), good.to_text());
     }
 
     #[test]
     fn note_without_known_lines_loses_all_signatures() {
         let key = witness(2).verifier_key().clone();
         // `from_note` accepts that. As text, a note needs a line: callers have checked the ledger's.
-        let kept = with_known_lines(&signed(7, &[]), [&key]).unwrap();
+        let kept = with_known_lines(&signed(7, &[]), [&key], None).unwrap();
         assert!(kept.note().signatures.is_empty());
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
+use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::cosignature;
 use scribe_proof::evidence::signed::ResultNote;
 use scribe_proof::key::{SigningKey, VerifierKey};
@@ -169,12 +169,12 @@ impl Shared {
     }
 
     /// The checkpoint of a note, if a ledger key signed it that signs now.
-    pub(super) fn check_signed(&self, signed: &SignedCheckpoint) -> Result<Checkpoint, String> {
+    pub(super) fn check_signed(&self, signed: &SignedCheckpoint) -> Result<VerifierKey, String> {
         let keys = self.ledger_keys().map_err(|error| error.to_string())?;
         let mut refused = "no key signs now".to_owned();
         for key in keys.signing(self.store.applied().last_timestamp_ms) {
             match signed.verify(key) {
-                Ok(checkpoint) => return Ok(checkpoint.clone()),
+                Ok(_) => return Ok(key.clone()),
                 Err(error) => refused = error.to_string(),
             }
         }
@@ -188,9 +188,10 @@ impl Shared {
         &self,
         signed: &SignedCheckpoint,
     ) -> Result<(), SignError> {
-        let own = cosignature::find(signed.note(), self.keys.node.verifier_key());
-        // An invalid cosignature was made by others, and says nothing about this node.
-        let Ok(Some(_)) = own else { return Ok(()) };
+        let key = self.keys.node.verifier_key();
+        if !signed.note().signatures.iter().any(|line| line.is_by(key)) {
+            return Ok(());
+        }
         let last = self.last_signed().await?;
         // Without a record, nothing is signed until an operator makes one.
         let Some(last) = last else { return Ok(()) };
@@ -198,6 +199,8 @@ impl Shared {
         if last.size > head.size || (last.size == head.size && last.root == head.root) {
             return Ok(());
         }
+        // An invalid cosignature was made by others, and says nothing about this node.
+        let Ok(Some(_)) = cosignature::find(signed.note(), key) else { return Ok(()) };
         Err(SignError::Forgotten { signed: head.size, remembered: last.size })
     }
 }
