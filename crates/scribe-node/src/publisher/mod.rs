@@ -398,10 +398,10 @@ impl Publisher {
             error.to_string()
         };
         let mut recorded = self.shared.signing.lock().await;
-        let Some(root) = self.shared.root_to_sign(size).await.map_err(failed)? else {
+        let root = self.shared.check_and_record(&mut recorded, size, None).await;
+        let Some(root) = root.map_err(failed)? else {
             return Err("the request is late: this node has recorded a larger tree head".to_owned());
         };
-        self.shared.record_signed(&mut recorded, size, root).await.map_err(failed)?;
         self.shared.failures.store(0, Ordering::Relaxed);
         let checkpoint = Checkpoint::new(self.shared.keys.origin.clone(), size, root);
         let signature =

@@ -25,7 +25,15 @@ impl Shared {
 
     /// The root at this size, if [`Self::may_sign`].
     pub(super) async fn root_to_sign(&self, size: TreeSize) -> Result<Option<Hash>, SignError> {
-        match self.check_last_signed(size).await {
+        self.unless_overtaken(self.check_last_signed(size).await)
+    }
+
+    /// Turns the error about a larger record into `None`, if this node has applied that record's entries.
+    fn unless_overtaken(
+        &self,
+        checked: Result<Hash, SignError>,
+    ) -> Result<Option<Hash>, SignError> {
+        match checked {
             Ok(root) => Ok(Some(root)),
             Err(SignError::Behind { signed, .. }) if self.store.applied().tree_size >= signed => {
                 Ok(None)
@@ -36,12 +44,17 @@ impl Shared {
 
     /// Recomputes the root at the last signed size: a signed tree head is never contradicted. Returns the root at `size`.
     pub(super) async fn check_last_signed(&self, size: TreeSize) -> Result<Hash, SignError> {
-        if let Some(reason) = self.failed.borrow().clone() {
-            return Err(SignError::Keys(reason));
-        }
+        blocking::run(self.prepare_check(size)).await.map_err(std::io::Error::other)?
+    }
+
+    /// The blocking work of [`Self::check_last_signed`].
+    fn prepare_check(&self, size: TreeSize) -> impl FnOnce() -> Result<Hash, SignError> + use<> {
+        let failed = self.failed.borrow().clone();
         let (key_dir, store) = (self.key_dir.clone(), self.store.clone());
-        // One way to another thread for all of it: each write with a receipt waits for this twice.
-        let checked = blocking::run(move || {
+        move || {
+            if let Some(reason) = failed {
+                return Err(SignError::Keys(reason));
+            }
             let Some(last) = record_file::load(&key_dir)? else {
                 // It was there when this node started.
                 let reason = "the record of what was signed last is gone from the key directory";
@@ -60,8 +73,7 @@ impl Shared {
                 return Err(SignError::DamagedTree { size, found });
             }
             Ok(found)
-        });
-        checked.await.map_err(std::io::Error::other)?
+        }
     }
 
     /// Makes a tree head durable as signed, before any signature leaves the node. The log comes first: applied
@@ -77,35 +89,60 @@ impl Shared {
         if *recorded == Some((size, root)) {
             return Ok(());
         }
+        self.record(recorded, size, None, move || Ok(root)).await.map(drop)
+    }
+
+    /// [`Self::root_to_sign`] and [`Self::record_signed`] in one blocking call, because each receipt waits for both.
+    /// A root other than the `expected` one is not recorded.
+    pub(super) async fn check_and_record(
+        &self,
+        recorded: &mut Recorded,
+        size: TreeSize,
+        expected: Option<Hash>,
+    ) -> Result<Option<Hash>, SignError> {
+        self.unless_overtaken(self.record(recorded, size, expected, self.prepare_check(size)).await)
+    }
+
+    async fn record(
+        &self,
+        recorded: &mut Recorded,
+        size: TreeSize,
+        expected: Option<Hash>,
+        find_root: impl FnOnce() -> Result<Hash, SignError> + Send + 'static,
+    ) -> Result<Hash, SignError> {
         let applied = self.store.applied().last_log_id;
         let origin = self.keys.origin.clone();
         let (log, key_dir) = (self.store.log().clone(), self.key_dir.clone());
         let recording = self.recording.clone();
         // If the caller is cancelled, the file may have either tree head.
-        *recorded = None;
+        let before = recorded.take();
         let began = tokio::time::Instant::now();
-        blocking::run(move || -> Result<(), SignError> {
+        let (root, after) = blocking::run(move || -> Result<(Hash, Recorded), SignError> {
+            let root = find_root()?;
+            if before == Some((size, root)) || expected.is_some_and(|expected| expected != root) {
+                return Ok((root, before));
+            }
             if let Some(applied) = applied {
                 log.wait_flushed(applied)?;
             }
-            Ok(recording.lock().store(LastSigned { origin, size, root }, &key_dir)?)
+            recording.lock().store(LastSigned { origin, size, root }, &key_dir)?;
+            Ok((root, Some((size, root))))
         })
         .await
         .map_err(std::io::Error::other)??;
-        self.slow_records.note(began.elapsed());
+        if after != before {
+            self.slow_records.note(began.elapsed());
+        }
         // Crash here: the tree head is recorded, and no signature has left. The next tree head extends it.
-        *recorded = Some((size, root));
-        Ok(())
+        *recorded = after;
+        Ok(root)
     }
 
     /// Records a tree head that a majority has cosigned, while the leader waits for its commit.
     pub(super) async fn record_ahead(&self, size: TreeSize, root: Hash) -> Result<(), SignError> {
         let mut recorded = self.signing.lock().await;
         // A wrong record would end all signing, and a lone node has no voter that checks it. So the root is computed again.
-        if self.root_to_sign(size).await? == Some(root) {
-            self.record_signed(&mut recorded, size, root).await?;
-        }
-        Ok(())
+        self.check_and_record(&mut recorded, size, Some(root)).await.map(drop)
     }
 
     /// Records another node's tree head before this node shows it: after a restart nothing smaller is shown.
