@@ -95,7 +95,8 @@ mod real {
     }
 
     impl Worker {
-        /// Starts a worker. Without work it sleeps until `bell` rings. If it expects work, it first polls for the time `awake`.
+        /// Starts a worker. Without work it sleeps until `bell` rings. If it expects work, it first polls for the time `awake`,
+        /// unless the last expected work came later than that.
         pub(crate) fn start(
             name: &str,
             _: &Arc<dyn Disk>,
@@ -107,12 +108,18 @@ mod real {
             let thread = thread::Builder::new().name(name.to_owned()).spawn({
                 let (bell, stopped) = (bell.clone(), Arc::clone(&stopped));
                 move || {
+                    let mut polling = awake;
                     while !stopped.load(Ordering::Acquire) {
                         let now = Instant::now;
                         match step() {
                             Step::Done => {}
                             Step::Idle => bell.wait(now(), None),
-                            Step::Expecting => bell.wait(now() + awake, None),
+                            Step::Expecting => {
+                                let began = now();
+                                bell.wait(began + polling, None);
+                                polling =
+                                    if began.elapsed() < awake { awake } else { Duration::ZERO };
+                            }
                             Step::Rest(time) => bell.wait(now(), Some(now() + time)),
                             Step::Ended => return,
                         }
