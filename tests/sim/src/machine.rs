@@ -258,6 +258,10 @@ impl Machine {
             Ok(node) => node,
             Err(error) => return self.end(format!("does not start: {error}")).await,
         };
+        // A cluster can have both kinds of voters, for example during an upgrade.
+        if !(self.id + life).is_multiple_of(3) {
+            scribe_node::internal::stand_when_lease_ends(&node);
+        }
         let health = node.health();
         self.trace.line(format_args!(
             "{} is up: tree size {}, last log index {:?}, term {}",
