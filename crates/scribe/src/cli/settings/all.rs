@@ -123,10 +123,10 @@ settings! {
     "heartbeat_interval", Kind::Duration(10, 60_000), "250ms", tuning = true,
         "time between two heartbeats of a leader",
         heartbeat_interval_ms: u64 = number;
-    // An election begins when the leader has been silent for both timeouts together: 2.25 s
-    // here. Shorter ones would make elections of the half-second syncs that shared disks have.
+    // An election begins when the leader has been silent for its lease, or for both timeouts if a timer is set.
+    // Shorter ones would make elections of the half-second syncs that shared disks have.
     "election_timeout_min", Kind::Duration(20, HOUR_MS), "750ms", tuning = true,
-        "shortest time that followers wait after a silent leader's lease before they elect another leader",
+        "shortest time that followers wait after a silent leader's lease before they elect another leader; they wait only if you set this, election_timeout_max or heartbeat_interval",
         election_timeout_min_ms: u64 = election_timeout_min;
     "election_timeout_max", Kind::Duration(20, HOUR_MS), "1500ms", tuning = true,
         "longest such time, and the lease: how long after a heartbeat followers vote for no other leader",
