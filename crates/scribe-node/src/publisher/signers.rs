@@ -168,7 +168,7 @@ impl Shared {
         id == self.consensus.node_id()
     }
 
-    /// The checkpoint of a note, if a ledger key signed it that signs now.
+    /// Returns a current ledger key that has signed the checkpoint. All lines of that key are valid.
     pub(super) fn check_signed(&self, signed: &SignedCheckpoint) -> Result<VerifierKey, String> {
         let keys = self.ledger_keys().map_err(|error| error.to_string())?;
         let mut refused = "no key signs now".to_owned();
