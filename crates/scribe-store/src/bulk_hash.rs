@@ -1,5 +1,5 @@
-//! SHA-256 of values and whole segments. `scribe-proof` hashes in plain Rust, which a browser can run. `ring` has assembly,
-//! which is nearly twice as fast on a processor without the SHA extensions of x86.
+//! SHA-256 of values, subtrees and whole segments. `scribe-proof` hashes in plain Rust, which a browser can run. `ring`
+//! has assembly, which is nearly twice as fast on a processor without the SHA extensions of x86.
 
 use ring::digest::{Context, SHA256};
 use scribe_proof::hash::Hash;
@@ -54,6 +54,13 @@ pub fn bulk_commitment(salt: &[u8; SALT_LENGTH], metadata: &[u8], value: &[u8]) 
     let metadata_length = (metadata.len() as u16).to_be_bytes();
     let value_length = (value.len() as u64).to_be_bytes();
     bulk_sha256_of(&[b"scribe/entry/v1\n", salt, &metadata_length, metadata, &value_length, value])
+}
+
+/// The same result as [`scribe_proof::hash::node_hash`].
+pub(crate) fn bulk_node_hash(children: &[[u8; Hash::LENGTH]; 2]) -> Hash {
+    let mut node = [1; 1 + 2 * Hash::LENGTH];
+    node[1..].copy_from_slice(children.as_flattened());
+    bulk_sha256(&node)
 }
 
 #[cfg(test)]

@@ -710,7 +710,7 @@ impl Fingerprint {
             WriteKind::Put { metadata, value } => {
                 self.parts.push(1);
                 let metadata = metadata.encode().unwrap_or_default();
-                self.parts.extend_from_slice(sha256(&metadata).as_bytes());
+                self.parts.extend_from_slice(bulk_sha256(&metadata).as_bytes());
                 self.parts.extend_from_slice(bulk_sha256(value).as_bytes());
             }
             WriteKind::Delete => self.parts.push(2),
@@ -737,7 +737,7 @@ impl Fingerprint {
     }
 
     fn finish(&self) -> [u8; 16] {
-        half(sha256(&self.parts))
+        half(bulk_sha256(&self.parts))
     }
 }
 

@@ -10,7 +10,9 @@
 
 use std::sync::Arc;
 
-use scribe_proof::hash::{Hash, node_hash};
+use scribe_proof::hash::Hash;
+
+use crate::bulk_hash::bulk_node_hash;
 
 /// Hashes as plain bytes, so that one call computes the checksum of many.
 type Row = Vec<[u8; Hash::LENGTH]>;
@@ -34,8 +36,7 @@ impl SubtreeRoots {
             let mut above = Row::with_capacity(row.len() / 2);
             above.extend_from_slice(known.get(height).map_or(&[], |it| &it[..shared >> height]));
             let (pairs, _) = row[2 * above.len()..].as_chunks::<2>();
-            above
-                .extend(pairs.iter().map(|[left, right]| node_hash(&Hash(*left), &Hash(*right)).0));
+            above.extend(pairs.iter().map(|children| bulk_node_hash(children).0));
             rows.push(std::mem::replace(&mut row, above));
         }
         Self { checksum: checksum(&rows), rows }
