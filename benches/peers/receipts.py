@@ -5,6 +5,7 @@ One client writes new keys with values of 256 bytes. Each turn has a new ledger.
 
 import argparse
 import json
+import random
 import signal
 import statistics
 import subprocess
@@ -42,10 +43,16 @@ def published(generator: Path, system: System, seconds: int) -> tuple[float, flo
 
 def measure(program: Path, generator: Path, python: str, seconds: int) -> Costs:
     costs = {}
-    for operation, name in (("put", "Python, a verified put"), ("latest", "Python, a put and then `latest`")):
+    # `latest` hashes the newest sorted run from the place of the new key on. So its cost depends on the earlier keys.
+    for operation, prefix, name in (
+        ("put", "bench", "Python, a verified put"),
+        ("latest", "bench", "Python, a put and then `latest`"),
+        ("latest", "later", "the same if new keys sort first"),
+    ):
         with workplace() as work, Serving(program, work, end=signal.SIGKILL) as node:
-            # Both builds begin at one size, because `latest` sorts the newest entries.
-            subprocess.run([program, "append", "first", f"--server={node.url}"], input=b"{}\n" * 7_000, check=True, capture_output=True)
+            entries = work / "entries"
+            entries.write_text("".join(f"{prefix}-{random.randrange(10**10):010}\tx\n" for _ in range(7_000)))
+            subprocess.run([program, "import", entries, "--format=lines", "--yes", f"--server={node.url}"], check=True, capture_output=True)
             turn = System(name, node.pid, operation, [node.url, node.vkey]).write(python, seconds)[0]
             costs[name] = turn.time_us, turn.server_us
     with workplace() as work, Serving(program, work, end=signal.SIGKILL) as node:
