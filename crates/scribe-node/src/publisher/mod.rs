@@ -338,9 +338,13 @@ impl Publisher {
         self.shared.can_sign().map_err(str::to_owned)
     }
 
-    /// For each node that has cosigned a shown checkpoint since the last call: the largest size.
-    pub(crate) fn take_cosigned_sizes(&self) -> BTreeMap<NodeId, TreeSize> {
-        std::mem::take(&mut self.shared.cosigned_sizes.lock())
+    /// For each node that has cosigned a shown checkpoint: the largest size, until [`Self::forget_cosigned_size`].
+    pub(crate) fn cosigned_sizes(&self) -> BTreeMap<NodeId, TreeSize> {
+        self.shared.cosigned_sizes.lock().clone()
+    }
+
+    pub(crate) fn forget_cosigned_size(&self, id: NodeId, size: TreeSize) {
+        self.shared.cosigned_sizes.lock().retain(|node, largest| (*node, *largest) != (id, size));
     }
 
     pub(crate) fn failures_to_sign(&self) -> u32 {

@@ -25,6 +25,7 @@ mod damage;
 mod damaged_tree;
 mod erasure;
 mod erasure_lasting;
+mod floors;
 mod old_ledger;
 mod packing;
 mod peer_calls;

@@ -20,9 +20,8 @@ impl Duty<Node> for KeepFloors {
     async fn step(&mut self, node: &Node) -> Step {
         let floors = node.floors().await;
         if floors != self.0 {
-            let store = node.base().store.clone();
-            self.0 =
-                blocking::io(move || save_floors(&store, &floors, false).map(|()| floors)).await?;
+            node.save_floors(floors.clone(), false).await?;
+            self.0 = floors;
         }
         Ok(Wake::after(SAVE_INTERVAL))
     }
@@ -31,20 +30,26 @@ impl Duty<Node> for KeepFloors {
 impl Node {
     /// Saves the floors durably, before the node stops.
     pub(in crate::node) async fn sync_floors(&self) {
-        let (floors, store) = (self.floors().await, self.base().store.clone());
+        let floors = self.floors().await;
         if !floors.is_empty()
             && !self.disk_stalled()
-            && let Err(error) = blocking::io(move || save_floors(&store, &floors, true)).await
+            && let Err(error) = self.save_floors(floors, true).await
         {
             tracing::warn!(%error, "cannot save how far the other members' logs reach");
         }
+    }
+
+    async fn save_floors(&self, floors: Floors, syncs: bool) -> std::io::Result<()> {
+        let saving = self.inner.saving_floors.clone().lock_owned().await;
+        let store = self.base().store.clone();
+        blocking::io(move || save_floors(&store, &floors, syncs).map(|()| drop(saving))).await
     }
 
     /// A member cosigns only entries that are on its disk. That is how a follower learns of the others' logs.
     async fn floors(&self) -> Floors {
         let base = self.base();
         let members = base.consensus.other_members();
-        for (id, size) in base.publisher.take_cosigned_sizes() {
+        for (id, size) in base.publisher.cosigned_sizes() {
             let store = base.store.clone();
             if let Some(index) = size.last_index().filter(|_| members.contains(&id))
                 && let Ok(Some(floor)) =
@@ -52,6 +57,8 @@ impl Node {
             {
                 base.consensus.acknowledged().raise_floor(id, floor);
             }
+            // Only now, because a shutdown may cancel the duty during the read.
+            base.publisher.forget_cosigned_size(id, size);
         }
         base.consensus.acknowledged().floors()
     }

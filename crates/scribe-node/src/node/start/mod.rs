@@ -276,6 +276,7 @@ impl Node {
                 open_report,
                 disk_room,
                 is_disk_stalled: AtomicBool::new(false),
+                saving_floors: Arc::default(),
                 stalled_for: Mutex::default(),
                 leaving: AtomicBool::new(false),
                 no_vote_yet: Mutex::default(),
