@@ -307,7 +307,7 @@ pub fn take_new_keys(
 
 pub use crate::node::api::watching::WatchPages;
 pub use crate::node::survivor::SurvivorLog;
-pub use scribe_store::internal::without_archive;
+pub use scribe_store::internal::{bulk_sha256_of, without_archive};
 
 /// Applies the erasures that may explain what looked like damage. Returns whether that worked.
 pub async fn learn_erasures(node: &Node) -> bool {

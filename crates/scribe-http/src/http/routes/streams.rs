@@ -18,9 +18,9 @@ use scribe_events::message;
 use scribe_events::packing::Packing;
 use scribe_events::reader::{Doubt, Layout};
 use scribe_node::internal::budget::{BUDGET_UNIT, Portion, shrink};
+use scribe_node::internal::bulk_sha256_of;
 use scribe_node::internal::stream::{self, StreamError, StreamRequest};
 use scribe_proof::index::LeafIndex;
-use scribe_store::internal::bulk_sha256_of;
 
 use super::keys::{check_wait, wait_for};
 use crate::http::app::App;
