@@ -41,6 +41,10 @@ def published(generator: Path, system: System, seconds: int) -> tuple[float, flo
     return 1e6 / rate, (system.processor_us() - now) / count
 
 
+def fill(program: Path, url: str, *command: str, given: bytes = b"") -> None:
+    subprocess.run([program, *command, f"--server={url}"], input=given, check=True, capture_output=True)
+
+
 def measure(program: Path, generator: Path, python: str, seconds: int) -> Costs:
     costs = {}
     # `latest` hashes the newest sorted run from the place of the new key on. So its cost depends on the earlier keys.
@@ -52,16 +56,17 @@ def measure(program: Path, generator: Path, python: str, seconds: int) -> Costs:
         with workplace() as work, Serving(program, work, end=signal.SIGKILL) as node:
             entries = work / "entries"
             entries.write_text("".join(f"{prefix}-{random.randrange(10**10):010}\tx\n" for _ in range(7_000)))
-            subprocess.run([program, "import", entries, "--format=lines", "--yes", f"--server={node.url}"], check=True, capture_output=True)
+            fill(program, node.url, "import", str(entries), "--format=lines", "--yes")
             turn = System(name, node.pid, operation, [node.url, node.vkey]).write(python, seconds)[0]
             costs[name] = turn.time_us, turn.server_us
     with workplace() as work, Serving(program, work, end=signal.SIGKILL) as node:
         system = System("one node", node.pid, "put", [node.url])
         costs["PUT with `wait=published`"] = published(generator, system, seconds)
-        subprocess.run([program, "append", "first", f"--server={node.url}"], input=b"{}\n" * ENTRIES, check=True, capture_output=True)
+        fill(program, node.url, "append", "first", given=b"{}\n" * ENTRIES)
         costs["the same at a million entries"] = published(generator, system, seconds)
     with workplace() as work, LocalCluster(program, work) as cluster:
-        costs["the same on three nodes"] = published(generator, System("three nodes", cluster.pid, "put", cluster.urls), seconds)
+        system = System("three nodes", cluster.pid, "put", cluster.urls)
+        costs["the same on three nodes"] = published(generator, system, seconds)
     return costs
 
 
