@@ -118,7 +118,7 @@ pub(crate) struct Inner {
     disk_room: Arc<DiskRoom>,
     /// Whether the disk has finished no write for [`crate::limits::DISK_STALL_MS`].
     is_disk_stalled: AtomicBool,
-    /// Held while the floors are written. The write of a cancelled duty goes on, and must not overtake a later one.
+    /// Serializes writes of the floors, because a write continues after its task is cancelled.
     saving_floors: Arc<tokio::sync::Mutex<()>>,
     /// For how long entries have waited without progress, to be committed or applied.
     stalled_for: Mutex<std::time::Duration>,

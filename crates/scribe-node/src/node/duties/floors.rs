@@ -51,13 +51,12 @@ impl Node {
         let members = base.consensus.other_members();
         for (id, size) in base.publisher.cosigned_sizes() {
             let store = base.store.clone();
-            if let Some(index) = size.last_index().filter(|_| members.contains(&id))
-                && let Ok(Some(floor)) =
-                    blocking::run(move || without_archive(|| log_id_of(&store, index))?).await
-            {
+            if let Some(index) = size.last_index().filter(|_| members.contains(&id)) {
+                let read = blocking::run(move || without_archive(|| log_id_of(&store, index))?);
+                let Ok(Some(floor)) = read.await else { continue };
                 base.consensus.acknowledged().raise_floor(id, floor);
             }
-            // Only now, because a shutdown may cancel the duty during the read.
+            // The size is forgotten last, so that the next call retries a read that failed or was cancelled.
             base.publisher.forget_cosigned_size(id, size);
         }
         base.consensus.acknowledged().floors()
