@@ -40,6 +40,9 @@ pub(crate) struct Table<'a> {
     line: u64,
     previous_byte: u8,
     pub(crate) names: Vec<String>,
+    /// The bytes of the row that was read last, and whether they reach its line end.
+    raw_row: Vec<u8>,
+    has_line_end: bool,
 }
 
 pub(crate) struct Row {
@@ -88,6 +91,8 @@ impl<'a> Table<'a> {
             line: 1 + lines,
             previous_byte: 0,
             names: Vec::new(),
+            raw_row: Vec::new(),
+            has_line_end: false,
         };
         let header = table.read_filled()?.ok_or_else(|| {
             Error::input("CSV begins with the names of the columns, found an empty input")
@@ -138,6 +143,12 @@ impl<'a> Table<'a> {
         Err(error.line(row.line))
     }
 
+    /// The bytes of the row that [`Table::read`] has just rejected, if reading can continue with the next row.
+    pub(crate) fn rejected_row(&self) -> Option<&[u8]> {
+        let start = self.raw_row.iter().position(|byte| !matches!(byte, b'\r' | b'\n'))?;
+        self.has_line_end.then(|| &self.raw_row[start..self.raw_row.len() - 1])
+    }
+
     /// Whether the row has several lines, and each would be a whole row if quotes meant nothing.
     fn joins_rows(&self, row: &Row) -> bool {
         if self.names.len() < 2 || !row.cells.iter().any(|cell| cell.contains(['\r', '\n'])) {
@@ -180,6 +191,8 @@ impl<'a> Table<'a> {
     fn read_cells(&mut self, first_line: &mut Option<u64>) -> Result<Option<Vec<String>>> {
         let (mut cells, mut cell, mut raw) = (Vec::new(), Vec::new(), Vec::new());
         let (mut buffer, mut length) = ([0; 1_024], 0);
+        self.raw_row.clear();
+        self.has_line_end = false;
         loop {
             let input = self.input.fill_buf().map_err(Error::read)?;
             if self.spaced
@@ -205,6 +218,7 @@ impl<'a> Table<'a> {
                 self.line += u64::from(text::ends_line(self.previous_byte, byte));
                 self.previous_byte = byte;
             }
+            self.raw_row.extend_from_slice(&input[..read]);
             self.input.consume(read);
             cell.extend_from_slice(&buffer[..written]);
             match result {
@@ -229,9 +243,10 @@ impl<'a> Table<'a> {
                             "a row has at most {COLUMNS_MAX} fields, found more"
                         )));
                     }
-                    cells.push(text::utf8(std::mem::take(&mut cell))?);
+                    cells.push(std::mem::take(&mut cell));
                     if record_end {
-                        return Ok(Some(cells));
+                        self.has_line_end = read > 0;
+                        return cells.into_iter().map(text::utf8).collect::<Result<_>>().map(Some);
                     }
                 }
             }

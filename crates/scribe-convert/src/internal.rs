@@ -5,6 +5,12 @@ use std::io;
 use std::path::Path;
 
 use crate::input::Document;
+use crate::rows::CsvObjects;
+
+/// The bytes of the row that [`CsvObjects::read`] has just rejected, if reading can continue with the next row.
+pub fn rejected_row<'a>(objects: &'a CsvObjects<'_>) -> Option<&'a [u8]> {
+    objects.table.rejected_row()
+}
 
 /// A file of at most `length_max` bytes, however an editor saved it.
 pub fn read_document(path: &Path, length_max: u64) -> io::Result<Document> {

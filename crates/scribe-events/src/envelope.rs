@@ -27,14 +27,19 @@ pub fn is_path(path: &str) -> bool {
     !path.is_empty() && path.split(['.', '/']).count() <= PATH_STEPS_MAX
 }
 
-/// The list at a path: names with dots between them, or a JSON Pointer. `null` is an empty list.
-pub(super) fn list_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
-    let value = match path.strip_prefix('/') {
+/// The JSON text of the value at a path: names with dots between them, or a JSON Pointer.
+pub fn value_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
+    match path.strip_prefix('/') {
         Some(pointer) => pointer.split('/').try_fold(object, |outer, name| {
             field(outer, &name.replace("~1", "/").replace("~0", "~"))
         }),
         None => field(object, path).or_else(|| path.split('.').try_fold(object, field)),
-    }?;
+    }
+}
+
+/// The list at a path. `null` is an empty list.
+pub(super) fn list_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
+    let value = value_at(object, path)?;
     if value == b"null" { Some(b"[]") } else { value.starts_with(b"[").then_some(value) }
 }
 

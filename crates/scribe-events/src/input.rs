@@ -33,6 +33,10 @@ pub struct InputFormat {
     pub csv: Option<rows::Options>,
     /// The first line that a table lacks.
     pub csv_header: Option<String>,
+    /// Whether a malformed row of a table becomes an event of text, with a warning, instead of ending the input.
+    pub keeps_bad_rows: bool,
+    /// The fields that identify a row, sorted by name. Empty without `--row-key`.
+    pub row_key: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -58,7 +62,8 @@ pub fn read(
     if let Some(options) = &format.csv {
         let header =
             format.csv_header.as_ref().map(|names| format!("{names}\n")).unwrap_or_default();
-        return read_rows(&mut io::Read::chain(header.as_bytes(), text), options, &mut events);
+        let text = &mut io::Read::chain(header.as_bytes(), text);
+        return read_rows(text, options, format.keeps_bad_rows, &mut events);
     }
     let layout = &format.layout;
     let opens_lists = layout.events_in.is_some();
@@ -85,6 +90,7 @@ pub fn read(
 fn read_rows(
     text: &mut dyn BufRead,
     options: &rows::Options,
+    keeps_bad_rows: bool,
     events: &mut Fitter<'_>,
 ) -> Result<(), Fault> {
     let fault = |error: scribe_convert::Error| match error.kind {
@@ -108,9 +114,18 @@ fn read_rows(
         (events.warn)(InputWarning::new(note).hint(HEADER_HINT));
     }
     loop {
-        let object = objects.read().map_err(fault)?;
+        let object = objects.read().map_err(fault);
+        if keeps_bad_rows
+            && let Err(Fault::Content { rule, hint }) = &object
+            && let Some(row) = scribe_convert::internal::rejected_row(&objects)
+        {
+            let warning = InputWarning::new(rule).hint(hint);
+            (events.warn)(InputWarning { instead: Some("the row is stored as text"), ..warning });
+            events.event(row)?;
+            continue;
+        }
         objects.take_notes().into_iter().map(InputWarning::new).for_each(&mut *events.warn);
-        let Some(object) = object else { return Ok(()) };
+        let Some(object) = object? else { return Ok(()) };
         events.event(object.as_bytes())?;
     }
 }

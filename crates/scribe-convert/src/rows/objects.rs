@@ -13,7 +13,7 @@ use crate::input::without_mark;
 /// An event has no key that a wrong row could overwrite. So a row that only looks like a total is kept, with a note.
 #[non_exhaustive]
 pub struct CsvObjects<'a> {
-    table: Table<'a>,
+    pub(crate) table: Table<'a>,
     strays: Option<Strays>,
     notes: Vec<String>,
 }

@@ -4,10 +4,11 @@ use scribe_client::wire::RECEIPTS_MAX;
 
 use super::catalog::{FirstEvent, KnownPosition};
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{Commit, StreamEntry, Transaction};
+use super::ledger::{Commit, ConditionalPut, StreamEntry, Transaction};
 use super::listing::private_hash;
-use super::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Start};
+use super::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Span, Start};
 use super::reading::{Event, Progress};
+use super::row_keys::{KeyHash, KeyRecord};
 use super::source::Source;
 
 /// Bytes of a batch of several events. As JSON, it stays below nginx's default limit for a request body.
@@ -20,6 +21,7 @@ const FOREIGN_CHANGES_MAX: u32 = 2;
 pub(super) struct QueuedEvent {
     pub(super) event: Event,
     pub(super) content_type: &'static str,
+    pub(super) key: Option<KeyHash>,
 }
 
 /// The next version of a position.
@@ -86,27 +88,41 @@ impl Committer {
         update.position.writer.clone_from(&self.writer);
         let longest = entries.iter().map(|entry| entry.value.len()).max().unwrap_or(0);
         let bytes: usize = entries.iter().map(|entry| entry.value.len() + ENTRY_LENGTH).sum();
+        let keys = Vec::from_iter(events.iter().filter_map(|queued| queued.key));
+        source.keys.expect_room_for(keys.len())?;
+        let keys =
+            (!keys.is_empty()).then(|| KeyRecord::of_batch(&keys, Some(update.position.batch)));
         let Source { header, catalog, .. } = &*source;
         let transaction = Transaction {
             check: newest_other(source, Some(update.number)),
             gap: update.gap.as_ref().map(|gap| (header.gaps_key(), header.encode(gap))),
+            keys: keys.as_ref().map(|keys| put_of_keys(source, keys)),
             entries,
-            key: header.position_key(update.number),
-            value: header.encode(&update.position),
-            if_index: (update.number <= catalog.len()).then(|| catalog.get(update.number).index),
+            record: ConditionalPut {
+                key: header.position_key(update.number),
+                value: header.encode(&update.position),
+                if_index: (update.number <= catalog.len())
+                    .then(|| catalog.get(update.number).index),
+            },
         };
-        // Crash here: the events and their position are both in the ledger, or neither is.
+        let has_long_keys = transaction.keys.as_ref().is_some_and(|put| put.value.len() > longest);
+        // Crash here: the events, their keys and their position are all in the ledger, or none of them is.
         match source.ledger.commit(&transaction) {
             Ok(Commit::Appended(index)) => {
                 if let Some(last) = transaction.entries.last() {
                     let sent = (index - 1, private_hash(last.value));
                     source.catalog.last_sent.insert(update.number, sent);
                 }
+                if let Some(keys) = keys {
+                    source.keys.add(index - 1 - transaction.entries.len() as u64, &keys);
+                }
                 record(source, update, index);
                 return Ok(true);
             }
-            Ok(Commit::ValueTooLong(_)) if longest > 1 => self.refused_length = longest,
-            Ok(Commit::TooLarge(_)) if events.len() > 1 => {
+            Ok(Commit::ValueTooLong(_)) if longest > 1 && !has_long_keys => {
+                self.refused_length = longest
+            }
+            Ok(Commit::ValueTooLong(_) | Commit::TooLarge(_)) if events.len() > 1 => {
                 self.batch_length_max = self.batch_length_max.min(bytes) / 2
             }
             Ok(Commit::ValueTooLong(error) | Commit::TooLarge(error)) => {
@@ -165,21 +181,41 @@ impl Committer {
             source.catalog.all().map(|(_, known)| known.position.cursor.events).sum();
         let start = Start { skipped_files: source.catalog.len() as u64, skipped_events };
         let (key, value) = (source.header.start_key(), source.header.encode(&start));
-        let transaction = Transaction {
-            check: newest_other(source, None),
-            gap: None,
-            entries: Vec::new(),
-            key,
-            value,
-            if_index: None,
-        };
-        match source.ledger.commit(&transaction)? {
+        match commit_alone(source, ConditionalPut { key, value, if_index: None })? {
             Commit::Appended(_) => source.catalog.has_start = true,
             Commit::ValueTooLong(error) | Commit::TooLarge(error) => {
                 return Err(Error::Ledger(error));
             }
         }
         Ok(())
+    }
+
+    /// Stores the keys of rows that are not sent now: `--from-end` skips them, or they were sent without a key.
+    pub(super) fn commit_keys(
+        source: &mut Source<'_>,
+        mut rows: &[(KeyHash, Span)],
+    ) -> Result<(), Error> {
+        let mut length = RECEIPTS_MAX;
+        loop {
+            let (part, rest) = rows.split_at(length.min(rows.len()));
+            let mut keys = KeyRecord::of_known(part);
+            keys.partial = !rest.is_empty();
+            keys.keyless_rows = source.keys.keyless_rows.filter(|_| rest.is_empty());
+            // Crash here: the next run finds no record that is not partial, and stores all keys again.
+            match commit_alone(source, put_of_keys(source, &keys))? {
+                Commit::Appended(index) => {
+                    source.keys.add(index, &keys);
+                    rows = rest;
+                }
+                _ if part.len() > 1 => length = part.len() / 2,
+                Commit::ValueTooLong(error) | Commit::TooLarge(error) => {
+                    return Err(Error::Ledger(error));
+                }
+            }
+            if rows.is_empty() {
+                return Ok(());
+            }
+        }
     }
 
     /// Loads the positions again, and learns what became of the last transaction.
@@ -212,6 +248,16 @@ impl Committer {
     }
 }
 
+fn commit_alone(source: &Source<'_>, record: ConditionalPut) -> Result<Commit, Error> {
+    let check = newest_other(source, None);
+    source.ledger.commit(&Transaction { check, gap: None, keys: None, entries: Vec::new(), record })
+}
+
+fn put_of_keys(source: &Source<'_>, keys: &KeyRecord) -> ConditionalPut {
+    let Source { header, keys: known, .. } = source;
+    ConditionalPut { key: header.keys_key(), value: header.encode(keys), if_index: known.newest }
+}
+
 /// The key and index of the newest position. If that is unchanged, no restore has taken any position back.
 fn newest_other(source: &Source<'_>, written: Option<Number>) -> Option<(String, u64)> {
     let newest = source.catalog.newest().filter(|newest| Some(*newest) != written)?;
@@ -233,15 +279,12 @@ fn record(source: &mut Source<'_>, update: Update, index: u64) {
         }
         counts.gaps += u64::from(gap.as_ref().is_some_and(|gap| gap.kind != GapKind::SplitLine));
     }
-    if let Some(gap) = gap {
+    if let Some(gap) = gap.filter(|_| !source.is_dry_run) {
         source
             .status
             .say(format_args!("warning: gap: {gap}; {} records it", source.header.gaps_key()));
     }
     let first = first_hash.map_or(FirstEvent::NotAsked, FirstEvent::Hash);
-    let size_seen = position.stamp.size;
-    source.catalog.set(
-        number,
-        KnownPosition { index, position: position.committed_at(index), progress, first, size_seen },
-    );
+    let known = KnownPosition::new(index, position.committed_at(index));
+    source.catalog.set(number, KnownPosition { progress, first, ..known });
 }

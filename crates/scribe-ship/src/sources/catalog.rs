@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use scribe_client::wire::KEYS_GET_MAX;
 
 use super::error::Error;
-use super::ledger::{Commitment, EndEvent, Ends, Ledger};
+use super::ledger::{Commitment, EndEvent, Ends, History, Ledger, Order, Spans};
 use super::listing::{FileId, FileListing, ListedFile, private_hash};
-use super::position::{Header, Number, Position, Start, State};
+use super::position::{Batch, Header, Number, Position, Span, Start, State};
 use super::reading::Progress;
 
 /// A position, and what this process has learned about its file.
@@ -20,9 +20,23 @@ pub(super) struct KnownPosition {
     pub(super) first: FirstEvent,
     /// The greatest size that the file was seen with.
     pub(super) size_seen: u64,
+    /// Whether the last pass that listed the file found it unchanged and read to its end.
+    pub(super) is_idle: bool,
 }
 
 impl KnownPosition {
+    pub(super) fn new(index: u64, position: Position) -> KnownPosition {
+        let size_seen = position.stamp.size;
+        KnownPosition {
+            index,
+            position,
+            progress: None,
+            first: FirstEvent::NotAsked,
+            size_seen,
+            is_idle: false,
+        }
+    }
+
     /// The private hash of its first event, if this process has read that.
     pub(super) fn first_hash(&self) -> Option<u64> {
         match self.first {
@@ -104,15 +118,7 @@ impl Catalog {
         for ((index, position), number) in loaded.into_iter().zip(1..) {
             let unchanged =
                 earlier.next().filter(|known| known.index == index && known.position == position);
-            let size_seen = position.stamp.size;
-            let new = KnownPosition {
-                index,
-                position,
-                progress: None,
-                first: FirstEvent::NotAsked,
-                size_seen,
-            };
-            self.set(number, unchanged.unwrap_or(new));
+            self.set(number, unchanged.unwrap_or_else(|| KnownPosition::new(index, position)));
         }
         Ok(())
     }
@@ -209,6 +215,59 @@ impl Catalog {
     pub(super) fn of_path(&self, path: &str) -> Option<Number> {
         let number = *self.by_path.get(&private_hash(path))?;
         (self.get(number).position.file == path).then_some(number)
+    }
+
+    /// Whether rotation has begun this file: the newest log of its name still exists, as a file that precedes it.
+    pub(super) fn is_successor(&self, file: &ListedFile, listing: &FileListing) -> bool {
+        let files = self.by_path.values().map(|it| (ListedFile::of(&self.get(*it).position), *it));
+        let newest = files
+            .filter(|(old, _)| old.is_of_same_log(file))
+            .max_by(|one, other| (one.0.name_order(), one.1).cmp(&(other.0.name_order(), other.1)));
+        newest.is_some_and(|(recorded, number)| {
+            let precedes = |old: &ListedFile| {
+                old.id() == recorded.id() && old.name_order() < file.name_order()
+            };
+            self.has_its_file(number, listing) && listing.files.iter().any(precedes)
+        })
+    }
+
+    pub(super) fn spans<'a>(
+        &self,
+        ledger: &'a dyn Ledger,
+        header: &'a Header,
+        number: Number,
+    ) -> Spans<'a> {
+        let versions = 0..self.get(number).index + 1;
+        Spans::new(
+            header,
+            History::new(ledger, &header.position_key(number), versions, Order::OldestFirst),
+        )
+    }
+
+    /// The number, from 1, and the place of each wanted event among the first `events` of a position.
+    pub(super) fn places(
+        &self,
+        ledger: &dyn Ledger,
+        header: &Header,
+        number: Number,
+        events: u64,
+        is_wanted: impl Fn(u64) -> bool,
+    ) -> Result<Vec<(u64, Span)>, Error> {
+        let KnownPosition { index, position, .. } = self.get(number);
+        let (mut numbers, mut places) = (1..=events.min(position.cursor.events), Vec::new());
+        let mut add = |span: Span| {
+            let numbered = span.places().zip(&mut numbers).map(|(place, event)| (event, place));
+            places.extend(numbered.filter(|(event, _)| is_wanted(*event)));
+            !numbers.is_empty()
+        };
+        // A file that was sent in one transaction needs no request.
+        if position.batch == Batch::Events(position.cursor.events) {
+            add(position.spans(*index)[0]);
+        } else {
+            let mut spans = self.spans(ledger, header, number);
+            while spans.read()?.is_some_and(|(span, _)| add(span)) {}
+        }
+        Ok(places)
     }
 
     /// The positions whose first event this process has read, and found to have this hash.

@@ -1,21 +1,27 @@
 //! `--check`: whether each event of the files is in the ledger once. It sees only the entries of this source.
 
-use std::collections::HashSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use std::time::Duration;
 
+use scribe_client::wire::RECEIPTS_MAX;
 use serde::Serialize;
 
-use super::compare::Comparison;
+use super::catalog::KnownPosition;
+use super::compare::{Comparison, PENDING_LENGTH_MAX};
+use super::decision::{Action, Decision};
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{History, Order};
-use super::listing::{FileListing, shown};
-use super::position::{Gap, Number};
-use super::reading::is_document;
+use super::ledger::{History, Order, StoredEvent};
+use super::listing::{FileListing, private_hash, shown};
+use super::position::{Batch, Gap, Number, Position, Span, State};
+use super::reading::{Events, Progress, is_document};
+use super::row_keys::{KeyHash, KeylessRows, key_of};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
-use super::status::count_of;
+use super::status::{count_of, is_zero};
 use super::survey::{Depth, SurveyedFile};
+use super::walk::Overlap;
 
 /// A follower has sent each line that is older than this.
 const FOLLOWER_LAG: Duration = Duration::from_secs(3);
@@ -33,6 +39,14 @@ pub struct CheckReport {
     pub missing: u64,
     pub differing: u64,
     pub doubled: u64,
+    /// Row keys for which a file has another row than the ledger. Such a row is not sent, so this is not a fault.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub changed: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keyless_rows: Option<KeylessRows>,
+    /// Whether the files are exports without a row key, whose rows may also be stored from another export.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_guess: bool,
     /// Files that have only events of another one. These are not counted again.
     pub copies: u64,
     pub unfinished_lines: u64,
@@ -40,6 +54,14 @@ pub struct CheckReport {
     pub gaps: Vec<Gap>,
     /// One line for each file that is not in order.
     pub findings: Vec<String>,
+}
+
+/// The row keys of the files that are checked so far.
+#[derive(Default)]
+struct CheckedKeys {
+    /// The private hash of the first row with each key.
+    first_rows: BTreeMap<KeyHash, u64>,
+    changed: HashSet<KeyHash>,
 }
 
 impl CheckReport {
@@ -101,73 +123,190 @@ impl Source<'_> {
         }
         let mut unread = snapshots.iter().map(|snapshot| snapshot.file.stamp.size).sum();
         self.status.counts().bytes_to_read = unread;
-        let mut files = Vec::new();
+        if self.has_keyless_rows() {
+            self.find_earlier_keys(&listing)?;
+        }
+        let (mut files, mut keys) = (Vec::new(), CheckedKeys::default());
         for snapshot in snapshots {
             self.status.counts().unread_bytes = unread;
             let listed = snapshot.file.clone();
             unread -= listed.stamp.size;
-            match self.identify_whole(snapshot, &listing) {
-                Ok(found) => files.push(found),
+            let checked = self.survey(snapshot, Depth::Whole).and_then(|file| {
+                let identity = self.identify(&file, &listing)?;
+                if self.has_row_key() {
+                    return self.check_keys(&file, &listing, &mut keys, &mut report);
+                }
+                files.push((file, identity));
+                Ok(())
+            });
+            match checked {
+                Ok(()) => {}
                 Err(Error::File(problem)) => report.add_unchecked(&listed.path, &problem),
                 Err(error) => return Err(error),
             }
         }
+        self.check_events(files, &listing, &mut report)?;
+        report.changed = keys.changed.len() as u64;
+        report.keyless_rows = self.keys.keyless_rows;
+        report.is_guess = self.guesses_overlaps();
+        report.gaps = self.recorded_gaps()?;
+        Ok(report)
+    }
+
+    /// Counts the events of all files of a source that has no row key.
+    fn check_events(
+        &mut self,
+        mut files: Vec<(SurveyedFile, Identity)>,
+        listing: &FileListing,
+        report: &mut CheckReport,
+    ) -> Result<(), Error> {
+        if self.note_rotations(&files) {
+            for (file, identity) in &mut files {
+                if !matches!(identity, Identity::Known(_, found) if !found.is_shorter) {
+                    // The events of a file that cannot be identified count as missing.
+                    *identity = match self.identify(file, listing) {
+                        Err(Error::File(_)) => Identity::New(None),
+                        identity => identity?,
+                    };
+                }
+            }
+        }
         // The longest of several files with the same events is the original.
         files.sort_by_key(|(file, _)| std::cmp::Reverse(file.length()));
-        let own = |(_, identity): &(SurveyedFile, Identity)| match identity {
-            Identity::Known(number, _) => Some(*number),
-            Identity::New(_) => None,
-        };
+        let own = |(_, identity): &(SurveyedFile, Identity)| Some(identity.continuation()?.0);
         let (claimed, mut counted): (HashSet<Number>, _) =
             (files.iter().filter_map(own).collect(), HashSet::new());
         for (file, identity) in &files {
+            let (mut found, mut doubled) = (Comparison::default(), 0);
+            let mut own = None;
+            match *identity {
+                Identity::Known(number, compared) => {
+                    if !counted.insert(number) && file.length().1 <= compared.end.cursor().bytes {
+                        report.copies += 1;
+                        continue;
+                    }
+                    (found, doubled) = (compared, self.doubled(number, file)?);
+                    let is_own = self.catalog.of_file(&file.snapshot.file) == Some(number);
+                    own = (is_own && !compared.is_shorter)
+                        .then_some(Identity::Own(number, compared.end));
+                }
+                // With changed lines, the comparison place by place says which they are.
+                Identity::New(Some((number, compared))) if !claimed.contains(&number) => {
+                    found = compared
+                }
+                _ => {}
+            }
+            // A walk would fetch each receipt again, and find the same changed lines.
+            if found.has_lines_changed_in_place() && !is_document(&self.format) {
+                count_file(report, file, &found, 0, None);
+                continue;
+            }
+            let Decision { action, relation } =
+                self.decide(file, own.as_ref().unwrap_or(identity), listing)?;
             let mut first_missing = None;
-            let (found, doubled) = match identity {
-                Identity::Known(number, found)
-                    if !counted.insert(*number) && file.length().1 <= found.end.cursor().bytes =>
+            if let Some(relation) = relation.filter(|relation| !relation.is_sent_whole()) {
+                found = if matches!(identity, Identity::New(_)) {
+                    Comparison::default()
+                } else {
+                    found
+                };
+                first_missing = add_shared(&mut found, &relation.overlap, file.length().0);
+            }
+            let findings = report.findings.len();
+            count_file(report, file, &found, doubled.min(found.equal), first_missing);
+            if let Action::Hold(problem) = action {
+                report.unchecked_files += u64::from(report.findings.len() == findings);
+                report.findings.push(format!("{} {problem}", shown(&file.snapshot.file.path)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets each position follow its events to the file that rotation has made of them, as a run does before it identifies
+    /// the next file. Returns whether any position has moved.
+    fn note_rotations(&mut self, files: &[(SurveyedFile, Identity)]) -> bool {
+        let whole = files.iter().filter_map(|(file, identity)| match identity {
+            Identity::Known(number, found) if !found.is_shorter => {
+                Some((*number, &file.snapshot.file))
+            }
+            _ => None,
+        });
+        let unmoved =
+            whole.clone().filter(|(number, file)| self.catalog.of_file(file) == Some(*number));
+        let mut noted: HashSet<Number> = unmoved.map(|(number, _)| number).collect();
+        let unmoved = noted.len();
+        for (number, file) in whole.filter(|(number, _)| noted.insert(*number)) {
+            let KnownPosition { index, position, .. } = self.catalog.get(number);
+            let (file, stamp) = (file.name().into_owned(), file.stamp);
+            let position = Position { file, stamp, state: State::Closed, ..position.clone() };
+            self.catalog.set(number, KnownPosition::new(*index, position));
+        }
+        noted.len() > unmoved
+    }
+
+    /// Counts the row keys that no earlier file has, and compares their rows with the ledger's.
+    fn check_keys(
+        &self,
+        file: &SurveyedFile,
+        listing: &FileListing,
+        keys: &mut CheckedKeys,
+        report: &mut CheckReport,
+    ) -> Result<(), Error> {
+        if let Action::Hold(problem) = self.decide(file, &Identity::New(None), listing)?.action {
+            return Err(Error::File(problem));
+        }
+        let (mut pending, mut length) = (Vec::<(KeyHash, Vec<u8>, Span)>::new(), 0);
+        let (mut missing, mut first_missing) = (0, None);
+        let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
+        loop {
+            let event = events.read()?.filter(|event| !file.is_unfinished(event));
+            if event.is_none() || pending.len() == 2 * RECEIPTS_MAX || length >= PENDING_LENGTH_MAX
+            {
+                let places = Vec::from_iter(pending.iter().map(|(_, _, place)| *place));
+                for ((key, row, _), stored) in
+                    pending.drain(..).zip(StoredEvent::fetch(self.ledger, &places)?)
                 {
-                    report.copies += 1;
+                    *(if stored.is_erased() { &mut report.erased } else { &mut report.once }) += 1;
+                    keys.changed
+                        .extend((!stored.is_erased() && !stored.is_of(&row)).then_some(key));
+                }
+                length = 0;
+            }
+            let Some(event) = event else { break };
+            let key = key_of(&event.bytes, &self.format.row_key).ok_or(Error::FileChanged)?;
+            let (hash, place) = (private_hash(&event.bytes), self.keys.place_of(&key));
+            match keys.first_rows.entry(key) {
+                Entry::Vacant(first) => _ = first.insert(hash),
+                Entry::Occupied(first) => {
+                    keys.changed.extend((*first.get() != hash).then_some(key));
                     continue;
                 }
-                Identity::Known(number, found) => (*found, self.doubled(*number, file)?),
-                // A walk would fetch each receipt again, and find the same changed lines.
-                Identity::New(Some((number, found)))
-                    if found.has_lines_changed_in_place()
-                        && !is_document(&self.format)
-                        && !claimed.contains(number) =>
-                {
-                    (*found, 0)
+            }
+            report.events += 1;
+            match place {
+                Some(Span { batch: Batch::Skipped(_), .. }) => report.skipped += 1,
+                Some(place) => {
+                    length += event.bytes.len();
+                    pending.push((key, event.bytes, place));
                 }
-                Identity::New(similar) => {
-                    let similar_number = similar.map(|(number, _)| number);
-                    // With changed lines, the comparison place by place says which they are.
-                    let similar = similar.filter(|(number, _)| !claimed.contains(number));
-                    let related = match self.walker().relation(file, similar_number, &listing) {
-                        // A file that is held back is missing.
-                        Err(Error::File(_)) => None,
-                        related => related?,
-                    };
-                    match related {
-                        Some(relation) if !relation.is_sent_whole() => {
-                            let overlap = relation.overlap;
-                            let (equal, skipped) = (overlap.equal, overlap.skipped());
-                            // Such a file is held back, because those lines may be new.
-                            let erased = if overlap.may_renew_erased {
-                                0
-                            } else {
-                                overlap.uncompared - skipped
-                            };
-                            first_missing = Some(overlap.first_unknown());
-                            (Comparison { equal, erased, skipped, ..Comparison::default() }, 0)
-                        }
-                        _ => (similar.map(|(_, found)| found).unwrap_or_default(), 0),
-                    }
+                None => {
+                    missing += 1;
+                    first_missing.get_or_insert(event.after.cursor().events);
                 }
-            };
-            count_file(&mut report, file, &found, doubled.min(found.equal), first_missing);
+            }
         }
-        report.gaps = self.recorded_gaps()?;
-        Ok(report)
+        report.files += 1;
+        report.missing += missing;
+        report.unfinished_lines +=
+            u64::from(file.whole.as_ref().is_some_and(|it| it.has_unfinished_line));
+        report.findings.extend(first_missing.map(|row| {
+            let name = shown(&file.snapshot.file.path);
+            format!(
+                "{name}: the ledger is missing {}, the first in row {row}",
+                count_of(missing, "key")
+            )
+        }));
+        Ok(())
     }
 
     /// How many events of a file an earlier position has, too, from before its lines were changed.
@@ -181,17 +320,6 @@ impl Source<'_> {
         earlier.map_or(Ok(0), |earlier| Ok(self.walker().overlap(earlier, file, true)?.equal))
     }
 
-    fn identify_whole(
-        &mut self,
-        snapshot: Snapshot,
-        listing: &FileListing,
-    ) -> Result<(SurveyedFile, Identity), Error> {
-        let file = self.survey(snapshot, Depth::Whole)?;
-        let identity =
-            if file.length().0 == 0 { Identity::New(None) } else { self.identify(&file, listing)? };
-        Ok((file, identity))
-    }
-
     fn recorded_gaps(&self) -> Result<Vec<Gap>, Error> {
         let key = self.header.gaps_key();
         // Each gap is followed by a position.
@@ -203,6 +331,20 @@ impl Source<'_> {
         }
         Ok(gaps)
     }
+}
+
+/// Adds the events after `found` that were sent from other files. Returns the number of the first that was not.
+fn add_shared(found: &mut Comparison, shared: &Overlap, events: u64) -> Option<u64> {
+    let mut first_missing = None;
+    for event in found.end.cursor().events + 1..=events {
+        match shared.certain_place_of(event).map(|place| place.batch) {
+            None => first_missing = first_missing.or(Some(event)),
+            Some(Batch::Skipped(_)) => found.skipped += 1,
+            Some(_) if shared.is_uncompared(event) => found.erased += 1,
+            Some(_) => found.equal += 1,
+        }
+    }
+    first_missing
 }
 
 fn count_file(

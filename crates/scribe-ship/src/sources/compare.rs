@@ -20,8 +20,8 @@ pub(super) const SHARED_EVENTS_MAX: u64 = 100;
 /// A known log that has grown is compared in so many of its last events.
 const SAMPLE_EVENTS: u64 = 1_000;
 /// Most candidates differ at once, so the first request for receipts is small.
-const FIRST_RECEIPTS: usize = 32;
-const PENDING_LENGTH_MAX: usize = 8 * MIB;
+pub(super) const FIRST_RECEIPTS: usize = 32;
+pub(super) const PENDING_LENGTH_MAX: usize = 8 * MIB;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Comparison {
@@ -29,6 +29,8 @@ pub(super) struct Comparison {
     pub(super) erased: u64,
     /// The number of the last event in the place of an erased one, from 1.
     pub(super) last_erased: Option<u64>,
+    /// Whether the first event stands in the place of an erased one.
+    pub(super) begins_erased: bool,
     /// The position has no entries for them.
     pub(super) skipped: u64,
     pub(super) differing: u64,
@@ -209,6 +211,7 @@ impl Run<'_> {
             if is_equal && stored.is_erased() {
                 found.erased += 1;
                 found.last_erased = Some(event.number);
+                found.begins_erased |= event.number == 1;
             } else if is_equal {
                 found.equal += 1;
             } else if event.may_be_cut

@@ -7,21 +7,20 @@ use std::collections::HashSet;
 use std::path::Path;
 
 use scribe_client::wire::RECEIPTS_MAX;
-use scribe_events::input::InputFormat;
 
-use super::catalog::Catalog;
 use super::compare::SHARED_EVENTS_MAX;
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{Ends, History, Ledger, Order, StoredEvent};
+use super::ledger::StoredEvent;
 use super::listing::{FileListing, is_in_place, private_hash};
-use super::position::{Batch, Header, Number, Span, State};
+use super::position::{Batch, Number, Span, State};
+use super::probes::Walker;
 use super::reading::{Events, Progress, is_document};
 use super::status::count_of;
 use super::survey::SurveyedFile;
-use super::walk::{FileStart, Overlap, Walk};
+use super::walk::{FileStart, Overlap, TRIALS_MAX, Walk};
 
 /// A new file may overlap so many newest positions.
-pub(super) const RECENT_POSITIONS: usize = 8;
+const RECENT_POSITIONS: usize = 8;
 /// So many new columns at the end of a table are noticed.
 const NEW_COLUMNS_MAX: usize = 3;
 /// So many first events of a log are looked for in a file that may have lost the log's first line.
@@ -30,8 +29,9 @@ const EARLY_SAMPLES: usize = 8;
 const CLEANED_EVENTS_MIN: u64 = 10;
 /// At least so many newest positions are searched for an erased first event.
 const SEARCHED_POSITIONS_MIN: u64 = 64;
-/// So many events of an export are searched for two equal ones.
-const DISTINCT_SAMPLE: usize = 100_000;
+/// An export that has at least this many rows in common with an earlier one is never sent whole, unless it is a snapshot.
+const COMMON_ROWS_MIN: u64 = 10;
+pub(super) const ROW_KEY_HINT: &str = "add --row-key with the field that identifies a row, as in --row-key id; preview the result with --dry-run";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kinship {
@@ -45,6 +45,8 @@ pub(super) enum Kinship {
     ChangedAfterErasure,
     /// The two are exports with common rows, but also with changed rows, or with rows that are all alike. It is sent whole.
     Unclear,
+    /// The two are exports that overlap, but it cannot be determined which rows are new. The file is held back.
+    Unresolved,
 }
 
 /// What a new file has in common with an earlier one.
@@ -71,21 +73,40 @@ impl Relation {
         matches!(self.kinship, Kinship::Changed | Kinship::Unclear)
     }
 
+    /// Adds the lines that the file shares with another earlier file.
+    fn merge(&mut self, other: &Relation) {
+        if self.overlap.merge(&other.overlap) {
+            self.earlier.extend(&other.earlier);
+        }
+    }
+
     /// Whether the file is a log with erased events, less some lines, and has nothing else.
     pub(super) fn is_only_cleaned(&self) -> bool {
         self.kinship == Kinship::Edited && self.overlap.has_erased && !self.overlap.has_more
     }
 
     /// # Errors
-    /// Lines that are erased in the ledger might be sent, or a log that was cleaned of them might be sent twice.
-    pub(super) fn expect_no_erased_lines(&self, earlier_name: &str) -> Result<(), Error> {
+    /// Lines that are erased in the ledger might be sent, or the common lines might be sent twice.
+    pub(super) fn expect_sendable(&self, earlier_name: &str, is_export: bool) -> Result<(), Error> {
         let overlap = &self.overlap;
+        let hold = |rule: String, hint: &str| {
+            Err(Error::File(FileProblem::new(ProblemKind::Unfit, rule, hint)))
+        };
         if overlap.may_renew_erased || !self.is_shared() && overlap.uncompared > 0 {
-            return Err(erased_lines(earlier_name));
+            let log_hint = "remove the erased lines from it, and those that were sent; or go on after it, with a new --source and --from-end";
+            return hold(
+                format!(
+                    "it has events that were sent from {earlier_name}, and may have lines that are erased in the ledger"
+                ),
+                if is_export { ROW_KEY_HINT } else { log_hint },
+            );
+        }
+        if self.kinship == Kinship::Unresolved {
+            return hold(format!("it {}", self.in_words(earlier_name)), ROW_KEY_HINT);
         }
         if self.kinship == Kinship::ChangedAfterErasure {
             return Err(Error::File(FileProblem::new(
-                ProblemKind::Unfit,
+                ProblemKind::Derived,
                 format!("it {}", self.in_words(earlier_name)),
                 "remove the changed lines from it, or move it away; or go on after it, with a new --source and --from-end",
             )));
@@ -114,6 +135,9 @@ impl Relation {
             Kinship::Unclear => format!(
                 "has {common} in common with {earlier_name}, but also changed or repeated ones; it is sent whole"
             ),
+            Kinship::Unresolved => format!(
+                "overlaps {earlier_name} in at least {common}, but rows have changed or moved, so the new ones cannot be determined"
+            ),
         };
         match overlap.uncompared.saturating_sub(overlap.skipped()) {
             0 => words,
@@ -123,17 +147,6 @@ impl Relation {
             ),
         }
     }
-}
-
-/// The refusal of a file that would bring erased lines back.
-pub(super) fn erased_lines(earlier_name: &str) -> Error {
-    Error::File(FileProblem::new(
-        ProblemKind::Unfit,
-        format!(
-            "it has events that were sent from {earlier_name}, and may have lines that are erased in the ledger"
-        ),
-        "remove the erased lines from it, and those that were sent; or go on after it, with a new --source and --from-end",
-    ))
 }
 
 /// Whether it is more than two files share by chance, as a banner or a footer.
@@ -155,14 +168,6 @@ fn is_cleaned(overlap: &Overlap) -> bool {
     overlap.has_erased && overlap.equal > overlap.changed && is_same_log
 }
 
-/// Walks the entries of a source's positions.
-pub(super) struct Walker<'a> {
-    pub(super) ledger: &'a dyn Ledger,
-    pub(super) header: &'a Header,
-    pub(super) format: &'a InputFormat,
-    pub(super) catalog: &'a Catalog,
-}
-
 impl Walker<'_> {
     /// The position with which a new file shares events. `similar` has some of them at the same places.
     pub(super) fn relation(
@@ -175,14 +180,15 @@ impl Walker<'_> {
             let has_erased_lines = overlap.has_erased && !is_document(self.format);
             // Beside its original, it may be half written, and end with a changed line.
             let has_changed_end = overlap.parts() && self.catalog.has_its_file(number, listing);
-            let kinship = match overlap.changed {
+            let kinship = match overlap.changed + overlap.moved {
                 0 if has_erased_lines && has_changed_end => Kinship::ChangedAfterErasure,
                 0 => Kinship::Edited,
-                _ if self.as_window(file, &overlap)? == Some(Kinship::Overlapping) => {
-                    Kinship::Overlapping
-                }
-                _ if has_erased_lines => Kinship::ChangedAfterErasure,
-                _ => Kinship::Changed,
+                _ => match self.kinship(file, &overlap)? {
+                    Some(kinship @ (Kinship::Overlapping | Kinship::Unresolved)) => kinship,
+                    _ if overlap.changed == 0 => Kinship::Edited,
+                    _ if has_erased_lines => Kinship::ChangedAfterErasure,
+                    _ => Kinship::Changed,
+                },
             };
             return Ok(Some(Relation { kinship, earlier: vec![number], overlap }));
         }
@@ -194,129 +200,167 @@ impl Walker<'_> {
         for number in similar.into_iter().chain(same_name) {
             numbers.extend((!numbers.contains(&number)).then_some(number));
         }
-        self.overlaps(file, numbers)
+        self.windows(file, &numbers, (0, 0), None, listing)
     }
 
-    /// What a table that continues a position shares with the newer ones.
-    pub(super) fn later_overlaps(
+    /// What a file that continues the position `own` after `sent` events shares with the other positions.
+    pub(super) fn relation_of_growth(
         &self,
         file: &SurveyedFile,
-        own: Number,
+        (own, sent): (Number, u64),
+        listing: &FileListing,
     ) -> Result<Option<Relation>, Error> {
-        let newer = (own + 1..=self.catalog.len()).rev().take(RECENT_POSITIONS);
-        let newer = newer.filter(|_| is_document(self.format)).collect();
-        Ok(self.overlaps(file, newer)?.filter(Relation::is_shared))
-    }
-
-    fn overlaps(
-        &self,
-        file: &SurveyedFile,
-        numbers: Vec<Number>,
-    ) -> Result<Option<Relation>, Error> {
-        let ends = self.catalog.ends(self.ledger, &numbers)?;
-        let earlier = Vec::from_iter(numbers.into_iter().zip(&ends));
-        self.windows(
-            file,
-            &earlier,
-            |number| self.overlap(number, file, true),
-            |number| self.has_inner_row(number, file),
-        )
-    }
-
-    /// As [`Walker::relation`], with the files that a dry run would have sent before. Their numbers count from 0.
-    pub(super) fn relation_to_files(
-        &self,
-        file: &SurveyedFile,
-        unsent: &[(&SurveyedFile, &Ends)],
-    ) -> Result<Option<Relation>, Error> {
-        let overlap = |number: Number| {
-            let (earlier, mut walk) = (unsent[number].0, Walk::new(file, self.format, true)?);
-            let mut events = Events::open(&earlier.snapshot, self.format, Progress::default())?;
-            while let Some(event) = events.read()?.filter(|event| !earlier.is_unfinished(event)) {
-                walk.offer(&StoredEvent::unsent(event.after.cursor().events, &event.bytes))?;
+        // The position names them, so a run that has ended among the common events can go on.
+        let named = &self.catalog.get(own).position.shares_with;
+        let mut shared = None::<Relation>;
+        for number in named.iter().filter(|number| (1..=self.catalog.len()).contains(*number)) {
+            let overlap = self.overlap(*number, file, true)?;
+            let is_unresolved = overlap.moved > 0 && overlap.is_partial;
+            let kinship = if is_unresolved { Kinship::Unresolved } else { Kinship::Overlapping };
+            let relation = Relation { kinship, earlier: vec![*number], overlap };
+            match &mut shared {
+                _ if is_unresolved => return Ok(Some(relation)),
+                Some(known) => known.merge(&relation),
+                None => shared = Some(relation),
             }
-            walk.finish()
+        }
+        // A log whose rows repeat would otherwise be compared with the older ones whenever it grows.
+        let is_candidate = |number: &Number| {
+            is_document(self.format)
+                && *number != own
+                && !named.contains(number)
+                && (*number > own || !file.has_equal_events())
         };
-        self.windows(
-            file,
-            &Vec::from_iter(unsent.iter().map(|(_, ends)| *ends).enumerate()),
-            overlap,
-            |number| Ok(unsent[number].0.length().0 > file.length().0),
-        )
+        let numbers =
+            (1..=self.catalog.len()).rev().take(RECENT_POSITIONS + 1).filter(is_candidate);
+        let related = self.windows(file, &Vec::from_iter(numbers), (own, sent), shared, listing)?;
+        Ok(related.filter(|relation| !relation.is_sent_whole()))
     }
 
-    /// What this file shares with the earlier ones that it overlaps. Only one with an end among its unknown lines is walked, or
-    /// one that `may_contain` it.
+    /// What a file shares with the earlier ones that it overlaps, beyond `shared`.
+    ///
+    /// An earlier file is walked only if one of its ends or probes is among the file's unknown lines, or if an erasure has
+    /// taken one of its ends. The first `sent` lines were already compared with the positions before `own`.
     fn windows(
         &self,
         file: &SurveyedFile,
-        earlier: &[(Number, &Ends)],
-        overlap_with: impl Fn(Number) -> Result<Overlap, Error>,
-        may_contain: impl Fn(Number) -> Result<bool, Error>,
+        numbers: &[Number],
+        (own, sent): (Number, u64),
+        mut shared: Option<Relation>,
+        listing: &FileListing,
     ) -> Result<Option<Relation>, Error> {
+        if numbers.is_empty() {
+            return Ok(shared);
+        }
+        let is_export = is_document(self.format);
+        let compared = |number: Number| if number < own { sent } else { 0 };
+        let ends = self.catalog.ends(self.ledger, numbers)?;
+        let probes = self.probes(if is_export { numbers } else { &[] })?;
+        let matchers = Vec::from_iter(probes.iter().zip(numbers).map(|(probes, number)| {
+            probes.matcher(
+                file.length().0.saturating_sub(compared(*number)),
+                TRIALS_MAX / numbers.len() as u64,
+            )
+        }));
         let mut widened_line = None;
-        let mut lines_of_ends = vec![[None; 2]; earlier.len()];
+        // For each earlier file, the lines that equal its first event, its last event, and any of its probes.
+        let mut hits = vec![[None; 3]; numbers.len()];
         let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
-        while !earlier.is_empty()
-            && let Some(event) = events.read()?
-        {
-            for row in self.narrower_rows(&event.bytes) {
+        while let Some(event) = events.read()? {
+            let line = event.after.cursor().events;
+            for row in self.narrower_rows(&event.bytes).into_iter().filter(|_| line > sent) {
                 let hash = private_hash(&row);
-                let mut all_ends =
-                    earlier.iter().flat_map(|(_, ends)| ends.first.iter().chain(&ends.last));
+                let mut all_ends = ends.iter().flat_map(|ends| ends.first.iter().chain(&ends.last));
                 if all_ends.any(|end| end.is_of(&row, hash)) {
-                    widened_line = Some(event.after.cursor().events);
+                    widened_line = Some(line);
                 }
             }
             let hash = private_hash(&event.bytes);
-            for ((_, ends), lines) in earlier.iter().zip(&mut lines_of_ends) {
-                for (end, line) in [&ends.first, &ends.last].into_iter().zip(lines) {
+            for place in (0..numbers.len()).filter(|place| line > compared(numbers[*place])) {
+                let [first, last, probe] = &mut hits[place];
+                for (end, hit) in [(&ends[place].first, first), (&ends[place].last, last)] {
                     if end.as_ref().is_some_and(|end| end.is_of(&event.bytes, hash)) {
-                        line.get_or_insert(event.after.cursor().events);
+                        hit.get_or_insert(line);
                     }
+                }
+                if probe.is_none() && matchers.get(place).is_some_and(|it| it(&event.bytes, hash)) {
+                    *probe = Some(line);
                 }
             }
         }
-        let (mut shared, mut unclear) = (None::<Relation>, None);
+        let (mut unclear, mut unresolved) = (None, Vec::new());
         let is_new = |shared: &Option<Relation>, line: u64| {
             shared.as_ref().is_none_or(|known| known.overlap.place_of(line).is_none())
         };
-        for ((number, ends), [first, last]) in earlier.iter().zip(lines_of_ends) {
+        for ((number, ends), [first, last, probe]) in numbers.iter().zip(&ends).zip(hits) {
             // Logs often begin alike.
-            let first = first.filter(|line| *line > 1 || is_document(self.format));
-            let may_be_inside = is_document(self.format)
-                && shared.is_none()
-                && (ends.first.is_none()
-                    || ends.last.is_none()
-                    || self.format.csv.is_some()
-                        && first.or(last).is_none()
-                        && may_contain(*number)?);
+            let first = first.filter(|line| *line > 1 || is_export);
+            let has_erased_end = (ends.first.is_none() || ends.last.is_none()) && *number > own;
+            // A row of a snapshot can return to an earlier value, so probes count only until the newest relative is found.
+            let has_probe = probe.is_some() && unclear.is_none() && unresolved.is_empty();
+            let may_be_inside = is_export && shared.is_none() && (has_erased_end || has_probe);
             if !may_be_inside && !first.into_iter().chain(last).any(|line| is_new(&shared, line)) {
                 continue;
             }
-            let overlap = overlap_with(*number)?;
-            match (self.as_window(file, &overlap)?, &mut shared) {
-                (None, _) => {}
-                (Some(Kinship::Overlapping), Some(known)) => {
-                    known.earlier.extend(known.overlap.merge(&overlap).then_some(*number));
-                }
-                (Some(kinship), _) => {
-                    let found =
-                        if kinship == Kinship::Overlapping { &mut shared } else { &mut unclear };
-                    found.get_or_insert(Relation { kinship, earlier: vec![*number], overlap });
-                }
+            let overlap = self.overlap(*number, file, true)?;
+            if overlap.start == FileStart::Level && self.is_new_log(file, &overlap, listing) {
+                continue;
+            }
+            let Some(kinship) = self.kinship(file, &overlap)? else { continue };
+            let relation = Relation { kinship, earlier: vec![*number], overlap };
+            match (kinship, &mut shared) {
+                (Kinship::Overlapping, Some(known)) => known.merge(&relation),
+                (Kinship::Overlapping, None) => shared = Some(relation),
+                (Kinship::Unresolved, _) => unresolved.push(relation),
+                _ => unclear = unclear.or(Some(relation)),
             }
         }
         if let Some(line) = widened_line.filter(|line| is_new(&shared, *line)) {
             return Err(Error::File(FileProblem::new(
                 ProblemKind::Unfit,
                 format!(
-                    "a row is sent once, found that its row {line} was sent with fewer columns"
+                    "its row {line} was sent with fewer columns, so the new rows cannot be determined"
                 ),
-                "leave the new columns out, or begin the export after the rows that were sent",
+                ROW_KEY_HINT,
             )));
         }
-        Ok(shared.or(unclear))
+        let would_double = |Relation { overlap, .. }: &Relation| {
+            (sent + 1..=overlap.end())
+                .any(|line| overlap.place_of(line).is_some() && is_new(&shared, line))
+        };
+        // A snapshot is sent whole, whatever it has in common with older exports.
+        let is_snapshot = |relation: &Relation| relation.overlap.is_aligned && shared.is_none();
+        let unresolved = unresolved
+            .into_iter()
+            .find(would_double)
+            .filter(|_| !unclear.as_ref().is_some_and(is_snapshot));
+        Ok(unresolved.or(shared).or(unclear))
+    }
+
+    /// As [`Walker::as_window`], but an export whose rows are all different is matched exactly or held back.
+    fn kinship(&self, file: &SurveyedFile, overlap: &Overlap) -> Result<Option<Kinship>, Error> {
+        let kinship = self.as_window(file, overlap)?;
+        let is_window = kinship == Some(Kinship::Overlapping);
+        // A snapshot of a table is a record of its own, and a few common rows may be a coincidence.
+        let may_be_sent_whole = overlap.is_aligned || overlap.equal < COMMON_ROWS_MIN;
+        Ok(match overlap.moved {
+            _ if !is_document(self.format) || file.has_equal_events() => kinship,
+            _ if !is_window && may_be_sent_whole => kinship,
+            0 if is_window => kinship,
+            1.. if !overlap.is_partial => Some(Kinship::Overlapping),
+            _ => Some(Kinship::Unresolved),
+        })
+    }
+
+    /// Whether rotation has begun this log, so that it shares lines with an earlier one only as errors share a stack trace.
+    fn is_new_log(&self, file: &SurveyedFile, overlap: &Overlap, listing: &FileListing) -> bool {
+        let has_all_events = overlap.removed + overlap.removed_after == 0;
+        // A line in the place of an erased event proves nothing.
+        let may_be_edited =
+            !overlap.is_uncompared(1) && (overlap.place_of(1).is_some() || has_all_events);
+        !is_document(self.format)
+            && !may_be_edited
+            && self.catalog.is_successor(&file.snapshot.file, listing)
     }
 
     /// A row of CSV as it was before its table got further columns.
@@ -330,14 +374,13 @@ impl Walker<'_> {
     /// Whether the two go on together from the beginning of one to the end of one.
     fn as_window(&self, file: &SurveyedFile, overlap: &Overlap) -> Result<Option<Kinship>, Error> {
         let (is_table, is_level) = (is_document(self.format), overlap.start == FileStart::Level);
-        let late_rows = overlap.changed - overlap.spans.first().map_or(0, |(before, _)| *before);
         // A short table has few rows in common even with its own next export. Taken for a new one, it would bring erased rows back.
         let may_have_erased_rows = (overlap.uncompared > 0 || overlap.may_renew_erased)
             && overlap.equal >= overlap.changed.max(1);
         let unclear_if = |is_related: bool| (is_table && is_related).then_some(Kinship::Unclear);
         // Two files that begin alike and then differ are two records, each of which is kept whole.
         let differences = if is_table { overlap.replaced } else { overlap.changed };
-        if is_level && differences > 0 || overlap.parts() || overlap.equal <= late_rows {
+        if is_level && differences > 0 || overlap.parts() || overlap.equal <= overlap.late {
             if !is_table && overlap.changed > 0 && is_cleaned(overlap) {
                 return Ok(Some(Kinship::ChangedAfterErasure));
             }
@@ -348,18 +391,20 @@ impl Walker<'_> {
             return Ok(unclear_if(may_have_erased_rows));
         }
         // Equal bytes are the same event only where events differ, as rows with an id or a time do.
-        let (mut all, mut common, mut has_equal_events) = (HashSet::new(), HashSet::new(), false);
+        if is_table && !file.has_equal_events() {
+            return Ok(Some(Kinship::Overlapping));
+        }
+        let mut common = HashSet::new();
         let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
         while let Some(event) = events.read()? {
-            let hash = private_hash(&event.bytes);
-            has_equal_events |= all.len() < DISTINCT_SAMPLE && !all.insert(hash);
-            common.extend(overlap.place_of(event.after.cursor().events).map(|_| hash));
+            common.extend(
+                overlap.place_of(event.after.cursor().events).map(|_| private_hash(&event.bytes)),
+            );
             if common.len() as u64 > SHARED_EVENTS_MAX {
                 return Ok(Some(Kinship::Overlapping));
             }
         }
-        let kinship = if has_equal_events { Kinship::Unclear } else { Kinship::Overlapping };
-        Ok(is_table.then_some(kinship))
+        Ok(unclear_if(true))
     }
 
     /// The position of which this new file is a later form: its own file is gone, or this one is its cleaned form.
@@ -397,7 +442,7 @@ impl Walker<'_> {
         candidates.dedup();
         for number in candidates {
             let overlap = self.overlap(number, file, with_last_event == Some(number))?;
-            if is_telling(&overlap) {
+            if is_telling(&overlap) && !self.is_new_log(file, &overlap, listing) {
                 return Ok(Some((number, overlap)));
             }
         }
@@ -419,7 +464,7 @@ impl Walker<'_> {
         for number in similar.into_iter().chain(self.with_erased_start(file, listing)?) {
             if Some(number) == similar || self.has_early_event(number, file)? {
                 let overlap = self.overlap(number, file, false)?;
-                if is_cleaned(&overlap) {
+                if is_cleaned(&overlap) && !self.is_new_log(file, &overlap, listing) {
                     return Ok(Some((number, overlap)));
                 }
             }
@@ -453,11 +498,16 @@ impl Walker<'_> {
 
     /// Whether the file's first lines have one of a position's first events that are not erased.
     fn has_early_event(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
-        let places = self.places_of(number, 1, RECEIPTS_MAX)?;
-        let mut samples = StoredEvent::fetch(self.ledger, &places)?;
-        samples.retain(|sample| !sample.is_erased());
+        let mut samples = self.sample(&[number], RECEIPTS_MAX as u64, |_| true)?.remove(0);
         samples.truncate(EARLY_SAMPLES);
-        self.has_any_of(&samples, file, RECEIPTS_MAX as u64)
+        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
+        for _ in 0..RECEIPTS_MAX {
+            let Some(event) = events.read()? else { break };
+            if samples.iter().any(|(_, sample)| sample.is_of(&event.bytes)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// `same_name` if its last event is any line of the file, or else a neighbour whose last event is the file's last.
@@ -496,96 +546,32 @@ impl Walker<'_> {
         is_thorough: bool,
     ) -> Result<Overlap, Error> {
         let mut walk = Walk::new(file, self.format, is_thorough)?;
-        let (key, versions) =
-            (self.header.position_key(number), 0..self.catalog.get(number).index + 1);
-        let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
+        let mut spans = self.catalog.spans(self.ledger, self.header, number);
         let mut places = Vec::new();
-        while let Some(version) = history.read()? {
-            let position =
-                self.header.decode_position(&key, version.index, version.value.as_deref())?;
-            for span in position.spans(version.index) {
-                if let Batch::Skipped(_) = span.batch {
+        while let Some((span, _)) = spans.read()? {
+            if let Batch::Skipped(_) = span.batch {
+                self.offer_all(&mut walk, &mut places)?;
+                walk.offer_erased(span);
+                continue;
+            }
+            for place in span.places() {
+                places.push(place);
+                if places.len() >= RECEIPTS_MAX {
                     self.offer_all(&mut walk, &mut places)?;
-                    walk.offer_erased(span);
-                    continue;
                 }
-                for place in span.places() {
-                    places.push(place);
-                    if places.len() >= RECEIPTS_MAX {
-                        self.offer_all(&mut walk, &mut places)?;
-                    }
-                    if walk.is_hopeless() {
-                        return walk.finish();
-                    }
+                if walk.is_hopeless() {
+                    return walk.finish(self.ledger);
                 }
             }
         }
         self.offer_all(&mut walk, &mut places)?;
-        let mut overlap = walk.finish()?;
+        let mut overlap = walk.finish(self.ledger)?;
         // An export that has its newest row first may have lost the erased one, and got another.
         if is_document(self.format) && overlap.begins_uncompared() {
             overlap.may_renew_erased |=
                 file.first_length != self.catalog.get(number).position.first_length;
         }
         Ok(overlap)
-    }
-
-    /// Whether a table has a row from the middle of a longer position. It looks for rows that lie a third of its length apart.
-    fn has_inner_row(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
-        let (stored_rows, rows) =
-            (self.catalog.get(number).position.cursor.events, file.length().0);
-        if stored_rows <= rows {
-            return Ok(false);
-        }
-        let step = (rows / 3).max(stored_rows.div_ceil(RECEIPTS_MAX as u64));
-        let mut samples =
-            StoredEvent::fetch(self.ledger, &self.places_of(number, step, usize::MAX)?)?;
-        samples.retain(|sample| !sample.is_erased());
-        self.has_any_of(&samples, file, u64::MAX)
-    }
-
-    /// The entries of a position's events that lie `step` apart, from the first on.
-    fn places_of(&self, number: Number, step: u64, most: usize) -> Result<Vec<Span>, Error> {
-        let (key, versions) =
-            (self.header.position_key(number), 0..self.catalog.get(number).index + 1);
-        let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
-        let mut numbers = 0_u64..;
-        let mut places = Vec::new();
-        while places.len() < most
-            && let Some(version) = history.read()?
-        {
-            let position =
-                self.header.decode_position(&key, version.index, version.value.as_deref())?;
-            let sent = position
-                .spans(version.index)
-                .into_iter()
-                .filter(|span| !matches!(span.batch, Batch::Skipped(_)));
-            places.extend(
-                sent.flat_map(Span::places)
-                    .zip(&mut numbers)
-                    .filter(|(_, number)| number % step == 0)
-                    .map(|(place, _)| place),
-            );
-        }
-        places.truncate(most);
-        Ok(places)
-    }
-
-    /// Whether one of the samples is among the file's first `lines` events.
-    fn has_any_of(
-        &self,
-        samples: &[StoredEvent],
-        file: &SurveyedFile,
-        lines: u64,
-    ) -> Result<bool, Error> {
-        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
-        while let Some(event) = events.read()?.filter(|event| event.after.cursor().events <= lines)
-        {
-            if samples.iter().any(|sample| sample.is_of(&event.bytes)) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     fn offer_all(&self, walk: &mut Walk<'_>, places: &mut Vec<Span>) -> Result<(), Error> {

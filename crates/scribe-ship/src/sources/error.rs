@@ -46,6 +46,8 @@ pub enum ProblemKind {
     Unfit,
     /// As `Unfit`, but other flags would read it.
     OtherSplitting,
+    /// As `Unfit`, but it may be made from a file that was sent. The hint is to move it away, so that is not a gap.
+    Derived,
 }
 
 impl FileProblem {

@@ -4,6 +4,7 @@ use std::io::{BufReader, Cursor};
 
 use super::lines::{EventEnd, Lines};
 use super::position::{Gap, Header, Start};
+use super::row_keys::{KnownKeys, key_of};
 
 /// The bytes as each record, and as a log that is read again from the end of each of its lines.
 pub fn source_input(data: &[u8]) {
@@ -11,7 +12,11 @@ pub fn source_input(data: &[u8]) {
         name: "web1".to_owned(),
         stream: "audit/app".to_owned(),
         splitting: "--lines".to_owned(),
+        row_key: vec!["id".to_owned()],
     };
+    let _ = key_of(data, &header.row_key);
+    let _ =
+        header.decode("keys", Some(data)).map(|record| KnownKeys::default().add(2_000, &record));
     let _ = header.decode::<Gap>("gaps", Some(data)).map(|gap| gap.to_string());
     let _ = header.decode::<Start>("start", Some(data));
     if let Ok(position) = header.decode_position("1", 2_000, Some(data)) {

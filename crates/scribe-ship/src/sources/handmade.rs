@@ -10,7 +10,7 @@ use scribe_events::compressed_files::ENDINGS;
 
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{History, Order};
-use super::listing::{FileId, FileListing, is_in_place, shown};
+use super::listing::{FileId, FileListing, is_in_place};
 use super::position::{Number, State};
 use super::reading::is_document;
 use super::source::Source;
@@ -84,9 +84,9 @@ impl Source<'_> {
 
     /// The refusal of a file for which [`Source::log_of_handmade`] has found this position.
     pub(super) fn handmade_from(&self, number: Number) -> Error {
-        let log = shown(self.catalog.get(number).position.file.as_ref());
+        let log = self.name_of(number);
         Error::File(FileProblem::new(
-            ProblemKind::Unfit,
+            ProblemKind::Derived,
             format!(
                 "it is named after {log}, but no rotation has made it, so it may have lines that were sent or erased"
             ),

@@ -5,7 +5,8 @@ use std::ops::Range;
 use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 
 use super::error::Error;
-use super::position::{Batch, Span};
+use super::listing::private_hash;
+use super::position::{Batch, Header, Span};
 
 /// One version of a key below `sources/`.
 #[derive(Debug, Clone)]
@@ -23,26 +24,29 @@ pub enum Order {
 
 /// Tells whether an entry has a given value, without the right to read it.
 #[derive(Debug, Clone)]
-pub struct Commitment {
-    pub(super) opening: Opening,
-    pub(super) hash: Hash,
+pub enum Commitment {
+    Stored {
+        opening: Opening,
+        hash: Hash,
+    },
+    /// The private hash of a value that a dry run has appended in memory.
+    Unsent(u64),
 }
 
 impl Commitment {
     /// `None` if the entry is erased.
     pub fn of(receipt: Receipt) -> Option<Commitment> {
         let hash = Leaf::parse(&receipt.leaf).ok()?.commitment;
-        Some(Commitment { opening: receipt.opening?, hash })
-    }
-
-    /// Of a value that is in no ledger.
-    fn unsalted(value: &[u8]) -> Commitment {
-        let opening = Opening { salt: Default::default(), metadata: Vec::new() };
-        Commitment { hash: commitment(&opening.salt, &opening.metadata, value), opening }
+        Some(Commitment::Stored { opening: receipt.opening?, hash })
     }
 
     pub fn is_of(&self, value: &[u8]) -> bool {
-        commitment(&self.opening.salt, &self.opening.metadata, value) == self.hash
+        match self {
+            Commitment::Stored { opening, hash } => {
+                commitment(&opening.salt, &opening.metadata, value) == *hash
+            }
+            Commitment::Unsent(hash) => private_hash(value) == *hash,
+        }
     }
 }
 
@@ -96,12 +100,6 @@ impl StoredEvent {
         Ok(places.iter().map(stored).collect())
     }
 
-    /// An event that a dry run takes as stored.
-    pub(super) fn unsent(index: u64, bytes: &[u8]) -> StoredEvent {
-        let place = Span { index, batch: Batch::Events(1) };
-        StoredEvent { place, commitments: vec![Some(Commitment::unsalted(bytes))] }
-    }
-
     pub(super) fn is_erased(&self) -> bool {
         self.commitments.iter().all(Option::is_none)
     }
@@ -133,7 +131,14 @@ pub struct Transaction<'a> {
     pub(super) check: Option<(String, u64)>,
     /// Key and value.
     pub(super) gap: Option<(String, Vec<u8>)>,
+    /// The hashes of the entries' row keys.
+    pub(super) keys: Option<ConditionalPut>,
     pub(super) entries: Vec<StreamEntry<'a>>,
+    /// A position, or another record of the source.
+    pub(super) record: ConditionalPut,
+}
+
+pub(super) struct ConditionalPut {
     pub(super) key: String,
     pub(super) value: Vec<u8>,
     /// The index of the key's newest version; `None` if it must have none.
@@ -157,6 +162,7 @@ pub trait Ledger {
     fn latest(&self, keys: &[String]) -> Result<Vec<Option<Version>>, Error>;
 
     /// The first versions of a key among these indexes, at most `limit`. None only if there is none.
+    /// If the indexes end inside a transaction, none of its entries is returned.
     fn history(
         &self,
         key: &str,
@@ -213,5 +219,32 @@ impl<'a> History<'a> {
             self.page = page.into_iter();
         }
         Ok(self.page.next())
+    }
+}
+
+/// Where the events of one position are, in the order of its file.
+pub(super) struct Spans<'a> {
+    header: &'a Header,
+    history: History<'a>,
+    /// The remaining spans of the version that was read last, and whether they were sent from another file.
+    version: (std::vec::IntoIter<Span>, bool),
+}
+
+impl<'a> Spans<'a> {
+    pub(super) fn new(header: &'a Header, history: History<'a>) -> Spans<'a> {
+        Spans { header, history, version: Default::default() }
+    }
+
+    /// The next span, and whether this position has sent or skipped its events itself.
+    pub(super) fn read(&mut self) -> Result<Option<(Span, bool)>, Error> {
+        while self.version.0.len() == 0
+            && let Some(Version { index, value }) = self.history.read()?
+        {
+            let position =
+                self.header.decode_position(&self.history.key, index, value.as_deref())?;
+            self.version =
+                (position.spans(index).into_iter(), matches!(position.batch, Batch::Known(_)));
+        }
+        Ok(self.version.0.next().map(|span| (span, !self.version.1)))
     }
 }

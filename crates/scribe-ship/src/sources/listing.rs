@@ -78,6 +78,10 @@ pub(super) struct ListedFile {
 }
 
 impl ListedFile {
+    pub(super) fn of(position: &Position) -> ListedFile {
+        ListedFile { path: PathBuf::from(&position.file), stamp: position.stamp }
+    }
+
     fn at(path: PathBuf) -> io::Result<ListedFile> {
         Ok(ListedFile { stamp: Stamp::of(&path.metadata()?), path })
     }
@@ -104,8 +108,18 @@ impl ListedFile {
         ends.take_while(|end| *end > folder + 1).map(|end| name[..end].to_owned()).collect()
     }
 
+    /// Whether two files of one folder have the same name, apart from the numbers, dates and endings of rotation.
+    pub(super) fn is_of_same_log(&self, other: &ListedFile) -> bool {
+        fn words(file: &ListedFile) -> impl Iterator<Item = &[u8]> {
+            let name = without_ending(file.path.file_name().unwrap_or_default().as_bytes());
+            name.split(|byte| byte.is_ascii_digit() || byte.is_ascii_punctuation())
+                .filter(|word| word.len() > 1)
+        }
+        self.path.parent() == other.path.parent() && words(self).eq(words(other))
+    }
+
     /// The name of the log, and then oldest first by the usual names of rotation: `log.2`, `log.1`, `log`.
-    fn name_order(&self) -> (&[u8], Reverse<Option<u32>>, &[u8]) {
+    pub(super) fn name_order(&self) -> (&[u8], Reverse<Option<u32>>, &[u8]) {
         let path = self.path.as_os_str().as_bytes();
         let unpacked = without_ending(path);
         let digits = unpacked.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();

@@ -7,13 +7,18 @@
 //! The hard part is to tell which position a file belongs to, because rotation changes names, inodes and bytes. No
 //! hash of a file is stored: it would confirm a guess after an erasure. The events' own receipts tell.
 //!
+//! An export is a set of rows, which may come in any order. With a row key, the source stores a hash of each key, and
+//! none of that matching is needed.
+//!
 //! ```text
 //! sender.rs     one pass over the files: in which order, and which gaps; verdicts.rs has the files that it leaves alone
 //! transfer.rs   sends one file; batches.rs makes its transactions
 //! check.rs      --check
-//! preview.rs    --dry-run
-//! source.rs     what these three share: which position a file belongs to; compare.rs compares it with one
-//! edits.rs      which events a new file shares with an earlier one; walk.rs looks for them
+//! preview.rs    --dry-run: the sender on the ledger of rehearsal.rs
+//! decision.rs   what these three ask: whether a file is sent, is a copy, waits or is held back
+//! row_keys.rs   --row-key; adoption.rs gives a key to a source that has sent rows without one
+//! source.rs     which position a file belongs to; compare.rs compares it with one
+//! edits.rs      which events a new file shares with an earlier one; probes.rs and walk.rs look for them
 //! handmade.rs   files that are named after a log, but that no rotation has made
 //! catalog.rs    the positions in memory; other_sources.rs asks those of other sources
 //! survey.rs     a file's length and faults, before it is sent
@@ -25,10 +30,12 @@
 //!
 //! All of it blocks, and runs on a thread of its own.
 
+mod adoption;
 mod batches;
 mod catalog;
 pub mod check;
 mod compare;
+mod decision;
 mod edits;
 pub mod error;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -40,8 +47,11 @@ mod listing;
 mod other_sources;
 pub mod position;
 pub mod preview;
+mod probes;
 mod reading;
+mod rehearsal;
 pub mod remote;
+pub mod row_keys;
 pub mod sender;
 mod snapshot;
 pub mod source;

@@ -55,6 +55,10 @@ impl Source<'_> {
             let own = catalog.of_file(listed).map(|number| (number, 0));
             let copy = || catalog.of_same_name(listed).map(|number| (number, SHARED_EVENTS_MAX));
             let Some((number, by_chance)) = own.or_else(copy) else { continue };
+            // The positions of a source with a row key do not name the entries of their rows.
+            if by_chance == 0 && self.has_row_key() {
+                return Ok(Some(shown(&listed.path)));
+            }
             let compare = || {
                 let file = &self.survey(Snapshot::take(listed)?, Depth::Known)?;
                 let (ledger, format, known) = (self.ledger, &self.format, catalog.get(number));

@@ -5,12 +5,14 @@ use std::ops::Range;
 
 use scribe_client::internal::names;
 use scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
+use scribe_convert::shell_word;
 use serde::{Deserialize, Serialize};
 
 use super::error::Error;
 
 pub const PREFIX: &str = names::SOURCES;
-const VERSION: u32 = 1;
+/// The newest version of the records. Only a source with a row key writes it, so that older programs reject that source.
+const VERSION: u32 = 2;
 const NAME_LENGTH_MAX: usize = 64;
 /// Entries of events in one transaction. A check, a gap and the position take the rest.
 pub(super) const ENTRIES_MAX: usize = TRANSACTION_OPERATIONS_MAX - 3;
@@ -26,6 +28,8 @@ pub struct Header {
     pub stream: String,
     /// The flags that decide which events a file has.
     pub splitting: String,
+    /// The fields of `--row-key`, sorted by name.
+    pub(super) row_key: Vec<String>,
 }
 
 /// What the file system says about a file. While it stays the same, the file is not read again.
@@ -153,8 +157,15 @@ impl Span {
         true
     }
 
+    /// Adds this span to a list, as part of the list's last span if it directly follows that one.
+    pub(super) fn append_to(self, spans: &mut Vec<Span>) {
+        if !spans.last_mut().is_some_and(|last| last.extend(self)) {
+            spans.push(self);
+        }
+    }
+
     /// Whether its numbers make sense in a position at this index.
-    fn fits_before(self, index: u64) -> bool {
+    pub(super) fn fits_before(self, index: u64) -> bool {
         let is_stored = match self.batch {
             Batch::Pieces { entries, length } => {
                 length > 0 && (1..=ENTRIES_MAX as u64).contains(&entries)
@@ -189,7 +200,7 @@ pub(super) struct Position {
     /// The last entry of an event. Absent in a transaction that has entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last_index: Option<u64>,
-    /// The positions that have some of the file's events after `cursor`.
+    /// The positions that have some of the file's events after `cursor`, or may have some if the file grows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) shares_with: Vec<Number>,
     /// The position of this file before its lines were changed. Their common events are in the ledger twice.
@@ -252,6 +263,8 @@ struct StoredRecord<T> {
     version: u32,
     stream: String,
     splitting: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    row_key: Vec<String>,
     #[serde(flatten)]
     record: T,
 }
@@ -278,7 +291,7 @@ impl Header {
                 format!("the keys below {PREFIX} are for positions, found the stream {shown}");
             return Err(Error::refused(rule, "choose another key, such as audit/app"));
         }
-        Ok(Header { name: name.to_owned(), stream: shown, splitting })
+        Ok(Header { name: name.to_owned(), stream: shown, splitting, row_key: Vec::new() })
     }
 
     pub fn prefix(&self) -> String {
@@ -293,14 +306,19 @@ impl Header {
         self.prefix() + names::GAPS
     }
 
+    pub(super) fn keys_key(&self) -> String {
+        self.prefix() + "keys"
+    }
+
     pub(super) fn start_key(&self) -> String {
         self.prefix() + "start"
     }
 
     pub(super) fn encode(&self, record: &impl Serialize) -> Vec<u8> {
-        let (stream, splitting) = (self.stream.clone(), self.splitting.clone());
+        let Header { stream, splitting, row_key, .. } = self.clone();
+        let version = if row_key.is_empty() { 1 } else { VERSION };
         // Numbers and texts always have a JSON form.
-        serde_json::to_vec(&StoredRecord { version: VERSION, stream, splitting, record })
+        serde_json::to_vec(&StoredRecord { version, stream, splitting, row_key, record })
             .unwrap_or_default()
     }
 
@@ -342,6 +360,13 @@ impl Header {
                     self.splitting
                 ),
                 "files of another kind need a --source of their own; a new one sends all files again",
+            ));
+        }
+        if !stored.row_key.is_empty() && stored.row_key != self.row_key {
+            let names = scribe_proof::readable::line(&stored.row_key.join(","));
+            return Err(Error::refused(
+                format!("the source {name} requires --row-key {}", shell_word(&names)),
+                "a source keeps its row key permanently; for another key, start a new --source with --from-end",
             ));
         }
         Ok(stored.record)
@@ -386,7 +411,7 @@ impl Header {
     }
 }
 
-fn foreign(key: &str, cause: impl fmt::Display) -> Error {
+pub(super) fn foreign(key: &str, cause: impl fmt::Display) -> Error {
     Error::refused(
         format!("{key} must be a record of a source, found another value: {cause}"),
         "another program has written this key; choose another --source",

@@ -65,6 +65,8 @@ pub(super) struct Event {
     pub(super) ending: EventEnd,
     /// It is the rest of a line whose beginning is another event.
     pub(super) is_remainder: bool,
+    /// Whether the file may lack some of its bytes: it ends inside the line, or had a hole before the line's end.
+    pub(super) may_be_incomplete: bool,
     pub(super) after: Progress,
 }
 
@@ -75,6 +77,8 @@ pub(super) struct Events<'a> {
     pub(super) is_compressed: bool,
     /// An offset in the text is one in the file, but for a byte order mark.
     pub(super) is_verbatim: bool,
+    /// The offset in the text of the first hole after the place at which reading began.
+    hole: Option<u64>,
 }
 
 enum Splitter {
@@ -94,6 +98,7 @@ impl<'a> Events<'a> {
         let mut opened =
             text::open(snapshot.read_from(0)?, format.encoding, Scrutiny::File).map_err(failed)?;
         let Cursor { events, offset, inside_line, .. } = from.cursor();
+        let mut hole = None;
         let splitter = if is_document(format) {
             let mut document =
                 Document::start(snapshot.read_from(0)?, format.clone()).map_err(failed)?;
@@ -104,6 +109,8 @@ impl<'a> Events<'a> {
         } else if let Some(start) = opened.verbatim_from {
             let mut bytes = snapshot.read_from(start + offset)?;
             let offset = if events == 0 { bytes.skip_hole().saturating_sub(start) } else { offset };
+            // Asked before the lines are read, because a hole can be filled at any time.
+            hole = bytes.next_hole().map(|hole| hole.saturating_sub(start));
             let text = Box::new(BufReader::with_capacity(BUFFER_LENGTH, bytes));
             Splitter::Lines(Lines::new(text, offset, events == 0, inside_line))
         } else {
@@ -111,7 +118,7 @@ impl<'a> Events<'a> {
             Splitter::Lines(Lines::new(opened.text, offset, events == 0, inside_line))
         };
         let (is_compressed, is_verbatim) = (opened.is_compressed, opened.verbatim_from.is_some());
-        Ok(Events { snapshot, splitter, progress: from, is_compressed, is_verbatim })
+        Ok(Events { snapshot, splitter, progress: from, is_compressed, is_verbatim, hole })
     }
 
     /// After the last event that was read.
@@ -150,7 +157,9 @@ impl<'a> Events<'a> {
         };
         self.progress.end = Mark { cursor, digest: private_hash((before.digest, &bytes)) };
         self.progress.before_last = Some(before);
-        Ok(Some(Event { bytes, ending, is_remainder, after: self.progress }))
+        let may_be_incomplete =
+            ending == EventEnd::File || self.hole.is_some_and(|hole| hole < offset);
+        Ok(Some(Event { bytes, ending, is_remainder, may_be_incomplete, after: self.progress }))
     }
 
     /// After the last event: whether more bytes could still turn the file's end into another event.
@@ -252,7 +261,9 @@ fn split(
         }
     };
     let warn = &mut |warning: InputWarning| {
-        if warnings.len() < WARNINGS_MAX && !warnings.contains(&warning) {
+        let is_fault = |warning: &InputWarning| warning.instead.is_some();
+        let is_first_fault = is_fault(&warning) && !warnings.iter().any(is_fault);
+        if is_first_fault || warnings.len() < WARNINGS_MAX && !warnings.contains(&warning) {
             warnings.push(warning);
         }
     };

@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::error::Error;
-use super::ledger::{Commit, Commitment, Ledger, Order, Transaction, Version};
+use super::ledger::{Commit, Commitment, ConditionalPut, Ledger, Order, Transaction, Version};
 use super::position::{Header, PREFIX};
 use super::status::Status;
 
@@ -153,12 +153,17 @@ impl Remote {
             content_type: Some(MEDIA_JSON.to_owned()),
             ..PutOperation::default()
         };
+        let conditional = |ConditionalPut { key, value, if_index }: &ConditionalPut| {
+            let if_absent = if_index.is_none();
+            Operation::Put(PutOperation { if_index: *if_index, if_absent, ..record(key, value) })
+        };
         let mut operations = Vec::with_capacity(transaction.entries.len() + 3);
         operations.extend(
             transaction.check.iter().map(|(key, index)| Operation::check_index(key, *index)),
         );
         operations
             .extend(transaction.gap.iter().map(|(key, value)| Operation::Put(record(key, value))));
+        operations.extend(transaction.keys.iter().map(conditional));
         let (key, key_base64) = to_members(&self.stream);
         for entry in &transaction.entries {
             let (value, value_base64) = if has_many_escapes(entry.value) {
@@ -180,13 +185,7 @@ impl Remote {
                 ..PutOperation::default()
             }));
         }
-        let if_index = transaction.if_index;
-        let position = record(&transaction.key, &transaction.value);
-        operations.push(Operation::Put(PutOperation {
-            if_index,
-            if_absent: if_index.is_none(),
-            ..position
-        }));
+        operations.push(conditional(&transaction.record));
         operations
     }
 }

@@ -10,20 +10,20 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use scribe_events::compressed_files::without_ending;
-use scribe_events::review::ContentCounts;
 
 use super::batches::{Committer, Update};
-use super::compare::{Comparison, SHARED_EVENTS_MAX};
-use super::edits::{Kinship, erased_lines};
+use super::compare::SHARED_EVENTS_MAX;
+use super::decision::{Action, Decision};
+use super::edits::Kinship;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{FileId, FileListing, ListedFile, shown};
 use super::position::{Gap, GapKind, Number, Position, State};
 use super::reading::{Progress, is_document};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
-use super::status::count_of;
+use super::status::{GUESS_NOTE, count_of};
 use super::survey::{Depth, SurveyedFile};
-use super::transfer::{FileEnd, Transfer};
+use super::transfer::{FileEnd, Report, Transfer};
 use super::verdicts::{Reason, Verdicts};
 use super::walk::Overlap;
 
@@ -40,10 +40,9 @@ const TABLE_WAIT_MAX: Duration = Duration::from_secs(60);
 const RESTART_PAUSE: Duration = Duration::from_millis(10);
 
 pub struct Sender<'a> {
-    source: Source<'a>,
+    pub(super) source: Source<'a>,
     committer: Committer,
-    is_from_end: bool,
-    verdicts: Verdicts,
+    pub(super) verdicts: Verdicts,
     restarts: HashMap<PathBuf, u32>,
     /// The files that have had new events since the last whole pass.
     sent: HashSet<FileId>,
@@ -53,7 +52,11 @@ pub struct Sender<'a> {
     listed_with_held: HashSet<FileId>,
     /// When each table was first seen that is still being written.
     new_tables: HashMap<FileId, Instant>,
-    contents: ContentCounts,
+    /// The exports that were matched with earlier ones without a row key.
+    guessed: HashSet<FileId>,
+    report: Report,
+    /// In a dry run, the report of each file.
+    pub(super) reports: HashMap<PathBuf, Report>,
     /// Bytes of the files that this pass has not begun.
     later_bytes: u64,
 }
@@ -69,21 +72,22 @@ impl<'a> Sender<'a> {
         daily_limit: Option<u64>,
     ) -> Result<Sender<'a>, Error> {
         source.load()?;
-        let is_from_end = from_end && source.begins_at_end();
+        source.is_from_end = from_end && source.begins_at_end();
         if !from_end {
             source.expect_no_other_sender()?;
         }
         Ok(Sender {
             source,
             committer: Committer::new(daily_limit),
-            is_from_end,
             verdicts: Verdicts::default(),
             restarts: HashMap::new(),
             sent: HashSet::new(),
             held: Vec::new(),
             listed_with_held: HashSet::new(),
             new_tables: HashMap::new(),
-            contents: ContentCounts::default(),
+            guessed: HashSet::new(),
+            report: Report::default(),
+            reports: HashMap::new(),
             later_bytes: 0,
         })
     }
@@ -190,17 +194,24 @@ impl<'a> Sender<'a> {
     pub(super) fn reload(&mut self) -> Result<(), Error> {
         self.verdicts = Verdicts::default();
         self.committer.reload(&mut self.source)?;
-        self.is_from_end &= self.source.begins_at_end();
+        self.source.is_from_end &= self.source.begins_at_end();
         Ok(())
     }
 
     fn pass(&mut self) -> Result<(), Error> {
         let listing = &self.source.list();
         self.source.catalog.listed_after = self.newest_index();
-        if self.is_from_end {
+        if self.source.is_from_end {
             Source::expect_old_files(listing)?;
         }
         self.source.expect_matches(listing)?;
+        if self.source.has_keyless_rows() {
+            self.source.expect_file_with_keys(listing)?;
+            let rows = self.source.find_earlier_keys(listing)?;
+            // This version has the row key, so a sender without that key stops before any key is recorded.
+            self.repeat_newest_position()?;
+            self.source.record_keys(&rows)?;
+        }
         self.verdicts.refresh(&self.source, listing);
         let files = self.source.sort(listing);
         // Newest first, and before the known files: then an older file has all that was written before a newer one began.
@@ -228,7 +239,8 @@ impl<'a> Sender<'a> {
         let mut surveyed = self.survey_first_files(&others)?;
         for ((number, file), bytes) in files.with_position.into_iter().zip(known_bytes) {
             self.later_bytes -= bytes;
-            if !self.is_from_end {
+            self.source.catalog.get_mut(number).is_idle = self.source.is_sent(number, file);
+            if !self.source.is_from_end {
                 self.attempt(file, |sender| sender.continue_file(number, file, listing))?;
             }
         }
@@ -259,14 +271,14 @@ impl<'a> Sender<'a> {
             }
         }
         problems.sort_by(|one, other| one.0.cmp(&other.0));
-        for (path, problem) in &problems {
+        for (path, problem) in problems.iter().filter(|_| !self.source.is_dry_run) {
             let level = if problem.kind == ProblemKind::Incomplete { "note" } else { "warning" };
             let message = format!("{level}: {} {problem}", shown(path));
             self.source.status.say_once(&message, &message);
         }
         let held =
             problems.iter().filter(|(_, problem)| problem.kind != ProblemKind::Incomplete).count();
-        if self.is_from_end {
+        if self.source.is_from_end && !self.source.is_dry_run {
             if held > 0 {
                 let rule = format!(
                     "--from-end must read each file to its end, found {} that it cannot",
@@ -278,27 +290,39 @@ impl<'a> Sender<'a> {
                 ));
             }
             Committer::commit_start(&mut self.source)?;
-            self.is_from_end = false;
+            self.source.is_from_end = false;
         }
         for number in self.source.lost(listing, &problems) {
             let gap = self.source.gap(GapKind::Missing, number);
+            let was_idle = self.source.is_following && self.source.catalog.get(number).is_idle;
             self.set_state(number, State::Missing, Some(gap))?;
+            self.source.status.counts().idle_gaps += u64::from(was_idle);
             let hint = "hint: if it was rotated, a pattern such as 'audit.log*' also finds the rotated files; a file that turns up later is still read";
-            self.source.status.say_once(hint, hint);
+            if !self.source.is_dry_run {
+                self.source.status.say_once(hint, hint);
+            }
         }
         self.record_unsent_files(listing)?;
-        for warning in std::mem::take(&mut self.contents).warnings() {
+        for warning in std::mem::take(&mut self.report).contents.warnings() {
             // The numbers differ each time, and the words do not.
             let subject: String =
                 warning.rule.chars().filter(|letter| !letter.is_ascii_digit()).collect();
             self.source.status.say_once(subject, format_args!("warning: {warning}"));
         }
+        if !self.guessed.is_empty() && (self.source.is_following || self.source.is_dry_run) {
+            self.source.status.say_once(GUESS_NOTE, format_args!("note: {GUESS_NOTE}"));
+        }
         let mut counts = self.source.status.counts();
+        counts.guessed_files = self.guessed.len() as u64;
         counts.files = listing.files.len() as u64;
         let is_known = |file: &&ListedFile| {
             let has_position = || {
                 self.source.catalog.of_file(file).is_some_and(|number| {
-                    self.source.catalog.get(number).position.last_index.is_some()
+                    let position = &self.source.catalog.get(number).position;
+                    position.last_index.is_some()
+                        || self.source.has_row_key()
+                            && position.at_end
+                            && position.batch.events() == 0
                 })
             };
             !self.sent.contains(&file.id())
@@ -317,6 +341,7 @@ impl<'a> Sender<'a> {
 
     /// Records a gap for each file that was held back, and is gone now. It has no position yet, so it gets one.
     fn record_unsent_files(&mut self, listing: &FileListing) -> Result<(), Error> {
+        let is_log = !is_document(&self.source.format);
         // Compression keeps a file's time. A table may have grown since the last pass, so its name counts, too.
         let is_gone = |held: &ListedFile| {
             let is_packed = |file: &ListedFile| {
@@ -330,10 +355,13 @@ impl<'a> Sender<'a> {
                     && (file.stamp.size == held.stamp.size
                         || !self.listed_with_held.contains(&file.id()))
             };
-            !listing
-                .files
-                .iter()
-                .any(|file| file.id() == held.id() || is_moved(file) || is_packed(file))
+            // The hint for a log may be to edit it, and an editor replaces the file.
+            let is_edited = |file: &ListedFile| {
+                file.path == held.path && is_log && !self.listed_with_held.contains(&file.id())
+            };
+            !listing.files.iter().any(|file| {
+                file.id() == held.id() || is_moved(file) || is_packed(file) || is_edited(file)
+            })
         };
         while let Some(place) = self.held.iter().position(is_gone) {
             let held = self.held.swap_remove(place);
@@ -357,7 +385,9 @@ impl<'a> Sender<'a> {
         }
         let is_held = |file: &&ListedFile| {
             let has_unsent_events = match self.verdicts.get(file) {
-                Some(Reason::Problem(problem)) => problem.kind != ProblemKind::Incomplete,
+                Some(Reason::Problem(problem)) => {
+                    !matches!(problem.kind, ProblemKind::Incomplete | ProblemKind::Derived)
+                }
                 reason => matches!(reason, Some(Reason::GrowingTable)),
             };
             has_unsent_events && self.source.catalog.of_file(file).is_none()
@@ -383,13 +413,17 @@ impl<'a> Sender<'a> {
             self.source.status.counts().surveyed_bytes += snapshot.file.stamp.size;
             let file = self.source.survey(snapshot.clone(), Depth::Whole);
             let problem = match &file {
-                Ok(file) => file.whole.as_ref().and_then(|whole| whole.objection.as_ref()),
+                Ok(file) => file.objection(),
                 Err(Error::File(problem)) => Some(problem),
                 Err(_) => None,
             };
             if let Some(problem) =
                 problem.filter(|problem| problem.kind == ProblemKind::OtherSplitting)
             {
+                if self.source.is_dry_run {
+                    self.source.status.say("note: the source is new, so it sends no file while one of them needs other flags");
+                    break;
+                }
                 let rule = format!(
                     "cannot send `{}`: {}; nothing was written",
                     shown(&snapshot.file.path),
@@ -412,7 +446,14 @@ impl<'a> Sender<'a> {
             return Ok(None);
         }
         let events = self.source.status.counts().events;
+        // A dry run reports each file separately, also if a pass begins again.
+        if self.source.is_dry_run {
+            self.report = self.reports.remove(&file.path).unwrap_or_default();
+        }
         let outcome = work(self);
+        if self.source.is_dry_run {
+            self.reports.insert(file.path.clone(), std::mem::take(&mut self.report));
+        }
         if self.source.status.counts().events > events {
             self.sent.insert(file.id());
             self.restarts.remove(&file.path);
@@ -434,7 +475,7 @@ impl<'a> Sender<'a> {
         let wait = match problem.kind {
             ProblemKind::Incomplete => Some(POLL_INTERVAL_MAX),
             ProblemKind::Unreadable => Some(Duration::ZERO),
-            ProblemKind::Unfit | ProblemKind::OtherSplitting => None,
+            ProblemKind::Unfit | ProblemKind::OtherSplitting | ProblemKind::Derived => None,
         };
         self.verdicts.set(file, Reason::Problem(problem), wait);
         Ok(None)
@@ -457,7 +498,6 @@ impl<'a> Sender<'a> {
         if stays_open && listed.refreshed().is_ok_and(|now| self.source.is_sent(number, &now)) {
             return Ok(());
         }
-        let position = position.clone();
         let file = self.source.survey(Snapshot::take(listed)?, Depth::Known)?;
         let Some(sent) = self.source.resume(number, &file)? else {
             let gap = self.source.gap_of_replaced(number);
@@ -465,91 +505,118 @@ impl<'a> Sender<'a> {
             // A copy of the old content may have appeared since the listing.
             return Err(Error::FileChanged);
         };
-        self.send(number, position, &file, (sent, None), listing)
+        self.carry_out(&file, &Identity::Own(number, sent), listing)
     }
 
     /// Sends a file that no position was read from.
     fn take_file(&mut self, file: &SurveyedFile, listing: &FileListing) -> Result<(), Error> {
-        let listed = &file.snapshot.file;
-        let Some(whole) = &file.whole else { return Ok(()) };
         if self.is_table_being_written(file) {
-            self.verdicts.set(listed, Reason::GrowingTable, Some(POLL_INTERVAL));
+            self.verdicts.set(&file.snapshot.file, Reason::GrowingTable, Some(POLL_INTERVAL));
             return Ok(());
         }
-        let is_new = file.length().0 == 0 || self.is_from_end;
-        let similar =
-            match if is_new { Identity::New(None) } else { self.source.identify(file, listing)? } {
-                Identity::Known(number, found) => {
-                    return self.take_over(number, &found, file, listing);
-                }
-                Identity::New(similar) => similar,
-            };
-        if let Some(objection) = &whole.objection {
-            return Err(Error::File(objection.clone()));
+        self.report.events = file.length().0;
+        let identity = self.source.identify(file, listing)?;
+        self.carry_out(file, &identity, listing)
+    }
+
+    /// Does what [`Source::decide`] says, and tells the user.
+    fn carry_out(
+        &mut self,
+        file: &SurveyedFile,
+        identity: &Identity,
+        listing: &FileListing,
+    ) -> Result<(), Error> {
+        let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
+        let Decision { action, relation } = self.source.decide(file, identity, listing)?;
+        let words = relation.as_ref().map(|it| it.in_words(&self.source.name_of(it.earlier[0])));
+        let has_unfinished_line = file.whole.as_ref().is_some_and(|it| it.has_unfinished_line);
+        if let Identity::Known(_, found) = identity {
+            self.source.warn_of_erased_places(listed, found);
         }
-        if file.length().0 == 0 {
-            let reason = Reason::NothingNew { has_unfinished_line: whole.has_unfinished_line };
-            self.verdicts.set(listed, reason, (!file.is_final).then_some(POLL_INTERVAL));
-            return Ok(());
-        }
-        let mut position = Position { file: listed.name().into_owned(), ..Position::default() };
-        let related = if is_new {
-            None
-        } else {
-            self.source.walker().relation(file, similar.map(|(number, _)| number), listing)?
-        };
-        let has_new_lines = !is_new && related.as_ref().is_none_or(|it| !it.covers(file));
-        if has_new_lines && let Some(log) = self.source.log_of_handmade(file, false, listing)? {
-            return Err(self.source.handmade_from(log));
-        }
-        let name = shown(&listed.path);
-        let name_of =
-            |number: Number| shown(self.source.catalog.get(number).position.file.as_ref());
-        let mut shared = None;
-        match (related, similar) {
-            (Some(relation), _) => {
-                let earlier = relation.earlier[0];
-                relation.expect_no_erased_lines(&name_of(earlier))?;
-                let words = relation.in_words(&name_of(earlier));
-                let level = if relation.is_shared() { "note" } else { "warning" };
-                let is_beside_original = self.source.catalog.has_its_file(earlier, listing);
-                // It may still be written. With a position, its next lines would count as new.
-                if relation.is_only_cleaned()
-                    && !is_document(&self.source.format)
-                    && (is_beside_original || relation.overlap.removed_after > 0)
-                {
-                    let note = format!("note: {name} {words}");
-                    self.source.status.say_once(&note, &note);
-                    let wait = whole.has_unfinished_line.then(|| file.snapshot.time_until_quiet());
-                    self.verdicts.set(listed, Reason::Copy { of: earlier, is_beside_original }, wait);
-                    return Ok(());
-                }
-                self.source.status.say(format_args!("{level}: {name} {words}"));
-                position.repeats = (relation.kinship == Kinship::Changed).then_some(earlier);
-                if relation.is_shared() {
-                    position.shares_with = relation.earlier;
-                    shared = Some(relation.overlap);
-                }
+        match action {
+            Action::Send => {}
+            Action::Hold(problem) => return Err(Error::File(problem)),
+            Action::Wait => {
+                let wait = (!file.is_final || has_unfinished_line).then_some(POLL_INTERVAL);
+                self.verdicts.set(listed, Reason::NothingNew { has_unfinished_line }, wait);
+                return Ok(());
             }
-            (None, Some((earlier, found))) if found.equal > SHARED_EVENTS_MAX => self.source.status.say(format_args!(
-                "warning: {name} has {} events in common with {}, but differs; it is a new file, and is sent from its first line",
-                found.equal,
-                name_of(earlier)
-            )),
+            Action::Copy(of) => {
+                let copy =
+                    || format!("is a copy: its events were sent from {}", self.source.name_of(of));
+                let note = format!("note: {name} {}", words.unwrap_or_else(copy));
+                self.source.status.say_once(&note, &note);
+                // Its unfinished line may turn out to be new.
+                let wait = has_unfinished_line.then(|| file.snapshot.time_until_quiet());
+                let is_beside_original = self.source.catalog.has_its_file(of, listing);
+                self.verdicts.set(listed, Reason::Copy { of, is_beside_original }, wait);
+                return Ok(());
+            }
+        }
+        match (relation.as_ref().zip(words), identity) {
+            (Some((relation, words)), _) if !relation.is_shared() => {
+                self.warn(listed, None, &words)
+            }
+            (Some((_, words)), _) => {
+                let note = format!("note: {name} {words}");
+                self.source.status.say_once(&note, &note);
+            }
+            (None, Identity::New(Some((earlier, found)))) if found.equal > SHARED_EVENTS_MAX => {
+                let words = format!(
+                    "has {} events in common with {}, but differs; it is a new file, and is sent from its first line",
+                    found.equal,
+                    self.source.name_of(*earlier)
+                );
+                self.warn(listed, None, &words);
+            }
             (None, _) => {}
         }
-        let number = self.source.catalog.len() + 1;
-        self.send(number, position, file, (Progress::default(), shared), listing)
+        if let Identity::Known(number, found) = identity {
+            self.source.say_if_uncompared(*number, listed, found);
+        }
+        let (number, sent) =
+            identity.continuation().unwrap_or((self.source.catalog.len() + 1, Progress::default()));
+        let mut position = match identity {
+            Identity::New(_) => Position::default(),
+            _ => self.source.catalog.get(number).position.clone(),
+        };
+        if !matches!(identity, Identity::Own(..)) {
+            position.file = listed.name().into_owned();
+        }
+        let mut shared = Overlap::default();
+        match relation {
+            Some(relation) if relation.is_shared() => {
+                (position.shares_with, shared) = (relation.earlier, relation.overlap)
+            }
+            Some(relation) if relation.kinship == Kinship::Changed => {
+                position.repeats = Some(relation.earlier[0])
+            }
+            _ => {}
+        }
+        self.send(number, position, file, (sent, shared), listing)
+    }
+
+    /// Says what a file does or has, once for each `subject` if there is one. A dry run lists it with the file instead.
+    fn warn(&mut self, file: &ListedFile, subject: Option<&str>, words: &str) {
+        let (name, status) = (shown(&file.path), &self.source.status);
+        match subject {
+            Some(_) if self.source.is_dry_run => self.report.warnings.push(words.to_owned()),
+            None if self.source.is_dry_run => self.report.warnings.push(format!("it {words}")),
+            Some(subject) => status.say_once(subject, format_args!("warning: {name}: {words}")),
+            None => status.say(format_args!("warning: {name} {words}")),
+        }
     }
 
     /// Only a whole export shows whether it overlaps an earlier one. A table that never rests is a log, and is sent after a minute.
     fn is_table_being_written(&mut self, file: &SurveyedFile) -> bool {
         let source = &self.source;
-        let may_overlap =
-            source.is_following && source.format.csv.is_some() && source.catalog.len() > 0;
+        let may_overlap = source.is_following
+            && source.format.csv.is_some()
+            && source.catalog.len() > 0
+            && !source.has_row_key();
         let id = file.snapshot.file.id();
         let waits = may_overlap
-            && !self.is_from_end
+            && !self.source.is_from_end
             && !file.is_compressed
             && file.snapshot.age() < TABLE_QUIET
             && self.new_tables.entry(id).or_insert_with(Instant::now).elapsed() < TABLE_WAIT_MAX;
@@ -559,71 +626,24 @@ impl<'a> Sender<'a> {
         waits
     }
 
-    /// Lets a file continue a position whose events it has.
-    fn take_over(
-        &mut self,
-        number: Number,
-        found: &Comparison,
-        file: &SurveyedFile,
-        listing: &FileListing,
-    ) -> Result<(), Error> {
-        let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
-        let position = &self.source.catalog.get(number).position;
-        let original = shown(position.file.as_ref());
-        let is_beside_original = self.source.catalog.has_its_file(number, listing);
-        self.source.warn_of_erased_places(listed, found);
-        if found.is_shorter || is_beside_original && file.length().1 <= found.end.cursor().bytes {
-            let note = format!("note: {name} is a copy: its events were sent from {original}");
-            self.source.status.say_once(&note, &note);
-            // Its unfinished line may turn out to be new.
-            let has_unfinished_line =
-                file.whole.as_ref().is_some_and(|whole| whole.has_unfinished_line);
-            let wait = has_unfinished_line.then(|| file.snapshot.time_until_quiet());
-            self.verdicts.set(listed, Reason::Copy { of: number, is_beside_original }, wait);
-            return Ok(());
-        }
-        if file.length().1 > found.end.cursor().bytes
-            && let Some(log) = self.source.log_of_handmade(file, true, listing)?
-        {
-            return Err(self.source.handmade_from(log));
-        }
-        self.source.say_if_uncompared(number, listed, found);
-        let mut position = Position { file: listed.name().into_owned(), ..position.clone() };
-        if file.length().1 > found.end.cursor().bytes
-            && let Some(relation) = self.source.walker().later_overlaps(file, number)?
-        {
-            let other = shown(self.source.catalog.get(relation.earlier[0]).position.file.as_ref());
-            relation.expect_no_erased_lines(&other)?;
-            self.source.status.say(format_args!("note: {name} {}", relation.in_words(&other)));
-            position.shares_with = relation.earlier;
-        }
-        self.send(number, position, file, (found.end, None), listing)
-    }
-
     /// Sends the events after `sent`, but for those that the ledger has from another file.
     fn send(
         &mut self,
         number: Number,
         position: Position,
         file: &SurveyedFile,
-        (sent, shared): (Progress, Option<Overlap>),
+        (sent, shared): (Progress, Overlap),
         listing: &FileListing,
     ) -> Result<(), Error> {
-        let Sender { source, committer, later_bytes, .. } = self;
-        // The position names them, so a run that has ended among the common events can go on.
-        let unwalked = if shared.is_none() { &position.shares_with[..] } else { &[] };
-        let mut shared = shared.unwrap_or_default();
-        for earlier in
-            unwalked.iter().filter(|earlier| (1..=source.catalog.len()).contains(*earlier))
-        {
-            shared.merge(&source.walker().overlap(*earlier, file, true)?);
-            if shared.may_renew_erased {
-                return Err(erased_lines(&shown(
-                    source.catalog.get(*earlier).position.file.as_ref(),
-                )));
-            }
-        }
         let listed = &file.snapshot.file;
+        let has_new_events = file.length().1 > sent.cursor().bytes && !self.source.is_from_end;
+        for warning in
+            file.whole.iter().filter(|_| has_new_events).flat_map(|whole| &whole.warnings)
+        {
+            self.warn(listed, Some(&warning.rule), &warning.to_string());
+        }
+        let Sender { source, committer, later_bytes, .. } = self;
+        let (is_from_end, has_row_key) = (source.is_from_end, source.has_row_key());
         let has_grown = position.at_end
             && FileId::of(&position) == listed.id()
             && (position.state == State::Open || position.stamp.size < listed.stamp.size);
@@ -636,13 +656,18 @@ impl<'a> Sender<'a> {
             position,
             sent,
             shared,
-            is_written_once: file.is_compressed || file.is_written_once && !has_grown,
+            is_written_once: file.is_compressed
+                || has_row_key
+                || file.is_written_once && !has_grown,
             later_bytes: *later_bytes,
         };
-        if self.is_from_end {
+        if is_from_end {
             return transfer.skip();
         }
-        let (has_unfinished_line, wait) = match transfer.send(&mut self.contents)? {
+        let end = transfer.send(&mut self.report);
+        self.guessed
+            .extend((has_new_events && self.source.guesses_overlaps()).then(|| listed.id()));
+        let (has_unfinished_line, wait) = match end? {
             FileEnd::Nothing => return Ok(()),
             FileEnd::UnfinishedLine => (true, file.snapshot.time_until_quiet()),
             FileEnd::Zeros { after_text } => (after_text, Duration::ZERO),

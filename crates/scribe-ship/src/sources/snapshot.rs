@@ -118,6 +118,15 @@ impl SnapshotReader {
         }
         self.offset
     }
+
+    /// The offset of the next hole. A download in parallel parts has holes where its bytes have not arrived yet.
+    pub(super) fn next_hole(&self) -> Option<u64> {
+        #[cfg(any(target_os = "linux", target_vendor = "apple"))]
+        if let Ok(hole) = rustix::fs::seek(&self.file, rustix::fs::SeekFrom::Hole(self.offset)) {
+            return (hole < self.size).then_some(hole);
+        }
+        None
+    }
 }
 
 impl Read for SnapshotReader {

@@ -5,20 +5,24 @@
 //! 3. Any other file is compared with each candidate in all its events. Name and first event only choose the candidates.
 //!    A file that none has is searched for the events of an earlier file (`edits.rs`).
 //! 4. Where erasures have left nothing to compare, lengths must fit, and so must inode, name or time.
+//!
+//! A source with a row key needs only the first rule, because it reads any other file from its first row.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use scribe_events::input::InputFormat;
 
-use super::catalog::{Catalog, FirstEvent};
+use super::catalog::{Catalog, FirstEvent, KnownPosition};
 use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
-use super::edits::Walker;
+use super::edits::ROW_KEY_HINT;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::Ledger;
 use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
 use super::position::{Gap, GapKind, Header, Number, Position, State};
+use super::probes::{SampleCache, Walker};
 use super::reading::{Events, Progress, is_document};
+use super::row_keys::KnownKeys;
 use super::snapshot::Snapshot;
 use super::status::{Status, count_of};
 use super::survey::{Depth, SurveyedFile};
@@ -28,16 +32,34 @@ pub struct Source<'a> {
     pub(super) header: Header,
     pub(super) format: InputFormat,
     pub(super) catalog: Catalog,
+    pub(super) keys: KnownKeys,
     pub(super) status: Status,
     pub(super) is_following: bool,
+    /// Whether `--from-end` still has to give the old files their positions.
+    pub(super) is_from_end: bool,
+    pub(super) is_dry_run: bool,
+    samples: SampleCache,
     lister: Lister,
 }
 
 pub(super) enum Identity {
+    /// The position was last read from this very file, which still has the events up to this place.
+    Own(Number, Progress),
     /// As far as both reach, the file has the events of this position.
     Known(Number, Comparison),
     /// With the position that has most of its events at the same places.
     New(Option<(Number, Comparison)>),
+}
+
+impl Identity {
+    /// The position whose events the file begins with, and the place after them.
+    pub(super) fn continuation(&self) -> Option<(Number, Progress)> {
+        match *self {
+            Identity::Own(number, sent) => Some((number, sent)),
+            Identity::Known(number, found) => Some((number, found.end)),
+            Identity::New(_) => None,
+        }
+    }
 }
 
 #[derive(PartialEq, Eq)]
@@ -72,17 +94,43 @@ impl<'a> Source<'a> {
         let lister = Lister::new(arguments)?;
         Ok(Source {
             ledger,
-            header,
-            format,
+            header: Header { row_key: format.row_key.clone(), ..header },
+            format: InputFormat { keeps_bad_rows: true, ..format },
             catalog: Catalog::default(),
+            keys: KnownKeys::default(),
             status,
             is_following: false,
+            is_from_end: false,
+            is_dry_run: false,
+            samples: SampleCache::default(),
             lister,
         })
     }
 
+    /// The same source for a dry run on this ledger.
+    pub(super) fn rehearsing_on(self, ledger: &'a dyn Ledger) -> Source<'a> {
+        Source { ledger, is_dry_run: true, ..self }
+    }
+
     pub(super) fn load(&mut self) -> Result<(), Error> {
-        self.catalog.load(self.ledger, &self.header)
+        // After a restore, an index may be that of another position.
+        self.samples = SampleCache::default();
+        self.catalog.load(self.ledger, &self.header)?;
+        if self.has_row_key() { self.keys.load(self.ledger, &self.header) } else { Ok(()) }
+    }
+
+    pub(super) fn has_row_key(&self) -> bool {
+        !self.format.row_key.is_empty()
+    }
+
+    /// Whether the files are exports that can only be matched by the bytes and the order of their rows.
+    pub(super) fn guesses_overlaps(&self) -> bool {
+        is_document(&self.format) && !self.has_row_key() && self.catalog.len() > 1
+    }
+
+    /// The name of a position's file, for a message.
+    pub(super) fn name_of(&self, number: Number) -> String {
+        shown(self.catalog.get(number).position.file.as_ref())
     }
 
     /// Whether `--from-end` applies: the source has sent nothing yet. A service repeats the flag at each start.
@@ -162,8 +210,10 @@ impl<'a> Source<'a> {
 
     /// Whether the position says that this file has nothing new.
     pub(super) fn is_sent(&self, number: Number, file: &ListedFile) -> bool {
-        let position = &self.catalog.get(number).position;
-        position.at_end && position.stamp == file.stamp
+        let KnownPosition { index, position, .. } = self.catalog.get(number);
+        // Without a key, a new row may have been taken for an erased one. So the key rereads each file once.
+        let is_current = !self.has_row_key() || self.keys.complete_at.is_some_and(|at| at < *index);
+        position.at_end && position.stamp == file.stamp && is_current
     }
 
     pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<SurveyedFile, Error> {
@@ -176,6 +226,7 @@ impl<'a> Source<'a> {
             header: &self.header,
             format: &self.format,
             catalog: &self.catalog,
+            cache: &self.samples,
         }
     }
 
@@ -190,7 +241,7 @@ impl<'a> Source<'a> {
             ProblemKind::Unreadable => {
                 old.starts_with(path) || path.to_string_lossy().starts_with(&*old.to_string_lossy())
             }
-            ProblemKind::Unfit | ProblemKind::OtherSplitting => false,
+            ProblemKind::Unfit | ProblemKind::OtherSplitting | ProblemKind::Derived => false,
         };
         let lost = self.catalog.open().filter(|(_, position)| {
             !listing.has(FileId::of(position))
@@ -226,6 +277,9 @@ impl<'a> Source<'a> {
         number: Number,
         file: &SurveyedFile,
     ) -> Result<Option<Progress>, Error> {
+        if self.has_row_key() {
+            return Ok((!self.has_lost_unsent_rows(number, file)?).then(Progress::default));
+        }
         let known = self.catalog.get(number);
         let (progress, stamp) = (known.progress, known.position.stamp);
         if stamp == file.snapshot.file.stamp {
@@ -256,11 +310,22 @@ impl<'a> Source<'a> {
         Ok(is_same.then_some(comparison.end))
     }
 
+    /// Whether an export with row keys was overwritten before its last row was read. Only lengths are compared.
+    fn has_lost_unsent_rows(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
+        let Position { at_end, stamp, cursor, .. } = self.catalog.get(number).position;
+        if at_end || stamp == file.snapshot.file.stamp {
+            return Ok(false);
+        }
+        let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
+        while events.progress().cursor().events < cursor.events && events.read()?.is_some() {}
+        Ok(file.snapshot.file.stamp.size < stamp.size
+            || events.progress().cursor().bytes != cursor.bytes)
+    }
+
     /// Says so if only lengths tell that a file is a position's.
     pub(super) fn say_if_uncompared(&self, number: Number, file: &ListedFile, found: &Comparison) {
         if found.equal == 0 && found.uncompared() > 0 {
-            let [name, original] =
-                [&*file.path, self.catalog.get(number).position.file.as_ref()].map(shown);
+            let [name, original] = [shown(&file.path), self.name_of(number)];
             self.status.say(format_args!(
                 "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
                 count_of(found.uncompared(), "event")
@@ -275,7 +340,7 @@ impl<'a> Source<'a> {
         {
             let warning = format!(
                 "warning: {} has {} in the place of erased events, up to row {last}: neither compared nor sent\n\
-                 hint: if such a row is new, append it without --source",
+                 hint: such a row may be new; {ROW_KEY_HINT}",
                 shown(&file.path),
                 count_of(found.erased, "row")
             );
@@ -383,6 +448,9 @@ impl<'a> Source<'a> {
         listing: &FileListing,
     ) -> Result<Identity, Error> {
         let (listed, (events, bytes)) = (&file.snapshot.file, file.length());
+        if events == 0 || self.has_row_key() || self.is_from_end {
+            return Ok(Identity::New(None));
+        }
         let mut candidates = Vec::from_iter(self.catalog.of_file(listed));
         candidates.extend(self.catalog.of_earlier_names(listed));
         candidates.extend(self.catalog.of_same_name(listed));
@@ -401,6 +469,15 @@ impl<'a> Source<'a> {
                         || known.position.cursor.bytes == bytes
                         || self.may_be_compressed_form(*number, file, listing)
                 });
+                // A comparison takes requests for each position, so those with an erased first event are sampled together.
+                let is_opaque = |number: &Number| {
+                    matches!(self.catalog.get(*number).first, FirstEvent::Opaque { has_last: true })
+                };
+                let opaque = Vec::from_iter(candidates.iter().copied().filter(is_opaque));
+                if !opaque.is_empty() {
+                    let differing = self.walker().differing_at_start(&opaque, file)?;
+                    candidates.retain(|number| !differing.contains(number));
+                }
             }
             for number in candidates.drain(..).filter(|number| tried.insert(*number)) {
                 let found = self.compare(number, file)?;
@@ -440,10 +517,21 @@ impl<'a> Source<'a> {
                     ProblemKind::Unfit,
                     format!(
                         "it is shorter than what was sent from {}, and its last lines stand in the place of erased events, so they may be new",
-                        shown(self.catalog.get(number).position.file.as_ref())
+                        self.name_of(number)
                     ),
                     "if they are new, append them without --source; then remove them from the file",
                 )))
+            }
+            // It may be a new error with the stack trace of an erased one, or a copy that is still being written.
+            Some((number, found))
+                if found.is_shorter
+                    && found.begins_erased
+                    && !is_document(&self.format)
+                    && self.catalog.is_successor(listed, listing) =>
+            {
+                let rule = format!("it may be a partial copy of {}", self.name_of(number));
+                let problem = FileProblem { kind: ProblemKind::Incomplete, rule, hint: None };
+                if file.is_final { Ok(Identity::New(None)) } else { Err(Error::File(problem)) }
             }
             Some((number, found)) => Ok(Identity::Known(number, found)),
             // An edited file is known by its later events, if only the first ones are erased.
@@ -451,7 +539,7 @@ impl<'a> Source<'a> {
                 && self.walker().earlier_form(file, None, listing)?.is_none() =>
             {
                 Err(Error::File(FileProblem::new(
-                    ProblemKind::Unfit,
+                    ProblemKind::Derived,
                     "by its length or its name, it may be an earlier file whose events are erased or left out",
                     "if it is, move it away; if it is new, send it with another --source",
                 )))
@@ -503,8 +591,9 @@ impl<'a> Source<'a> {
                 && (position.state == State::Closed || file.is_compressed)
                 && position.file == listed.name()
                 && self.format.csv.is_none()
-                && (position.cursor.events / 2..position.cursor.events).contains(&file.length().0)
-                && position.cursor.events > SHARED_EVENTS_MAX;
+                && file.length().0 < position.cursor.events
+                && (self.catalog.of_file(listed) == Some(number)
+                    || !self.catalog.has_its_file(number, listing));
             return if may_be_edited { Verdict::Undecidable } else { Verdict::Other };
         }
         let is_all = file.length().1 == position.cursor.bytes;

@@ -12,6 +12,9 @@ use serde::Serialize;
 /// So many messages are remembered, so that a follower does not repeat them each second.
 const SAID_MAX: usize = 100_000;
 
+/// What the user must know whenever exports are matched without a row key.
+pub const GUESS_NOTE: &str = "without --row-key, a row that was changed, moved or erased since an earlier export may be sent again";
+
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Counts {
     pub events: u64,
@@ -23,6 +26,15 @@ pub struct Counts {
     pub skipped: u64,
     /// Gaps after which lines may be missing.
     pub gaps: u64,
+    /// Those of them whose file a follower had seen unchanged and read to its end. They raise no alert.
+    #[serde(skip)]
+    pub idle_gaps: u64,
+    /// Rows that were not sent because the source already has their keys.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub known_rows: u64,
+    /// Exports that were matched with earlier ones without a row key.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub guessed_files: u64,
     pub files: u64,
     /// Files that had nothing new. This and the next three are of the last whole pass.
     pub known_files: u64,
@@ -43,6 +55,10 @@ pub struct Counts {
     pub complete_at: Option<Instant>,
     #[serde(skip)]
     pub is_ledger_away: bool,
+}
+
+pub(super) fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// Clones share it.
@@ -114,7 +130,11 @@ impl Status {
                 "Events that this process has appended",
                 counts.events as f64,
             ),
-            ("scribe_source_gaps_total", "Gaps that this process has recorded", counts.gaps as f64),
+            (
+                "scribe_source_gaps_total",
+                "Gaps that this process has recorded, except for idle files that were deleted",
+                (counts.gaps - counts.idle_gaps) as f64,
+            ),
             ("scribe_source_files", "Files that the source reads", counts.files as f64),
             (
                 "scribe_source_incomplete_files",

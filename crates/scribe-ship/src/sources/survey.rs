@@ -1,5 +1,6 @@
 //! Reads a file through before it is sent: how many events it has, whether it is complete, and what is wrong with it.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use scribe_events::input::InputFormat;
@@ -10,10 +11,13 @@ use super::error::{Error, FileProblem, ProblemKind};
 use super::lines::EventEnd;
 use super::listing::private_hash;
 use super::reading::{Event, Events, Progress, is_document};
+use super::row_keys::{KeyValidator, key_of};
 use super::snapshot::Snapshot;
 
 /// A single run waits so long for a document that was just saved, before it takes the document's end as final.
 const SAVED_AFTER: Duration = Duration::from_secs(2);
+/// The number of events of an export that are searched for two equal ones.
+const DISTINCT_SAMPLE: usize = 100_000;
 const LINES_HINT: &str = "--lines says that each line is one event";
 
 /// A file that can be read.
@@ -23,7 +27,7 @@ pub(super) struct SurveyedFile {
     pub(super) first_hash: u64,
     /// Its last line will not get longer.
     pub(super) is_final: bool,
-    /// It is compressed or a document, and so not expected to grow.
+    /// It is compressed, a document or an export with row keys, and so not expected to grow.
     pub(super) is_written_once: bool,
     pub(super) is_compressed: bool,
     pub(super) is_verbatim: bool,
@@ -36,6 +40,8 @@ pub(super) struct WholeFile {
     /// After the last event that can be sent now.
     pub(super) end: Progress,
     pub(super) has_unfinished_line: bool,
+    /// Whether a document has two equal events. Equal bytes then do not identify a row.
+    pub(super) has_equal_events: bool,
     pub(super) warnings: Vec<InputWarning>,
     /// Why the file must not be sent as a new one.
     pub(super) objection: Option<FileProblem>,
@@ -60,6 +66,14 @@ impl SurveyedFile {
         may_sleep: bool,
     ) -> Result<SurveyedFile, Error> {
         let is_quiet = snapshot.is_quiet();
+        if !is_quiet && is_document(format) && snapshot.read_from(0)?.next_hole().is_some() {
+            let rule = "some of its parts have not been written yet".to_owned();
+            return Err(Error::File(FileProblem {
+                kind: ProblemKind::Incomplete,
+                rule,
+                hint: None,
+            }));
+        }
         let surveyed = SurveyedFile::read(snapshot.clone(), format, depth, is_quiet);
         // A fault in a document that was just changed may be its unfinished end.
         let problem = match &surveyed {
@@ -86,7 +100,8 @@ impl SurveyedFile {
     ) -> Result<SurveyedFile, Error> {
         let mut events = Events::open(&snapshot, format, Progress::default())?;
         let is_final = is_quiet || events.is_compressed;
-        let is_written_once = events.is_compressed || is_document(format);
+        let is_written_once =
+            events.is_compressed || is_document(format) || !format.row_key.is_empty();
         let first = events.read()?;
         let (first_length, first_hash) = first
             .as_ref()
@@ -94,7 +109,7 @@ impl SurveyedFile {
         let whole = if depth == Depth::Known && !is_written_once {
             None
         } else if is_document(format) {
-            Some(read_document(&mut events, format, is_final)?)
+            Some(read_document(&mut events, first, &snapshot, format, is_final)?)
         } else {
             Some(read_lines(&mut events, first, &snapshot, format, is_final)?)
         };
@@ -122,29 +137,67 @@ impl SurveyedFile {
 
     /// Whether an event must wait for the rest of its line.
     pub(super) fn is_unfinished(&self, event: &Event) -> bool {
-        event.ending == EventEnd::File && !self.is_final
+        let is_after_end = |whole: &WholeFile| {
+            whole.has_unfinished_line && event.after.cursor().events > whole.end.cursor().events
+        };
+        event.may_be_incomplete && !self.is_final
+            || self.is_written_once && self.whole.as_ref().is_some_and(is_after_end)
+    }
+
+    pub(super) fn objection(&self) -> Option<&FileProblem> {
+        self.whole.as_ref()?.objection.as_ref()
+    }
+
+    pub(super) fn has_equal_events(&self) -> bool {
+        self.whole.as_ref().is_some_and(|whole| whole.has_equal_events)
     }
 }
 
 fn read_document(
     events: &mut Events<'_>,
+    mut next: Option<Event>,
+    snapshot: &Snapshot,
     format: &InputFormat,
     is_final: bool,
 ) -> Result<WholeFile, Error> {
-    while events.read()?.is_some() {}
-    let warnings = events.take_warnings();
-    let objection =
-        warnings.iter().find(|warning| warning.instead.is_some()).map(|fault| FileProblem {
-            kind: ProblemKind::OtherSplitting,
-            rule: fault.rule.clone(),
-            hint: fault.hint.clone(),
-        });
+    let InputFormat { csv, csv_header, row_key, .. } = format;
+    let mut whole = WholeFile::default();
+    let mut keys = KeyValidator::default();
+    let mut hashes = HashSet::new();
+    let mut has_good_row = false;
+    while let Some(event) = next {
+        next = events.read()?;
+        // A row that was stored cut off would claim its key permanently, so it waits as long as a line of a log does.
+        if next.is_none() && !row_key.is_empty() && events.has_open_end() && !events.is_compressed {
+            whole.has_unfinished_line =
+                !snapshot.is_quiet() && (csv.is_some() || key_of(&event.bytes, row_key).is_none());
+            if whole.has_unfinished_line {
+                break;
+            }
+        }
+        keys.add(&event.bytes, row_key);
+        whole.has_equal_events |=
+            hashes.len() < DISTINCT_SAMPLE && !hashes.insert(private_hash(&event.bytes));
+        has_good_row |= event.bytes.starts_with(b"{\"");
+        whole.end = event.after;
+    }
+    whole.warnings = events.take_warnings();
+    // A table without a header line is taken for a log. If all its rows are bad, the flags must be wrong.
+    let keeps_bad_rows = csv_header.is_some() && row_key.is_empty() && has_good_row;
+    let fault = whole.warnings.iter().find(|warning| warning.instead.is_some() && !keeps_bad_rows);
+    let fault = fault.map(|fault| FileProblem {
+        kind: ProblemKind::OtherSplitting,
+        rule: fault.rule.clone(),
+        hint: fault.hint.clone(),
+    });
+    let may_be_cut = fault.is_some() || csv.is_some() && !whole.has_unfinished_line;
+    whole.objection = fault.or(keys.finish());
     // JSON shows by itself that it is complete. A row does not.
-    if !is_final && events.has_open_end() && (format.csv.is_some() || objection.is_some()) {
+    if !is_final && events.has_open_end() && may_be_cut {
         let rule = "its last line has no line end".to_owned();
         return Err(Error::File(FileProblem { kind: ProblemKind::Incomplete, rule, hint: None }));
     }
-    Ok(WholeFile { end: events.progress(), has_unfinished_line: false, warnings, objection })
+    Ok(whole)
 }
 
 fn read_lines(
@@ -187,12 +240,14 @@ fn read_lines(
         );
     }
     let mut next = Some(first);
+    let mut keys = KeyValidator::default();
     while let Some(event) = next {
-        if event.ending == EventEnd::File && !is_final {
+        if event.may_be_incomplete && !is_final {
             whole.has_unfinished_line = true;
             break;
         }
         whole.end = event.after;
+        keys.add(&event.bytes, &format.row_key);
         list.take_if(|_| list_in_line(&event.bytes).is_none());
         if event.ending == EventEnd::Limit && whole.warnings.is_empty() {
             let rule = format!(
@@ -215,6 +270,7 @@ fn read_lines(
             &format!("--events-in {path} opens such a list, and drops all fields around it"),
         );
     }
+    whole.objection = whole.objection.or(keys.finish());
     whole.warnings.extend(csv);
     Ok(whole)
 }

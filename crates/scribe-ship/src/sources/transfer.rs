@@ -1,12 +1,15 @@
 //! Sends the new events of one file, and moves its position.
 
-use scribe_events::review::ContentCounts;
+use std::collections::HashSet;
+
+use scribe_events::review::{ContentCounts, excerpt};
 
 use super::batches::{Committer, QueuedEvent, Update};
 use super::error::Error;
-use super::listing::{FileId, FileListing, shown};
+use super::listing::{FileId, FileListing};
 use super::position::{Batch, GapKind, Number, Position, Span, State};
 use super::reading::{Events, Progress, is_document};
+use super::row_keys::{KeyHash, key_of};
 use super::source::Source;
 use super::survey::SurveyedFile;
 use super::walk::Overlap;
@@ -23,6 +26,18 @@ pub(super) enum FileEnd {
     Zeros {
         after_text: bool,
     },
+}
+
+/// What a sender has read since its last report: in a pass, or in one file of a dry run.
+#[derive(Default)]
+pub(super) struct Report {
+    /// The events of a file that has no position.
+    pub(super) events: u64,
+    /// The new events.
+    pub(super) contents: ContentCounts,
+    /// The beginning of the first new event.
+    pub(super) first: Option<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 pub(super) struct Transfer<'t, 'a> {
@@ -49,17 +64,21 @@ pub(super) struct Transfer<'t, 'a> {
 struct Queue {
     events: Vec<QueuedEvent>,
     bytes: usize,
+    /// The row keys of the events, because a file may have the same row twice.
+    keys: HashSet<KeyHash>,
+    /// The place after the last row whose key was known.
+    after_known: Progress,
 }
 
 impl Transfer<'_, '_> {
-    pub(super) fn send(mut self, contents: &mut ContentCounts) -> Result<FileEnd, Error> {
+    pub(super) fn send(mut self, report: &mut Report) -> Result<FileEnd, Error> {
         let file = self.file;
         let has_more = file.whole.as_ref().is_none_or(|whole| {
             whole.has_unfinished_line || file.length().1 > self.sent.cursor().bytes
         });
         let mut queue = Queue::default();
         let end = if has_more {
-            self.send_full_batches(&mut queue, contents)
+            self.send_full_batches(&mut queue, report)
         } else {
             Ok(FileEnd::Nothing)
         };
@@ -69,6 +88,9 @@ impl Transfer<'_, '_> {
             self.send_batch(&mut queue, is_at_end)?;
         }
         let end = end?;
+        if queue.after_known.cursor().events > self.sent.cursor().events {
+            self.sent = queue.after_known;
+        }
         self.note_end(is_at_end)?;
         Ok(end)
     }
@@ -76,9 +98,27 @@ impl Transfer<'_, '_> {
     /// Writes a position after all events of the file, without them.
     pub(super) fn skip(mut self) -> Result<(), Error> {
         let Some(whole) = &self.file.whole else { return Ok(()) };
+        if self.source.has_row_key() {
+            let mut rows = Vec::new();
+            let mut events = Events::open(&self.file.snapshot, &self.source.format, self.sent)?;
+            while let Some(event) = events.read()?.filter(|event| !self.file.is_unfinished(event)) {
+                let key = self
+                    .key_of(&event.bytes)?
+                    .filter(|key| self.source.keys.place_of(key).is_none());
+                rows.extend(key.map(|key| (key, Span { index: 0, batch: Batch::Skipped(1) })));
+            }
+            self.source.keys.expect_room_for(rows.len())?;
+            Committer::commit_keys(self.source, &rows)?;
+        }
         let mut update = self.update(whole.end, !whole.has_unfinished_line);
         update.position.batch = Batch::Skipped(whole.end.cursor().events);
         self.commit(update, &[]).map(drop)
+    }
+
+    /// `None` if the source has no row key. The survey has found a key in each row, so a row without one was rewritten.
+    fn key_of(&self, row: &[u8]) -> Result<Option<KeyHash>, Error> {
+        let key = || key_of(row, &self.source.format.row_key).ok_or(Error::FileChanged);
+        self.source.has_row_key().then(key).transpose()
     }
 
     /// Writes a position after events that the ledger has from another file.
@@ -99,13 +139,9 @@ impl Transfer<'_, '_> {
     fn send_full_batches(
         &mut self,
         queue: &mut Queue,
-        contents: &mut ContentCounts,
+        report: &mut Report,
     ) -> Result<FileEnd, Error> {
         let file = self.file;
-        for warning in file.whole.iter().flat_map(|whole| &whole.warnings) {
-            let name = shown(&file.snapshot.file.path);
-            self.source.status.say_once(&warning.rule, format_args!("warning: {name}: {warning}"));
-        }
         let mut events = Events::open(&file.snapshot, &self.source.format, self.sent)?;
         let mut known: Vec<Span> = Vec::new();
         loop {
@@ -123,16 +159,27 @@ impl Transfer<'_, '_> {
                 while !queue.events.is_empty() {
                     self.send_batch(queue, false)?;
                 }
-                if !known.last_mut().is_some_and(|last| last.extend(place)) {
-                    known.push(place);
-                }
+                place.append_to(&mut known);
                 if known.len() == SPANS_MAX || self.shared.place_of(number + 1).is_none() {
                     self.note_known(&mut known, event.after)?;
                 }
                 continue;
             }
+            let key = self.key_of(&event.bytes)?;
+            if key.is_some_and(|key| {
+                self.source.keys.place_of(&key).is_some() || !queue.keys.insert(key)
+            }) {
+                self.source.status.counts().known_rows += 1;
+                queue.after_known = event.after;
+                continue;
+            }
+            report.first.get_or_insert_with(|| excerpt(&event.bytes));
             queue.bytes += event.bytes.len();
-            queue.events.push(QueuedEvent { content_type: contents.add(&event.bytes), event });
+            queue.events.push(QueuedEvent {
+                content_type: report.contents.add(&event.bytes),
+                event,
+                key,
+            });
             while !queue.events.is_empty()
                 && self.committer.is_full(queue.events.len(), queue.bytes)
             {
@@ -153,8 +200,10 @@ impl Transfer<'_, '_> {
             update.gap = Some(self.source.gap(GapKind::SplitLine, self.number));
         }
         if self.commit(update, batch)? {
-            queue.bytes -=
-                queue.events.drain(..count).map(|queued| queued.event.bytes.len()).sum::<usize>();
+            for sent in queue.events.drain(..count) {
+                queue.bytes -= sent.event.bytes.len();
+                sent.key.inspect(|key| _ = queue.keys.remove(key));
+            }
             self.advance(after);
         }
         Ok(())
@@ -162,15 +211,19 @@ impl Transfer<'_, '_> {
 
     /// Writes a position without events, if it says something new: the file is another one, or is read to its end.
     fn note_end(&mut self, is_at_end: bool) -> Result<(), Error> {
-        if self.number > self.source.catalog.len() {
-            return Ok(());
-        }
         let update = self.update(self.sent, is_at_end);
+        if self.number > self.source.catalog.len() {
+            // An export whose keys are all known gets a position too, so that it is not read again.
+            let has_rows = self.sent.cursor().events > 0;
+            return if has_rows { self.commit(update, &[]).map(drop) } else { Ok(()) };
+        }
+        let is_sent = self.source.is_sent(self.number, &self.file.snapshot.file);
         let known = self.source.catalog.get_mut(self.number);
         let (old, new) = (&known.position, &update.position);
         let is_news = FileId::of(old) != FileId::of(new)
             || old.state != new.state
-            || is_at_end && !(old.at_end && old.stamp == new.stamp);
+            || old.cursor.events != new.cursor.events
+            || is_at_end && !is_sent;
         if is_news {
             return self.commit(update, &[]).map(drop);
         }
@@ -196,7 +249,10 @@ impl Transfer<'_, '_> {
             cursor: after.cursor(),
             at_end,
             state: if is_closed { State::Closed } else { State::Open },
-            shares_with: match after.cursor().events < self.shared.end() {
+            // An export that ends before the earlier one may be half written.
+            shares_with: match after.cursor().events < self.shared.end()
+                || is_document(&self.source.format) && self.shared.removed_after > 0
+            {
                 true => earlier.shares_with.clone(),
                 false => Vec::new(),
             },

@@ -52,8 +52,8 @@ const KNOWN_FILES_SHOWN_MAX: usize = 20;
 Example: a folder into which AWS CloudTrail delivers files
   $ scribe append audit/aws /srv/cloudtrail/ --events-in Records --source aws
 
-Example: an export
-  $ scribe append audit/hr export.csv --csv --source hr
+Example: exports that overlap, in which the column id identifies a row
+  $ scribe append audit/hr 'exports/*.csv' --csv --source hr --row-key id
 
 To let a shipper send events itself, see docs/shippers.md."
 )]
@@ -68,6 +68,13 @@ pub struct Arguments {
     /// It keeps these positions below sources/NAME/.
     #[arg(long, value_name = "NAME", conflicts_with = "idempotency_key")]
     source: Option<String>,
+    /// Field that identifies a row of an export, such as id. Each key is sent once, however the files overlap
+    ///
+    /// A row with a known key is skipped even if it has changed; to record changes, use a key such as id,updated_at.
+    /// The ledger keeps a hash of each key permanently, so that an erased row is never sent again. Use IDs, and never
+    /// names or email addresses: the hash confirms a guess. A source is limited to 50 million keys.
+    #[arg(long, value_name = "FIELDS", requires = "source", value_delimiter = ',')]
+    row_key: Vec<String>,
     /// Keep running, and send new lines and new files each second
     #[arg(long, requires = "source", conflicts_with_all = ["check", "dry_run"])]
     follow: bool,
@@ -141,6 +148,16 @@ impl Arguments {
                 format!("--events-in has 1 to {PATH_STEPS_MAX} names of fields, found `{path}`");
             return Err(Failure::user(rule).hint("name the list, as in --events-in Records"));
         }
+        let mut row_key = Vec::from_iter(self.row_key.iter().map(|name| name.trim().to_owned()));
+        if let Some(name) = row_key.iter().find(|name| !is_path(name)) {
+            let rule = format!(
+                "--row-key has an invalid field name `{name}`; a name has 1 to {PATH_STEPS_MAX} parts"
+            );
+            return Err(Failure::user(rule)
+                .hint("separate fields with commas, as in --row-key id,updated_at"));
+        }
+        row_key.sort();
+        row_key.dedup();
         let mut options = rows::Options::default();
         options.delimiter = self.delimiter;
         options.quotes = self.quotes;
@@ -150,6 +167,8 @@ impl Arguments {
             layout,
             csv: self.csv.then_some(options),
             csv_header: self.header.clone(),
+            keeps_bad_rows: false,
+            row_key,
         })
     }
 }

@@ -34,6 +34,7 @@ mod cli_offline;
 mod cli_operating;
 mod cli_policy;
 mod cli_query;
+mod cli_row_keys;
 mod cli_search;
 mod cli_signed;
 mod cli_sources;

@@ -25,6 +25,9 @@ pub(super) struct MemoryLedger {
     pub(super) erased: RefCell<BTreeSet<u64>>,
     /// How many receipts were asked for.
     pub(super) receipts: Cell<usize>,
+    pub(super) requests: Cell<usize>,
+    /// The token may not read the stream's values.
+    pub(super) hides_events: Cell<bool>,
     /// The next commit is appended, and its sender gets this error.
     pub(super) after_commit: RefCell<Option<Error>>,
     hook: RefCell<Option<Hook>>,
@@ -39,7 +42,18 @@ impl MemoryLedger {
         *self.hook.borrow_mut() = Some(Box::new(hook));
     }
 
+    /// Stops the sender at this commit, from 0, or at its next request if the commit `is_appended`.
+    pub(super) fn kill_at(&self, commit: u32, is_appended: bool) {
+        let mut commits = 0;
+        self.before_each_request(move |is_commit| {
+            let is_dead = commits > commit || commits == commit && is_commit && !is_appended;
+            commits += u32::from(is_commit);
+            if is_dead { Err(Error::Stopped) } else { Ok(()) }
+        });
+    }
+
     fn call_hook(&self, is_commit: bool) -> Result<(), Error> {
+        self.requests.set(self.requests.get() + 1);
         self.hook.borrow_mut().as_mut().map_or(Ok(()), |hook| hook(is_commit))
     }
 
@@ -63,7 +77,7 @@ impl MemoryLedger {
         }
     }
 
-    fn values(&self, key: &str) -> Vec<Vec<u8>> {
+    pub(super) fn values(&self, key: &str) -> Vec<Vec<u8>> {
         self.entries
             .borrow()
             .iter()
@@ -73,11 +87,14 @@ impl MemoryLedger {
     }
 
     pub(super) fn events(&self) -> Vec<String> {
-        self.values(STREAM).into_iter().map(|value| String::from_utf8(value).unwrap()).collect()
+        self.values(STREAM)
+            .iter()
+            .map(|value| String::from_utf8_lossy(value).into_owned())
+            .collect()
     }
 
     pub(super) fn gaps(&self) -> Vec<Gap> {
-        let decode = |value: &Vec<u8>| header().decode("gaps", Some(value)).unwrap();
+        let decode = |value: &Vec<u8>| serde_json::from_slice(value).unwrap();
         self.values(&header().gaps_key()).iter().map(decode).collect()
     }
 
@@ -128,10 +145,15 @@ impl Ledger for MemoryLedger {
         if indexes.end > entries.len() as u64 {
             return Err(Error::Outdated);
         }
-        let own = indexes.filter(|index| entries[*index as usize].0 == key);
-        let mut versions: Vec<_> = own
-            .map(|index| Version { index, value: Some(entries[index as usize].1.clone()) })
-            .collect();
+        let boundaries = self.boundaries.borrow();
+        let end = boundaries.iter().rfind(|size| **size as u64 <= indexes.end).unwrap_or(&0);
+        let own = (indexes.start..*end as u64).filter(|index| entries[*index as usize].0 == key);
+        let is_visible = |index: &u64| {
+            !(key == STREAM && self.hides_events.get() || self.erased.borrow().contains(index))
+        };
+        let value = |index: u64| is_visible(&index).then(|| entries[index as usize].1.clone());
+        let mut versions: Vec<_> =
+            own.map(|index| Version { index, value: value(index) }).collect();
         if order == Order::NewestFirst {
             versions.reverse();
         }
@@ -140,6 +162,9 @@ impl Ledger for MemoryLedger {
     }
 
     fn commitments(&self, indexes: &[u64]) -> Result<Vec<Option<Commitment>>, Error> {
+        if indexes.is_empty() {
+            return Ok(Vec::new());
+        }
         self.call_hook(false)?;
         self.receipts.set(self.receipts.get() + indexes.len());
         let entries = self.entries.borrow();
@@ -152,7 +177,7 @@ impl Ledger for MemoryLedger {
                 return Ok(None);
             }
             let opening = Opening { salt: u128::from(*index).to_be_bytes(), metadata: Vec::new() };
-            Ok(Some(Commitment {
+            Ok(Some(Commitment::Stored {
                 hash: commitment(&opening.salt, &opening.metadata, value),
                 opening,
             }))
@@ -163,17 +188,19 @@ impl Ledger for MemoryLedger {
     fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error> {
         self.call_hook(true)?;
         let index_of = |key: &str| self.newest(key).map(|version| version.index);
-        if index_of(&transaction.key) != transaction.if_index
+        let mut puts = transaction.keys.iter().chain([&transaction.record]);
+        if puts.any(|put| index_of(&put.key) != put.if_index)
             || transaction.check.as_ref().is_some_and(|(key, index)| index_of(key) != Some(*index))
         {
             return Err(Error::Outdated);
         }
         let mut entries = self.entries.borrow_mut();
         entries.extend(transaction.gap.clone());
+        entries.extend(transaction.keys.iter().map(|put| (put.key.clone(), put.value.clone())));
         entries.extend(
             transaction.entries.iter().map(|entry| (STREAM.to_owned(), entry.value.to_vec())),
         );
-        entries.push((transaction.key.clone(), transaction.value.clone()));
+        entries.push((transaction.record.key.clone(), transaction.record.value.clone()));
         self.boundaries.borrow_mut().push(entries.len());
         self.after_commit.take().map_or(Ok(Commit::Appended(entries.len() as u64 - 1)), Err)
     }

@@ -13,9 +13,10 @@ use scribe_ship::sources::check::CheckReport;
 use scribe_ship::sources::error::Error;
 use scribe_ship::sources::position::Header;
 use scribe_ship::sources::remote::{RETRY_PAUSE, Remote};
+use scribe_ship::sources::row_keys::KeylessRows;
 use scribe_ship::sources::sender::Sender;
 use scribe_ship::sources::source::Source;
-use scribe_ship::sources::status::{Counts, Status, count_of};
+use scribe_ship::sources::status::{Counts, GUESS_NOTE, Status, count_of};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -102,7 +103,7 @@ pub(super) async fn run(
     let outcome = tokio::select! {
         outcome = &mut ended => Some(outcome),
         stopped = stopping => stopped.map(|()| None)?,
-        () = show_progress(&bar, &status) => None,
+        () = show_progress(&bar, &status, writes) => None,
     };
     bar.finish_and_clear();
     if let Some(outcome) = outcome {
@@ -136,7 +137,7 @@ fn splitting(format: &InputFormat) -> String {
 }
 
 /// Never ends.
-async fn show_progress(bar: &ProgressBar, status: &Status) {
+async fn show_progress(bar: &ProgressBar, status: &Status, writes: bool) {
     let mut said = Instant::now();
     loop {
         tokio::time::sleep(BAR_INTERVAL).await;
@@ -152,7 +153,7 @@ async fn show_progress(bar: &ProgressBar, status: &Status) {
         let is_surveying = events == 0 && surveyed_bytes > 0;
         let done =
             if is_surveying { surveyed_bytes } else { bytes_to_read.saturating_sub(unread_bytes) };
-        let state = if is_surveying {
+        let state = if is_surveying || !writes {
             "checking; nothing is written yet".to_owned()
         } else {
             count_of(events, "event") + " appended"
@@ -180,7 +181,7 @@ impl Job {
         let Job { arguments, header, remote, .. } = self;
         let output = arguments.client.output();
         let failed = |error: Error| failure(error, &header.name);
-        let mut source = self.source().map_err(failed)?;
+        let source = self.source().map_err(failed)?;
         let daily_limit = remote.expect_rights(header, arguments.writes()).map_err(failed)?;
         if arguments.check {
             return self.check(source);
@@ -355,6 +356,12 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
     };
     add(counts.skipped, "event", "was left out by --from-end", "were left out by --from-end");
     if !is_following {
+        add(
+            counts.known_rows,
+            "row",
+            "was skipped because its key is known",
+            "were skipped because their keys are known",
+        );
         add(counts.known_files, "file", "was in already", "were in already");
     }
     add(
@@ -369,6 +376,7 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
     if is_following {
         parts.push(format!("following {}", count_of(counts.files, "file")));
     }
+    parts.extend((counts.guessed_files > 0).then(|| GUESS_NOTE.to_owned()));
     parts.join("; ")
 }
 
@@ -390,7 +398,15 @@ fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result
         ", {missing} missing, {differing} differ; {}",
         count_of(report.gaps.len() as u64, "gap")
     );
+    let KeylessRows { unknown, repeated } = report.keyless_rows.unwrap_or_default();
     let others = [
+        (report.changed, "key", "with a changed row, which is not sent"),
+        (repeated, "row", "stored again under a known key before the source had --row-key"),
+        (
+            unknown,
+            "row",
+            "with an unknown key from before the source had --row-key, possibly stored again",
+        ),
         (report.copies, "other file", "with only copies of these events"),
         (report.unfinished_lines, "unfinished line", "not counted"),
         (report.unchecked_files, "file", "not checked"),
@@ -398,6 +414,11 @@ fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result
     for (number, noun, words) in others {
         line.extend((number > 0).then(|| format!("; {} {words}", count_of(number, noun))));
     }
+    line.extend(
+        report
+            .is_guess
+            .then_some("; without --row-key, a row may also be stored from another export"),
+    );
     let gaps = report.gaps.iter().map(|gap| format!("gap: {gap}"));
     let lines: Vec<String> =
         std::iter::once(line).chain(report.findings.iter().cloned()).chain(gaps).collect();

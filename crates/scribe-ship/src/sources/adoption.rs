@@ -1,0 +1,213 @@
+//! Gives a row key to a source that has sent rows without one.
+//!
+//! The keys of the earlier rows come from three places, the most reliable first: unchanged files, which still have the
+//! erased rows; the stream, if the token may read it; and the rows that other files share with a position.
+
+use std::collections::HashSet;
+
+use scribe_client::ErrorCode;
+
+use super::batches::Committer;
+use super::error::Error;
+use super::ledger::{History, Order};
+use super::listing::{FileListing, shown};
+use super::position::{Batch, Number, Span};
+use super::reading::{Events, Progress};
+use super::row_keys::{KeyHash, KeylessRows, KnownKeys, key_of};
+use super::snapshot::Snapshot;
+use super::source::{Identity, Source};
+use super::status::count_of;
+use super::survey::{Depth, SurveyedFile};
+
+/// The earlier rows whose keys are found so far.
+#[derive(Default)]
+struct EarlierRows {
+    names: Vec<String>,
+    keys: KnownKeys,
+    /// The first row of each key.
+    rows: Vec<(KeyHash, Span)>,
+    /// The position and number of each row that `--from-end` has skipped, and 0 and the first entry of each other row.
+    found: HashSet<(Number, u64)>,
+    repeated: u64,
+}
+
+impl EarlierRows {
+    /// `origin` is the position and number of the row, which identify it if it has no entry.
+    fn add(&mut self, row: &[u8], place: Span, origin: (Number, u64)) {
+        let Some(key) = key_of(row, &self.names) else { return };
+        let entry = place.indexes().next();
+        if !self.found.insert(entry.map_or(origin, |index| (0, index))) {
+            return;
+        }
+        if self.keys.insert(key, place) {
+            self.rows.push((key, place));
+        } else {
+            self.repeated += u64::from(entry.is_some());
+        }
+    }
+}
+
+impl Source<'_> {
+    /// Whether the source has a row key now, and rows whose keys are not recorded yet.
+    pub(super) fn has_keyless_rows(&self) -> bool {
+        self.has_row_key()
+            && self.keys.complete_at.is_none()
+            && self.catalog.all().any(|(_, known)| known.position.cursor.events > 0)
+    }
+
+    /// # Errors
+    /// No listed file has a valid key in each row. The key is permanent, so a mistyped one must not be recorded.
+    pub(super) fn expect_file_with_keys(&self, listing: &FileListing) -> Result<(), Error> {
+        let mut cause = "no file has any rows".to_owned();
+        for listed in listing.files.iter().rev() {
+            let problem = match Snapshot::take(listed).and_then(|it| self.survey(it, Depth::Whole))
+            {
+                Ok(file) if file.length().0 > 0 && file.objection().is_none() => return Ok(()),
+                Ok(file) => file.objection().cloned(),
+                Err(Error::File(problem)) => Some(problem),
+                Err(error) => return Err(error),
+            };
+            cause = problem.map_or(cause, |it| format!("{}: {}", shown(&listed.path), it.rule));
+        }
+        Err(Error::refused(
+            format!("cannot add --row-key to this source: {cause}; nothing was written"),
+            "check the field names, and rerun the command when there is an export that has them",
+        ))
+    }
+
+    /// Finds the keys of the keyless rows, and adds them to those in memory. Returns them for [`Source::record_keys`].
+    pub(super) fn find_earlier_keys(
+        &mut self,
+        listing: &FileListing,
+    ) -> Result<Vec<(KeyHash, Span)>, Error> {
+        // The files are matched with their positions in the way that they were sent: without the key.
+        let names = std::mem::take(&mut self.format.row_key);
+        let mut earlier = EarlierRows { names, ..EarlierRows::default() };
+        let searched = self.search_earlier_rows(listing, &mut earlier);
+        self.format.row_key = earlier.names;
+        let unknown = searched?.saturating_sub(earlier.found.len() as u64);
+        earlier.keys.newest = self.keys.newest;
+        self.keys = earlier.keys;
+        self.keys.keyless_rows = Some(KeylessRows { unknown, repeated: earlier.repeated });
+        Ok(earlier.rows)
+    }
+
+    /// Stores what [`Source::find_earlier_keys`] has found, and reports it.
+    pub(super) fn record_keys(&mut self, rows: &[(KeyHash, Span)]) -> Result<(), Error> {
+        self.keys.expect_room_for(0)?;
+        Committer::commit_keys(self, rows)?;
+        let known = count_of(rows.len() as u64, "key");
+        self.status.say(format_args!(
+            "note: --row-key is new to this source; found {known} of earlier rows"
+        ));
+        if let Some(KeylessRows { unknown: unknown @ 1.., .. }) = self.keys.keyless_rows {
+            self.status.say(format_args!(
+                "warning: cannot determine the key of {}; an export that still contains such a row sends it again, even if it was erased\n\
+                 hint: repeat each `scribe forget` for this stream. Keys are found in the earlier files, and in the stream if the token may read it",
+                count_of(unknown, "earlier row")
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the number of rows that the source has sent or skipped.
+    fn search_earlier_rows(
+        &mut self,
+        listing: &FileListing,
+        earlier: &mut EarlierRows,
+    ) -> Result<u64, Error> {
+        let (unchanged, others): (Vec<_>, Vec<_>) = listing.files.iter().partition(|file| {
+            self.catalog.of_file(file).is_some_and(|number| self.is_sent(number, file))
+        });
+        let search = |source: &mut Self, files: Vec<_>, earlier: &mut EarlierRows| {
+            files.into_iter().try_for_each(|listed| {
+                let file = Snapshot::take(listed).and_then(|it| source.survey(it, Depth::Whole));
+                match file.and_then(|file| source.search_file(&file, listing, earlier)) {
+                    Err(Error::File(_)) => Ok(()),
+                    searched => searched,
+                }
+            })
+        };
+        search(self, unchanged, earlier)?;
+        let (mut rows, mut may_read) = (0, true);
+        for number in 1..=self.catalog.len() {
+            let mut spans = self.catalog.spans(self.ledger, &self.header, number);
+            while let Some((span, is_own)) = spans.read()? {
+                rows += if is_own { span.batch.events() } else { 0 };
+                may_read = may_read && (!is_own || self.search_stream(span, earlier)?);
+            }
+        }
+        search(self, others, earlier)?;
+        Ok(rows)
+    }
+
+    fn search_file(
+        &mut self,
+        file: &SurveyedFile,
+        listing: &FileListing,
+        earlier: &mut EarlierRows,
+    ) -> Result<(), Error> {
+        let listed = &file.snapshot.file;
+        let identity = match self.catalog.of_file(listed) {
+            Some(number) if self.is_sent(number, listed) => {
+                Identity::Own(number, Progress::at(self.catalog.get(number).position.cursor))
+            }
+            _ => self.identify(file, listing)?,
+        };
+        let shared = self.decide(file, &identity, listing)?.relation.map(|it| it.overlap);
+        let (number, sent) = identity.continuation().unwrap_or_default();
+        let places = match number {
+            0 => Vec::new(),
+            _ => self.catalog.places(
+                self.ledger,
+                &self.header,
+                number,
+                sent.cursor().events,
+                |_| true,
+            )?,
+        };
+        let mut places = places.into_iter().map(|(_, place)| place);
+        let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
+        while let Some(event) = events.read()? {
+            let row = event.after.cursor().events;
+            if let Some(place) = places.next().or_else(|| shared.as_ref()?.certain_place_of(row)) {
+                earlier.add(&event.bytes, place, (number, row));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the rows of a span from the stream, unless all are found. Returns `false` if the token may not read it.
+    fn search_stream(&self, span: Span, earlier: &mut EarlierRows) -> Result<bool, Error> {
+        if span
+            .places()
+            .flat_map(|place| place.indexes().next())
+            .all(|index| earlier.found.contains(&(0, index)))
+        {
+            return Ok(true);
+        }
+        // The position that follows the rows ends their transaction.
+        let indexes = span.index..span.indexes().end + 1;
+        let mut history =
+            History::new(self.ledger, &self.header.stream, indexes, Order::OldestFirst);
+        let mut pieces = Vec::new();
+        loop {
+            match history.read() {
+                Ok(Some(version)) if span.batch.events() == 1 => {
+                    pieces.extend(version.value.unwrap_or_default())
+                }
+                Ok(Some(version)) => {
+                    let place = Span { index: version.index, batch: Batch::Events(1) };
+                    earlier.add(&version.value.unwrap_or_default(), place, (0, 0));
+                }
+                Ok(None) => break,
+                Err(Error::Ledger(error)) if error.code() == Some(ErrorCode::Forbidden) => {
+                    return Ok(false);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        earlier.add(&pieces, span, (0, 0));
+        Ok(true)
+    }
+}

@@ -1,0 +1,220 @@
+//! `--row-key`: a row is sent if its key is new to the source.
+//!
+//! Each transaction that has rows begins with a version of `sources/NAME/keys`, which holds the hashes of their keys.
+//! That version is conditional on the previous one, so a sender that does not know all stored keys cannot append a row.
+//! The hashes are not erased with their rows, which is why an erased row is never sent again.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashMap};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use scribe_client::wire::{MEDIA_JSON, event_content_type};
+use scribe_events::envelope::value_at;
+use scribe_events::review::excerpt;
+use serde::{Deserialize, Serialize};
+
+use super::error::{Error, FileProblem, ProblemKind};
+use super::ledger::{History, Ledger, Order};
+use super::listing::private_hash;
+use super::position::{Batch, ENTRIES_MAX, Header, Span, foreign};
+
+/// The maximum number of keys of a source, and of rows in one of its files. A sender holds all keys in memory.
+pub(super) const KEYS_MAX: usize = if cfg!(test) { 5_000 } else { 50_000_000 };
+/// Stands for the index of a row that `--from-end` has skipped.
+const NO_ENTRY: u64 = u64::MAX;
+
+pub(super) type KeyHash = [u8; 16];
+
+/// Returns `None` if the row is not a JSON object, lacks a field, or has only empty or null fields in its key.
+pub(super) fn key_of(row: &[u8], names: &[String]) -> Option<KeyHash> {
+    let mut input = b"scribe/row-key/v1\n".to_vec();
+    let mut has_value = false;
+    for name in names {
+        let text = match value_at(row.trim_ascii(), name)? {
+            [b'{' | b'[', ..] => return None,
+            b"null" => String::new(),
+            string @ [b'"', ..] => serde_json::from_slice::<String>(string).ok()?,
+            scalar => str::from_utf8(scalar).ok()?.to_owned(),
+        };
+        // A quoted CSV field has the line ends of its file.
+        let text = text.replace("\r\n", "\n");
+        has_value |= !text.is_empty();
+        input.extend((text.len() as u64).to_be_bytes());
+        input.extend(text.as_bytes());
+    }
+    let is_valid = has_value && event_content_type(row) == MEDIA_JSON;
+    scribe_proof::sha256(&input).0.first_chunk().copied().filter(|_| is_valid)
+}
+
+/// Verifies that each row of one file has a key, and that no two different rows share one.
+#[derive(Default)]
+pub(super) struct KeyValidator {
+    /// The key, number and private hash of each row. The hash is an array so that the tuple needs no padding.
+    rows: Vec<(KeyHash, u32, [u8; 8])>,
+    problem: Option<FileProblem>,
+}
+
+impl KeyValidator {
+    pub(super) fn add(&mut self, row: &[u8], names: &[String]) {
+        if names.is_empty() || self.problem.is_some() {
+            return;
+        }
+        let number = self.rows.len() as u32 + 1;
+        let (rule, hint) = match key_of(row, names) {
+            Some(key) if self.rows.len() < KEYS_MAX => {
+                return self.rows.push((key, number, private_hash(row).to_ne_bytes()));
+            }
+            Some(_) => (
+                format!("it has too many rows: a source with --row-key is limited to {KEYS_MAX}"),
+                "split the export among several sources",
+            ),
+            None => (
+                format!(
+                    "row {number} has no value for --row-key {}: {}",
+                    names.join(","),
+                    excerpt(row)
+                ),
+                "correct the row, or check the field names, which are case-sensitive; a CSV file needs --csv",
+            ),
+        };
+        self.problem = Some(FileProblem::new(ProblemKind::Unfit, rule, hint));
+    }
+
+    pub(super) fn finish(mut self) -> Option<FileProblem> {
+        self.rows.sort_unstable();
+        let pairs = self.rows.iter().zip(self.rows.iter().skip(1));
+        let conflicts = pairs.filter(|(one, other)| one.0 == other.0 && one.2 != other.2);
+        let conflict = conflicts.map(|(one, other)| (one.1, other.1)).min();
+        self.problem.or(conflict.map(|(first, second)| {
+            FileProblem::new(
+                ProblemKind::Unfit,
+                format!("rows {first} and {second} differ, but have the same --row-key"),
+                "remove one of them from the export, or use a key with more fields, such as id,updated_at",
+            )
+        }))
+    }
+}
+
+/// The rows that a source sent before it had a key, and for which the key cannot guarantee a single copy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeylessRows {
+    /// Rows whose key could not be determined.
+    pub unknown: u64,
+    /// Rows that have the key of an earlier row.
+    pub repeated: u64,
+}
+
+/// One version of `sources/NAME/keys`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct KeyRecord {
+    /// The concatenated hashes, in base64.
+    keys: String,
+    /// The rows, if their entries directly follow this record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    batch: Option<Batch>,
+    /// The rows otherwise.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    known: Vec<Span>,
+    /// Set while the keys of keyless rows are being recorded, so that an interrupted run starts again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) partial: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) keyless_rows: Option<KeylessRows>,
+}
+
+impl KeyRecord {
+    pub(super) fn of_batch(keys: &[KeyHash], batch: Option<Batch>) -> KeyRecord {
+        KeyRecord { keys: BASE64_STANDARD.encode(keys.concat()), batch, ..KeyRecord::default() }
+    }
+
+    pub(super) fn of_known(rows: &[(KeyHash, Span)]) -> KeyRecord {
+        let mut record = KeyRecord::of_batch(&Vec::from_iter(rows.iter().map(|row| row.0)), None);
+        rows.iter().for_each(|(_, place)| place.append_to(&mut record.known));
+        record
+    }
+}
+
+/// All keys of a source.
+#[derive(Default)]
+pub(super) struct KnownKeys {
+    /// The index of each row's first entry. A B-tree grows evenly, whereas a hash table triples its memory to resize.
+    indexes: BTreeMap<KeyHash, u64>,
+    /// The few rows that are stored in pieces, by that index.
+    pieces: HashMap<u64, Batch>,
+    /// The index of the newest record.
+    pub(super) newest: Option<u64>,
+    /// The index of the first record that is not partial. Only later positions were written by key.
+    pub(super) complete_at: Option<u64>,
+    pub(super) keyless_rows: Option<KeylessRows>,
+}
+
+impl KnownKeys {
+    /// Reads all records, unless the newest one is already known.
+    pub(super) fn load(&mut self, ledger: &dyn Ledger, header: &Header) -> Result<(), Error> {
+        let key = header.keys_key();
+        let mut newest = ledger.latest(std::slice::from_ref(&key))?.pop().flatten();
+        let index = newest.as_ref().map(|version| version.index);
+        if index == self.newest {
+            return Ok(());
+        }
+        *self = KnownKeys::default();
+        let mut earlier = History::new(ledger, &key, 0..index.unwrap_or(0), Order::OldestFirst);
+        while let Some(version) = earlier.read()?.or_else(|| newest.take()) {
+            let record = header.decode(&key, version.value.as_deref())?;
+            let added = self.add(version.index, &record);
+            added.ok_or_else(|| foreign(&key, "its numbers contradict each other"))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the record at `index`. Returns `None` if it is malformed.
+    pub(super) fn add(&mut self, index: u64, record: &KeyRecord) -> Option<()> {
+        let bytes = BASE64_STANDARD.decode(&record.keys).ok()?;
+        let (keys, []) = bytes.as_chunks() else { return None };
+        let own = record.batch.map(|batch| Span { index: index + 1, batch });
+        let spans = || own.iter().chain(&record.known).copied();
+        spans().all(|span| span.fits_before(index + 1 + ENTRIES_MAX as u64)).then_some(())?;
+        let mut places = spans().flat_map(Span::places);
+        for key in keys {
+            self.insert(*key, places.next()?);
+        }
+        self.newest = Some(index);
+        self.complete_at = self.complete_at.or((!record.partial).then_some(index));
+        self.keyless_rows = self.keyless_rows.or(record.keyless_rows);
+        places.next().is_none().then_some(())
+    }
+
+    /// Returns whether the key is new.
+    pub(super) fn insert(&mut self, key: KeyHash, place: Span) -> bool {
+        let Entry::Vacant(entry) = self.indexes.entry(key) else { return false };
+        entry.insert(place.indexes().next().unwrap_or(NO_ENTRY));
+        if let Batch::Pieces { .. } = place.batch {
+            self.pieces.insert(place.index, place.batch);
+        }
+        true
+    }
+
+    /// Where the ledger has the row with this key.
+    pub(super) fn place_of(&self, key: &KeyHash) -> Option<Span> {
+        Some(match *self.indexes.get(key)? {
+            NO_ENTRY => Span { index: 0, batch: Batch::Skipped(1) },
+            index => Span { index, batch: *self.pieces.get(&index).unwrap_or(&Batch::Events(1)) },
+        })
+    }
+
+    /// # Errors
+    /// The source would exceed its limit with so many more keys.
+    pub(super) fn expect_room_for(&self, more: usize) -> Result<(), Error> {
+        if self.indexes.len() + more <= KEYS_MAX {
+            return Ok(());
+        }
+        Err(Error::refused(
+            format!(
+                "the source is full: it has {} row keys, and is limited to {KEYS_MAX}",
+                self.indexes.len()
+            ),
+            "continue with a new --source, and with exports that contain only the rows that were not sent",
+        ))
+    }
+}

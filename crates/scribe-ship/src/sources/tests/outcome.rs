@@ -1,0 +1,96 @@
+//! Runs a source as the command does, and verifies that `--dry-run` and `--check` predict the run.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use scribe_events::input::InputFormat;
+
+use super::header;
+use super::memory::MemoryLedger;
+use crate::sources::check::CheckReport;
+use crate::sources::error::Error;
+use crate::sources::sender::Sender;
+use crate::sources::source::Source;
+use crate::sources::status::{Counts, Status};
+
+pub(super) struct Command {
+    pub(super) ledger: MemoryLedger,
+    pub(super) format: InputFormat,
+    folder: PathBuf,
+    said: Arc<Mutex<String>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Outcome {
+    pub(super) counts: Counts,
+    pub(super) said: String,
+}
+
+impl Outcome {
+    /// The number of events that were sent, and of files that were held back.
+    pub(super) fn sent_and_held(&self) -> (u64, u64) {
+        (self.counts.events, self.counts.held_files)
+    }
+}
+
+pub(super) fn csv(row_key: &[&str]) -> InputFormat {
+    let row_key = row_key.iter().map(|name| (*name).to_owned()).collect();
+    InputFormat { csv: Some(Default::default()), row_key, ..InputFormat::default() }
+}
+
+impl Command {
+    pub(super) fn new(folder: &Path, format: InputFormat) -> Command {
+        Command {
+            ledger: MemoryLedger::default(),
+            format,
+            folder: folder.to_owned(),
+            said: Arc::default(),
+        }
+    }
+
+    pub(super) fn source(&self) -> Source<'_> {
+        let said = Arc::clone(&self.said);
+        let status = Status::new(move |line| *said.lock() += &format!("{line}\n"));
+        Source::new(&self.ledger, header(), self.format.clone(), vec![self.folder.clone()], status)
+            .unwrap()
+    }
+
+    pub(super) fn said(&self) -> String {
+        self.said.lock().clone()
+    }
+
+    pub(super) fn check(&self) -> CheckReport {
+        self.source().check().unwrap()
+    }
+
+    pub(super) fn try_run(&self, from_end: bool) -> Result<Outcome, Error> {
+        self.said.lock().clear();
+        let source = self.source();
+        let status = source.status.clone();
+        Sender::start(source, from_end, None)?.catch_up()?;
+        let counts = status.counts().clone();
+        Ok(Outcome { counts, said: self.said() })
+    }
+
+    #[track_caller]
+    pub(super) fn run(&self) -> Outcome {
+        let size = self.ledger.size();
+        let (preview, check) = (self.source().preview(false).unwrap(), self.check());
+        assert_eq!(self.ledger.size(), size);
+        let gaps = self.ledger.gaps().len();
+        let outcome = self.try_run(false).unwrap();
+        let Counts { events, held_files, incomplete_files, .. } = outcome.counts;
+        let story = format!("{preview:#?}\n{check:#?}\n{outcome:#?}");
+        let new_events = preview.files.iter().filter_map(|file| file.new_events).sum::<u64>();
+        assert_eq!((new_events, preview.held_files), (events, held_files), "{story}");
+        assert_eq!(preview.gaps, self.ledger.gaps()[gaps..], "{story}");
+        let has_work =
+            |check: &CheckReport| check.missing + check.differing + check.unchecked_files > 0;
+        assert_eq!(has_work(&check), events + held_files + incomplete_files > 0, "{story}");
+        assert!(self.format.row_key.is_empty() || check.missing == events, "{story}");
+        let later = self.check();
+        assert_eq!(has_work(&later), held_files + incomplete_files > 0, "{story}\n{later:#?}");
+        outcome
+    }
+}
