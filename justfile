@@ -141,7 +141,7 @@ shippers *scribe:
 [group("other programs")]
 sources *scribe:
     SOURCE_LINES=200000 SOURCE_KILLS=100 tests/interop/sources {{scribe}}
-    SOURCE_SEEDS=300 SOURCE_SEED=$RANDOM cargo test -p scribe-ledger-ship --lib -- sources::tests::seeded sources::tests::cleaning --nocapture
+    SOURCE_SEEDS=300 SOURCE_SEED=$RANDOM cargo test -p scribe-ledger-ship --lib -- sources::tests::seeded sources::tests::cleaning sources::tests::exports --nocapture
 
 # Each recipe of docs/shippers.md: 16,000 events of 3 KB, equal events, a node that starts late and is killed
 [group("other programs")]
