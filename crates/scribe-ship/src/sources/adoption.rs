@@ -56,23 +56,26 @@ impl Source<'_> {
     }
 
     /// # Errors
-    /// No listed file has a valid key in each row. The key is permanent, so a mistyped one must not be recorded.
-    pub(super) fn expect_file_with_keys(&self, listing: &FileListing) -> Result<(), Error> {
-        let mut cause = "no file has any rows".to_owned();
-        for listed in listing.files.iter().rev() {
-            let problem = match Snapshot::take(listed).and_then(|it| self.survey(it, Depth::Whole))
-            {
-                Ok(file) if file.length().0 > 0 && file.objection().is_none() => return Ok(()),
-                Ok(file) => file.objection().cloned(),
-                Err(Error::File(problem)) => Some(problem),
-                Err(error) => return Err(error),
+    /// The key does not fit each listed file, or no file has rows. The key is permanent, so a wrong one must not be recorded.
+    pub(super) fn expect_fitting_key(&self, listing: &FileListing) -> Result<(), Error> {
+        let refusal = |cause: &str| {
+            Error::refused(
+                format!("cannot add --row-key to this source: {cause}; nothing was written"),
+                "check the field names; if they are right, correct that file or move it away",
+            )
+        };
+        let mut rows = 0;
+        for listed in &listing.files {
+            let file = match Snapshot::take(listed).and_then(|it| self.survey(it, Depth::Whole)) {
+                Err(Error::File(_)) => continue,
+                file => file?,
             };
-            cause = problem.map_or(cause, |it| format!("{}: {}", shown(&listed.path), it.rule));
+            if let Some(problem) = file.objection() {
+                return Err(refusal(&format!("{}: {}", shown(&listed.path), problem.rule)));
+            }
+            rows += file.length().0;
         }
-        Err(Error::refused(
-            format!("cannot add --row-key to this source: {cause}; nothing was written"),
-            "check the field names, and rerun the command when there is an export that has them",
-        ))
+        if rows == 0 { Err(refusal("no file has a complete row")) } else { Ok(()) }
     }
 
     /// Finds the keys of the keyless rows, and adds them to those in memory. Returns them for [`Source::record_keys`].

@@ -366,7 +366,7 @@ impl Header {
             let names = scribe_proof::readable::line(&stored.row_key.join(","));
             return Err(Error::refused(
                 format!("the source {name} requires --row-key {}", shell_word(&names)),
-                "a source keeps its row key permanently; for another key, start a new --source with --from-end",
+                "a source keeps its row key permanently; for another key, start a new --source with --from-end on only the files that were sent, and then add the others",
             ));
         }
         Ok(stored.record)

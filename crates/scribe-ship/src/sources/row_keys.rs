@@ -90,7 +90,7 @@ impl KeyValidator {
             FileProblem::new(
                 ProblemKind::Unfit,
                 format!("rows {first} and {second} differ, but have the same --row-key"),
-                "remove one of them from the export, or use a key with more fields, such as id,updated_at",
+                "if both rows matter, the key needs more fields, such as id,updated_at; otherwise remove one of them",
             )
         }))
     }

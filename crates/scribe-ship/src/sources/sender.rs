@@ -206,7 +206,7 @@ impl<'a> Sender<'a> {
         }
         self.source.expect_matches(listing)?;
         if self.source.has_keyless_rows() {
-            self.source.expect_file_with_keys(listing)?;
+            self.source.expect_fitting_key(listing)?;
             let rows = self.source.find_earlier_keys(listing)?;
             // This version has the row key, so a sender without that key stops before any key is recorded.
             self.repeat_newest_position()?;

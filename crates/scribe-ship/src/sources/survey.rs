@@ -174,6 +174,10 @@ fn read_document(
             if whole.has_unfinished_line {
                 break;
             }
+            let rule = "its last row has no line end; if the export was cut off, that row is stored incomplete, and its key is not sent again";
+            let warning = InputWarning::new(rule)
+                .hint("end each export with a line end, and delete an export that has failed");
+            whole.warnings.extend(csv.is_some().then_some(warning));
         }
         keys.add(&event.bytes, row_key);
         whole.has_equal_events |=
@@ -181,7 +185,7 @@ fn read_document(
         has_good_row |= event.bytes.starts_with(b"{\"");
         whole.end = event.after;
     }
-    whole.warnings = events.take_warnings();
+    whole.warnings.extend(events.take_warnings());
     // A table without a header line is taken for a log. If all its rows are bad, the flags must be wrong.
     let keeps_bad_rows = csv_header.is_some() && row_key.is_empty() && has_good_row;
     let fault = whole.warnings.iter().find(|warning| warning.instead.is_some() && !keeps_bad_rows);

@@ -121,7 +121,8 @@ fn last_row_without_a_line_end_waits_and_its_loss_is_a_gap() {
     assert_eq!(command.run().sent_and_held(), (1, 0));
     assert_eq!(command.ledger.events()[3], r#"{"id":"3","user":"u-3"}"#);
     file.set_modified(std::time::UNIX_EPOCH).unwrap();
-    assert_eq!(command.run().sent_and_held(), (1, 0));
+    let outcome = command.run();
+    assert!(outcome.counts.events == 1 && outcome.said.contains("no line end"), "{outcome:?}");
     write(&mut folder, "a", table(5..7) + "7,u");
     assert_eq!(command.run().counts.gaps, 0);
     write(&mut folder, "a", table(100..200));
@@ -208,4 +209,18 @@ fn source_that_gets_a_key_says_how_many_rows_it_cannot_know() {
         assert!(outcome.said.contains(&format!("the key of {unknown} earlier row")), "{outcome:?}");
         assert_eq!(outcome.sent_and_held(), (10, 0));
     }
+}
+
+#[test]
+fn source_gets_no_key_that_one_of_its_files_contradicts() {
+    let (mut folder, mut command) = start(csv(&[]));
+    write(&mut folder, "a", table(0..20));
+    write(&mut folder, "b", table(20..25));
+    command.run();
+    let size = command.ledger.size();
+    command.format = csv(&["user"]);
+    assert!(refusal(&command).contains("rows 1 and 8 differ"));
+    assert_eq!(command.ledger.size(), size);
+    command.format = csv(&["id"]);
+    assert_eq!(command.run().sent_and_held(), (0, 0));
 }
