@@ -70,9 +70,11 @@ pub struct Arguments {
     source: Option<String>,
     /// Field that identifies a row of an export, such as id. Each key is sent once, however the files overlap
     ///
-    /// A row with a known key is skipped even if it has changed; to record changes, use a key such as id,updated_at.
-    /// The ledger keeps a hash of each key permanently, so that an erased row is never sent again. Use IDs, and never
-    /// names or email addresses: the hash confirms a guess. A source is limited to 50 million keys.
+    /// A row with a known key is skipped, even if it has changed or was erased. To record changes, use a key such as
+    /// id,updated_at; a later change to an erased row then has a new key, and is sent.
+    ///
+    /// The ledger keeps a hash of each key permanently. Use IDs, and never names or email addresses: the hash confirms
+    /// a guess. A source is limited to 50 million keys.
     #[arg(long, value_name = "FIELDS", requires = "source", value_delimiter = ',')]
     row_key: Vec<String>,
     /// Keep running, and send new lines and new files each second

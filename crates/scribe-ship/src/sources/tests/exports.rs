@@ -162,7 +162,7 @@ impl Story {
                         matches!(outcome, Ok(_) | Err(Error::Stopped | Error::Refused { .. })),
                         "seed {seed}: {outcome:?}"
                     );
-                    // A killed run prints no summary, and nobody takes it for a success.
+                    // A killed run prints no summary and reports no success, so what it sent is not silent.
                     has_guessed |= command.ledger.events().len() > before;
                     said += &command.said();
                 }
