@@ -168,8 +168,12 @@ impl Story {
                 }
                 Step::Run { ids } => {
                     runs += 1;
-                    // Neither a half-written first export nor the key of an empty folder is accepted.
-                    if matches!(command.source().preview(false), Err(Error::Refused { .. })) {
+                    let preview = command.source().preview(false);
+                    // A new source rejects the whole run for a malformed file, which its dry run lists as held back.
+                    if matches!(preview, Err(Error::Refused { .. }))
+                        || command.ledger.size() == 0 && preview.unwrap().held_files > 0
+                    {
+                        assert!(matches!(command.try_run(false), Err(Error::Refused { .. })));
                         continue;
                     }
                     let mut outcome = command.run();
