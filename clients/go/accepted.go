@@ -28,19 +28,12 @@ func (l *Ledger) hasAccepted(tree treeID) bool {
 
 // rememberAccepted adds a tree that was compared with the pin. The caller holds the turn.
 func (l *Ledger) rememberAccepted(tree treeID) {
+	if l.hasAccepted(tree) {
+		return
+	}
 	trees := []treeID{tree}
 	if before := l.accepted.Load(); before != nil {
 		trees = append(trees, (*before)[:min(len(*before), acceptedMax-1)]...)
 	}
 	l.accepted.Store(&trees)
-}
-
-// forgetAccepted has the tree compared with the pin again.
-func (l *Ledger) forgetAccepted(tree treeID) {
-	for before := l.accepted.Load(); before != nil; before = l.accepted.Load() {
-		trees := slices.DeleteFunc(slices.Clone(*before), func(other treeID) bool { return other == tree })
-		if l.accepted.CompareAndSwap(before, &trees) {
-			return
-		}
-	}
 }

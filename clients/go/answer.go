@@ -240,7 +240,7 @@ func (l *Ledger) answer(ctx context.Context, asked question, at *uint64) (*answe
 	}
 	found, err := verifyAnswer(text, l.checkSigned, asked, size, true)
 	if err == nil {
-		err = l.accept(ctx, found.checkpoint, nil)
+		err = l.accept(ctx, found.checkpoint, known, nil)
 	}
 	if err == nil && at != nil && found.at < *at {
 		err = l.checkInside(ctx, found.at, *at, text)

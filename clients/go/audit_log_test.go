@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -213,12 +215,12 @@ func TestAuditLogFork(t *testing.T) { // [PROOF-12] [PROOF-4] two histories exte
 	ledger, ctx := serve(t, func(response http.ResponseWriter, request *http.Request) {
 		fmt.Fprintf(response, `{"hashes":[%s]}`, proofs[request.URL.Query().Encode()])
 	}), context.Background()
-	if err := ledger.accept(ctx, &Checkpoint{Size: 1, Root: common}, nil); err != nil {
+	if err := ledger.accept(ctx, &Checkpoint{Size: 1, Root: common}, 0, nil); err != nil {
 		t.Fatal(err)
 	}
 	var accepted [2]int
 	for range 2 {
-		for at, err := range together(tasks, func(at int) error { return ledger.accept(ctx, heads[at%2], nil) }) {
+		for at, err := range together(tasks, func(at int) error { return ledger.accept(ctx, heads[at%2], 0, nil) }) {
 			if err == nil {
 				accepted[at%2]++
 			} else if stepOf(t, err) != "consistency" {
@@ -228,6 +230,40 @@ func TestAuditLogFork(t *testing.T) { // [PROOF-12] [PROOF-4] two histories exte
 	}
 	if accepted != [2]int{tasks, 0} && accepted != [2]int{0, tasks} {
 		t.Errorf("the two histories were accepted %v times", accepted)
+	}
+}
+
+func TestAuditLogWentBack(t *testing.T) { // [PROOF-12] [PROOF-4] a read notices a ledger that has gone back to an accepted checkpoint
+	node, ctx := startNode(t), context.Background()
+	var old atomic.Pointer[Entry]
+	var isLost atomic.Bool
+	url := forge(t, node.urls[0], func(request *http.Request) {
+		if parameters := request.URL.Query(); parameters.Has("new") && isLost.Load() {
+			parameters.Set("new", "1000000")
+			request.URL.RawQuery = parameters.Encode()
+		}
+	}, func(response *http.Response) {
+		if response.Request.URL.Path == "/v1/receipts" {
+			body := fmt.Sprintf(`{"receipts":[{"receipt":%q}]}`, old.Load().Receipt)
+			response.Body = io.NopCloser(strings.NewReader(body))
+			response.Header.Del("Content-Length")
+		}
+	})
+	ledger := must(Connect(url, VKey(node.vkey)))(t)
+	old.Store(must(ledger.Put(ctx, "a", nil))(t))
+	must(ledger.Put(ctx, "b", nil))(t)
+	read := func() (err error) {
+		for _, err = range ledger.History(ctx, "a") {
+			break
+		}
+		return err
+	}
+	if err := read(); err != nil {
+		t.Fatalf("with a node that is only behind, found %v", err)
+	}
+	isLost.Store(true)
+	if err := read(); stepOf(t, err) != "consistency" {
+		t.Errorf("found %v", err)
 	}
 }
 

@@ -189,6 +189,7 @@ func (o *Order) isOrdered(action Action, found *Erasure, written bool) bool {
 func (l *Ledger) Erasure(ctx context.Context, index uint64) (*Erasure, error) {
 	kept := l.lastErasure.Load()
 	if kept == nil || kept.Index != index {
+		known := l.client.known.Load()
 		text, _, err := l.client.send(ctx, newCall(http.MethodGet, fmt.Sprintf("/v1/erasures/%d/receipt", index)), "", receiptLengthMax)
 		if err != nil {
 			return nil, err
@@ -200,7 +201,7 @@ func (l *Ledger) Erasure(ctx context.Context, index uint64) (*Erasure, error) {
 		if version.Index != index {
 			return nil, version.failed("erasure", fmt.Errorf("the receipt is for index %d, asked for was %d", version.Index, index))
 		}
-		if err := l.accept(ctx, checkpoint, nil); err != nil {
+		if err := l.accept(ctx, checkpoint, known, nil); err != nil {
 			return nil, err
 		}
 		if kept, err = version.asErasure(); err != nil {

@@ -225,7 +225,7 @@ func (l *Ledger) FindComplete(ctx context.Context, prefix, field, value string, 
 	}
 	found, err := verifyEvidence(evidence, l.checkSigned, &asked)
 	if err == nil {
-		err = l.accept(ctx, found.largest, nil)
+		err = l.accept(ctx, found.largest, known, nil)
 	}
 	if err != nil {
 		return nil, err

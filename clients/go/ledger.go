@@ -269,6 +269,7 @@ func (l *Ledger) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	for _, option := range options {
 		option(wanted)
 	}
+	known := l.client.known.Load()
 	found, err := l.client.get(ctx, key, wanted)
 	if refused := saidErased(err); refused != nil {
 		found = &Listed{Key: key, Index: refused.Index, ErasedBy: refused.ErasedBy}
@@ -278,7 +279,7 @@ func (l *Ledger) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	} else if err != nil {
 		return nil, err
 	}
-	versions, err := l.proveWith(ctx, []*Listed{found}, wanted.came)
+	versions, err := l.proveWith(ctx, []*Listed{found}, known, wanted.came)
 	if err != nil {
 		return nil, err
 	}
@@ -327,6 +328,7 @@ func (l *Ledger) History(ctx context.Context, key string) iter.Seq2[*Version, er
 
 // Checkpoint returns the newest checkpoint that the node has published, verified. If the node lags, it is the remembered one.
 func (l *Ledger) Checkpoint(ctx context.Context) (*Checkpoint, error) {
+	known := l.client.known.Load()
 	text, _, err := l.client.send(ctx, newCall(http.MethodGet, "/checkpoint"), "", noteLengthMax)
 	if err != nil {
 		return nil, err
@@ -338,11 +340,7 @@ func (l *Ledger) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 	if err := l.checkSigned(checkpoint); err != nil {
 		return nil, err
 	}
-	// A node's newest checkpoint is always compared again: if no node can link it to the pin, the ledger has lost entries.
-	if pinned := l.pinned.Load(); pinned != nil && pinned.Size > checkpoint.Size {
-		l.forgetAccepted(treeOf(checkpoint))
-	}
-	if err := l.accept(ctx, checkpoint, nil); err != nil {
+	if err := l.accept(ctx, checkpoint, known, nil); err != nil {
 		return nil, err
 	}
 	// One from a file may be signed by keys that are no longer trusted.
@@ -355,20 +353,20 @@ func (l *Ledger) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 // Verify checks a receipt that was kept with its value, see [Entry.Save]. The node is asked only for the proof that the
 // receipt's checkpoint is part of the history which this client knows. [Trust.Verify] needs no node.
 func (l *Ledger) Verify(ctx context.Context, key string, value []byte, receipt string) (*Entry, error) {
-	version, err := l.verify(ctx, key, restore(receipt), nil)
+	version, err := l.verify(ctx, key, restore(receipt), 0, nil)
 	if err != nil {
 		return nil, err
 	}
 	return version.Open(value)
 }
 
-func (l *Ledger) verify(ctx context.Context, key, receipt string, came *along) (*Version, error) {
+func (l *Ledger) verify(ctx context.Context, key, receipt string, known uint64, came *along) (*Version, error) {
 	version, checkpoint, err := verifyReceipt(receipt, l.checkSigned)
 	if err == nil {
 		err = version.CheckKey(key)
 	}
 	if err == nil {
-		err = l.accept(ctx, checkpoint, came)
+		err = l.accept(ctx, checkpoint, known, came)
 	}
 	return version, err
 }
@@ -385,8 +383,8 @@ func (l *Ledger) prove(ctx context.Context, named []*Listed) (versions []*Versio
 	return versions, nil
 }
 
-// proveWith is prove with the proof that came with a write or a read, if one did.
-func (l *Ledger) proveWith(ctx context.Context, named []*Listed, came *along) (versions []*Version, err error) {
+// proveWith is prove with the proof that came with a write or a read, if one did. `known` is as for accept.
+func (l *Ledger) proveWith(ctx context.Context, named []*Listed, known uint64, came *along) (versions []*Version, err error) {
 	if came == nil {
 		return l.prove(ctx, named)
 	}
@@ -394,18 +392,19 @@ func (l *Ledger) proveWith(ctx context.Context, named []*Listed, came *along) (v
 		return nil, unexpected("asked for %d receipts, found %d", len(named), len(came.Receipts))
 	}
 	for at, receipt := range came.Receipts {
-		version, err := l.verifyNamed(ctx, named[at], receipt, came)
+		version, err := l.verifyNamed(ctx, named[at], receipt, known, came)
 		if err != nil {
 			return versions, err
 		}
+		known = 0 // the first receipt shows whether the response is outdated
 		versions = append(versions, version)
 	}
 	return versions, nil
 }
 
 // verifyNamed verifies that a receipt proves this key and index.
-func (l *Ledger) verifyNamed(ctx context.Context, named *Listed, receipt string, came *along) (*Version, error) {
-	version, err := l.verify(ctx, named.Key, receipt, came)
+func (l *Ledger) verifyNamed(ctx context.Context, named *Listed, receipt string, known uint64, came *along) (*Version, error) {
+	version, err := l.verify(ctx, named.Key, receipt, known, came)
 	var later *NeedsNewerVersion
 	if errors.As(err, &later) && later.index != nil && *later.index != named.Index {
 		err = failed("key", fmt.Errorf("the receipt is for index %d, asked for was %d", *later.index, named.Index), receipt)
@@ -440,6 +439,7 @@ func (l *Ledger) provePart(ctx context.Context, named []*Listed) ([]*Version, er
 			Error   *problem
 		}
 	}
+	known := l.client.known.Load()
 	if err := l.client.read(ctx, call, &answer); err != nil {
 		return nil, err
 	}
@@ -451,19 +451,24 @@ func (l *Ledger) provePart(ctx context.Context, named []*Listed) ([]*Version, er
 		if found.Error != nil {
 			return versions, notMissing(found.Error.refused())
 		}
-		version, err := l.verifyNamed(ctx, named[at], found.Receipt, nil)
+		version, err := l.verifyNamed(ctx, named[at], found.Receipt, known, nil)
 		if err != nil {
 			return versions, err
 		}
+		known = 0 // the first receipt shows whether the response is outdated
 		versions = append(versions, version)
 	}
 	return versions, nil
 }
 
 // accept checks that a verified checkpoint is consistent with the remembered one, and remembers the larger.
-func (l *Ledger) accept(ctx context.Context, found *Checkpoint, came *along) error {
+//
+// `known` is the number of entries that the client knew of when it sent the request. A node that responds with fewer is
+// either behind or has lost entries, and only a new comparison tells which.
+func (l *Ledger) accept(ctx context.Context, found *Checkpoint, known uint64, came *along) error {
 	tree := treeOf(found)
-	if ctx.Err() == nil && l.hasAccepted(tree) {
+	isAccepted := func() bool { return found.Size >= known && l.hasAccepted(tree) }
+	if ctx.Err() == nil && isAccepted() {
 		return nil
 	}
 	select {
@@ -473,7 +478,7 @@ func (l *Ledger) accept(ctx context.Context, found *Checkpoint, came *along) err
 		return &Unreachable{ctx.Err()}
 	}
 	// The call that held the turn may have accepted the same tree.
-	if l.hasAccepted(tree) {
+	if isAccepted() {
 		return nil
 	}
 	pinned := l.pinned.Load()

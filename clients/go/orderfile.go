@@ -53,6 +53,7 @@ func (l *Ledger) awaitFile(ctx context.Context, order *plannedOrder, newest uint
 			Text, Next string
 			Remains    *remainingValues
 		}
+		known := l.client.known.Load()
 		if err := l.callLong(ctx, "files", asked, "", &page); err != nil {
 			return "", nil, err
 		}
@@ -64,9 +65,10 @@ func (l *Ledger) awaitFile(ctx context.Context, order *plannedOrder, newest uint
 			return "", nil, wrongFile("has a page without whole lines")
 		}
 		for _, line := range lines[:len(lines)-1] {
-			if err := check.add(ctx, l, line); err != nil {
+			if err := check.add(ctx, l, line, known); err != nil {
 				return "", nil, err
 			}
+			known = 0 // the first receipt shows whether the page is outdated
 		}
 		file.WriteString(page.Text)
 		if page.Remains != nil {
@@ -81,7 +83,7 @@ func wrongFile(why string, evidence ...string) error {
 	return failed("erasure", errors.New("the order's file "+why), evidence...)
 }
 
-func (c *orderFileCheck) add(ctx context.Context, l *Ledger, text string) error {
+func (c *orderFileCheck) add(ctx context.Context, l *Ledger, text string, known uint64) error {
 	var line struct {
 		Erasure string
 		Order   struct {
@@ -122,7 +124,7 @@ func (c *orderFileCheck) add(ctx context.Context, l *Ledger, text string) error 
 		return wrongFile(fmt.Sprintf("has entry %d, which is of another order or out of place", entry.Index), entry.Receipt)
 	}
 	c.lines, c.end = c.lines+1, line.Order.End
-	return l.accept(ctx, checkpoint, nil)
+	return l.accept(ctx, checkpoint, known, nil)
 }
 
 func (c *orderFileCheck) finish(remains *remainingValues) error {

@@ -116,7 +116,7 @@ func (t *Transaction) Commit(ctx context.Context, options ...WriteOption) (_ []*
 
 // verify checks that the entries are what was sent, and one transaction.
 func (t *Transaction) verify(ctx context.Context, whole *Write, named []*Listed, came *along) ([]*Entry, error) {
-	versions, err := t.ledger.proveWith(ctx, named, came)
+	versions, err := t.ledger.proveWith(ctx, named, whole.known, came)
 	if err != nil {
 		return nil, asSent(err)
 	}

@@ -189,7 +189,7 @@ type Appended struct {
 // Verify waits until a signed checkpoint covers the entry, and verifies that the entry is what was sent.
 func (a *Appended) Verify(ctx context.Context) (_ *Entry, err error) {
 	defer func() { err = a.write.progress(&a.Index).label(err) }()
-	versions, err := a.ledger.proveWith(ctx, []*Listed{{Key: a.write.Key, Index: a.Index}}, a.came)
+	versions, err := a.ledger.proveWith(ctx, []*Listed{{Key: a.write.Key, Index: a.Index}}, a.write.known, a.came)
 	if err != nil {
 		return nil, asSent(err)
 	}

@@ -213,10 +213,11 @@ export class Ledger {
   async get(key, options) {
     const { index, at, signal } = checkOptions(options, 'read', 'get', ['index', 'at', 'signal']);
     key = toKey(key);
+    const known = this.#known();
     const requests = this.#requests.until(signal), { version: told, proof } = await fetchVersion(requests, key, { index, at }, this.#askProof())
       .catch((error) => ({ version: { erasedBy: erasureIn(error), index: exact(index ?? error.index) } })) ?? {};
     if (!told) return null;
-    const found = await this.#prove(requests, [{ key, index: index ?? told.index, value: told.value, kind: 'put', erasedBy: told.erasedBy }], proof);
+    const found = await this.#prove(requests, [{ key, index: index ?? told.index, value: told.value, kind: 'put', erasedBy: told.erasedBy }], proof, known);
     checkAt(entryOf(found[0]), at);
     return withValues(found)[0];
   }
@@ -328,7 +329,7 @@ export class Ledger {
     const known = this.#known(), parts = [], results = [];
     const onResult = (found) => results.push(Object.assign(toIncluded(found, found.receipt, found.value), { eventTime: new Date(found.eventMs) }));
     const found = await verifyEvidence(evidenceParts(requests, question, known, parts), this.#trust, { question, onResult });
-    await this.#accept(requests, found.checkpoint);
+    await this.#accept(requests, found.checkpoint, known);
     check(found.reach >= known, 'stale', `the evidence is as of ${found.at} entries, and the ledger has ${known} or more`, found.checkpoint.note);
     const evidence = concat(...parts), { timeField, at: asOf, unreadable, erased, summary } = found;
     sortResults(results, timeField);
@@ -344,7 +345,7 @@ export class Ledger {
     // A size inside a transaction sees none of it: the node then answers as of the transaction's beginning.
     const isEarlier = !isNow && told < at;
     const found = await verifyAnswer(text, this.#trust, question, { at: isEarlier ? told : at, mayEndEarly: true });
-    await this.#accept(requests, { size: exact(found.treeSize), rootHash: found.rootHash, origin: found.origin, note: found.checkpoint });
+    await this.#accept(requests, { size: exact(found.treeSize), rootHash: found.rootHash, origin: found.origin, note: found.checkpoint }, known);
     if (isEarlier) {
       await this.#checkpoint(requests);
       const leaf = parseLeaf(await this.#leaf(requests, found.at));
@@ -726,9 +727,9 @@ export class Ledger {
 
   #forOrder(options) {
     const requests = this.#requests.until(options?.signal);
-    const verify = async (receipt) => this.#acceptErasure(requests, await provedErasure(receipt, this.#trust), receipt);
+    const verify = async (receipt, known) => this.#acceptErasure(requests, await provedErasure(receipt, this.#trust), receipt, known);
     const acknowledge = (size) => this.#acknowledged = Math.max(this.#acknowledged, size);
-    return { requests, verify, acknowledge, meet: () => this.#meet(requests), prove: (index) => this.#erasure(requests, index) };
+    return { requests, verify, acknowledge, known: () => this.#known(), meet: () => this.#meet(requests), prove: (index) => this.#erasure(requests, index) };
   }
 
   /**
@@ -759,14 +760,15 @@ export class Ledger {
 
   async #erasure(requests, index) {
     if (this.#lastErasure?.index === exact(index)) return this.#lastErasure;
+    const known = this.#known();
     const receipt = await requests.call(`/v1/erasures/${index}/receipt`, { read: (answer) => answer.text(RECEIPT_LENGTH_MAX) });
     const found = await provedErasure(receipt, this.#trust);
     check(found.index === index, 'erasure', `the receipt is for the entry at index ${found.index}, asked for was ${index}`, receipt);
-    return this.#acceptErasure(requests, found, receipt);
+    return this.#acceptErasure(requests, found, receipt, known);
   }
 
-  async #acceptErasure(requests, found, receipt) {
-    await this.#include(requests, found, receipt);
+  async #acceptErasure(requests, found, receipt, known) {
+    await this.#include(requests, found, receipt, { known });
     return this.#lastErasure = Object.freeze(toErasure(found, receipt));
   }
 
@@ -797,12 +799,11 @@ export class Ledger {
   }
 
   async #checkpoint(requests) {
+    const known = this.#known();
     const note = await requests.call('/checkpoint', { read: (answer) => answer.text() });
     const found = await verifyCheckpoint(note, this.#trust);
     exact(found.size);
-    // A node's newest checkpoint is always compared again: if no node can link it to the pin, the ledger has lost entries.
-    if (this.#pinned?.size > found.size) this.#accepted.delete(treeOf(found));
-    await this.#accept(requests, found);
+    await this.#accept(requests, found, known);
     // A node that lags shows an older checkpoint than the remembered one. One from a file may be signed by keys that are no longer trusted.
     if (this.#pinned.size > found.size) return verifyCheckpoint(this.#pinned.note, this.#trust).catch(() => found);
     return found;
@@ -813,12 +814,12 @@ export class Ledger {
     const given = checkOptions(options, 'read', 'verify', ['key', 'value', 'signal']);
     const key = given.key === undefined ? undefined : toKey(given.key), value = given.value === undefined ? undefined : encodeValue(given.value).value;
     const found = await verifyReceipt(receipt, this.#trust, { key, value });
-    return this.#include(this.#requests.until(given.signal), found, receipt, value);
+    return this.#include(this.#requests.until(given.signal), found, receipt, { value, known: 0 });
   }
 
-  async #include(requests, found, receipt, value, replayed = false, proof = undefined) {
+  async #include(requests, found, receipt, { value, known, replayed = false, proof }) {
     const { treeSize: size, rootHash, origin, checkpoint: note } = found;
-    await this.#accept(requests, { size: exact(size), rootHash, origin, note }, proof);
+    await this.#accept(requests, { size: exact(size), rootHash, origin, note }, known, proof);
     return toIncluded(found, receipt, value, replayed);
   }
 
@@ -829,11 +830,12 @@ export class Ledger {
   }
 
   /** Verifies the receipts of versions. Fetches them, unless a `proof` came with a response. An erased one gives an `Erased`. */
-  async #prove(requests, wanted, proof) {
+  async #prove(requests, wanted, proof, knownAtRequest = wanted[0]?.sent?.known) {
     if (!wanted.length) return [];
     if (wanted.length > BATCH_MAX && !proof) {
       return [...await this.#prove(requests, wanted.slice(0, BATCH_MAX)), ...await this.#prove(requests, wanted.slice(BATCH_MAX))];
     }
+    const known = proof ? knownAtRequest : this.#known();
     const receipts = proof ? listOf(proof, 'receipts').map((receipt) => ({ receipt })) : await this.#fetchReceipts(requests, wanted);
     if (receipts.length !== wanted.length) throw new UnexpectedAnswer(`asked for were ${wanted.length} receipts, found ${receipts.length}`);
     const results = [];
@@ -856,19 +858,25 @@ export class Ledger {
       const isInPlace = !place || (found.position === place.position && found.length === place.length && index === place.first + place.position);
       check(isInPlace, 'sent', `entry ${index} is not write ${place?.position} of one transaction`, receipt);
       const isReplayed = sent?.isNew === false && (isOld || told.replayed === true);
-      const entry = await this.#include(requests, found, receipt, erasedBy === undefined ? value : undefined, isReplayed, proof);
+      // The first receipt shows whether the response as a whole is outdated.
+      const entry = await this.#include(requests, found, receipt, { value: erasedBy === undefined ? value : undefined, known: at ? 0 : known, replayed: isReplayed, proof });
       results.push(erasedBy === undefined ? entry : await this.#erased(requests, entry, erasedBy));
     }
     return results;
   }
 
-  /** Compares a verified checkpoint with the remembered one, and remembers the larger. One at a time. */
-  #accept(requests, found, proof) {
-    const tree = treeOf(found);
-    if (this.#accepted.has(tree)) return requests.wait(Promise.resolve());
+  /**
+   * Compares a verified checkpoint with the remembered one, and remembers the larger. One at a time.
+   *
+   * `known` is the number of entries that the client knew of when it sent the request. A node that responds with fewer is
+   * either behind or has lost entries, and only a new comparison tells which.
+   */
+  #accept(requests, found, known, proof) {
+    const tree = treeOf(found), isAccepted = () => found.size >= known && this.#accepted.has(tree);
+    if (isAccepted()) return requests.wait(Promise.resolve());
     const accepted = this.#turn.then(async () => {
       // A call that was ahead in the queue may have accepted the same tree.
-      if (this.#accepted.has(tree)) return;
+      if (isAccepted()) return;
       await this.#compare(requests, found, proof);
       this.#accepted.add(tree);
       if (this.#accepted.size > ACCEPTED_MAX) this.#accepted.delete(this.#accepted.values().next().value);

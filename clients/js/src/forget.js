@@ -17,7 +17,8 @@ import { toBase64 } from './verify.js';
  * @property {import('./requests.js').Requests} requests
  * @property {() => Promise<void>} meet compares the ledger's key with the trusted one
  * @property {(index: number) => Promise<Erasure>} prove
- * @property {(receipt: string) => Promise<Erasure>} verify
+ * @property {(receipt: string, known: number) => Promise<Erasure>} verify
+ * @property {() => number} known
  * @property {(size: number) => unknown} acknowledge
  */
 
@@ -238,13 +239,15 @@ async function awaitFile(client, asked, awaited, timeoutMs) {
   const { reference } = asked.request, holds = /** @type {number[]} */ ([]);
   let file = '', count = 0, hasAwaited = !awaited, page = /** @type {Json} */ ({}), newest, done, end;
   do {
+    let known = client.known();
     page = await call(client, 'files', { ...asked, cursor: page.next }, (told) => told);
     if (typeof page.text !== 'string') throw new UnexpectedAnswer("a page of the order's file has no text");
     const lines = page.text.split('\n');
     expect(!lines.pop() && (lines.length || !page.next), 'has a page without whole lines');
     for (const { erasure, order: note } of lines.map(parse)) {
       if (note?.format > 1) throw new NeedsNewerVersion('erasure', "the order's file is of a later format", undefined);
-      const entry = await client.verify(String(erasure));
+      const entry = await client.verify(String(erasure), known);
+      known = 0; // the first receipt shows whether the page is outdated
       let fits = note?.format === 1 && note.reference === reference && !end && !done;
       if (entry.action === 'hold') {
         fits &&= (holds.at(-1) ?? 0) < entry.index;

@@ -119,6 +119,19 @@ describe('an audit log on a real node', { skip: !process.env.SCRIBE && 'SCRIBE d
     assert.deepEqual([(await indexes(ledger.query('overtaken'))).length, asked.length], [300, 3]);
   });
 
+  test('[PROOF-12] [PROOF-4] a read notices a ledger that has gone back to an accepted checkpoint', async (t) => {
+    const ledger = await client(), { receipt } = await ledger.put('went-back', '1');
+    await ledger.put('other', 'moves the pin');
+    let isLost = false;
+    record(t, async (target, options) => {
+      if (target.endsWith('/v1/receipts')) return Response.json({ receipts: [{ receipt }] });
+      return real(isLost ? target.replace(/new=\d+/, 'new=1000000') : target, options);
+    });
+    assert.equal((await indexes(ledger.history('went-back'))).length, 1);
+    isLost = true;
+    await assert.rejects(indexes(ledger.history('went-back')), { step: 'consistency' });
+  });
+
   test('[PROOF-12] a checkpoint costs one proof, however many calls meet it, and however often', async (t) => {
     const ledger = await client(), entries = [];
     while (entries.length < TASKS + 2) entries.push(await writer.put('a', String(entries.length)));

@@ -222,6 +222,19 @@ def test_fork_of_an_accepted_checkpoint(together: Any, tmp_path: Path) -> None:
     assert steps in ([{"accepted"}, {"consistency"}], [{"consistency"}, {"accepted"}])
 
 
+def test_ledger_went_back(node: Node, connect: Any, proxy: Recorder) -> None:
+    """[PROOF-12] [PROOF-4] a read notices a ledger that has gone back to an accepted checkpoint"""
+    ledger = connect(proxy.url, vkey=node.vkey)
+    old = ledger.put("a", "1")
+    ledger.put("b", "2")
+    proxy.dropped = ("scribe-prove",)
+    proxy.invented["/v1/receipts"] = json.dumps({"receipts": [{"receipt": old.receipt}]}).encode()
+    assert ledger.get("a").text == "1"  # a node that is only behind
+    proxy.path = lambda path: re.sub(r"new=\d+", "new=1000000", path)
+    for call in (lambda: ledger.get("a"), lambda: list(ledger.history("a"))):
+        fails(call, "consistency")
+
+
 def test_cancelled_comparison(node: Node, proxy: Recorder, writer: scribe.Ledger, monkeypatch: pytest.MonkeyPatch) -> None:
     """[PROOF-12] [LIFE-1] neither a cancelled comparison nor a cancelled waiter holds up the other calls"""
     monkeypatch.setattr("scribe_ledger.accepted.WAIT_SECONDS", 3_600)

@@ -255,7 +255,7 @@ impl VerifyingClient {
         key: &[u8],
     ) -> Result<Included<Entry>, Error> {
         let entry = self.included(receipt, key)?;
-        self.accept(signed(&receipt.checkpoint_note)?).await?;
+        self.accept(signed(&receipt.checkpoint_note)?, 0).await?;
         Ok(entry)
     }
 
@@ -272,12 +272,11 @@ impl VerifyingClient {
     /// # Errors
     /// [`Error::Verification`], or why a call failed.
     pub async fn checkpoint_verified(&self) -> Result<Checkpoint, Error> {
+        let known = self.known().await;
         let signed = self.client.checkpoint().await.map_err(not_missing)?;
         self.inner.signers.evaluate(&signed).map_err(VerificationError::Checkpoint)?;
         let checkpoint = signed.checkpoint().clone();
-        // A node's newest checkpoint is always compared again: if no node can link it to the pin, the ledger has lost entries.
-        self.inner.accepted.lock().await.retain(|accepted| *accepted != checkpoint);
-        self.accept(signed).await?;
+        self.accept(signed, known).await?;
         // One from the store may be signed by keys that are no longer trusted.
         let newer = self.pinned().await.filter(|pinned| {
             pinned.checkpoint().size > checkpoint.size
@@ -287,17 +286,21 @@ impl VerifyingClient {
     }
 
     /// Checks that a checkpoint is consistent with the remembered one, and remembers the larger.
-    async fn accept(&self, found: SignedCheckpoint) -> Result<(), Error> {
-        self.accept_with(found, None).await
+    ///
+    /// `known` is the number of entries that the client knew of when it sent the request. A node that responds with
+    /// fewer is either behind or has lost entries, and only a new comparison tells which.
+    async fn accept(&self, found: SignedCheckpoint, known: u64) -> Result<(), Error> {
+        self.accept_with(found, known, None).await
     }
 
     /// As [`Self::accept`]. `link` is a consistency proof that came with the checkpoint.
     async fn accept_with(
         &self,
         found: SignedCheckpoint,
+        known: u64,
         link: Option<&ProofConsistency>,
     ) -> Result<(), Error> {
-        self.remember(found, link).await?;
+        self.remember(found, known, link).await?;
         self.inner.has_met.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -305,6 +308,7 @@ impl VerifyingClient {
     async fn remember(
         &self,
         found: SignedCheckpoint,
+        known: u64,
         link: Option<&ProofConsistency>,
     ) -> Result<(), Error> {
         let mut pinned = Arc::clone(&self.inner.pinned).lock_owned().await;
@@ -317,6 +321,7 @@ impl VerifyingClient {
                 .into());
             }
             let mut accepted = self.inner.accepted.lock().await;
+            accepted.retain(|other| other != found.checkpoint() || other.size.get() >= known);
             if found.checkpoint() == pinned.checkpoint() || accepted.contains(found.checkpoint()) {
                 return Ok(());
             }

@@ -58,19 +58,15 @@ class AcceptedCheckpoints:
     def is_empty(self) -> bool:
         return not self._trees
 
-    def forget_if_older(self, note: Note) -> None:
-        """Has the next `accept` compare this checkpoint again, if it is smaller than the pinned one."""
-        tree = note.origin, note.size, note.root
-        with self._lock:
-            pinned = self._pin.note
-            while pinned and note.size < pinned.size and tree in self._trees:
-                self._trees.remove(tree)
+    def accept(self, note: Note, known: int, compare: Callable[[], Steps[None]]) -> Steps[None]:
+        """Runs `compare`, unless the checkpoint was accepted earlier or a concurrent call accepts it first.
 
-    def accept(self, note: Note, compare: Callable[[], Steps[None]]) -> Steps[None]:
-        """Runs `compare`, unless the checkpoint was accepted earlier or a concurrent call accepts it first."""
+        `known` is the number of entries that the client knew of when it sent the request. A node that responds with fewer
+        is either behind or has lost entries, and only a new comparison tells which.
+        """
         tree = note.origin, note.size, note.root
         with self._lock:
-            if tree in self._trees:
+            if note.size >= known and tree in self._trees:
                 return
             own = _Comparison(tree, note.size)
             first = self._running.setdefault(tree, own)
@@ -114,7 +110,7 @@ class AcceptedCheckpoints:
 
     def _finish(self, own: _Comparison, is_accepted: bool) -> None:
         with self._lock:
-            if is_accepted:
+            if is_accepted and own.tree not in self._trees:
                 self._trees.append(own.tree)
             self._withdraw(own)
         own.has_succeeded.set_result(is_accepted)

@@ -261,9 +261,12 @@ class Core:
             raise InvalidArgument(f"the remembered checkpoint is of {visible(pinned.origin)}, which is not trusted")
         return self._trust
 
-    def accept(self, note: Note, came: Along | None = None) -> Steps[None]:
-        """Compares a verified checkpoint with the remembered one, and remembers the larger."""
-        return self._accepted.accept(note, partial(self._compare_and_pin, note, came))
+    def accept(self, note: Note, known: int, came: Along | None = None) -> Steps[None]:
+        """Compares a verified checkpoint with the remembered one, and remembers the larger.
+
+        `known` is the result of `known()` before the request that the checkpoint came with.
+        """
+        return self._accepted.accept(note, known, partial(self._compare_and_pin, note, came))
 
     def _compare_and_pin(self, note: Note, came: Along | None) -> Steps[None]:
         while True:
@@ -307,11 +310,10 @@ class Core:
             except ValueError as error:
                 raise UnexpectedAnswer(f"the checkpoint is malformed: {visible(error)}") from None
 
+        known = self.known()
         note = yield from self.send(get("/checkpoint"), read)
         trust.evaluate(note)
-        # A node's newest checkpoint is always compared again: if no node can link it to the pin, the ledger has lost entries.
-        self._accepted.forget_if_older(note)
-        yield from self.accept(note)
+        yield from self.accept(note, known)
         # A node that lags shows an older checkpoint than the remembered one.
         pinned = self._pin.note
         if pinned and pinned.size > note.size:
@@ -339,7 +341,7 @@ class Core:
 
     def verify(self, receipt: str | bytes, key: Key | None, value: Value | None) -> Steps[Included]:
         proof, found = check_receipt(receipt, (yield from self.trust()), key, value)
-        yield from self.accept(proof.note)
+        yield from self.accept(proof.note, known=0)
         return found
 
     def meet(self) -> Steps[None]:
@@ -355,20 +357,24 @@ class Core:
             text = f"the node's ledger has the keys {visible(keys)}, and none is trusted; it was sent no write"
             raise VerificationFailed("origin", text)
 
-    def prove(self, wanted: Sequence[tuple[bytes, int]], came: Along | None = None) -> Steps[list[Proof]]:
-        """Verifies receipts for these versions. Fetches them, unless they `came` with a response."""
+    def prove(self, wanted: Sequence[tuple[bytes, int]], came: Along | None = None, known: int = 0) -> Steps[list[Proof]]:
+        """Verifies receipts for these versions. Fetches them, unless they `came` with a response.
+
+        In that case, `known` is the result of `known()` before its request.
+        """
         if len(wanted) > PAGE and not came:
             return (yield from self.prove(wanted[:PAGE])) + (yield from self.prove(wanted[PAGE:]))
         trust = yield from self.trust()
         if came:
             found = [{"receipt": text} for text in came.receipts]
         else:
+            known = self.known()
             asked = [{**to_json("key", key), "index": index} for key, index in wanted]
             call = post("/v1/receipts", json.dumps({"entries": asked}).encode(), "application/json")
             found = yield from self.send(call, lambda answer: member(json_object(answer), "receipts", list))
         if len(found) != len(wanted):
             raise UnexpectedAnswer(f"{len(wanted)} receipts were asked for, found {len(found)}")
-        proofs = []
+        proofs: list[Proof] = []
         for (key, index), item in zip(wanted, found, strict=True):
             error = item.get("error") if isinstance(item, dict) else None
             if isinstance(error, dict):
@@ -385,7 +391,8 @@ class Core:
             if proof.leaf_index != index:
                 raise VerificationFailed("key", f"the receipt is for index {proof.leaf_index}, not for {index}", text)
             proof.check_key(key)
-            yield from self.accept(proof.note, came)
+            # The first receipt shows whether the response as a whole is outdated.
+            yield from self.accept(proof.note, 0 if proofs else known, came)
             proofs.append(proof)
         return proofs
 
@@ -397,10 +404,11 @@ class Core:
             return kept
         trust = yield from self.trust()
         call = get(f"/v1/erasures/{quote(str(index), safe='')}/receipt", limit=RECEIPT_MAX)
+        known = self.known()
         proof = verify((yield from self.send(call, lambda answer: answer.body)), trust)
         if proof.leaf_index != index:
             raise VerificationFailed("erasure", f"the receipt is for index {proof.leaf_index}, not for {index}", proof.text)
-        yield from self.accept(proof.note)
+        yield from self.accept(proof.note, known)
         self._erasure = found = erasure_of(proof)
         return found
 
@@ -468,8 +476,10 @@ class Core:
         return version, came
 
     def get(self, key: Key, index: int | None, at: At | None) -> Steps[IncludedValue | None]:
+        known = self.known()
+
         def seen(version: int, came: Along | None) -> Steps[Proof]:
-            [proof] = yield from self.prove([(key_bytes(key), version)], came)
+            [proof] = yield from self.prove([(key_bytes(key), version)], came, known)
             _asked(_is_before(proof, at), f"a read at {_at(at)} does not see entry {version}", proof)
             return proof
 
@@ -548,7 +558,7 @@ class Core:
         # A size inside a transaction sees none of it: the node then answers as of the transaction's beginning.
         size = int(told) if at is not None and re.fullmatch("[0-9]{1,20}", told) and int(told) < at else at
         found = verify_answer(text, trust, question, size, may_end_early=True)
-        yield from self.accept(found.note)
+        yield from self.accept(found.note, known)
         if at is not None and found.at < at:
             yield from self.read_checkpoint()
             leaf = parse_leaf((yield from self.leaf(found.at)))
@@ -775,7 +785,7 @@ class Core:
     ) -> Steps[list[IncludedValue | Erased]]:
         """Verifies writes that were acknowledged: in order for each key, or `together` as one transaction."""
         try:
-            proofs = yield from self.prove([(write.key, write.index) for write in sent], came)
+            proofs = yield from self.prove([(write.key, write.index) for write in sent], came, sent[0].known if sent else 0)
             newest: dict[bytes, int] = {}
             for position, (write, proof) in enumerate(zip(sent, proofs, strict=True)):
                 place = (proof.leaf.position, proof.leaf.length, write.index - sent[0].index)

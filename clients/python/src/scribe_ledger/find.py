@@ -255,7 +255,7 @@ def find_complete(core: Core, search: Search) -> Steps[CompleteMatches]:
     evidence = b"".join(parts)
     # A long file takes seconds, which an event loop must not wait for.
     found = yield Run(partial(verify_evidence, evidence, trust, search))
-    yield from core.accept(found.largest)
+    yield from core.accept(found.largest, known)
     if found.reach < known:
         text = f"the evidence is as of {found.first.at} entries, and the ledger has {known} or more"
         raise VerificationFailed("stale", text, found.largest.text)

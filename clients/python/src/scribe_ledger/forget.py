@@ -285,6 +285,7 @@ def _fetch_file(core: Core, plan: ForgetPlan, newest: int | None) -> Steps[tuple
     trust, check = (yield from core.trust()), _FileCheck(plan.request["reference"], newest)
     asked, texts = {"request": plan.request, "since": plan.since}, []
     while True:
+        known = core.known()
         page: Json = yield from _call(core, "files", asked, dict)
         texts.append(member(page, "text", str))
         *lines, rest = texts[-1].split("\n")
@@ -294,7 +295,8 @@ def _fetch_file(core: Core, plan: ForgetPlan, newest: int | None) -> Steps[tuple
             if member(note, "format", int) > 1:
                 raise NeedsNewerVersion("erasure", "the order's file is of a later format")
             proof = verify(member(line, "erasure", str), trust)
-            yield from core.accept(proof.note)
+            yield from core.accept(proof.note, known)
+            known = 0  # the first receipt shows whether the page is outdated
             check.add(erasure_of(proof), note)
         if page.get("next") is None:
             check.finish(member(page, "remains", dict))

@@ -93,7 +93,7 @@ impl VerifyingClient {
         let found = answer
             .verify(&self.inner.signers, &question, size)
             .map_err(VerificationError::Answer)?;
-        self.accept(signed(answer.checkpoint_note())?).await?;
+        self.accept(signed(answer.checkpoint_note())?, known).await?;
         let as_of = found.at().get();
         match at {
             None => {

@@ -96,13 +96,14 @@ impl VerifyingClient {
         if let Some(known) = known {
             return Ok(Ok(known));
         }
+        let known = self.known().await;
         let receipt = self.client.erasure_receipt(index).await?;
         let found = receipt.index.get();
         if found != index {
             return Err(VerificationError::OtherIndex { found, expected: index }.into());
         }
         let entry = receipt.verify(&self.inner.signers).map_err(VerificationError::Receipt)?;
-        self.accept(signed(&receipt.checkpoint_note)?).await?;
+        self.accept(signed(&receipt.checkpoint_note)?, known).await?;
         Ok(IncludedErasure::new(entry, receipt).inspect(|read| *last() = Some(read.clone())))
     }
 }

@@ -63,6 +63,7 @@ impl VerifyingClient {
         if let Some(at) = at.clone() {
             get = get.at(at);
         }
+        let known = self.known().await;
         let (told, value, proof) =
             match get.send_for_proof(Some(self.proof_wanted(1).await)).await? {
                 None => return Ok(None),
@@ -72,7 +73,8 @@ impl VerifyingClient {
         let index = index.or(told).ok_or_else(|| {
             Error::UnexpectedAnswer("the node calls a version erased, and does not name it".into())
         })?;
-        let (entry, receipt) = self.prove_with(vec![(key, index)], proof).await?.swap_remove(0);
+        let (entry, receipt) =
+            self.prove_with(vec![(key, index)], proof, known).await?.swap_remove(0);
         if entry.kind != LeafKind::Put {
             return Err(VerificationError::NotAPut { index, kind: entry.kind }.into());
         }
@@ -128,9 +130,11 @@ impl VerifyingClient {
     }
 
     async fn prove_one(&self, key: &[u8], index: u64) -> Result<Proved, Error> {
+        let known = self.known().await;
         let receipt = self.client.receipt(key).index(index).send().await.map_err(not_missing)?;
-        check_index(&receipt, index)?;
-        Ok((self.verify_receipt(&receipt, key).await?, receipt))
+        let mut proved = Vec::new();
+        self.add_proved(&mut proved, (key, index), receipt, known, None).await?;
+        Ok(proved.swap_remove(0))
     }
 
     /// Fetches and verifies the receipts of versions: key and index.
@@ -144,21 +148,24 @@ impl VerifyingClient {
             for (key, index) in wanted {
                 batch = batch.version(key, *index);
             }
+            let known = self.known().await;
             let receipts = batch.send().await.map_err(not_missing)?;
             for (&version, receipt) in wanted.iter().zip(receipts) {
                 let receipt =
                     receipt.map_err(|problem| not_missing(Error::Server(Box::new(problem))))?;
-                self.add_proved(&mut proved, version, receipt, None).await?;
+                self.add_proved(&mut proved, version, receipt, known, None).await?;
             }
         }
         Ok(proved)
     }
 
-    /// As [`Self::prove`], with the proof that came with a write or a read. Older nodes send none.
+    /// As [`Self::prove`], with the proof that came with a write or a read. Older nodes send none. `known` is as for
+    /// [`Self::accept`].
     pub(super) async fn prove_with(
         &self,
         wanted: Vec<(&[u8], u64)>,
         proof: Option<Proof>,
+        known: u64,
     ) -> Result<Vec<Proved>, Error> {
         let Some(Proof { receipts, consistency }) = proof else {
             return self.prove(wanted).await;
@@ -170,7 +177,7 @@ impl VerifyingClient {
         let mut proved = Vec::with_capacity(wanted.len());
         for (version, text) in wanted.into_iter().zip(receipts) {
             let receipt = Receipt::parse(&text).map_err(VerificationError::Receipt)?;
-            self.add_proved(&mut proved, version, receipt, consistency.as_ref()).await?;
+            self.add_proved(&mut proved, version, receipt, known, consistency.as_ref()).await?;
         }
         Ok(proved)
     }
@@ -181,13 +188,14 @@ impl VerifyingClient {
         proved: &mut Vec<Proved>,
         (key, index): (&[u8], u64),
         receipt: Receipt,
+        known: u64,
         link: Option<&ProofConsistency>,
     ) -> Result<(), Error> {
         check_index(&receipt, index)?;
         let entry = self.included(&receipt, key)?;
         // The receipts of a batch share a checkpoint: it is compared with the remembered one once.
         if proved.last().is_none_or(|(_, last)| last.checkpoint_note != receipt.checkpoint_note) {
-            self.accept_with(signed(&receipt.checkpoint_note)?, link).await?;
+            self.accept_with(signed(&receipt.checkpoint_note)?, known, link).await?;
         }
         proved.push((entry, receipt));
         Ok(())

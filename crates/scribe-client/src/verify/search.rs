@@ -124,7 +124,7 @@ impl FindRequest<'_> {
             evidence.extend_from_slice(&part);
         }
         let proved = verifier.finish().map_err(VerificationError::Evidence)?;
-        verifying.accept(proved.checkpoint.clone()).await?;
+        verifying.accept(proved.checkpoint.clone(), known).await?;
         if proved.reach.get() < known {
             return Err(VerificationError::Stale { as_of: proved.at.get(), known }.into());
         }

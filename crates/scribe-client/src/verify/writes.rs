@@ -161,7 +161,7 @@ impl VerifyingClient {
             self.inner.acknowledged.store(told.index.saturating_add(1), Ordering::Relaxed);
         }
         let wanted = writes.iter().map(|(sent, told)| (&sent.key[..], told.index)).collect();
-        let proved = self.prove_with(wanted, proof).await.map_err(|error| match &error {
+        let proved = self.prove_with(wanted, proof, known).await.map_err(|error| match &error {
             // A witness is away. The write stands, and its repetition fetches the proof.
             Error::Verification(why)
                 if why.missing_cosignature().is_some() && self.client.wants_witnesses() =>

@@ -588,6 +588,21 @@ async fn one_short_node_is_behind_and_all_short_nodes_lost_entries() {
     assert!(matches!(error, Error::Transport(_)), "{error}");
 }
 
+// [PROOF-12] [PROOF-4]
+#[tokio::test]
+async fn read_notices_a_ledger_that_went_back_to_an_accepted_checkpoint() {
+    for proves in [true, false] {
+        let old = || Ledger { proves, ..Ledger::of(["one"]) };
+        let world = World::with(old(), MemoryPin::default()).await.unwrap();
+        assert_eq!(world.read().await, "one");
+        world.append("b", "two");
+        assert_eq!(world.read().await, "two");
+        *world.ledger.lock().unwrap() = old();
+        assert!(is_fork(&world.client.get_verified("b").await.unwrap_err()));
+        assert!(is_fork(&world.client.checkpoint_verified().await.unwrap_err()));
+    }
+}
+
 // [PROOF-10]
 #[tokio::test]
 async fn write_and_read_take_one_request_unless_the_node_sends_no_proof() {
