@@ -104,7 +104,7 @@ async fn check_overlaps(
                 let visited = for_each_value(from, &found.bytes, |place, key, index| {
                     let is_skipped = pieces.object_at(place) != Some(piece);
                     if let Some(erased_by) = erasures.erased_by(key, index).filter(|_| is_skipped) {
-                        values.add_left(LeftValue { index, erased_by, piece }, erasures);
+                        values.add_remaining(LeftValue { index, erased_by, piece }, erasures);
                     }
                 });
                 visited.map(|()| values)

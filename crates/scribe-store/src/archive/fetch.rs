@@ -129,7 +129,7 @@ impl Pieces {
         (Self { parts: parts.into(), overlapping }, gap)
     }
 
-    /// Lists the objects from a segment on, also those after a missing one. They may overlap.
+    /// Lists the objects starting at a segment, including those after a missing one. They may overlap.
     pub async fn list_with_gaps(bucket: &Bucket, segment: u32) -> Result<Self, BucketError> {
         let listed = list_to_end(bucket, segment).await?.into_iter();
         let parts = listed.map(|(place, length)| Part { place, length, skipped: 0 }).collect();

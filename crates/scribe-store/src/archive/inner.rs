@@ -55,7 +55,7 @@ pub async fn piece_runs(bucket: &Bucket) -> Result<Vec<PieceRun>, BucketError> {
 /// How many bytes of a segment the listed pieces cover before the first gap.
 ///
 /// # Errors
-/// The store refuses, or does not answer.
+/// The object store rejects the request, or is unreachable.
 pub async fn listed_length(bucket: &Bucket, segment: u32) -> Result<u64, BucketError> {
     let pieces = Pieces::cover(&bucket.pieces(&Place::folder(segment)).await?, segment).0;
     Ok(pieces.bytes_from(segment))

@@ -57,7 +57,7 @@ pub struct ErasedValues {
 }
 
 impl ErasedValues {
-    pub(super) fn add_left(&mut self, value: LeftValue, erasures: &Erasures) {
+    pub(super) fn add_remaining(&mut self, value: LeftValue, erasures: &Erasures) {
         self.left += 1;
         self.left_after_done += u64::from(erasures.done().contains(value.erased_by));
         if self.named.len() < NAMED_MAX {
@@ -246,7 +246,7 @@ impl Seen {
             }
             (Some(_), false) => self.values.gone += 1,
             (Some(erased_by), true) => {
-                self.values.add_left(LeftValue { index, erased_by, piece }, &judge.erasures);
+                self.values.add_remaining(LeftValue { index, erased_by, piece }, &judge.erasures);
             }
         }
         Ok(())

@@ -262,7 +262,7 @@ impl Monitor {
         let read = match self.read_entries(at, &signed).await {
             Ok(read) => read,
             Err(Refused { kind: Kind::NewerVersion, message, .. }) => {
-                let message = format!("{message}; from now on, only checkpoints are checked");
+                let message = format!("{message}; the monitor will check only checkpoints");
                 self.needs_newer = Some(Event::new(Kind::NewerVersion, &node, message).of(&signed));
                 None
             }
