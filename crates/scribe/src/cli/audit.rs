@@ -297,15 +297,16 @@ fn text(report: &AuditReport) -> String {
     if let Some(origin) = &report.origin {
         line("ledger", origin.clone());
     }
-    let removed =
-        (report.erased > 0).then(|| format!(", {} puts whose values are gone", report.erased));
-    let removed = removed.unwrap_or_default();
+    let values = match report.erased {
+        0 => format!("{} puts or deletes", report.values),
+        gone => {
+            format!("{gone} puts whose values are gone, {} other puts or deletes", report.values)
+        }
+    };
+    let (size, system) = (report.tree_size, report.system_entries);
     line(
         "entries",
-        format!(
-            "{}, including {} puts or deletes (hashes match){removed} and {} system entries",
-            report.tree_size, report.values, report.system_entries
-        ),
+        format!("{size}, including {values} (hashes match) and {system} system entries"),
     );
     if report.lost > 0 {
         let values = counted(report.lost, "value");

@@ -356,8 +356,8 @@ fn describe(restored: &Restored, carried: &Carried) -> String {
         time => show_time(time),
     };
     let mut text = format!(
-        "restored {} entries of {}, the newest written at {}\nroot hash {}\nthe restored node has the new ID {} (IDs are not \
-         consecutive); if you want more nodes, run `scribe cluster init`\nclients that use a trust policy (--policy) need a new one, from \
+        "restored {} entries of {}, the newest written at {}\nroot hash {}\nthe old nodes are replaced by one new node, which has the ID {}; \
+         to add nodes, run `scribe cluster init`\nclients that use a trust policy (--policy) need a new one, from \
          `scribe policy show`, because theirs names the old nodes",
         restored.size, restored.origin, newest, restored.root, restored.node_id
     );
