@@ -359,7 +359,9 @@ fn text(report: &AuditReport) -> String {
         if !keys.is_empty() {
             let what = match name {
                 "signed by" => "",
-                "also by" => " (recorded in the ledger; not required by your --vkey or --policy)",
+                "also by" => {
+                    " (the ledger lists these keys; your trusted key or policy does not require them)"
+                }
                 _ => " (not checked: these keys are not known here)",
             };
             line(name, format!("{}{what}", keys.join(", ")));

@@ -356,9 +356,9 @@ fn describe(restored: &Restored, carried: &Carried) -> String {
         time => show_time(time),
     };
     let mut text = format!(
-        "restored {} entries of {}, the newest written at {}\nroot hash {}\nthe old nodes are replaced by one new node, which has the ID {}; \
-         to add nodes, run `scribe cluster init`\nclients that use a trust policy (--policy) need a new one, from \
-         `scribe policy show`, because theirs names the old nodes",
+        "restored {} entries of {}, the newest written at {}\nroot hash {}\nthis directory belongs to a new node, which was assigned the ID {}; \
+         to make it the first node of a cluster, run `scribe cluster init`\nif your clients use a trust policy (--policy), regenerate \
+         it with `scribe policy show`, so that it lists the new node",
         restored.size, restored.origin, newest, restored.root, restored.node_id
     );
     if carried.erasures + carried.holds > 0 {

@@ -153,7 +153,7 @@ pub struct Arguments {
     /// Fail unless the file includes the values of its results
     #[arg(long, conflicts_with = "old")]
     values: bool,
-    /// For a query result, fail if matches could be missing, for example because values were erased or the query's --until was still in the future
+    /// Fail if a query result may be incomplete, for example because some values were erased, or because its time range had not yet ended when the query ran
     #[arg(long, conflicts_with = "old")]
     conclusive: bool,
     /// Write the search results as CSV to this file; use `-` for stdout. Cells that a spreadsheet would treat as

@@ -48,7 +48,7 @@ pub struct Arguments {
     /// Stop after this many entries
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
-    /// Stop at the current end of the ledger; start with the first entry unless --from is given
+    /// Print existing entries and exit, instead of waiting for new ones; use --from or --since to skip older entries
     #[arg(long)]
     until_now: bool,
     #[command(flatten)]

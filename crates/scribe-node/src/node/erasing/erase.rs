@@ -126,7 +126,7 @@ impl Erasing {
         }
         if in_index < below {
             self.base.slowly(move |store| store.erase_in_key_index(below)).await?;
-            tracing::info!(%below, "erasures are carried out on this node");
+            tracing::info!(%below, "this node has completed all erasures below this index");
         }
         Ok(())
     }
@@ -243,7 +243,7 @@ impl Erasing {
         if note(Pass::behind(below), outcome).await {
             // The first look at a new copy of the archive replaces nothing, and earns no rest.
             self.state.in_archive.lock().ended = (rewritten() > before).then(Instant::now);
-            tracing::info!(%below, "erasures are carried out in the archive");
+            tracing::info!(%below, "the archive has completed all erasures below this index");
         }
         Ok(())
     }

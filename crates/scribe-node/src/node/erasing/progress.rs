@@ -117,9 +117,7 @@ impl Erasing {
             return format!("`erase_interval` holds the rewrite back for up to {minutes} min more");
         }
         let (on_disk, in_archive) = (erasing.in_files.lock().left, erasing.in_archive.lock().left);
-        let mut reason =
-            "the values are being removed from the files (the setting `erase_rate` limits the speed)"
-                .to_owned();
+        let mut reason = "rewriting data files without the erased values (the server setting `erase_rate` limits the speed)".to_owned();
         reason.extend((on_disk > 1).then(|| format!("; node {own} has {on_disk} left")));
         reason.extend((in_archive > 1).then(|| format!("; the archive has {in_archive} left")));
         reason
