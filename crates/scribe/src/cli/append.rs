@@ -93,8 +93,8 @@ pub struct Arguments {
     /// Treat each line as one event, even if the input looks like a single JSON value, a list of events or CSV
     #[arg(long)]
     lines: bool,
-    /// Field of each JSON object that holds the array of events, such as Records or hits.hits; use . for a top-level
-    /// array. Other fields are not stored
+    /// Read the events from the JSON array in this field, such as Records or hits.hits, and discard the other fields.
+    /// Use `.` if the whole file is an array
     #[arg(long, value_name = "FIELD")]
     events_in: Option<String>,
     /// Read CSV, and store each row as a JSON object whose field names come from the header

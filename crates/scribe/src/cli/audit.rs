@@ -297,17 +297,17 @@ fn text(report: &AuditReport) -> String {
     if let Some(origin) = &report.origin {
         line("ledger", origin.clone());
     }
-    let values = match report.erased {
-        0 => format!("{} puts or deletes", report.values),
-        gone => {
-            format!("{gone} puts whose values are gone, {} other puts or deletes", report.values)
-        }
-    };
     let (size, system) = (report.tree_size, report.system_entries);
-    line(
-        "entries",
-        format!("{size}, including {values} (hashes match) and {system} system entries"),
-    );
+    let entries = match report.erased {
+        0 => {
+            format!("{} puts or deletes (hashes match) and {system} system entries", report.values)
+        }
+        erased => format!(
+            "{} puts or deletes and {system} system entries; every remaining value matches its hash",
+            report.values + erased
+        ),
+    };
+    line("entries", format!("{size}, including {entries}"));
     if report.lost > 0 {
         let values = counted(report.lost, "value");
         line("lost", format!("{values}: the ledger records a loss, and no order to erase"));
@@ -317,9 +317,9 @@ fn text(report: &AuditReport) -> String {
             (counted(report.erased - report.lost, "value"), counted(report.erasures, "erasure"));
         let gone = match (report.erased, report.values) {
             (0, 0) => "values were not counted".to_owned(),
-            _ => format!("{values} gone, each covered by an erasure"),
+            _ => format!("{values}, each under a recorded erasure"),
         };
-        line("erased", format!("{gone}; {erasures} checked and found valid"));
+        line("erased", format!("{gone}; the audit checked {erasures}"));
     }
     line("root hash", report.root_hash.clone());
     match report.files {
@@ -360,7 +360,7 @@ fn text(report: &AuditReport) -> String {
             let what = match name {
                 "signed by" => "",
                 "also by" => {
-                    " (the ledger lists these keys; your trusted key or policy does not require them)"
+                    " (for information only: known to the ledger, but not required by your key or policy)"
                 }
                 _ => " (not checked: these keys are not known here)",
             };

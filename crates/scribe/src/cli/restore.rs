@@ -357,7 +357,7 @@ fn describe(restored: &Restored, carried: &Carried) -> String {
     };
     let mut text = format!(
         "restored {} entries of {}, the newest written at {}\nroot hash {}\nthis directory belongs to a new node, which was assigned the ID {}; \
-         to make it the first node of a cluster, run `scribe cluster init`\nif your clients use a trust policy (--policy), regenerate \
+         it runs alone unless you turn it into a cluster with `scribe cluster init`\nif your clients use a trust policy (--policy), regenerate \
          it with `scribe policy show`, so that it lists the new node",
         restored.size, restored.origin, newest, restored.root, restored.node_id
     );

@@ -276,7 +276,7 @@ fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
         "scribe {version} {state}
 
   URL         {url}{console}
-  origin      {origin}
+  origin      {origin} (the ledger's name)
   public key  {public_key}
   data        {data}
   keys        {keys}

@@ -61,7 +61,7 @@ fn loss_is_called_loss() {
             0,
             &format!("audit {} {trust}", node.url),
             "1 value: the ledger records a loss",
-            "1 value gone",
+            "1 value, each under",
         ),
         (0, &monitor, "the record of a loss", "an erasure on the ground `request`"),
         (0, "export --out export", "1 of them are lost", "1 of them are erased"),

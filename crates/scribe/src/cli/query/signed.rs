@@ -61,7 +61,7 @@ pub(super) async fn write(
     let place = if is_stdout(path) { Path::new("stdout") } else { path }.display();
     let checked = match signers.is_by_node() {
         true => {
-            "It was checked only with public keys that the node supplied. To check it independently, pass --vkey or --policy"
+            "This check used public keys that the node supplied. For an independent check, run `scribe verify` with --vkey or --policy"
         }
         false => "It was verified against your key or policy",
     };

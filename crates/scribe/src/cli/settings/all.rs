@@ -72,7 +72,7 @@ settings! {
         "directory that stores the ledger",
         data_dir: PathBuf = path;
     "key_dir", Kind::Path, "./scribe-keys",
-        "directory that stores the private keys and the last signed checkpoint; keep it out of backups of the data directory",
+        "directory that stores the private keys and the last signed checkpoint; back it up separately from the data directory",
         key_dir: PathBuf = path;
     "http_addr", Kind::Address, "127.0.0.1:8001",
         "address on which the HTTP API listens",
