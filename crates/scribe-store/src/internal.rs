@@ -27,7 +27,7 @@ pub use crate::store::view::selecting::backlog::Backlog;
 pub use crate::store::view::selecting::page::{Selected, Selection, Visitor};
 pub use crate::store::view::selecting::picker::Stretch;
 #[cfg(feature = "fuzzing")]
-pub use crate::store::view::selecting::summary::fuzz as summary_bytes;
+pub use crate::store::view::selecting::summary::fuzzing::fuzz as summary_bytes;
 pub use crate::world::task::spawn;
 
 use std::io;

@@ -59,6 +59,8 @@ use crate::limits;
 use crate::node::{Node, Purpose};
 
 pub use self::routes::witness::serve_witness;
+#[cfg(feature = "simulation")]
+pub use self::server::connection::simulated::serve_in_memory;
 pub use self::server::tls::{HttpTls, HttpTlsError, TlsTarget, certificate_expires_ms};
 
 /// Connections that wait in the kernel until the server accepts them.
@@ -129,15 +131,6 @@ pub async fn serve(
             .ok()
     });
     server::connection::serve(listener.inner, operators, server, shutdown).await
-}
-
-/// Serves connections in memory until the channel closes. `true` marks an operator's connection.
-#[cfg(feature = "simulation")]
-pub async fn serve_in_memory(
-    accepted: tokio::sync::mpsc::UnboundedReceiver<(tokio::io::DuplexStream, bool)>,
-    node: Node,
-) {
-    server::connection::serve_in_memory(accepted, Server::new(node, HttpOptions::default())).await;
 }
 
 /// Answers the requests of a connection. The router holds the app, so the app cannot hold the router.

@@ -25,17 +25,6 @@ impl Departed {
 }
 
 impl ConsensusNode {
-    /// The newest committed membership that this node knows, and whether each member votes.
-    #[cfg(feature = "simulation")]
-    pub fn committed_members(&self) -> std::collections::BTreeMap<NodeId, bool> {
-        let server = self.raft.server_metrics();
-        let now = server.borrow_watched();
-        let committed = &now.committed_membership_config;
-        let voters: BTreeSet<NodeId> = committed.voter_ids().collect();
-        let members = committed.nodes();
-        members.map(|(id, _)| (*id, voters.contains(id))).collect()
-    }
-
     /// No member was removed after this moment, as far as this node knows. `None` if none ever was.
     pub(crate) fn last_departure(&self) -> Option<Instant> {
         *self.departed.last.lock()

@@ -39,14 +39,6 @@ impl ConsensusNode {
         self.elections.timer().stand_when_lease_ends();
     }
 
-    /// Acts as if a call had found the leader gone. For the simulation.
-    #[cfg(feature = "simulation")]
-    pub fn lose_leader(&self) {
-        let messages = self.elections.timer().messages();
-        self.elections.timer().find_gone(messages, Instant::now());
-        self.elections.wake();
-    }
-
     /// Resolves when [`Self::watch_leader`] should run before its pause has ended.
     pub(crate) fn election_news(&self) -> impl Future<Output = ()> + Send + use<> {
         self.elections.woken()

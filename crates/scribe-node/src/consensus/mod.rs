@@ -16,6 +16,8 @@ mod members;
 pub mod peers;
 pub mod raft;
 pub mod remembered;
+#[cfg(feature = "simulation")]
+mod simulated;
 #[cfg(test)]
 mod tests;
 

@@ -1,9 +1,17 @@
 //! Runs work that waits for a disk outside the async workers. The simulated world runs it at once.
 
+#[cfg(feature = "simulation")]
+mod simulated;
+
 use std::io;
 
-use tokio::runtime::Handle;
-use tokio::task::JoinError;
+#[cfg(not(feature = "simulation"))]
+use tokio::{runtime::Handle, task::JoinError};
+
+#[cfg(feature = "simulation")]
+pub(crate) use self::simulated::wait;
+#[cfg(feature = "simulation")]
+pub use self::simulated::{is_blocked, run};
 
 /// Runs the work on a thread that may block.
 ///
@@ -36,19 +44,6 @@ pub async fn io<T: Send + 'static>(
     run(work).await.unwrap_or_else(|error| Err(io::Error::other(error)))
 }
 
-/// Runs the work at once.
-///
-/// # Errors
-/// None: a panic ends the simulation.
-#[cfg(feature = "simulation")]
-pub async fn run<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, JoinError> {
-    // Other tasks may run first, as they do beside a real thread.
-    tokio::task::yield_now().await;
-    Ok(work())
-}
-
 /// Runs a future on the runtime of another thread, and blocks until it is done. `None` if that runtime has ended.
 #[cfg(not(feature = "simulation"))]
 pub(crate) fn wait<T: Send + 'static>(
@@ -61,25 +56,4 @@ pub(crate) fn wait<T: Send + 'static>(
         let _ = sender.send(future.await);
     });
     receiver.recv().ok()
-}
-
-#[cfg(feature = "simulation")]
-thread_local! {
-    static BLOCKED: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
-}
-
-/// Polls the future once: no time passes while the only thread blocks. `None` if it is not done then.
-#[cfg(feature = "simulation")]
-pub(crate) fn wait<T>(runtime: &Handle, future: impl Future<Output = T>) -> Option<T> {
-    let _entered = runtime.enter();
-    BLOCKED.set(true);
-    let done = futures::FutureExt::now_or_never(future);
-    BLOCKED.set(false);
-    done
-}
-
-/// Whether the simulation's thread blocks until the running future is done. That future must not sleep.
-#[cfg(feature = "simulation")]
-pub fn is_blocked() -> bool {
-    BLOCKED.get()
 }

@@ -12,6 +12,9 @@
 //! Phases are atomics, and one task checks them all a few times a second: at 100,000 requests a second, a timer for
 //! each would cost more than the rest of the head.
 
+#[cfg(feature = "simulation")]
+pub(crate) mod simulated;
+
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
@@ -323,29 +326,6 @@ pub(crate) async fn serve(
                     tracing::warn!(target: "scribe::http::server::connection", "requests still running at the end of the drain time were cut off");
                     return Ok(());
                 }
-            }
-        }
-    }
-}
-
-/// As [`serve`], without sockets.
-#[cfg(feature = "simulation")]
-pub(crate) async fn serve_in_memory(
-    mut accepted: mpsc::UnboundedReceiver<(tokio::io::DuplexStream, bool)>,
-    server: impl Site,
-) {
-    let (started, connections) = (Instant::now(), Arc::new(Connections::default()));
-    let mut sweep = tokio::time::interval(Duration::from_millis(SWEEP_INTERVAL_MS));
-    loop {
-        tokio::select! {
-            _ = sweep.tick() => connections.sweep(elapsed_ms(started), &server),
-            next = accepted.recv() => {
-                let Some((stream, is_operator)) = next else { return };
-                let watch = connections.watch(match is_operator {
-                    true => Peer::Operator { uid: 0 },
-                    false => Peer::Address(std::net::Ipv4Addr::LOCALHOST.into()),
-                });
-                spawn(drive(stream, server.clone(), watch, Arc::clone(&connections)));
             }
         }
     }

@@ -1,5 +1,8 @@
 //! The key index in memory, for tests, simulation and short-lived tools.
 
+#[cfg(feature = "simulation")]
+mod simulated;
+
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::ops::Bound;
@@ -25,23 +28,6 @@ struct State {
     remembered: HashMap<[u8; 16], Remembered>,
     erasures: BTreeMap<LeafIndex, Bytes>,
     erased: TreeSize,
-}
-
-#[cfg(feature = "simulation")]
-static KEPT: RwLock<BTreeMap<std::path::PathBuf, MemoryIndex>> = RwLock::new(BTreeMap::new());
-
-#[cfg(feature = "simulation")]
-impl MemoryIndex {
-    /// Gives a data directory an empty index that outlives its stores, as the database does. Without one, each start
-    /// would read all evicted segments.
-    pub fn keep_for(directory: &std::path::Path) {
-        KEPT.write().insert(directory.to_owned(), Self::default());
-    }
-
-    pub(crate) fn kept_for(directory: &std::path::Path) -> Self {
-        let state = KEPT.read().get(directory).map(|kept| Arc::clone(&kept.state));
-        Self { state: state.unwrap_or_default() }
-    }
 }
 
 impl KeyIndex for MemoryIndex {
