@@ -19,13 +19,16 @@ pub use crate::pack::file::open_plain;
 #[cfg(feature = "fuzzing")]
 pub use crate::pack::fuzzing::{packed_bytes, seeds as packed_seeds};
 pub use crate::store::floors::{Floors, has_floors, load_floors, log_id_of, save_floors};
+pub use crate::store::log::packed::{plain_bytes_here, stored_length};
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};
 pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};
 pub use crate::store::pass::Pass;
+pub use crate::store::view::masking::sweeps::{is_sweep_due, may_have_forgotten};
 pub use crate::store::view::running_root::running_root_confirms;
 pub use crate::store::view::selecting::backlog::Backlog;
 pub use crate::store::view::selecting::page::{Selected, Selection, Visitor};
 pub use crate::store::view::selecting::picker::Stretch;
+pub use crate::store::view::selecting::select::select;
 #[cfg(feature = "fuzzing")]
 pub use crate::store::view::selecting::summary::fuzzing::fuzz as summary_bytes;
 pub use crate::world::task::spawn;
@@ -40,13 +43,15 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::store::error::StoreError;
+use crate::store::lock::LOCK_NAME;
 use crate::store::log::Log;
 use crate::store::log::options::LogIdentity;
+use crate::store::paths::VOTE_NAME;
 use crate::store::segment::format::SealedSegment;
 use crate::store::view::options::{OpenReport, StoreOptions};
 use crate::store::view::types::{Entry, Version};
 use crate::store::{ProofTree, Store};
-use crate::world::disk::Disk;
+use crate::world::disk::{Disk, Open};
 
 /// An erasure clears only the shared idempotency keys of its own streams, and sweeps clear the rest.
 pub const SWEEPS: Feature<'static> = Feature::new("a sweep", FormatLevel::SWEEPS);
@@ -77,16 +82,6 @@ pub fn stored_tree(store: &Store, size: TreeSize) -> ProofTree<'_> {
 /// The size at which this log seals a segment. A test ledger has its own.
 pub fn segment_bytes_max(log: &Log) -> u64 {
     log.segment_bytes_max()
-}
-
-/// Bytes on the disk of a sealed segment that is not evicted.
-pub fn stored_length(log: &Log, segment: &SealedSegment) -> u64 {
-    log.stored_length(segment)
-}
-
-/// Bytes of the sealed segments that are not evicted, without packing.
-pub fn plain_bytes_here(log: &Log) -> u64 {
-    log.plain_bytes_here()
 }
 
 /// One of [`Log::sealed_records`] with its sparse table. Blocks.
@@ -134,14 +129,6 @@ pub fn fold_puts<T: Default>(
     })
 }
 
-/// Whether the leader should append a sweep at this ledger time.
-///
-/// # Errors
-/// The erasures are not known now.
-pub fn is_sweep_due(store: &Store, now_ms: u64) -> io::Result<bool> {
-    store.is_sweep_due(now_ms)
-}
-
 /// Whether it is certain that no applied write has used this idempotency key. Reads no file.
 pub fn is_unused(store: &Store, key_hash: &[u8; 16]) -> bool {
     store.is_unused(key_hash)
@@ -152,7 +139,10 @@ pub fn is_unused(store: &Store, key_hash: &[u8; 16]) -> bool {
 /// # Errors
 /// What the disk refuses.
 pub fn probe_disk(store: &Store) -> io::Result<()> {
-    store.log().probe_disk()
+    let lock = store.log().disk().open(&store.directory().join(LOCK_NAME), Open::READ_WRITE)?;
+    // The file is empty. This changes its time, so that the sync must reach the device.
+    lock.set_len(0)?;
+    lock.sync_all()
 }
 
 /// As [`Store::open`], but a new key index is compressed if the ledger has the level of [`PACKING`].
@@ -186,20 +176,6 @@ pub fn read_versions(
     store.0.many(wanted).filter_map(Result::transpose)
 }
 
-/// Visits the next versions of some keys, from the front of `left`, and takes their leaves off. Ends when the visitor
-/// says so, or after one page's work; that takes at least one leaf off. Blocks.
-///
-/// # Errors
-/// What the key index, the disk or the archive cannot read; the first error of the visitor.
-pub fn select(
-    store: &Store,
-    selection: &Selection<'_>,
-    left: &mut Stretch,
-    visitor: &mut impl Visitor,
-) -> io::Result<()> {
-    store.select(selection, left, visitor)
-}
-
 /// The folder of [`ensure_summary`].
 pub const SUMMARIES_DIR: &str = crate::store::paths::SUMMARIES_DIR;
 
@@ -226,15 +202,5 @@ pub fn is_unfinished_restore(data_dir: &std::path::Path) -> bool {
 
 /// Whether the data directory was removed, emptied or moved. Open files would still take writes, which no restart finds.
 pub fn is_directory_gone(store: &crate::store::Store) -> bool {
-    store.log().is_directory_gone()
-}
-
-/// Whether an erasure can have removed the idempotency key of a put of `key` that was appended at tree size `since` or later.
-pub fn may_have_forgotten(
-    store: &Store,
-    key: &[u8],
-    fingerprint: &[u8; 16],
-    since: TreeSize,
-) -> io::Result<bool> {
-    store.may_have_forgotten(key, fingerprint, since)
+    matches!(store.log().disk().exists(&store.directory().join(VOTE_NAME)), Ok(false))
 }

@@ -16,7 +16,7 @@ pub mod lost_end;
 mod next_segment;
 mod open_files;
 pub mod options;
-mod packed;
+pub(crate) mod packed;
 pub(crate) mod queue;
 mod read;
 pub mod recovery;
@@ -630,19 +630,6 @@ impl Log {
     /// Free bytes of the disk; 0 if the disk does not say.
     pub fn free_bytes(&self) -> u64 {
         self.inner.disk.free_bytes(&self.inner.dir).unwrap_or(0)
-    }
-
-    pub(crate) fn is_directory_gone(&self) -> bool {
-        let vote = self.inner.dir.join(crate::store::paths::VOTE_NAME);
-        matches!(self.inner.disk.exists(&vote), Ok(false))
-    }
-
-    pub(crate) fn probe_disk(&self) -> std::io::Result<()> {
-        let path = self.inner.dir.join(crate::store::lock::LOCK_NAME);
-        let lock = self.inner.disk.open(&path, crate::world::disk::Open::READ_WRITE)?;
-        // The file is empty. This changes its time, so that the sync must reach the device.
-        lock.set_len(0)?;
-        lock.sync_all()
     }
 
     /// The first error, if the store has stopped.

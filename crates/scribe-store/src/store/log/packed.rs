@@ -37,16 +37,6 @@ impl Log {
         self.inner.local.lock().packed_length(number).is_some()
     }
 
-    /// Bytes of the file of a segment that is here.
-    pub(crate) fn stored_length(&self, segment: &SealedSegment) -> u64 {
-        self.inner.local.lock().packed_length(segment.number).unwrap_or(segment.file_length)
-    }
-
-    /// Bytes of the sealed segments that are here, without packing.
-    pub(crate) fn plain_bytes_here(&self) -> u64 {
-        self.inner.local.lock().plain_bytes
-    }
-
     /// Among the first `count` segments, the newest with a plain file that this process has not tried to pack.
     pub(crate) fn newest_unpacked(&self, count: u32) -> Option<u32> {
         self.inner.local.lock().unpacked.range(..count).next_back().copied()
@@ -63,4 +53,14 @@ impl Log {
     pub(crate) fn leave_plain(&self, number: u32) {
         self.inner.local.lock().unpacked.remove(&number);
     }
+}
+
+/// Bytes of the sealed segments that are not evicted, without packing.
+pub fn plain_bytes_here(log: &Log) -> u64 {
+    log.inner.local.lock().plain_bytes
+}
+
+/// Bytes on the disk of a sealed segment that is not evicted.
+pub fn stored_length(log: &Log, segment: &SealedSegment) -> u64 {
+    log.inner.local.lock().packed_length(segment.number).unwrap_or(segment.file_length)
 }

@@ -3,4 +3,4 @@
 pub(super) mod covered;
 pub(super) mod mask;
 pub(super) mod mask_table;
-pub(super) mod sweeps;
+pub(crate) mod sweeps;

@@ -77,54 +77,54 @@ fn leaves_of(segment: &SealedSegment) -> std::ops::Range<u64> {
     segment.footer.start_size.get()..segment.footer.end_size.get()
 }
 
-impl Store {
-    /// See [`crate::internal::select`].
-    pub(crate) fn select(
-        &self,
-        selection: &Selection<'_>,
-        left: &mut Stretch,
-        visitor: &mut impl Visitor,
-    ) -> io::Result<()> {
-        let Selection { keys, query, expected, .. } = *selection;
-        let reader = PageReader::new(self, selection);
-        let _own_core = self.0.scan_cores.take_one();
-        let tag = query.time.as_ref().filter(|_| query.has_period()).and_then(PathTag::of);
-        let tag = tag.filter(|_| self.drop_stale_summaries().is_ok());
-        let mut sieve = Sieve { store: self, query, tag, last: None };
-        let (mut picker, mut used) = (Picker::new(self, keys, left.clone()), Used::default());
-        let mut count = expected.clamp(128, BATCH_MAX);
-        loop {
-            if picker.found.is_empty() {
-                sieve.trim(&mut picker.unsearched);
-                left.clone_from(&picker.unsearched);
-                if left.leaves.is_empty() {
-                    return Ok(());
-                }
-                picker.search(count as u64)?;
-                continue;
-            }
-            let (mut batch, mut has_summarized) = (Vec::new(), false);
-            while let Some(next) = picker.found.front().copied().filter(|_| batch.len() < count) {
-                if has_summarized
-                    && matches!(sieve.of(next.index.get()), Some((_, Sieved::Missing)))
-                {
-                    break;
-                }
-                has_summarized |= sieve.complete(&picker.found);
-                batch.push(Candidate { picked: next, is_ruled_out: sieve.rules_out(next.index) });
-                picker.found.pop_front();
-            }
-            let visited = reader.visit_in_parallel(&batch, used, visitor)?;
-            used = visited.used;
-            visited.were_wanted.iter().for_each(|was_wanted| picker.has_read(*was_wanted));
-            if let Some(last) = batch[..visited.count].last().map(|it| it.picked.index.get()) {
-                left.pass(last..last + 1);
-            }
-            // A summary is a page's work.
-            if visited.has_ended_page || has_summarized {
+/// Visits the next versions of some keys, from the front of `left`, and takes their leaves off. Ends when the visitor
+/// says so, or after one page's work; that takes at least one leaf off. Blocks.
+///
+/// # Errors
+/// What the key index, the disk or the archive cannot read; the first error of the visitor.
+pub fn select(
+    store: &Store,
+    selection: &Selection<'_>,
+    left: &mut Stretch,
+    visitor: &mut impl Visitor,
+) -> io::Result<()> {
+    let Selection { keys, query, expected, .. } = *selection;
+    let reader = PageReader::new(store, selection);
+    let _own_core = store.0.scan_cores.take_one();
+    let tag = query.time.as_ref().filter(|_| query.has_period()).and_then(PathTag::of);
+    let tag = tag.filter(|_| store.drop_stale_summaries().is_ok());
+    let mut sieve = Sieve { store, query, tag, last: None };
+    let (mut picker, mut used) = (Picker::new(store, keys, left.clone()), Used::default());
+    let mut count = expected.clamp(128, BATCH_MAX);
+    loop {
+        if picker.found.is_empty() {
+            sieve.trim(&mut picker.unsearched);
+            left.clone_from(&picker.unsearched);
+            if left.leaves.is_empty() {
                 return Ok(());
             }
-            count = (4 * count).min(BATCH_MAX);
+            picker.search(count as u64)?;
+            continue;
         }
+        let (mut batch, mut has_summarized) = (Vec::new(), false);
+        while let Some(next) = picker.found.front().copied().filter(|_| batch.len() < count) {
+            if has_summarized && matches!(sieve.of(next.index.get()), Some((_, Sieved::Missing))) {
+                break;
+            }
+            has_summarized |= sieve.complete(&picker.found);
+            batch.push(Candidate { picked: next, is_ruled_out: sieve.rules_out(next.index) });
+            picker.found.pop_front();
+        }
+        let visited = reader.visit_in_parallel(&batch, used, visitor)?;
+        used = visited.used;
+        visited.were_wanted.iter().for_each(|was_wanted| picker.has_read(*was_wanted));
+        if let Some(last) = batch[..visited.count].last().map(|it| it.picked.index.get()) {
+            left.pass(last..last + 1);
+        }
+        // A summary is a page's work.
+        if visited.has_ended_page || has_summarized {
+            return Ok(());
+        }
+        count = (4 * count).min(BATCH_MAX);
     }
 }
