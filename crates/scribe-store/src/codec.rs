@@ -1,4 +1,4 @@
-//! Small encodings as text: lowercase hexadecimal, and an error with its hint.
+//! Small encodings: big-endian numbers, lowercase hexadecimal, and an error with its hint.
 
 use std::fmt;
 
@@ -33,6 +33,16 @@ pub fn parse_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
 /// The rule of a message, and its hint. An error that travels as text has its hint on a last line.
 pub fn split_hint(message: &str) -> (&str, Option<&str>) {
     message.split_once("\nhint: ").map_or((message, None), |(rule, hint)| (rule, Some(hint)))
+}
+
+/// The big-endian number at offset `at`; `None` if `bytes` ends before the number does.
+pub(crate) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
+    bytes.get(at..)?.first_chunk().copied().map(u32::from_be_bytes)
+}
+
+/// As [`u32_at`], for eight bytes.
+pub(crate) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
+    bytes.get(at..)?.first_chunk().copied().map(u64::from_be_bytes)
 }
 
 #[cfg(test)]

@@ -40,6 +40,10 @@ impl From<BucketError> for FetchError {
 }
 
 impl FetchError {
+    pub(crate) fn incomplete(name: String, reason: impl ToString) -> Self {
+        Self::Incomplete { name, reason: reason.to_string() }
+    }
+
     /// An object that is missing, or has no bytes.
     pub fn missing(place: Place) -> Self {
         Self::Incomplete { name: place.name(), reason: "is missing or empty".to_owned() }

@@ -243,10 +243,7 @@ impl Remote {
             }
             let length = bytes.len() as u64;
             let taken = blocking::io(move || take(&mut into, end, &bytes).map(|()| into));
-            into = taken.await.map_err(|error| FetchError::Incomplete {
-                name: place.name(),
-                reason: error.to_string(),
-            })?;
+            into = taken.await.map_err(|error| FetchError::incomplete(place.name(), error))?;
             places.push(place.offset);
             end += length;
         }
@@ -348,10 +345,7 @@ impl Remote {
         );
         let (staging, wanted) = filled.await?;
         let finished = blocking::io(move || staging.finish(&wanted.segment, |_, _| {})).await;
-        finished.map_err(|error| FetchError::Incomplete {
-            name: Place::folder(segment.number),
-            reason: error.to_string(),
-        })
+        finished.map_err(|error| FetchError::incomplete(Place::folder(segment.number), error))
     }
 
     /// Fills a repair from the archive. Returns the bytes of the file that is in its place then.
@@ -396,10 +390,7 @@ impl Remote {
         let repair = filled?;
         let finished = blocking::io(move || repair.finish()).await;
         self.reads.lock().remove(&segment.number);
-        finished.map_err(|error| FetchError::Incomplete {
-            name: Place::folder(segment.number),
-            reason: error.to_string(),
-        })
+        finished.map_err(|error| FetchError::incomplete(Place::folder(segment.number), error))
     }
 }
 

@@ -19,6 +19,7 @@ use std::ops::Range;
 use bytes::{BufMut, Bytes, BytesMut};
 use scribe_proof::leaf::SALT_LENGTH;
 
+use crate::codec::u32_at;
 use crate::limits;
 
 /// Bytes of one idempotency digest in the private part.
@@ -249,7 +250,7 @@ impl Batch {
             return Err(BatchError::Count { found: count });
         }
         check_table("public", &public, 0, count)?;
-        let digests = read_u32(&private, 0).ok_or(BatchError::TooShort {
+        let digests = u32_at(&private, 0).ok_or(BatchError::TooShort {
             part: "private",
             length: private.len(),
             what: "digest count",
@@ -351,10 +352,6 @@ pub(crate) fn leaf_in(public: &[u8], count: usize, position: usize) -> Option<&[
     public.get(range_of(public, 0, count, position)?)
 }
 
-fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
-    Some(u32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
-}
-
 fn check_table(
     part: &'static str,
     bytes: &[u8],
@@ -368,7 +365,7 @@ fn check_table(
     let high = bytes.len() - start;
     let mut low = 0;
     for position in 0..count {
-        let found = read_u32(bytes, table + position * 4).map_or(usize::MAX, |end| end as usize);
+        let found = u32_at(bytes, table + position * 4).map_or(usize::MAX, |end| end as usize);
         let floor = if position + 1 == count { high } else { low };
         if found < floor || found > high {
             return Err(BatchError::Offset { part, position, found, low: floor, high });
@@ -384,9 +381,8 @@ fn range_of(bytes: &[u8], table: usize, count: usize, position: usize) -> Option
         return None;
     }
     let base = table + count * 4;
-    let start =
-        if position == 0 { 0 } else { read_u32(bytes, table + (position - 1) * 4)? as usize };
-    let end = read_u32(bytes, table + position * 4)? as usize;
+    let start = if position == 0 { 0 } else { u32_at(bytes, table + (position - 1) * 4)? as usize };
+    let end = u32_at(bytes, table + position * 4)? as usize;
     (base + end <= bytes.len() && start <= end).then_some(base + start..base + end)
 }
 

@@ -61,16 +61,10 @@ impl From<CheckError> for io::Error {
 }
 
 /// Segments that wait for a check, and segments that are damaged.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Suspects {
     pub(crate) waiting: watch::Sender<BTreeSet<u32>>,
     pub(crate) damaged: Mutex<BTreeMap<u32, String>>,
-}
-
-impl Default for Suspects {
-    fn default() -> Self {
-        Self { waiting: watch::Sender::new(BTreeSet::new()), damaged: Mutex::default() }
-    }
 }
 
 impl Suspects {

@@ -142,10 +142,7 @@ impl Bucket {
         self.known
             .may_pack
             .store(found.is_some_and(|(_, level)| level >= FormatLevel::PACKING), Relaxed);
-        match self.create(OWNER_NAME, described).await? {
-            false => Ok(()),
-            true => Err(self.ignores_conditions()),
-        }
+        self.expect_not_replaced(OWNER_NAME, described).await
     }
 
     /// Checks that the store can hold an archive, at an empty place. Leaves one small object there.
@@ -155,14 +152,15 @@ impl Bucket {
     pub async fn probe(&self) -> Result<(), BucketError> {
         let text = Bytes::from_static(b"scribe archive check\n");
         self.create(PROBE_NAME, text.clone()).await?;
-        match self.create(PROBE_NAME, text).await? {
-            false => Ok(()),
-            true => Err(self.ignores_conditions()),
-        }
+        self.expect_not_replaced(PROBE_NAME, text).await
     }
 
-    fn ignores_conditions(&self) -> BucketError {
-        BucketError {
+    /// Creates an object that already exists, which the store must reject.
+    async fn expect_not_replaced(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
+        if !self.create(name, bytes).await? {
+            return Ok(());
+        }
+        Err(BucketError {
             message: format!(
                 "{} cannot hold an archive: the store replaces an object when it is asked to create it (it ignores \
                  If-None-Match), so two nodes could overwrite each other",
@@ -171,6 +169,6 @@ impl Bucket {
             hint: Some(
                 "docs/archive.md lists stores that work; Ceph ignores it in buckets with versions",
             ),
-        }
+        })
     }
 }

@@ -84,18 +84,15 @@ impl SegmentHeader {
 
     /// Parses a header.
     pub fn parse(bytes: &[u8]) -> Result<Self, SegmentError> {
+        if bytes.iter().take(SEGMENT_HEADER_LENGTH).all(|byte| *byte == 0) {
+            return Err(SegmentError::Blank);
+        }
         let Some(bytes) = bytes.first_chunk::<SEGMENT_HEADER_LENGTH>() else {
-            if bytes.iter().all(|byte| *byte == 0) {
-                return Err(SegmentError::Blank);
-            }
             return Err(SegmentError::Damaged(format!(
                 "segment header is {} bytes, needs {SEGMENT_HEADER_LENGTH}",
                 bytes.len()
             )));
         };
-        if bytes.iter().all(|byte| *byte == 0) {
-            return Err(SegmentError::Blank);
-        }
         check_magic(bytes, HEADER_MAGIC, 6)?;
         let mut reader = Reader { bytes: &bytes[8..] };
         let number = reader.u32()?;

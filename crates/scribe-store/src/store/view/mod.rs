@@ -331,10 +331,7 @@ impl Store {
     /// Stops the threads and closes the files. The sealer finishes its segment; the index is not waited for.
     pub fn shutdown(&self) {
         self.0.stopping.store(true, Ordering::Release);
-        let sealer = self.0.sealer.lock().take();
-        if let Some(sealer) = sealer {
-            sealer.stop();
-        }
+        self.stop_sealing();
         // Waits for a repair or the end of a resync: another process may open the directory after this.
         drop(self.0.working.lock());
         self.0.index.close();

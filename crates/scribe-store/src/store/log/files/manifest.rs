@@ -58,9 +58,7 @@ impl ManifestRecord {
         let Some(header) = bytes.first_chunk::<RECORD_HEADER_LENGTH>() else {
             return Ok(None);
         };
-        let u32_at = |at: usize| {
-            u32::from_be_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
-        };
+        let u32_at = |at| crate::codec::u32_at(header, at).unwrap_or_default();
         let length = u32_at(0) as usize;
         if length > RECORD_LENGTH_MAX {
             return Ok(None);

@@ -71,11 +71,7 @@ impl Record {
         if bytes[..7] == MAGIC[..7] && (b'2'..=b'9').contains(&bytes[7]) {
             return Slot::Newer(u32::from(bytes[7] - b'0'));
         }
-        let u64_at = |at: usize| {
-            let mut number = [0; 8];
-            number.copy_from_slice(&bytes[at..at + 8]);
-            u64::from_be_bytes(number)
-        };
+        let u64_at = |at| crate::codec::u64_at(bytes, at).unwrap_or_default();
         let crc = crc32c::crc32c(&bytes[..60]).to_be_bytes();
         if bytes[..8] != *MAGIC || bytes[60..] != crc || bytes[56] > 1 || bytes[57] > 1 {
             return Slot::Damaged;

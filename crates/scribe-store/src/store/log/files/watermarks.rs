@@ -55,11 +55,7 @@ impl Watermarks {
         if bytes[..8] != *MAGIC || bytes[76..] != crc32c::crc32c(&bytes[..76]).to_be_bytes() {
             return None;
         }
-        let u64_at = |at: usize| {
-            let mut number = [0; 8];
-            number.copy_from_slice(&bytes[at..at + 8]);
-            u64::from_be_bytes(number)
-        };
+        let u64_at = |at| crate::codec::u64_at(bytes, at).unwrap_or_default();
         let id = |i: usize| {
             let at = 24 + i * 16;
             (bytes[16] & 1 << i != 0).then(|| LogId::new(u64_at(at), u64_at(at + 8)))

@@ -13,11 +13,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use scribe_proof::erasure::Keys;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::types::{Covered, Remembered, Version};
+use crate::codec::{u32_at, u64_at};
 use crate::ledger::batch::ZEROS;
 use crate::ledger::filter::{SHARED, forgets_key};
 use crate::store::segment::frame::FramePosition;
@@ -110,12 +112,8 @@ impl ScanRange {
     /// All keys that begin with `prefix`.
     pub fn prefix(prefix: &[u8]) -> Self {
         // The end: the prefix up to its last byte below 255, with that byte increased.
-        let end = prefix.iter().rposition(|byte| *byte != 0xff).map(|last| {
-            let mut end = prefix[..=last].to_vec();
-            end[last] += 1;
-            end
-        });
-        Self { start: prefix.to_vec(), end }
+        let Keys { start, end, .. } = Keys::prefix(prefix);
+        Self { start, end }
     }
 }
 
@@ -323,9 +321,9 @@ pub(crate) fn parse_version(index: LeafIndex, bytes: &[u8]) -> Option<Version> {
         index,
         kind,
         position: FramePosition {
-            segment: be32(&bytes[0..4])?,
-            offset: be32(&bytes[4..8])?,
-            length: be32(&bytes[8..12])?,
+            segment: u32_at(bytes, 0)?,
+            offset: u32_at(bytes, 4)?,
+            length: u32_at(bytes, 8)?,
         },
         slot: u16::from_be_bytes([bytes[12], bytes[13]]),
     })
@@ -351,14 +349,14 @@ pub(crate) fn parse_segment(key: &[u8], bytes: &[u8]) -> Option<IndexedSegment> 
     let (tag, number) = key.split_first()?;
     let number = u32::from_be_bytes(number.try_into().ok()?);
     let bytes: &[u8; SEGMENT_LENGTH] = bytes.try_into().ok()?;
-    if *tag != TAG_SEGMENT || crc32c::crc32c_append(number, &bytes[..48]) != be32(&bytes[48..52])? {
+    if *tag != TAG_SEGMENT || crc32c::crc32c_append(number, &bytes[..48]) != u32_at(bytes, 48)? {
         return None;
     }
     Some(IndexedSegment {
         number,
-        end_size: TreeSize::new(be64(&bytes[0..8])?),
+        end_size: TreeSize::new(u64_at(bytes, 0)?),
         end_root: Hash(bytes[8..40].try_into().ok()?),
-        versions: be64(&bytes[40..48])?,
+        versions: u64_at(bytes, 40)?,
     })
 }
 
@@ -374,19 +372,11 @@ pub(crate) fn encode_remembered(remembered: &Remembered) -> [u8; REMEMBERED_LENG
 pub(crate) fn parse_remembered(bytes: &[u8]) -> Option<Remembered> {
     let bytes: &[u8; REMEMBERED_LENGTH] = bytes.try_into().ok()?;
     Some(Remembered {
-        first: LeafIndex::new(be64(&bytes[0..8])?),
-        timestamp_ms: be64(&bytes[8..16])?,
+        first: LeafIndex::new(u64_at(bytes, 0)?),
+        timestamp_ms: u64_at(bytes, 8)?,
         count: u16::from_be_bytes([bytes[16], bytes[17]]),
         fingerprint: bytes[18..34].try_into().ok()?,
     })
-}
-
-fn be32(bytes: &[u8]) -> Option<u32> {
-    Some(u32::from_be_bytes(bytes.try_into().ok()?))
-}
-
-fn be64(bytes: &[u8]) -> Option<u64> {
-    Some(u64::from_be_bytes(bytes.try_into().ok()?))
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use scribe_proof::leaf::{Leaf, LeafKind};
 
 use super::cache::ENTRY_BYTES_MAX;
 use super::spans::Span;
+use crate::codec::u32_at;
 use crate::ledger::batch::{DIGEST_LENGTH, PrivateRecord};
 use crate::ledger::opening::Opened;
 use crate::store::damage::{corrupt, is_damage};
@@ -181,7 +182,7 @@ impl View {
         self.check_leaf(index, &leaf)?;
 
         let private = header.private_start() as u32;
-        let digests = be32(&read(private, 4)?, 0).ok_or_else(out_of_bounds)?;
+        let digests = u32_at(&read(private, 4)?, 0).ok_or_else(out_of_bounds)?;
         if digests > header.count {
             return Err(out_of_bounds());
         }
@@ -287,7 +288,7 @@ pub(crate) fn entry_from(frame: &Frame, index: LeafIndex, slot: u16) -> io::Resu
     let out_of_bounds = || corrupt(format!("frame {}: tables do not fit", frame.log_id));
     let count = frame.count as usize;
     let leaf = slice_of(&frame.public, 0, count, slot).ok_or_else(out_of_bounds)?;
-    let digests = be32(&frame.private, 0).ok_or_else(out_of_bounds)? as usize;
+    let digests = u32_at(&frame.private, 0).ok_or_else(out_of_bounds)? as usize;
     let table = digests
         .checked_mul(DIGEST_LENGTH)
         .and_then(|bytes| bytes.checked_add(4))
@@ -337,19 +338,14 @@ pub(in crate::store::view) fn compact(entry: Entry) -> Entry {
     }
 }
 
-fn be32(bytes: &[u8], at: usize) -> Option<u32> {
-    let bytes = bytes.get(at..at.checked_add(4)?)?;
-    Some(u32::from_be_bytes(bytes.try_into().ok()?))
-}
-
 /// Start and end of record `slot`, from a table of ends.
 fn table_range(bytes: &[u8], table: usize, slot: u16) -> Option<(u32, u32)> {
     let slot = usize::from(slot);
     let start = match slot.checked_sub(1) {
-        Some(before) => be32(bytes, table + before * 4)?,
+        Some(before) => u32_at(bytes, table + before * 4)?,
         None => 0,
     };
-    Some((start, be32(bytes, table + slot * 4)?))
+    Some((start, u32_at(bytes, table + slot * 4)?))
 }
 
 pub(crate) fn slice_of(bytes: &Bytes, table: usize, count: usize, slot: u16) -> Option<Bytes> {
