@@ -12,9 +12,7 @@ use openraft::{ChangeMembers, Instant as _, RaftMetrics, ServerState};
 use scribe_store::internal::spawn;
 
 use super::raft::type_config::leader_of;
-use super::{
-    ConsensusError, ConsensusNode, NodeId, PeerAddress, TypeConfig, fatal_error, write_error,
-};
+use super::{ConsensusError, ConsensusNode, NodeId, PeerAddress, TypeConfig, stopped, write_error};
 use crate::limits;
 use crate::store::segment::frame::LogIndex;
 
@@ -364,7 +362,7 @@ impl ConsensusNode {
                 "the leader has not committed an entry of its term yet".to_owned(),
             ));
         };
-        metrics.running_state.as_ref().map_err(fatal_error)?;
+        metrics.running_state.as_ref().map_err(stopped)?;
         if metrics.state != ServerState::Leader {
             return Err(ConsensusError::NotLeader { leader: metrics.current_leader });
         }

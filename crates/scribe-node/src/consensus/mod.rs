@@ -33,7 +33,7 @@ use std::time::Duration;
 use addresses::Addresses;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::error::{
-    ChangeMembershipError, ClientWriteError, Fatal, ForwardToLeader, InitializeError,
+    ChangeMembershipError, ClientWriteError, ForwardToLeader, InitializeError,
     LinearizableReadError, RaftError,
 };
 use openraft::impls::OneshotResponder;
@@ -238,8 +238,7 @@ impl ConsensusNode {
         options: ConsensusOptions,
         transport: Transport,
     ) -> Result<Self, ConsensusError> {
-        let restoring =
-            store.is_restoring().map_err(|error| ConsensusError::Stopped(error.to_string()))?;
+        let restoring = store.is_restoring().map_err(stopped)?;
         let config = Config {
             // A log that lost what it acknowledged must not lead.
             enable_elect: !restoring,
@@ -285,7 +284,7 @@ impl ConsensusNode {
         }
         let raft = Raft::new(node_id, Arc::new(config), network, log_store, state_machine)
             .await
-            .map_err(|fatal| ConsensusError::Stopped(fatal.to_string()))?;
+            .map_err(stopped)?;
         addresses.follow(raft.metrics());
         let leadership = follow_leadership(&raft, transport.pool.is_some());
         let node = Self {
@@ -313,7 +312,7 @@ impl ConsensusNode {
         // The only voter need not wait for another leader's lease.
         let voters: Vec<NodeId> = node.metrics().membership_config.voter_ids().collect();
         if voters == [node_id] && !restoring {
-            node.raft.trigger().elect(false).await.map_err(|fatal| fatal_error(&fatal))?;
+            node.raft.trigger().elect(false).await.map_err(stopped)?;
         }
         Ok(node)
     }
@@ -332,13 +331,13 @@ impl ConsensusNode {
                 if same { Ok(()) } else { Err(ConsensusError::Refused(not_allowed.to_string())) }
             }
             Err(RaftError::APIError(error)) => Err(ConsensusError::Refused(error.to_string())),
-            Err(RaftError::Fatal(fatal)) => Err(ConsensusError::Stopped(fatal.to_string())),
+            Err(RaftError::Fatal(fatal)) => Err(stopped(fatal)),
         }
     }
 
     /// Whether this group has a membership.
     pub async fn is_initialized(&self) -> Result<bool, ConsensusError> {
-        self.raft.is_initialized().await.map_err(|fatal| ConsensusError::Stopped(fatal.to_string()))
+        self.raft.is_initialized().await.map_err(stopped)
     }
 
     /// Adds a node that receives the log without voting. Returns when the change is committed.
@@ -517,7 +516,7 @@ impl ConsensusNode {
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
                 Err(ConsensusError::NoQuorum)
             }
-            Err(RaftError::Fatal(fatal)) => Err(ConsensusError::Stopped(fatal.to_string())),
+            Err(RaftError::Fatal(fatal)) => Err(stopped(fatal)),
         }
     }
 
@@ -549,22 +548,14 @@ impl ConsensusNode {
         }
         // First: the other node's call for an election may come before this function returns.
         self.hand_over.note(self.metrics().current_term, to);
-        self.raft
-            .trigger()
-            .transfer_leader(to)
-            .await
-            .map_err(|fatal| ConsensusError::Stopped(fatal.to_string()))
+        self.raft.trigger().transfer_leader(to).await.map_err(stopped)
     }
 
     /// Tells the Raft core that followers get log entries up to `index` as sealed segments only. Deletes nothing. The
     /// core purges only what a snapshot covers, so this makes one first.
     pub async fn purge_log(&self, index: LogIndex) -> Result<(), ConsensusError> {
-        self.raft.trigger().snapshot().await.map_err(|fatal| fatal_error(&fatal))?;
-        self.raft
-            .trigger()
-            .purge_log(index.0)
-            .await
-            .map_err(|fatal| ConsensusError::Stopped(fatal.to_string()))
+        self.raft.trigger().snapshot().await.map_err(stopped)?;
+        self.raft.trigger().purge_log(index.0).await.map_err(stopped)
     }
 
     /// As leader: sends a heartbeat to each follower that has not answered lately.
@@ -768,10 +759,10 @@ fn write_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Co
                 .to_owned(),
         ),
         RaftError::APIError(error) => ConsensusError::Refused(error.to_string()),
-        RaftError::Fatal(fatal) => fatal_error(&fatal),
+        RaftError::Fatal(fatal) => stopped(fatal),
     }
 }
 
-fn fatal_error(fatal: &Fatal<TypeConfig>) -> ConsensusError {
-    ConsensusError::Stopped(fatal.to_string())
+fn stopped(cause: impl std::fmt::Display) -> ConsensusError {
+    ConsensusError::Stopped(cause.to_string())
 }

@@ -51,3 +51,7 @@ impl From<std::io::Error> for ReadError {
         }
     }
 }
+
+pub(crate) fn unavailable(reason: impl std::fmt::Display) -> ReadError {
+    ReadError::Unavailable(reason.to_string())
+}

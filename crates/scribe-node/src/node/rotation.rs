@@ -70,12 +70,10 @@ impl KeyRotation {
                 }
             }
             Err(ConsensusError::Refused(text)) => AdminAnswer {
-                outcome: admin::REFUSED,
-                text,
                 hint: Some(
                     "nothing was changed; `scribe cluster status` shows who is there".to_owned(),
                 ),
-                ..AdminAnswer::default()
+                ..AdminAnswer::refused(text)
             },
             Err(error) => {
                 AdminAnswer { begun: true, ..AdminAnswer::unavailable(error.to_string()) }

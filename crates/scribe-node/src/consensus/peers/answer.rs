@@ -10,7 +10,7 @@ use bytes::Bytes;
 use openraft::raft::{AppendEntriesResponse, VoteRequest};
 use prost::Message as _;
 
-use super::judge::{AnswerError, Judge};
+use super::judge::{AnswerError, Judge, failed};
 use super::messages::{self, LogIdMessage, ReadIndexAnswer, SegmentRequest, kind};
 use super::resync::Appended;
 use crate::cluster::messages::MalformedMessage;
@@ -19,10 +19,6 @@ use crate::consensus::raft::acknowledged::missed_floor;
 use crate::consensus::{ConsensusError, ConsensusNode, NodeId, TypeConfig};
 use crate::limits;
 use crate::store::segment::frame::LogId;
-
-fn failed(error: &dyn std::fmt::Display) -> AnswerError {
-    AnswerError::Failed(error.to_string())
-}
 
 impl ConsensusNode {
     /// Whether [`Self::answer`] answers this kind of message.
@@ -79,7 +75,7 @@ impl ConsensusNode {
                 // Appends that wait together share a sync. Tokio must not pause this one before the core has it.
                 progress.let_next_begin();
                 let answer = tokio::task::unconstrained(self.raft.append_entries(request)).await;
-                let answer = answer.map_err(|error| failed(&error))?;
+                let answer = answer.map_err(failed)?;
                 if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
                     self.contact.heard();
                     self.hear_committed(committed);
@@ -97,7 +93,7 @@ impl ConsensusNode {
                 if let Some(floor) =
                     missed_floor(self.acknowledged.floor(sender), request.last_log_id)
                 {
-                    return Err(failed(&format_args!(
+                    return Err(failed(format_args!(
                         "the candidate lacks log entry {floor}, which it has had"
                     )));
                 }
@@ -107,14 +103,14 @@ impl ConsensusNode {
                 } else {
                     self.answer_pre_vote(sender, request).await
                 };
-                Ok(messages::encode_vote_response(&answer.map_err(|error| failed(&error))?))
+                Ok(messages::encode_vote_response(&answer.map_err(failed)?))
             }
             kind::TRANSFER => {
                 let request = messages::decode_transfer_request(&body)?;
                 judge.transfer(&request)?;
                 let (term, to) = (request.from_leader().leader_id.term, *request.to_node_id());
                 let answer = self.raft.handle_transfer_leader(request).await;
-                let answer = answer.map_err(|error| failed(&error))?;
+                let answer = answer.map_err(failed)?;
                 // The core has checked that the leader of this term sent it.
                 if answer.is_ok() {
                     self.hand_over.note(term, to);
@@ -159,7 +155,7 @@ impl ConsensusNode {
                 answer.other_leader = Some(leader.unwrap_or(0));
             }
             Err(ConsensusError::NoQuorum) => answer.no_quorum = true,
-            Err(error) => return Err(failed(&error)),
+            Err(error) => return Err(failed(error)),
         }
         Ok(answer)
     }

@@ -5,7 +5,7 @@ use openraft::type_config::alias::VoteOf;
 
 use crate::consensus::raft::log_store::{entry_of, to_raft_id};
 use crate::consensus::raft::type_config::TypeConfig;
-use crate::consensus::{ConsensusError, ConsensusNode, NodeId};
+use crate::consensus::{ConsensusError, ConsensusNode, NodeId, stopped};
 use crate::store::segment::frame::Frame;
 
 /// Stands for the archive where the core wants a leader. No member has this id.
@@ -17,7 +17,6 @@ impl ConsensusNode {
     /// # Errors
     /// The frames do not follow this node's log, or the Raft core has stopped.
     pub async fn take_committed(&self, frames: &[Frame]) -> Result<(), ConsensusError> {
-        let stopped = |error: &dyn std::fmt::Display| ConsensusError::Stopped(error.to_string());
         let last = self.store.log().last();
         let Some(newest) = frames.last().map(|frame| frame.log_id).or(last) else {
             return Ok(());
@@ -26,10 +25,10 @@ impl ConsensusNode {
         let answer = self.raft.append_entries(AppendEntriesRequest {
             vote: VoteOf::<TypeConfig>::new_committed(newest.term, ARCHIVE),
             prev_log_id: last.map(to_raft_id),
-            entries: entries.map_err(|error| stopped(&error))?,
+            entries: entries.map_err(stopped)?,
             leader_commit: Some(to_raft_id(newest)),
         });
-        match answer.await.map_err(|error| stopped(&error))? {
+        match answer.await.map_err(stopped)? {
             AppendEntriesResponse::Success => Ok(()),
             other => {
                 Err(ConsensusError::Refused(format!("the frames do not follow the log: {other}")))

@@ -16,7 +16,7 @@ use openraft::type_config::alias::VoteOf;
 use prost::Message as _;
 use tokio::time::Instant;
 
-use super::judge::{AnswerError, Judge};
+use super::judge::{AnswerError, Judge, failed};
 use super::messages::{self, SegmentRequest, SnapshotPageRequest, kind};
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{Lane, ProgressHandle};
@@ -33,10 +33,6 @@ pub(crate) const PIECES_IN_FLIGHT: usize = 8;
 const TICK: Duration = Duration::from_secs(1);
 /// Most segments of one install. Their footers are in memory together, and in one record of the MANIFEST.
 const INSTALLED_AT_ONCE: usize = if cfg!(feature = "simulation") { 5 } else { 4_096 };
-
-fn failed(error: impl std::fmt::Display) -> AnswerError {
-    AnswerError::Failed(error.to_string())
-}
 
 /// Keeps the disk within `archive_keep`, or within its size, while this node catches up.
 #[async_trait::async_trait]

@@ -203,6 +203,10 @@ pub enum AnswerError {
     Failed(String),
 }
 
+pub(super) fn failed(error: impl std::fmt::Display) -> AnswerError {
+    AnswerError::Failed(error.to_string())
+}
+
 #[cfg(test)]
 mod tests {
     use openraft::EntryPayload;

@@ -9,7 +9,7 @@ use futures::{StreamExt as _, stream};
 use tokio::time::Instant;
 
 use super::fetch::{PIECES_IN_FLIGHT, blocking};
-use super::judge::AnswerError;
+use super::judge::{AnswerError, failed};
 use super::messages::{self, SegmentRequest, kind};
 use crate::cluster::peer::Lane;
 use crate::consensus::{ConsensusNode, NodeId};
@@ -99,10 +99,9 @@ impl ConsensusNode {
     ) -> Result<Finished, AnswerError> {
         let address = match source {
             Source::Own => String::new(),
-            Source::Peer(id) => match self.peer_address(id) {
-                Some(address) => address.raft_addr,
-                None => return Err(AnswerError::Failed("its address is not known".to_owned())),
-            },
+            Source::Peer(id) => {
+                self.peer_address(id).ok_or_else(|| failed("its address is not known"))?.raft_addr
+            }
         };
         let started = Instant::now();
         let mut done = 0;
@@ -144,7 +143,7 @@ impl ConsensusNode {
                     move || store.damaged_bytes(number, offset, limits::SEGMENT_PIECE_LENGTH);
                 let bytes = blocking(read).await?;
                 if bytes.is_empty() {
-                    return Err(AnswerError::Failed(format!("it ends before byte {offset}")));
+                    return Err(failed(format!("it ends before byte {offset}")));
                 }
                 Ok((offset, bytes))
             }

@@ -13,7 +13,7 @@ use openraft::ServerState;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use prost::Message as _;
 
-use super::judge::AnswerError;
+use super::judge::{AnswerError, failed};
 use super::messages::{RestoreAnswer, kind};
 use crate::cluster::peer::Lane;
 use crate::consensus::raft::membership::{decode, decode_stored};
@@ -109,17 +109,16 @@ impl ConsensusNode {
 
     /// Answers with the end of this leader's log, and forgets what the node acknowledged, to send it all again.
     pub(crate) async fn answer_resync(&self, sender: NodeId) -> Result<RestoreAnswer, AnswerError> {
-        let failed = |error: &dyn std::fmt::Display| AnswerError::Failed(error.to_string());
         let before = self.metrics();
         if before.state != ServerState::Leader {
-            return Err(failed(&"this node does not lead"));
+            return Err(failed("this node does not lead"));
         }
         self.acknowledged.forget(sender);
         // The log has an entry before any node is sent it.
         let end = self.store.log().last().map_or(0, |last| last.index.0 + 1);
         let after = self.metrics();
         if after.state != ServerState::Leader || after.current_term != before.current_term {
-            return Err(failed(&"leadership has just changed"));
+            return Err(failed("leadership has just changed"));
         }
         tracing::warn!(node = sender, end, "a node lost acknowledged log entries and resyncs");
         Ok(RestoreAnswer { term: after.current_term, end })

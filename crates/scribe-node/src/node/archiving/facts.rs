@@ -96,8 +96,7 @@ impl Archiving {
     }
 
     pub(crate) async fn record_archive(&self) -> Result<Option<Arc<ArchiveFacts>>, AdminError> {
-        let unavailable = |error: &dyn ToString| AdminError::Unavailable(error.to_string());
-        self.base.barrier().await.map_err(|error| unavailable(&error))?;
+        self.base.barrier().await.map_err(AdminError::unavailable)?;
         // Before the level rises: it never falls.
         let settings = common_settings(&self.members.cluster_status().await)?;
         if settings == Settings::NONE && self.archive_facts().is_none() {
@@ -106,7 +105,7 @@ impl Archiving {
         self.members.require_level(Feature::ARCHIVE_FACTS).await?;
         let request = AdminRequest { action: admin::RECORD_ARCHIVE, ..AdminRequest::default() };
         self.members.ask_leader(request).await?;
-        self.base.barrier().await.map_err(|error| unavailable(&error))?;
+        self.base.barrier().await.map_err(AdminError::unavailable)?;
         Ok(self.archive_facts())
     }
 

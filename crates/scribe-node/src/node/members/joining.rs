@@ -91,7 +91,7 @@ impl Members {
         // Crash here: the token is used up, and the node may not have joined. It needs a new token.
         let redeemed = crate::world::blocking::run(move || book.redeem(&secret, now_ms))
             .await
-            .map_err(|error| AdminError::Unavailable(error.to_string()))??;
+            .map_err(AdminError::unavailable)??;
         match redeemed {
             Redeem::Ok => {}
             Redeem::Expired => return Err(token_refused("the token has expired")),

@@ -55,11 +55,7 @@ impl Members {
         };
         self.ask_leader(request).await?;
         // The caller goes on at once, and this node may not have applied the frame yet.
-        self.base
-            .barrier()
-            .await
-            .map(drop)
-            .map_err(|error| AdminError::Unavailable(error.to_string()))
+        self.base.barrier().await.map(drop).map_err(AdminError::unavailable)
     }
 
     /// As leader, raises the ledger's level.

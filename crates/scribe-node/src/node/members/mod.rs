@@ -51,6 +51,10 @@ pub enum AdminError {
 }
 
 impl AdminError {
+    pub(crate) fn unavailable(reason: impl std::fmt::Display) -> Self {
+        Self::Unavailable(reason.to_string())
+    }
+
     /// The next step for the operator, if there is one.
     pub fn hint(&self) -> Option<&str> {
         match self {
@@ -188,7 +192,7 @@ impl Members {
                     let here = spawn(own.administer(request.clone()));
                     match tokio::time::timeout_at(deadline, here).await {
                         Ok(Ok(answer)) => answer,
-                        Ok(Err(error)) => return Err(AdminError::Unavailable(error.to_string())),
+                        Ok(Err(error)) => return Err(AdminError::unavailable(error)),
                         Err(_) => {
                             return Err(AdminError::Unavailable(format!(
                                 "the change is not done after {} s and may still be made: look at \
@@ -205,7 +209,7 @@ impl Members {
                         .await;
                     match asked.map(AdminAnswer::decode) {
                         Ok(Ok(answer)) => answer,
-                        Ok(Err(error)) => return Err(AdminError::Unavailable(error.to_string())),
+                        Ok(Err(error)) => return Err(AdminError::unavailable(error)),
                         Err(
                             error @ (CallError::Unreachable { .. } | CallError::Refused { .. }),
                         ) => AdminAnswer::unavailable(error.to_string()),

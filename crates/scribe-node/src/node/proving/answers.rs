@@ -18,6 +18,7 @@ use super::Proofs;
 use crate::consensus::Leadership;
 use crate::limits;
 use crate::node::base::outcome;
+use crate::node::error::unavailable;
 use crate::node::{Feature, PublishError, Published, ReadError};
 use crate::publisher::announced;
 use crate::publisher::sorting::Subject;
@@ -122,7 +123,7 @@ impl Proofs {
         let deadline = Proofs::cosignature_deadline();
         twice(async || {
             let state = self.state_covering(&self.base.sorting().keys, covers).await;
-            let state = state.map_err(|error| ReadError::Unavailable(error.to_string()))?;
+            let state = state.map_err(unavailable)?;
             let state = self.cosigned(state, deadline).await;
             // From warm caches, this answer takes less time than the way to another thread and back.
             if question.claim() == Claim::Latest
@@ -135,7 +136,7 @@ impl Proofs {
                 (self.clone(), question.clone(), Proving::AtMost(limits::PAGE_LIMIT_MAX));
             let answered =
                 crate::world::blocking::run(move || proofs.prove_answer(&state, asked, at, most));
-            answered.await.map_err(|error| ReadError::Unavailable(error.to_string()))?
+            answered.await.map_err(unavailable)?
         })
         .await
     }

@@ -17,6 +17,7 @@ use super::Proofs;
 use super::answers::{ProvedState, Proving, twice};
 use super::search::{Loaded, PageBudget, SearchError, Searching};
 use crate::limits;
+use crate::node::error::unavailable;
 use crate::node::{Entry, Published, ReadError};
 use crate::publisher::sorting::Subject;
 
@@ -348,7 +349,6 @@ impl Proofs {
             )
             .into());
         }
-        let unavailable = |reason: String| SearchError::Read(ReadError::Unavailable(reason));
         let deadline = Proofs::cosignature_deadline();
         for _ in 0..ERASURE_WAITS_MAX {
             match twice(|| {
@@ -357,15 +357,12 @@ impl Proofs {
             .await
             {
                 Err(ReadError::Erased { by, .. }) => {
-                    self.base
-                        .publish(by.tree_size())
-                        .await
-                        .map_err(|error| unavailable(error.to_string()))?;
+                    self.base.publish(by.tree_size()).await.map_err(unavailable)?;
                 }
                 part => return Ok(part?),
             }
         }
-        Err(unavailable("values of this part are being erased".to_owned()))
+        Err(unavailable("values of this part are being erased").into())
     }
 
     async fn evidence_part(

@@ -43,10 +43,6 @@ fn status(subject: &Subject) -> Option<IndexStatus> {
     })
 }
 
-fn unavailable(error: impl std::fmt::Display) -> AdminError {
-    AdminError::Unavailable(error.to_string())
-}
-
 impl Proofs {
     pub(crate) async fn indexes(&self) -> Result<Vec<IndexStatus>, ReadError> {
         Ok(self.base.sorting().fields().await?.iter().filter_map(status).collect())
@@ -91,7 +87,7 @@ impl Proofs {
         let added = added
             .as_ref()
             .and_then(status)
-            .ok_or_else(|| unavailable("another change of the indexes came first"))?;
+            .ok_or_else(|| AdminError::unavailable("another change of the indexes came first"))?;
         Ok((added, before.is_none()))
     }
 
@@ -120,8 +116,8 @@ impl Proofs {
         prefix: &str,
         field: &str,
     ) -> Result<Option<Subject>, AdminError> {
-        self.base.barrier().await.map_err(unavailable)?;
-        self.index_of(prefix, field).await.map_err(unavailable)
+        self.base.barrier().await.map_err(AdminError::unavailable)?;
+        self.index_of(prefix, field).await.map_err(AdminError::unavailable)
     }
 
     async fn declare(&self, declaration: &Declaration) -> Result<(), AdminError> {

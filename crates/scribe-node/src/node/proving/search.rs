@@ -15,6 +15,7 @@ use scribe_store::internal::read_many;
 use super::Proofs;
 use super::answers::{ProvedState, twice};
 use crate::limits;
+use crate::node::error::unavailable;
 use crate::node::{Entry, ReadError};
 use crate::publisher::sorting::Subject;
 use crate::store::fields::FieldIndex;
@@ -267,9 +268,7 @@ impl Proofs {
             self.base.publisher.wake_voters(subject);
             self.field_runs(subject, size).await?;
         }
-        self.state_covering(subject, size)
-            .await
-            .map_err(|error| ReadError::Unavailable(error.to_string()))
+        self.state_covering(subject, size).await.map_err(unavailable)
     }
 
     /// Reads a page beside the async workers. Few requests do this at once, because each holds many values.
@@ -283,7 +282,7 @@ impl Proofs {
             let _reading = reading;
             read()
         };
-        blocking::run(read).await.map_err(|error| ReadError::Unavailable(error.to_string()))?
+        blocking::run(read).await.map_err(unavailable)?
     }
 
     fn find_in(

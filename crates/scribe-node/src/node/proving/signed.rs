@@ -19,12 +19,13 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::note::Note;
 use scribe_proof::query::Tally;
 
-use self::scan::{PageScan, ScanBudget, Setback, unavailable};
+use self::scan::{PageScan, ScanBudget, Setback};
 use super::Proofs;
 use crate::cluster::messages::ResultRequest;
 use crate::ledger::erasures::Erasures;
 use crate::limits;
 use crate::node::base::REQUEST_TIMEOUT;
+use crate::node::error::unavailable;
 use crate::node::{At, Consistency, Published, ReadError};
 
 /// How often a page is begun, because of erasures or of voters that did not reach its end.

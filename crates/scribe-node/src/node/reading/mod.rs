@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use super::base::{Base, REQUEST_TIMEOUT};
 use super::members::Members;
 use super::{Entry, ReadError};
+use crate::node::error::unavailable;
 use crate::publisher::announced;
 use crate::sequencer::check_key;
 use crate::world::blocking;
@@ -203,8 +204,4 @@ impl Reading {
         let entry = self.base.store.read_latest(key, at, |_| true).await?;
         Ok(entry.map(Entry::with_value).transpose()?)
     }
-}
-
-fn unavailable(error: impl std::fmt::Display) -> ReadError {
-    ReadError::Unavailable(error.to_string())
 }

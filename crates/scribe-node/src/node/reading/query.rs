@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::Reading;
 use crate::ledger::batch::PrivateRecord;
 use crate::limits;
+use crate::node::error::unavailable;
 use crate::node::{Entry, ReadError};
 use crate::store::{ScanRange, Store};
 
@@ -198,7 +199,7 @@ impl Reading {
         if !rest.is_zero() {
             tokio::time::sleep(rest).await;
         }
-        read.map_err(|error| ReadError::Unavailable(error.to_string()))
+        read.map_err(unavailable)
     }
 }
 

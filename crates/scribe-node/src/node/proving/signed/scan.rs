@@ -1,6 +1,5 @@
 //! Computes the note of one page. The asked node and each other voter run this same code.
 
-use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,6 +11,7 @@ use scribe_store::internal::CompactErasures as _;
 
 use crate::cluster::messages::ResultRequest;
 use crate::limits;
+use crate::node::error::unavailable;
 use crate::node::proving::Proofs;
 use crate::node::reading::query::{
     ListedVersions, PageWanted, QueryError, Start, has_no_version, page, size_before,
@@ -52,10 +52,6 @@ pub(crate) enum Setback {
     Shorter(Range<u64>),
     #[error(transparent)]
     Failed(#[from] ReadError),
-}
-
-pub(super) fn unavailable(reason: impl Display) -> ReadError {
-    ReadError::Unavailable(reason.to_string())
 }
 
 impl Proofs {

@@ -13,10 +13,11 @@ use scribe_store::internal::spawn;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::scan::{ScanBudget, Setback, VOTER_WAIT, unavailable};
+use super::scan::{ScanBudget, Setback, VOTER_WAIT};
 use crate::cluster::messages::{ResultAnswer, ResultRequest, code, kind, parts};
 use crate::cluster::peer::{CallError, Lane, Wait};
 use crate::consensus::NodeId;
+use crate::node::error::unavailable;
 use crate::node::proving::Proofs;
 use crate::world::blocking;
 
