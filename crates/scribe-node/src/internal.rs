@@ -2,14 +2,12 @@
 //!
 //! A function that returns a `BoxFuture` keeps a large future in this crate, so that an edit of a route does not recompile it.
 
-use std::sync::Arc;
-
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::consensus::NodeId;
 use crate::ledger::level::{Feature, FormatLevel};
-use crate::node::{AdminError, AppendError, Appended, Inner, Node, Published, ReadError, Write};
+use crate::node::{AdminError, AppendError, Appended, Inner, Node, ReadError, Write};
 use crate::node::{access, archiving, erasing, members, proving, reading};
 use crate::sequencer::order::Order;
 
@@ -243,7 +241,7 @@ pub mod signed {
 /// Raises the ledger's format level for an operator. With `dry_run`, only checks that each member knows it.
 pub async fn raise_level(node: &Node, level: u32, dry_run: bool) -> Result<(), AdminError> {
     let feature = Feature::new("`raise-level`", FormatLevel::new(level));
-    node.barrier().await.map_err(|error| AdminError::Unavailable(error.to_string()))?;
+    node.barrier().await.map_err(AdminError::unavailable)?;
     match dry_run {
         _ if node.format_level() >= feature.level => Ok(()),
         true => node.inner.members.expect_all_know(feature).await,
@@ -266,7 +264,7 @@ pub fn is_loss(node: &Node, by: LeafIndex) -> Result<bool, ReadError> {
 
 /// Whether the node hears its leader, or as the leader a majority.
 pub fn is_in_touch(node: &Node) -> bool {
-    node.is_in_touch()
+    node.base().connected().is_ok()
 }
 
 /// Why this node is no member any more, if so.
@@ -297,18 +295,6 @@ pub fn stand_when_lease_ends(node: &Node) {
     node.base().consensus.stand_when_lease_ends();
 }
 
-/// A checkpoint of at least `size` leaves, cosigned by each outside witness that is not away. `None` if the ledger has no
-/// witness, or if none comes in time.
-///
-/// # Errors
-/// A cosignature is missing, and this node cannot tell whether the witness is away.
-pub async fn witnessed_covering(
-    node: &Node,
-    size: TreeSize,
-) -> Result<Option<Arc<Published>>, crate::node::PublishError> {
-    Box::pin(node.inner.proofs.witnessed_covering(size)).await
-}
-
 /// As [`crate::node::repair::new_keys`]. Also returns the ledger's size, and whether retention is stopped.
 ///
 /// # Errors
@@ -323,11 +309,6 @@ pub fn take_new_keys(
 pub use crate::node::api::watching::WatchPages;
 pub use crate::node::survivor::SurvivorLog;
 pub use scribe_store::internal::{bulk_sha256_of, without_archive};
-
-/// Applies the erasures that may explain what looked like damage. Returns whether that worked.
-pub async fn learn_erasures(node: &Node) -> bool {
-    Box::pin(node.inner.archiving.learn_erasures()).await
-}
 
 pub use crate::node::writing::replay::{FirstWrite, WrittenKey};
 

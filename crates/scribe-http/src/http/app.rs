@@ -90,7 +90,7 @@ impl App {
     ) -> Result<T, ApiError> {
         // The semaphore is never closed.
         let _reading = self.tile_readers.acquire().await;
-        blocking::run(read).await.map_err(ApiError::task_failed)
+        Ok(blocking::run(read).await?)
     }
 
     /// Reads several values. Few requests do this at once, because each value may have megabytes.
@@ -108,7 +108,7 @@ impl App {
             return Ok(found);
         }
         let _reading = self.evicted_page_readers.acquire().await;
-        blocking::run(read).await.map_err(ApiError::task_failed)?
+        blocking::run(read).await?
     }
 
     /// As [`App::read_page`], for work that needs no archive.
@@ -117,7 +117,7 @@ impl App {
         make: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
         let _reading = self.page_readers.acquire().await;
-        blocking::run(make).await.map_err(ApiError::task_failed)?
+        blocking::run(make).await?
     }
 }
 
@@ -140,7 +140,8 @@ macro_rules! caught_up {
             if !(is_damaged && std::mem::take(&mut is_first)) {
                 break read;
             }
-            if !scribe_node::internal::learn_erasures(&$app.node).await {
+            let archiving = scribe_node::internal::rooms(&$app.node).archiving;
+            if !Box::pin(archiving.learn_erasures()).await {
                 break read.map_err(|damage| $app.unless_replica(damage));
             }
         }
@@ -163,8 +164,7 @@ pub(crate) async fn read_size(
     }
     app.node.read_size(at, consistency).await.map_err(|error| match error {
         ReadError::BeyondTree { asked, size } => {
-            let detail = format!("at is tree size {asked}, the ledger has {size} entries");
-            ApiError::beyond(&app.node, detail, size)
+            ApiError::beyond_end(&app.node, format!("at is tree size {asked}"), size)
         }
         ReadError::Invalid(detail) => ApiError::beyond(&app.node, detail, app.node.applied_size()),
         other => other.into(),

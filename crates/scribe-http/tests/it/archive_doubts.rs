@@ -32,7 +32,7 @@ async fn read_replica_looks_at_the_archive_before_it_calls_a_mark_damage() {
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 3_600_000 });
     let replica = start_again(&options).await;
-    assert!(scribe_node::internal::learn_erasures(&replica).await);
+    assert!(scribe_node::internal::rooms(&replica).archiving.learn_erasures().await);
     assert!(replica.evicted().unwrap().0 > 0);
 
     let by = erase(&ledger.node, "person").await;

@@ -162,11 +162,6 @@ impl Node {
         self.facts_of_connection().misses_entries().map_or(Ok(()), Err)
     }
 
-    /// Whether this node hears its leader, or as the leader a majority.
-    pub(crate) fn is_in_touch(&self) -> bool {
-        self.base().connected().is_ok()
-    }
-
     /// Whether the key index is damaged or lacks segments, and is being repaired.
     pub fn index_is_damaged(&self) -> bool {
         *self.base().store.index_trouble().borrow()

@@ -21,6 +21,7 @@ use scribe_node::internal::budget::NoMemory;
 use scribe_node::internal::sign_in::{JwtRefusal, RefusalCause, SignInError};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafError;
+use serde::Serialize;
 
 use super::body::{ReplyBody, RequestUnread};
 use super::headers;
@@ -52,7 +53,7 @@ struct Inner {
 }
 
 /// The bytes of a filter that have a mistake.
-#[derive(Debug, Clone, Copy, serde::Serialize)]
+#[derive(Debug, Clone, Copy, Serialize)]
 struct FilterAt(usize, usize);
 
 /// The fields that the refusal of an erased version has besides those of a [`Problem`].
@@ -63,7 +64,7 @@ struct Erased {
     is_lost: bool,
 }
 
-#[derive(serde::Serialize)]
+#[derive(Serialize)]
 struct WithCause<'a> {
     #[serde(flatten)]
     problem: &'a Problem,
@@ -161,6 +162,17 @@ impl ApiError {
     #[must_use]
     pub fn about_tree_size(mut self, size: TreeSize) -> ApiError {
         self.0.problem.tree_size = Some(size.get());
+        self
+    }
+
+    /// Adds the next step for the client, if there is one.
+    fn hint_if_any(self, hint: Option<impl Into<String>>) -> ApiError {
+        if let Some(hint) = hint { self.hint(hint) } else { self }
+    }
+
+    /// Sets the time after which the client may repeat the request.
+    fn retry_after(mut self, wait_ms: u64) -> ApiError {
+        self.0.problem.retry_after_ms = Some(wait_ms);
         self
     }
 
@@ -290,46 +302,45 @@ impl ApiError {
     }
 
     /// The request names an index, size or time beyond the ledger's end.
-    pub fn future(detail: impl Into<String>, tree_size: u64) -> ApiError {
-        let mut error = ApiError::new(ErrorCode::Future, detail);
-        error.0.problem.tree_size = Some(tree_size);
-        error
+    pub fn future(detail: impl Into<String>, size: TreeSize) -> ApiError {
+        ApiError::new(ErrorCode::Future, detail).about_tree_size(size)
     }
 
     /// The request names something beyond `size`, the newest that the node can learn of. Only a member knows that the
     /// ledger ends there. A copy for reading may be behind, and a shorter ledger would look like a fork.
     pub fn beyond(node: &Node, detail: String, size: TreeSize) -> ApiError {
         if !node.follows_archive() {
-            return ApiError::future(detail, size.get());
+            return ApiError::future(detail, size);
         }
         let detail = format!("{detail}, as far as this read replica knows");
-        let mut error = ApiError::new(ErrorCode::NotApplied, detail)
-            .hint("the copy may be behind: ask a node of the ledger, or ask again later");
-        error.0.problem.tree_size = Some(size.get());
-        error.0.problem.retry_after_ms = Some(1_000);
-        error
+        ApiError::new(ErrorCode::NotApplied, detail)
+            .hint("the copy may be behind: ask a node of the ledger, or ask again later")
+            .about_tree_size(size)
+            .retry_after(1_000)
+    }
+
+    /// As [`ApiError::beyond`]; `asked` describes what the request names.
+    pub(crate) fn beyond_end(node: &Node, asked: String, size: TreeSize) -> ApiError {
+        ApiError::beyond(node, format!("{asked}, the ledger has {size} entries"), size)
     }
 
     /// The entry in `Scribe-Min-Index` was not applied here in time.
     pub fn not_applied(index: LeafIndex, size: TreeSize) -> ApiError {
-        let mut error = ApiError::new(
+        ApiError::new(
             ErrorCode::NotApplied,
             format!(
                 "Scribe-Min-Index is {index}, but after {} ms this node has applied {size} entries",
                 limits::MIN_INDEX_WAIT_MS
             ),
         )
-        .hint("the node lags, or there is no such entry yet: ask another node, or read without the header");
-        error.0.problem.tree_size = Some(size.get());
-        error.0.problem.retry_after_ms = Some(1_000);
-        error
+        .hint("the node lags, or there is no such entry yet: ask another node, or read without the header")
+        .about_tree_size(size)
+        .retry_after(1_000)
     }
 
     /// The node has no room for the request now.
     pub fn overloaded(detail: impl Into<String>, retry_after_ms: u64) -> ApiError {
-        let mut error = ApiError::new(ErrorCode::Overloaded, detail);
-        error.0.problem.retry_after_ms = Some(retry_after_ms);
-        error
+        ApiError::new(ErrorCode::Overloaded, detail).retry_after(retry_after_ms)
     }
 
     /// `found` is `None` if the node stopped reading at the limit.
@@ -391,9 +402,8 @@ impl ApiError {
 
     /// No checkpoint in time; `index` is the entry, which is durable.
     pub fn not_published(detail: impl Into<String>, index: Option<u64>) -> ApiError {
-        let mut error = ApiError::new(ErrorCode::NotPublished, detail);
+        let mut error = ApiError::new(ErrorCode::NotPublished, detail).retry_after(1_000);
         error.0.problem.current_index = index;
-        error.0.problem.retry_after_ms = Some(1_000);
         error
     }
 
@@ -407,11 +417,7 @@ impl ApiError {
     pub fn from_append(error: AppendError, several: bool) -> ApiError {
         match error {
             AppendError::Invalid { rule, hint } => {
-                let refused = ApiError::invalid_argument(rule);
-                match hint {
-                    Some(hint) => refused.hint(hint),
-                    None => refused,
-                }
+                ApiError::invalid_argument(rule).hint_if_any(hint)
             }
             AppendError::TooLarge { part, found, allowed } => {
                 let code = match part {
@@ -462,9 +468,7 @@ impl ApiError {
 
     /// The principal is over its own limit; others are served.
     pub fn rate_limited(detail: impl Into<String>, retry_after_ms: u64) -> ApiError {
-        let mut error = ApiError::new(ErrorCode::RateLimited, detail);
-        error.0.problem.retry_after_ms = Some(retry_after_ms.max(1));
-        error
+        ApiError::new(ErrorCode::RateLimited, detail).retry_after(retry_after_ms.max(1))
     }
 
     fn not_leader(leader: Option<String>) -> ApiError {
@@ -480,31 +484,20 @@ impl ApiError {
     pub fn unavailable(reason: impl Display) -> ApiError {
         let reason = reason.to_string();
         let (reason, hint) = crate::codec::split_hint(&reason);
-        let mut error =
-            ApiError::new(ErrorCode::Unavailable, format!("the node is unavailable: {reason}"));
-        if let Some(hint) = hint {
-            error = error.hint(hint);
-        }
-        error.0.problem.retry_after_ms = Some(1_000);
-        error
+        ApiError::new(ErrorCode::Unavailable, format!("the node is unavailable: {reason}"))
+            .hint_if_any(hint)
+            .retry_after(1_000)
     }
 
     /// A field index is being built. Released programs know that by `tree_size`.
     pub(crate) fn building(reason: impl Display, size: TreeSize) -> ApiError {
-        let mut error = ApiError::unavailable(reason);
-        error.0.problem.tree_size = Some(size.get());
-        error
+        ApiError::unavailable(reason).about_tree_size(size)
     }
 
     fn internal(what: impl Display) -> ApiError {
         // Only the operator sees the cause, which may name paths.
         tracing::error!(target: "scribe::http::reply::error", %what, "a request failed");
         ApiError::new(ErrorCode::Internal, "the node failed to answer; its log says why")
-    }
-
-    /// The task that made the answer panicked.
-    pub fn task_failed(error: tokio::task::JoinError) -> ApiError {
-        ApiError::internal(error)
     }
 
     pub fn into_reply(self) -> Response<ReplyBody> {
@@ -584,7 +577,7 @@ impl From<ReadError> for ApiError {
             ReadError::Invalid(rule) => ApiError::invalid_argument(rule),
             ReadError::BeyondTree { asked, size } => ApiError::future(
                 format!("tree size {asked} was asked for, the ledger has {size} entries"),
-                size.get(),
+                size,
             ),
             ReadError::Unavailable(reason) => ApiError::unavailable(reason),
             ReadError::NotLeader { leader } => ApiError::not_leader(leader),
@@ -614,11 +607,7 @@ impl From<PublishError> for ApiError {
 impl From<NotAllowed> for ApiError {
     fn from(NotAllowed { unknown_client, rule, hint }: NotAllowed) -> ApiError {
         let code = if unknown_client { ErrorCode::Unauthorized } else { ErrorCode::Forbidden };
-        let error = ApiError::new(code, rule);
-        match hint {
-            Some(hint) => error.hint(hint),
-            None => error,
-        }
+        ApiError::new(code, rule).hint_if_any(hint)
     }
 }
 
@@ -702,10 +691,14 @@ impl From<AdminError> for ApiError {
             }
             AdminError::Token(_) | AdminError::Files(_) => ApiError::internal(&error),
         };
-        match error.hint() {
-            Some(hint) => refused.hint(hint),
-            None => refused,
-        }
+        refused.hint_if_any(error.hint())
+    }
+}
+
+/// The task that made the answer panicked.
+impl From<tokio::task::JoinError> for ApiError {
+    fn from(error: tokio::task::JoinError) -> ApiError {
+        ApiError::internal(error)
     }
 }
 
@@ -721,14 +714,12 @@ impl From<LeafError> for ApiError {
     }
 }
 
-/// The body is not the JSON that the route expects.
-pub(crate) fn bad_json(error: &serde_json::Error) -> ApiError {
-    ApiError::bad_request(format!("the body is not the JSON this route takes: {error}"))
-        .hint("/openapi.json describes every body")
+pub(crate) fn json_reply(body: &impl Serialize) -> Response<ReplyBody> {
+    json_with_status(StatusCode::OK, body)
 }
 
-pub(crate) fn json_reply(body: &impl serde::Serialize) -> Response<ReplyBody> {
-    json_bytes(StatusCode::OK, serde_json::to_vec(body).unwrap_or_default())
+pub(crate) fn json_with_status(status: StatusCode, body: &impl Serialize) -> Response<ReplyBody> {
+    json_bytes(status, serde_json::to_vec(body).unwrap_or_default())
 }
 
 /// A reply with finished JSON.
@@ -738,6 +729,12 @@ pub(crate) fn json_bytes(status: StatusCode, body: impl Into<Bytes>) -> Response
     let fields = reply.headers_mut();
     fields.insert(CONTENT_TYPE, headers::JSON);
     fields.insert(headers::X_CONTENT_TYPE_OPTIONS, headers::NOSNIFF);
+    reply
+}
+
+/// Forbids caches: a state would be old, and a token is secret.
+pub(crate) fn fresh(mut reply: Response<ReplyBody>) -> Response<ReplyBody> {
+    reply.headers_mut().insert(CACHE_CONTROL, headers::NO_STORE);
     reply
 }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http_body::Body;
 use http_body_util::BodyExt as _;
 use scribe_node::internal::budget::{Account, BUDGET_UNIT, Portion, shrink};
+use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::http::patience::Watch;
@@ -208,6 +209,17 @@ where
 
 fn unread(error: impl Into<ApiError>) -> ApiError {
     error.into().leaving_request_unread()
+}
+
+/// Parses the JSON body of a request.
+///
+/// # Errors
+/// The body is not the JSON that the route expects.
+pub(crate) fn from_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    scribe_client::wire::json::from_slice(body).map_err(|error| {
+        ApiError::bad_request(format!("the body is not the JSON this route takes: {error}"))
+            .hint("/openapi.json describes every body")
+    })
 }
 
 #[cfg(test)]

@@ -9,11 +9,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
-use http::header::{CONTENT_TYPE, FORWARDED, ORIGIN, VIA};
+use http::header::{FORWARDED, ORIGIN, VIA};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, Version};
 use scribe_client::code::ErrorCode;
 
+use super::media_type;
 use super::pages::names_an_address;
 use crate::access::not_allowed::NotAllowed;
 use crate::http::app::App;
@@ -112,7 +113,7 @@ pub(crate) fn check(
         )
         .hint(HINT));
     }
-    if method == Method::POST && !is_json(fields) {
+    if method == Method::POST && !media_type(fields).eq_ignore_ascii_case("application/json") {
         return Err(ApiError::new(
             ErrorCode::UnsupportedMediaType,
             "the Content-Type of a change of the cluster must be application/json, found another or none",
@@ -129,13 +130,6 @@ fn proxy_sign(version: Version, fields: &HeaderMap) -> Option<String> {
         .map(|name| format!("the header {name}"));
     // nginx speaks HTTP/1.0 to a node by default; the command-line tool and curl speak HTTP/1.1.
     added.or_else(|| (version < Version::HTTP_11).then(|| format!("the version {version:?}")))
-}
-
-fn is_json(fields: &HeaderMap) -> bool {
-    let media = fields.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    media
-        .and_then(|media| media.split(';').next())
-        .is_some_and(|media| media.trim().eq_ignore_ascii_case("application/json"))
 }
 
 #[cfg(test)]

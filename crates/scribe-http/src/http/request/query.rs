@@ -133,8 +133,12 @@ impl<'a> Query<'a> {
 
     /// A parameter that must be there, as text.
     pub(crate) fn required(&self, name: &str) -> Result<&str, ApiError> {
-        self.text(name)?
-            .ok_or_else(|| ApiError::invalid_argument(format!("parameter {name} is missing")))
+        self.text(name)?.ok_or_else(|| missing(name))
+    }
+
+    /// A parameter that must be there, as a number.
+    pub(crate) fn required_number(&self, name: &str) -> Result<u64, ApiError> {
+        parse_number(name, self.required(name)?)
     }
 
     /// Refuses parameters that do not go `with` another one.
@@ -199,6 +203,12 @@ impl<'a> Query<'a> {
         Ok(Some(part))
     }
 
+    /// The parameter `key`, which must be there and hold a whole key.
+    pub(crate) fn required_key(&self) -> Result<Bytes, ApiError> {
+        let key = self.key_part("key", self.key_encoding()?)?.ok_or_else(|| missing("key"))?;
+        key_path::check_length(&key).map(|()| key)
+    }
+
     /// `wait`.
     ///
     /// # Errors
@@ -236,6 +246,10 @@ impl<'a> Query<'a> {
     pub fn at(&self) -> Result<Option<At>, ApiError> {
         self.text("at")?.map(parse_at).transpose()
     }
+}
+
+fn missing(name: &str) -> ApiError {
+    ApiError::invalid_argument(format!("parameter {name} is missing"))
 }
 
 fn unknown_parameter(name: &str, known: &[&'static str]) -> ApiError {

@@ -6,17 +6,17 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{
-    AccessChanged, AccessLogWithSignIn, AccessSelf, AccessSelfWithIdentity, KnownPrincipal,
-    OwnIdentity, SignInProviders,
+    AccessLogWithSignIn, AccessSelf, AccessSelfWithIdentity, KnownPrincipal, OwnIdentity,
+    SignInProviders,
 };
 use scribe_node::internal::rooms;
 use scribe_node::internal::sign_in;
 use serde::de::DeserializeOwned;
 
-use super::cluster::fresh;
 use super::transactions::read_json;
 use crate::http::app::App;
-use crate::http::reply::error::{ApiError, Reply, bad_json, json_reply};
+use crate::http::reply::error::{ApiError, Reply, fresh, json_reply, json_with_status};
+use crate::http::request::body::from_json;
 use crate::http::request::caller::Caller;
 use crate::http::request::operator::Operator;
 use crate::limits;
@@ -54,7 +54,7 @@ pub(crate) async fn change(
     request: Request,
 ) -> Reply {
     let (asked, uid) = read_change(&app, &caller, request).await?;
-    created(&app.node.change_access(asked, uid).await?)
+    Ok(fresh(json_with_status(StatusCode::CREATED, &app.node.change_access(asked, uid).await?)))
 }
 
 /// `POST /v1/access/issuers`
@@ -64,7 +64,7 @@ pub(crate) async fn change_issuers(
     request: Request,
 ) -> Reply {
     let (asked, uid) = read_change(&app, &caller, request).await?;
-    created(&sign_in::change(&app.node, asked, uid).await?)
+    Ok(fresh(json_with_status(StatusCode::CREATED, &sign_in::change(&app.node, asked, uid).await?)))
 }
 
 /// The body of a change, and the user id of its operator.
@@ -81,15 +81,7 @@ async fn read_change<T: DeserializeOwned>(
         .leaving_request_unread());
     };
     let body = read_json(app, request, limits::ACCESS_BODY_LENGTH_MAX).await?;
-    let asked =
-        scribe_client::wire::json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
-    Ok((asked, uid))
-}
-
-fn created(changed: &AccessChanged) -> Reply {
-    let mut reply = json_reply(changed);
-    *reply.status_mut() = StatusCode::CREATED;
-    Ok(fresh(reply))
+    Ok((from_json(&body.bytes)?, uid))
 }
 
 /// `GET /v1/access/issuers`

@@ -14,7 +14,6 @@ use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::ApiError;
 use crate::http::reply::headers;
 use crate::http::request::caller::{Caller, Needs};
-use crate::http::request::key_path;
 use crate::http::request::query::{At, Query};
 
 /// Memory reserved for the answer about one key's latest version: most are shorter.
@@ -96,20 +95,15 @@ fn question(query: &Query<'_>) -> Result<Question, ApiError> {
     let encoding = query.key_encoding()?;
     let part = |name: &str| query.key_part(name, encoding);
     let refuse = |wrong: &[&str], claim: &str| query.refuse(wrong, &format!("proves={claim}"));
-    let key = || {
-        let key = part("key")?
-            .ok_or_else(|| ApiError::invalid_argument("parameter key is missing".to_owned()))?;
-        key_path::check_length(&key).map(|()| key)
-    };
     match query.text("proves")? {
         Some("latest") => {
             refuse(&["since", "prefix", "start", "end"], "latest")?;
-            Ok(Question::latest(&key()?))
+            Ok(Question::latest(&query.required_key()?))
         }
         Some("history") => {
             refuse(&["prefix", "start", "end"], "history")?;
             let since = LeafIndex::new(query.number("since")?.unwrap_or(0));
-            Ok(Question::history(&key()?, since))
+            Ok(Question::history(&query.required_key()?, since))
         }
         Some("list") => {
             refuse(&["key", "since"], "list")?;

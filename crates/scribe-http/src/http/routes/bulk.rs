@@ -25,6 +25,7 @@ use axum::Extension;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{Request, State};
 use bytes::Bytes;
+use futures::Stream;
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderMap, Response};
@@ -277,12 +278,7 @@ impl Upload {
                 () = app.stopping.cancelled(), if reading || full => {
                     self.stopped = true;
                     // Groups that the node has are still answered, then the answer is cut off.
-                    while let Some(outcomes) = in_flight.next().await {
-                        if !self.report(outcomes).await {
-                            break;
-                        }
-                    }
-                    return End::CutOff;
+                    return self.cut_off_after(&mut in_flight).await;
                 }
                 room = self.results.room(), if full => if !room {
                     return End::CutOff;
@@ -296,12 +292,7 @@ impl Upload {
                     Err(error) => {
                         if error.code() == ErrorCode::BadRequest {
                             // The connection is lost. Groups that the node has are appended all the same.
-                            while let Some(outcomes) = in_flight.next().await {
-                                if !self.report(outcomes).await {
-                                    break;
-                                }
-                            }
-                            return End::CutOff;
+                            return self.cut_off_after(&mut in_flight).await;
                         }
                         self.refuse_line(error, &mut group);
                     }
@@ -385,6 +376,16 @@ impl Upload {
             }
         }
         self.results.push(outcomes, &self.app.node).await
+    }
+
+    /// Reports the groups that the node already has, and then cuts the response off.
+    async fn cut_off_after(&mut self, groups: &mut (impl Stream<Item = Outcomes> + Unpin)) -> End {
+        while let Some(outcomes) = groups.next().await {
+            if !self.report(outcomes).await {
+                break;
+            }
+        }
+        End::CutOff
     }
 }
 

@@ -7,12 +7,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
-use http::header::CACHE_CONTROL;
-use http::{Response, StatusCode};
+use http::StatusCode;
 use scribe_client::wire::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, HexHash, KeyRotated,
     Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat,
-    json,
 };
 use scribe_node::internal::{http_addr, is_in_touch, removed, rooms};
 use serde::Deserialize;
@@ -21,9 +19,8 @@ use serde::de::DeserializeOwned;
 use super::health;
 use super::transactions::read_json;
 use crate::http::app::App;
-use crate::http::reply::body::ReplyBody;
-use crate::http::reply::error::{ApiError, Reply, bad_json, json_bytes, json_reply};
-use crate::http::reply::headers;
+use crate::http::reply::error::{ApiError, Reply, fresh, json_reply, json_with_status};
+use crate::http::request::body::from_json;
 use crate::http::request::operator::Operator;
 use crate::http::request::query;
 use crate::limits;
@@ -106,14 +103,9 @@ pub(crate) async fn token(State(app): State<App>, operator: Operator, request: R
     operator.confirm(&app).await?;
     let node = app.node.clone();
     // Waits for the disk: the token must be known after a restart.
-    let token = blocking::run(move || node.join_token(Duration::from_secs(seconds)))
-        .await
-        .map_err(ApiError::task_failed)??;
-    let json = serde_json::to_vec(&ClusterToken {
-        token: token.to_string(),
-        expires_ms: token.expires_ms,
-    });
-    Ok(fresh(json_bytes(StatusCode::CREATED, json.unwrap_or_default())))
+    let token = blocking::run(move || node.join_token(Duration::from_secs(seconds))).await??;
+    let token = ClusterToken { token: token.to_string(), expires_ms: token.expires_ms };
+    Ok(fresh(json_with_status(StatusCode::CREATED, &token)))
 }
 
 /// `POST /v1/cluster/members/{id}/promote`
@@ -207,13 +199,7 @@ fn member_id(path: &str) -> Result<u64, ApiError> {
 async fn parse_json<T: DeserializeOwned>(app: &App, request: Request) -> Result<T, ApiError> {
     let body = read_json(app, request, limits::CLUSTER_BODY_LENGTH_MAX).await?;
     let bytes: &[u8] = if body.bytes.is_empty() { b"{}" } else { &body.bytes };
-    json::from_slice(bytes).map_err(|error| bad_json(&error))
-}
-
-/// Forbids caches: a state would be old, and a token is secret.
-pub(super) fn fresh(mut reply: Response<ReplyBody>) -> Response<ReplyBody> {
-    reply.headers_mut().insert(CACHE_CONTROL, headers::NO_STORE);
-    reply
+    from_json(bytes)
 }
 
 const REMOVED: &str = "this node was removed from the cluster: ask another node for the cluster's state; stop this \

@@ -149,11 +149,7 @@ pub(crate) async fn page(
         }
     };
     if from.get() > size.get() {
-        return Err(ApiError::beyond(
-            &app.node,
-            format!("from is {from}, the ledger has {size} entries"),
-            size,
-        ));
+        return Err(ApiError::beyond_end(&app.node, format!("from is {from}"), size));
     }
     let limit = limit.min(usize::try_from(size.get() - from.get()).unwrap_or(limit));
     let read = |is_checked: bool| {

@@ -7,7 +7,7 @@ use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{
     ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
-    NodeErasure, Principal, json,
+    NodeErasure, Principal,
 };
 use scribe_node::internal::CompactErasures as _;
 use scribe_node::internal::{Scope, rooms};
@@ -15,12 +15,12 @@ use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::readable::show_key;
 
-use super::cluster::fresh;
 use super::keys::receipt_of;
 use super::transactions::read_json;
 use crate::access::reach::{keys_of, reaches_into};
 use crate::http::app::{App, read_size};
-use crate::http::reply::error::{ApiError, Reply, bad_json, json_reply};
+use crate::http::reply::error::{ApiError, Reply, fresh, json_reply, json_with_status};
+use crate::http::request::body::from_json;
 use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::operator::Operator;
 use crate::http::request::query::{self, Query};
@@ -117,7 +117,7 @@ pub(crate) async fn order(
     };
     let idempotency_key = query::idempotency_key(request.headers())?;
     let body = read_json(&app, request, BODY_LENGTH_MAX).await?;
-    let asked: ErasureRequest = json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
+    let asked: ErasureRequest = from_json(&body.bytes)?;
     drop(body);
     let what = order::of(&asked)?;
     let writer = match operator {
@@ -154,9 +154,8 @@ pub(crate) async fn order(
         held.first_keys = named(&kept.first_keys);
         told.held.push(held);
     }
-    let mut reply = json_reply(&told);
-    *reply.status_mut() = if told.written { StatusCode::CREATED } else { StatusCode::OK };
-    Ok(fresh(reply))
+    let status = if told.written { StatusCode::CREATED } else { StatusCode::OK };
+    Ok(fresh(json_with_status(status, &told)))
 }
 
 /// Refuses a principal before the node counts: a dry run tells of keys, too. The leader judges each entry again.

@@ -6,20 +6,20 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use http::HeaderMap;
 use scribe_client::ErrorCode;
-use scribe_client::wire::{ForgetRequest, OrderFileRequest, OrderRequest, json};
+use scribe_client::wire::{ForgetRequest, OrderFileRequest, OrderRequest};
 use scribe_node::internal::forget::{self, OrderCaller, OrderFailure, Visibility};
 use scribe_node::internal::sign_in;
 use scribe_proof::erasure::Erasure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::cluster::fresh;
 use super::erasures::{names_no_stranger, sees};
 use super::prove;
 use super::transactions::read_json;
 use crate::http::app::App;
-use crate::http::reply::error::{ApiError, Reply, bad_json};
+use crate::http::reply::error::{ApiError, Reply, fresh};
 use crate::http::reply::progress::{accepts_progress, reply_when_done};
+use crate::http::request::body::from_json;
 use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::operator::Operator;
 use crate::ledger::erasures::Erasures;
@@ -83,9 +83,7 @@ impl Exchange {
             }
         }
         let bytes = body.bytes.clone();
-        let parsed =
-            blocking::run(move || json::from_slice(&bytes)).await.map_err(ApiError::task_failed)?;
-        parsed.map_err(|error| bad_json(&error))
+        blocking::run(move || from_json(&bytes)).await?
     }
 
     /// A count of results tells of the values.
@@ -102,9 +100,7 @@ impl Exchange {
         let work = work(self);
         let written = async move {
             let result = work.await?;
-            blocking::run(move || serde_json::to_vec(&result).unwrap_or_default())
-                .await
-                .map_err(ApiError::task_failed)
+            Ok(blocking::run(move || serde_json::to_vec(&result).unwrap_or_default()).await?)
         };
         reply_when_done(Box::pin(written), progress).await.map(fresh)
     }

@@ -2,15 +2,13 @@
 
 use axum::Extension;
 use axum::extract::State;
-use http::header::CACHE_CONTROL;
 use http::{Response, StatusCode};
 use scribe_client::wire::{Diagnosis, Health};
 use scribe_node::internal::rooms;
 
 use crate::http::app::App;
 use crate::http::reply::body::ReplyBody;
-use crate::http::reply::error::{Reply, json_bytes, json_reply};
-use crate::http::reply::headers;
+use crate::http::reply::error::{Reply, fresh, json_reply, json_with_status};
 use crate::http::request::caller::Caller;
 use crate::http::request::operator::Operator;
 
@@ -32,14 +30,12 @@ pub(crate) async fn ready(State(app): State<App>, Extension(caller): Extension<C
 /// `GET /v1/diagnosis`: what only the running process knows about itself.
 pub(crate) async fn diagnosis(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
-    let mut reply = json_reply(&Diagnosis {
+    Ok(fresh(json_reply(&Diagnosis {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         data_dir: app.options.data_dir.display().to_string(),
         settings: app.options.settings.clone(),
         log: (app.options.log_tail)(),
-    });
-    reply.headers_mut().insert(CACHE_CONTROL, headers::NO_STORE);
-    Ok(reply)
+    })))
 }
 
 /// Hides from strangers how much is written to a closed ledger.
@@ -80,7 +76,5 @@ fn health_reply(health: &Health) -> Response<ReplyBody> {
         None => StatusCode::OK,
         Some(_) => StatusCode::SERVICE_UNAVAILABLE,
     };
-    let mut reply = json_bytes(status, serde_json::to_vec(health).unwrap_or_default());
-    reply.headers_mut().insert(CACHE_CONTROL, headers::NO_STORE);
-    reply
+    fresh(json_with_status(status, health))
 }

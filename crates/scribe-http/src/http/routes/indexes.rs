@@ -8,10 +8,10 @@ use scribe_client::wire::{IndexList, IndexRequest, IndexView};
 use scribe_convert::shell_word;
 use scribe_proof::field_index::Rule;
 
-use super::cluster::fresh;
 use super::transactions::read_json;
 use crate::http::app::{App, read_size};
-use crate::http::reply::error::{ApiError, Reply, bad_json, json_reply};
+use crate::http::reply::error::{ApiError, Reply, fresh, json_reply, json_with_status};
+use crate::http::request::body::from_json;
 use crate::http::request::caller::Caller;
 use crate::http::request::operator::Operator;
 use crate::http::request::query::Query;
@@ -87,15 +87,13 @@ pub(crate) async fn list(
 /// `POST /v1/indexes`
 pub(crate) async fn add(State(app): State<App>, operator: Operator, request: Request) -> Reply {
     let body = read_json(&app, request, BODY_LENGTH_MAX).await?;
-    let asked: IndexRequest =
-        scribe_client::wire::json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
+    let asked: IndexRequest = from_json(&body.bytes)?;
     check_names(&asked.prefix, &asked.field, asked.time_field.as_deref())?;
     operator.confirm(&app).await?;
     let (index, is_new) =
         app.node.add_index(&asked.prefix, &asked.field, asked.time_field.as_deref()).await?;
-    let mut reply = json_reply(&view(index));
-    *reply.status_mut() = if is_new { StatusCode::CREATED } else { StatusCode::OK };
-    Ok(fresh(reply))
+    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
+    Ok(fresh(json_with_status(status, &view(index))))
 }
 
 /// `DELETE /v1/indexes?prefix=&field=`

@@ -22,7 +22,7 @@ use super::{convert, prove};
 use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::patience::Watch;
 use crate::http::reply::body::ReplyBody;
-use crate::http::reply::error::{ApiError, Reply, json_reply};
+use crate::http::reply::error::{ApiError, Reply, json_bytes, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::body::{read_body, within};
 use crate::http::request::caller::{Caller, Sight};
@@ -261,12 +261,9 @@ async fn appended_reply(
             Box::pin(prove::add_to_write(app, caller, wanted, entries, &mut json)).await
         }
     };
-    let mut reply = Response::new(ReplyBody::full(json));
+    let mut reply = json_bytes(StatusCode::CREATED, json);
     reply.body_mut().hold(share);
-    *reply.status_mut() = StatusCode::CREATED;
     let fields = reply.headers_mut();
-    fields.insert(CONTENT_TYPE, headers::JSON);
-    fields.insert(headers::X_CONTENT_TYPE_OPTIONS, headers::NOSNIFF);
     fields.insert(ETAG, etag(appended.index));
     if appended.replayed {
         fields.insert(headers::SCRIBE_REPLAYED, headers::TRUE);
@@ -409,9 +406,9 @@ async fn find(
     let entry = match index {
         None => app.node.read_latest(key, size).await?,
         Some(index) if !size.contains(index) => {
-            return Err(ApiError::beyond(
+            return Err(ApiError::beyond_end(
                 &app.node,
-                format!("index {index} was asked for, the ledger has {size} entries"),
+                format!("index {index} was asked for"),
                 size,
             ));
         }
@@ -514,9 +511,7 @@ async fn history(
     let below = cursor.map_or(size, |cursor| cursor.below.min(size));
     let (mut versions, more) = caught_up!(app, {
         let (node, key) = (app.node.clone(), key.clone());
-        blocking::run(move || versions_below(&node, &key, below, limit))
-            .await
-            .map_err(ApiError::task_failed)?
+        blocking::run(move || versions_below(&node, &key, below, limit)).await?
     })?;
     if versions.is_empty() && cursor.is_none() {
         return Err(ApiError::not_found("the key has no version"));
@@ -581,16 +576,17 @@ async fn receipt(
         // An entry that arrives after this check must not be shown unchecked.
         let size = app.node.applied_size();
         if !size.contains(index) {
-            let detail = format!("index {index} was asked for, the ledger has {size} entries");
-            return Err(ApiError::beyond(&app.node, detail, size));
+            return Err(ApiError::beyond_end(
+                &app.node,
+                format!("index {index} was asked for"),
+                size,
+            ));
         }
         let entry = caught_up!(app, app.node.read_entry(index).await.map_err(Into::into))?;
         caller.wrote(&key, entry.as_ref())?;
     }
-    let entry = match caught_up!(app, find_any(app, &key, &query, fields).await)? {
-        Some(entry) => entry,
-        None => return Err(ApiError::not_found("the key has no version")),
-    };
+    let entry = caught_up!(app, find_any(app, &key, &query, fields).await)?;
+    let entry = entry.ok_or_else(|| ApiError::not_found("the key has no version"))?;
     receipt_of(app, entry, fields).await
 }
 

@@ -15,7 +15,7 @@ use crate::world::blocking;
 /// `GET /v1/proofs/inclusion?index=&tree_size=`
 pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply {
     let query = Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
-    let index = LeafIndex::new(needed(&query, "index")?);
+    let index = LeafIndex::new(query.required_number("index")?);
     let size = tree_size(&app, query.number("tree_size")?).await?;
     if !size.contains(index) {
         return Err(ApiError::invalid_argument(format!(
@@ -33,15 +33,14 @@ pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply
             hashes: hexes(&hashes),
         })
     })
-    .await
-    .map_err(ApiError::task_failed)??;
+    .await??;
     Ok(json_reply(&proof))
 }
 
 /// `GET /v1/proofs/consistency?old=&new=`
 pub(crate) async fn consistency(State(app): State<App>, request: Request) -> Reply {
     let query = Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
-    let old = TreeSize::new(needed(&query, "old")?);
+    let old = TreeSize::new(query.required_number("old")?);
     let new = tree_size(&app, query.number("new")?).await?;
     if old > new {
         return Err(ApiError::invalid_argument(format!(
@@ -61,15 +60,8 @@ pub(crate) async fn consistency(State(app): State<App>, request: Request) -> Rep
             hashes: hexes(&hashes),
         })
     })
-    .await
-    .map_err(ApiError::task_failed)??;
+    .await??;
     Ok(json_reply(&proof))
-}
-
-fn needed(query: &Query<'_>, name: &str) -> Result<u64, ApiError> {
-    query
-        .number(name)?
-        .ok_or_else(|| ApiError::invalid_argument(format!("parameter {name} is missing")))
 }
 
 /// The requested tree size, or that of the newest checkpoint, which signs its root hash.
@@ -83,9 +75,9 @@ async fn tree_size(app: &App, asked: Option<u64>) -> Result<TreeSize, ApiError> 
         Some(size) => {
             let newest = app.node.barrier().await?;
             if size > newest {
-                return Err(ApiError::beyond(
+                return Err(ApiError::beyond_end(
                     &app.node,
-                    format!("tree size {size} was asked for, the ledger has {newest} entries"),
+                    format!("tree size {size} was asked for"),
                     newest,
                 ));
             }

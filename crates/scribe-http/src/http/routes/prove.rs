@@ -12,7 +12,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, VARY};
 use http::{HeaderMap, HeaderValue, Response};
 use scribe_client::wire::{Proof, ProofConsistency, ProofWanted};
 use scribe_node::internal::budget::Portion;
-use scribe_node::internal::{wish_checkpoint, witnessed_covering};
+use scribe_node::internal::{rooms, wish_checkpoint};
 use scribe_proof::index::TreeSize;
 
 use super::convert::hexes;
@@ -52,7 +52,7 @@ pub(super) async fn witnessed(
     if !wants_witnesses(fields) {
         return Ok(None);
     }
-    let found = witnessed_covering(&app.node, size).await;
+    let found = Box::pin(rooms(&app.node).proofs.witnessed_covering(size)).await;
     found.map_err(|error| ApiError::not_published(error.to_string(), None))
 }
 

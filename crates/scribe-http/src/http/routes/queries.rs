@@ -15,10 +15,9 @@ use scribe_proof::hash::sha256;
 use scribe_proof::index::TreeSize;
 use scribe_proof::query::{Outcome, Tally, TooManyValues, moment};
 
-use super::cluster::fresh;
 use super::convert::{self, View};
 use crate::http::app::{App, caught_up, read_size, wait_applied};
-use crate::http::reply::error::{ApiError, Reply, json_reply};
+use crate::http::reply::error::{ApiError, Reply, fresh, json_reply};
 use crate::http::request::caller::Caller;
 use crate::http::request::cursor;
 use crate::http::request::query::Query;
@@ -201,7 +200,7 @@ pub(crate) async fn query(
         let _turn = turn;
         fresh(json_reply(&page_of(found, &wanted, cursor, is_replica)))
     };
-    blocking::run(write).await.map_err(ApiError::task_failed)
+    Ok(blocking::run(write).await?)
 }
 
 fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: bool) -> QueryPage {

@@ -7,14 +7,15 @@ use axum::extract::{Request, State};
 use http::HeaderValue;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::{from_members, to_members};
-use scribe_client::wire::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse, json};
+use scribe_client::wire::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 use scribe_node::internal::rooms;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::transactions::read_json;
 use crate::http::app::{App, caught_up, read_size};
-use crate::http::reply::error::{ApiError, Reply, bad_json, json_reply};
+use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::reply::headers;
+use crate::http::request::body::from_json;
 use crate::http::request::caller::Caller;
 use crate::http::request::key_path;
 use crate::http::request::query::{self, Query};
@@ -39,12 +40,10 @@ pub(crate) async fn receipts(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let query = Query::of(&request)?;
-    let consistency = query.consistency()?;
-    drop(query);
+    let consistency = Query::of(&request)?.consistency()?;
     let fields = request.headers().clone();
     let body = read_json(&app, request, limits::JSON_BODY_LENGTH_MAX).await?;
-    let wire: ReceiptsRequest = json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
+    let wire: ReceiptsRequest = from_json(&body.bytes)?;
     drop(body);
     let count = wire.entries.len();
     if !(1..=limits::RECEIPTS_MAX).contains(&count) {
@@ -88,7 +87,7 @@ pub(crate) async fn receipts(
     // The check of an author reads the entry with its value.
     let found = match reads_entries {
         true => app.read_page(find_all).await?,
-        false => blocking::run(find_all).await.map_err(ApiError::task_failed)??,
+        false => blocking::run(find_all).await??,
     };
     let newest = found.iter().filter_map(|(_, index)| index.as_ref().ok()).max();
     let published = match newest.copied() {
@@ -130,11 +129,7 @@ fn find(node: &Node, wanted: &Wanted, size: TreeSize) -> Result<LeafIndex, ApiEr
     if let Some(index) = wanted.index
         && !size.contains(index)
     {
-        return Err(ApiError::beyond(
-            node,
-            format!("index {index} was asked for, the ledger has {size} entries"),
-            size,
-        ));
+        return Err(ApiError::beyond_end(node, format!("index {index} was asked for"), size));
     }
     match (node.find_version(&wanted.key, wanted.index, size)?, wanted.index) {
         (Some(index), _) => Ok(index),

@@ -15,17 +15,16 @@ use scribe_proof::field_index::Place;
 use scribe_proof::index::TreeSize;
 use scribe_proof::{Question, Search};
 
-use super::cluster::fresh;
 use super::convert::{self, View};
 use super::indexes::{check_names, no_index};
 use super::signed;
 use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::reply::body::ReplyBody;
-use crate::http::reply::error::{ApiError, Reply, json_reply};
+use crate::http::reply::error::{ApiError, Reply, fresh, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::{Caller, Needs};
+use crate::http::request::cursor;
 use crate::http::request::query::Query;
-use crate::http::request::{cursor, key_path};
 use crate::node::{Chart, Consistency, EvidenceRequest, Found, Paging, ReadError, SearchError};
 
 /// Most bars of a chart. Each is a search in every run.
@@ -277,9 +276,7 @@ fn asked_of(query: &Query<'_>, caller: &Caller) -> Result<Asked, ApiError> {
         }
         "history" => {
             query.refuse(&["prefix"], &with)?;
-            let key = part("key")?
-                .ok_or_else(|| ApiError::invalid_argument("parameter key is missing"))?;
-            key_path::check_length(&key)?;
+            let key = query.required_key()?;
             if values {
                 caller.reads(&key)?;
             }

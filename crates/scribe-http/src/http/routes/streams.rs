@@ -29,8 +29,8 @@ use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::request::body::read_body;
 use crate::http::request::caller::{Caller, Needs};
-use crate::http::request::key_path;
 use crate::http::request::query::{self, Query, Wait};
+use crate::http::request::{key_path, media_type};
 use crate::limits::MIB;
 use crate::world::blocking;
 
@@ -199,11 +199,6 @@ fn encoded_key(path: &str) -> Result<&str, ApiError> {
     Ok(rest.strip_suffix("/v1/logs").unwrap_or(rest))
 }
 
-fn media_type(fields: &HeaderMap) -> &str {
-    let given = fields.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    given.split(';').next().unwrap_or_default().trim()
-}
-
 fn format_of(fields: &HeaderMap) -> Format {
     let media = media_type(fields);
     let is = |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(media));
@@ -269,7 +264,7 @@ async fn read_events(
         };
         let read = match is_short {
             true => read(),
-            false => blocking::run(read).await.map_err(ApiError::task_failed)?,
+            false => blocking::run(read).await?,
         };
         match read {
             Ok(read) => return Ok(read),

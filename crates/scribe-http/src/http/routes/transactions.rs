@@ -15,6 +15,7 @@ use scribe_client::wire::{
     WithErasure,
 };
 use scribe_node::internal::rooms;
+use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
@@ -23,9 +24,9 @@ use super::keys::{check_wait, explain_mismatch, wait_for};
 use super::prove;
 use crate::http::app::{App, caught_up, read_size};
 use crate::http::patience::Watch;
-use crate::http::reply::error::{ApiError, Reply, bad_json, json_bytes, json_reply};
+use crate::http::reply::error::{ApiError, Reply, json_bytes, json_reply};
 use crate::http::reply::headers;
-use crate::http::request::body::{BodyCopy, ReadBody, read_body, within};
+use crate::http::request::body::{BodyCopy, ReadBody, from_json, read_body, within};
 use crate::http::request::caller::{Caller, Sight};
 use crate::http::request::cursor::KeysCursor;
 use crate::http::request::query::{self, Query};
@@ -72,8 +73,7 @@ pub(crate) async fn transaction(
     let idempotency_key = query::idempotency_key(request.headers())?;
     let proof = prove::wanted(request.headers());
     let body = read_json(&app, request, limits::JSON_BODY_LENGTH_MAX).await?;
-    let wire: wire::TransactionRequest =
-        wire::json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
+    let wire: wire::TransactionRequest = from_json(&body.bytes)?;
     let count = wire.operations.len();
     if count == 0 {
         return Err(ApiError::invalid_argument(format!(
@@ -144,13 +144,10 @@ pub(crate) async fn keys_get(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let query = Query::of(&request)?;
-    let consistency = query.consistency()?;
-    drop(query);
+    let consistency = Query::of(&request)?.consistency()?;
     let fields = request.headers().clone();
     let body = read_json(&app, request, limits::JSON_BODY_LENGTH_MAX).await?;
-    let wire: wire::KeysGetRequest =
-        wire::json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
+    let wire: wire::KeysGetRequest = from_json(&body.bytes)?;
     let count = wire.keys.len() + wire.keys_base64.len();
     if count > limits::KEYS_GET_MAX {
         return Err(ApiError::new(
@@ -255,7 +252,7 @@ pub(crate) async fn list(
         // Details take a read of each entry with its value.
         match details {
             true => app.read_page(scan).await,
-            false => blocking::run(scan).await.map_err(ApiError::task_failed)?,
+            false => blocking::run(scan).await?,
         }
     })?;
     if sight == Sight::Leaves {
@@ -390,10 +387,7 @@ fn after(key: &Bytes) -> Bytes {
 
 /// The first key behind all keys with this prefix; `None` if there can be none.
 pub(crate) fn successor(prefix: &Bytes) -> Option<Bytes> {
-    let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
-    let mut next = prefix[..=last].to_vec();
-    next[last] += 1;
-    Some(Bytes::from(next))
+    Keys::prefix(prefix).end.map(Bytes::from)
 }
 
 #[cfg(test)]

@@ -68,11 +68,7 @@ pub(crate) async fn watch(
         Some(from) => {
             let newest = app.node.barrier().await?;
             if from.get() > newest.get() {
-                return Err(ApiError::beyond(
-                    &app.node,
-                    format!("from is {from}, the ledger has {newest} entries"),
-                    newest,
-                ));
+                return Err(ApiError::beyond_end(&app.node, format!("from is {from}"), newest));
             }
             from
         }

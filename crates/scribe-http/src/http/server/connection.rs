@@ -96,7 +96,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Read for WatchedStream<S> {
 }
 
 impl<S> WatchedStream<S> {
-    fn wrote(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+    fn wrote<T>(&self, result: Poll<T>) -> Poll<T> {
         match &result {
             Poll::Pending => self.watch.write_stalled(),
             Poll::Ready(_) => self.watch.bytes_written(),
@@ -140,11 +140,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Write for WatchedStream<S> {
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let result = Pin::new(&mut self.io).poll_flush(cx);
         // A plain socket has nothing to flush. TLS buffers: only here it shows that the client reads nothing.
-        match &result {
-            Poll::Pending => self.watch.write_stalled(),
-            Poll::Ready(_) => self.watch.bytes_written(),
-        }
-        result
+        self.wrote(result)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

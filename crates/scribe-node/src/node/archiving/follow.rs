@@ -115,7 +115,7 @@ async fn sign_of_loss(
 impl Archiving {
     /// Applies what explains the marks that this node has just read: the archive has them before a node that lags has
     /// their erase entry. Returns whether that worked.
-    pub(crate) async fn learn_erasures(&self) -> bool {
+    pub async fn learn_erasures(&self) -> bool {
         if !self.base.follows_archive() {
             return self.base.barrier().await.is_ok();
         }

@@ -12,6 +12,7 @@ use super::Proofs;
 use super::answers::ProvedState;
 use super::state_pace::StatePace;
 use crate::ledger::erasures::Erasures;
+use crate::node::error::unavailable;
 use crate::node::{PublishError, Published, ReadError};
 use crate::publisher::sorting::Subject;
 
@@ -74,19 +75,19 @@ impl Proofs {
             return Ok(found);
         }
         if !publisher.has_witnesses() {
-            return self
-                .base
-                .publish(size)
-                .await
-                .map_err(|error| ReadError::Unavailable(error.to_string()));
+            return self.base.publish(size).await.map_err(unavailable);
         }
         // Only the checkpoint of a state is sure to reach every witness.
         let state = self.field_state(subject, size).await?;
         Ok(Arc::clone(&self.cosigned(state, deadline).await.published))
     }
 
-    /// See [`crate::internal::witnessed_covering`].
-    pub(crate) async fn witnessed_covering(
+    /// A checkpoint of at least `size` leaves, cosigned by each outside witness that is not away. `None` if the ledger has no
+    /// witness, or if none comes in time.
+    ///
+    /// # Errors
+    /// A cosignature is missing, and this node cannot tell whether the witness is away.
+    pub async fn witnessed_covering(
         &self,
         size: TreeSize,
     ) -> Result<Option<Arc<Published>>, PublishError> {
