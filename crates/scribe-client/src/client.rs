@@ -478,14 +478,10 @@ impl Client {
     }
 
     async fn attempt(&self, call: &Call) -> Result<Answer, Failure> {
-        let (mut request, server) = self.request(call);
-        if let Some(body) = &call.body {
-            request = request.body(body.clone());
-        }
         let policy = &self.inner.retry;
         let by_policy = policy.attempt_timeout(call.body.as_ref().map_or(0, Bytes::len));
         let timeout = call.timeout.unwrap_or(by_policy);
-        let response = self.open_for(request, server, timeout, call.takes_erased).await?;
+        let (response, server) = self.open(call, call.body.clone(), timeout).await?;
         let (status, headers) = (response.status(), response.headers().clone());
         let body = read_body(response, self.inner.answer_length_max)
             .await
@@ -493,27 +489,21 @@ impl Client {
         Ok(Answer { status, headers, body })
     }
 
-    /// Sends a request once and waits for the head of its answer.
+    /// Sends a request once and waits for the head of its answer. Also returns the index of the server that was asked.
+    /// With [`Call::takes_erased`], the status 410 is no failure.
     async fn open(
         &self,
-        request: reqwest::RequestBuilder,
-        server: usize,
+        call: &Call,
+        body: Option<Bytes>,
         timeout: Duration,
-    ) -> Result<reqwest::Response, Failure> {
-        self.open_for(request, server, timeout, false).await
-    }
-
-    /// As [`Client::open`]. With `takes_erased`, the status 410 is no failure.
-    async fn open_for(
-        &self,
-        request: reqwest::RequestBuilder,
-        server: usize,
-        timeout: Duration,
-        takes_erased: bool,
-    ) -> Result<reqwest::Response, Failure> {
-        let opened = send(request, timeout, takes_erased).await;
+    ) -> Result<(reqwest::Response, usize), Failure> {
+        let (mut request, server) = self.request(call);
+        if let Some(body) = body {
+            request = request.body(body);
+        }
+        let opened = send(request, timeout, call.takes_erased).await;
         self.inner.is_leaving.store(false, Ordering::Relaxed);
-        opened.map_err(|failure| self.leave_server(server, failure))
+        Ok((opened.map_err(|failure| self.leave_server(server, failure))?, server))
     }
 }
 
@@ -547,7 +537,7 @@ async fn send(
 }
 
 /// A request that can be sent several times.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Call {
     method: Method,
     path: String,
@@ -565,20 +555,18 @@ struct Call {
 
 impl Call {
     fn new(method: Method, path: impl Into<String>) -> Call {
-        Call {
-            method,
-            path: path.into(),
-            query: Vec::new(),
-            headers: HeaderMap::new(),
-            body: None,
-            timeout: None,
-            may_lag: false,
-            takes_erased: false,
-        }
+        Call { method, path: path.into(), ..Call::default() }
     }
 
     fn get(path: impl Into<String>) -> Call {
         Call::new(Method::GET, path)
+    }
+
+    /// A `POST` with a body in JSON.
+    fn post(path: impl Into<String>, body: &impl serde::Serialize) -> Result<Call, Error> {
+        let mut call = Call::new(Method::POST, path);
+        call.json(body)?;
+        Ok(call)
     }
 
     /// A call below `/v1/keys/{key}`.

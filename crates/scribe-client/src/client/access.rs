@@ -1,7 +1,5 @@
 //! Requests about who may do what. A node takes them only through its operator's socket.
 
-use reqwest::Method;
-
 use super::{Call, Client};
 use crate::error::Error;
 use crate::retry::Safety;
@@ -25,9 +23,7 @@ impl Client {
     /// See [`Error`]. The code is `condition_failed` if another change came first, `cluster_refused` if a member's
     /// version does not know such entries.
     pub async fn change_access(&self, request: &AccessRequest) -> Result<AccessChanged, Error> {
-        let mut call = Call::new(Method::POST, "/v1/access");
-        call.json(request)?;
-        self.call_json(&call, Safety::Write(None)).await
+        self.call_json(&Call::post("/v1/access", request)?, Safety::Write(None)).await
     }
 
     /// Asks for all changes of who may do what.
@@ -59,9 +55,7 @@ impl Client {
     /// # Errors
     /// As [`Client::change_access`].
     pub async fn change_sign_in(&self, request: &SignInRequest) -> Result<AccessChanged, Error> {
-        let mut call = Call::new(Method::POST, "/v1/access/issuers");
-        call.json(request)?;
-        self.call_json(&call, Safety::Write(None)).await
+        self.call_json(&Call::post("/v1/access/issuers", request)?, Safety::Write(None)).await
     }
 
     /// As [`Client::access_self`], and whom this client's JWT names.

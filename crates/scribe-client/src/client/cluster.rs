@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::{Call, Client};
 use crate::error::Error;
@@ -75,8 +75,7 @@ impl Client {
     /// See [`Error`]. The code is `cluster_refused` if the node runs alone.
     pub async fn cluster_token(&self, expires_in: Duration) -> Result<ClusterToken, Error> {
         let request = ClusterTokenRequest { expires_in_s: Some(expires_in.as_secs()) };
-        let mut call = Call::new(Method::POST, "/v1/cluster/tokens");
-        call.json(&request)?;
+        let call = Call::post("/v1/cluster/tokens", &request)?;
         // Safe to repeat: a token whose answer was lost expires unused.
         self.call_json(&call, Safety::Read).await
     }
@@ -87,7 +86,7 @@ impl Client {
     /// See [`Error`]. The code is `cluster_refused` if the learner has not caught up, or another rule is broken.
     pub async fn promote(&self, node_id: u64) -> Result<(), Error> {
         let path = format!("/v1/cluster/members/{node_id}/promote");
-        self.change(Method::POST, path, Some(&serde_json::Map::new())).await
+        self.change(Call::post(path, &serde_json::Map::new())?).await
     }
 
     /// Removes a member for good: its id is never used again.
@@ -96,7 +95,7 @@ impl Client {
     /// See [`Error`]. The code is `cluster_refused` if the change breaks a rule.
     pub async fn remove(&self, node_id: u64) -> Result<(), Error> {
         let path = format!("/v1/cluster/members/{node_id}");
-        self.change(Method::DELETE, path, None::<&()>).await
+        self.change(Call::new(Method::DELETE, path)).await
     }
 
     /// Makes the learner `by` a voter and removes the voter `old` for good, in one step.
@@ -105,7 +104,7 @@ impl Client {
     /// See [`Error`]. The code is `cluster_refused` if the change breaks a rule.
     pub async fn replace(&self, old: u64, by: u64) -> Result<(), Error> {
         let path = format!("/v1/cluster/members/{old}/replace");
-        self.change(Method::POST, path, Some(&ReplaceRequest { by })).await
+        self.change(Call::post(path, &ReplaceRequest { by })?).await
     }
 
     /// Makes a voter the leader.
@@ -113,8 +112,7 @@ impl Client {
     /// # Errors
     /// See [`Error`]. The code is `cluster_refused` if the change breaks a rule.
     pub async fn transfer(&self, node_id: u64) -> Result<(), Error> {
-        let request = LeaderRequest { node_id };
-        self.change(Method::POST, "/v1/cluster/leader".to_owned(), Some(&request)).await
+        self.change(Call::post("/v1/cluster/leader", &LeaderRequest { node_id })?).await
     }
 
     /// Replaces the ledger's signing key. Both keys sign for 30 days of ledger time. The request is not repeated once
@@ -123,10 +121,7 @@ impl Client {
     /// # Errors
     /// See [`Error`]. The code is `cluster_refused` while a voter cannot be reached.
     pub async fn rotate_ledger_key(&self) -> Result<KeyRotated, Error> {
-        let mut call = Call::new(Method::POST, "/v1/cluster/ledger-key");
-        call.timeout = Some(CHANGE_TIMEOUT);
-        call.json(&serde_json::Map::new())?;
-        self.call_json(&call, Safety::Write(None)).await
+        self.send_change(Call::post("/v1/cluster/ledger-key", &serde_json::Map::new())?).await
     }
 
     /// As [`Client::archive`], with what the ledger has recorded about its archive.
@@ -142,10 +137,7 @@ impl Client {
     /// # Errors
     /// See [`Error`]. The code is `cluster_refused` if the voters' settings differ, or a member is too old.
     pub async fn record_archive(&self) -> Result<ArchiveRecord, Error> {
-        let mut call = Call::new(Method::POST, "/v1/archive/record");
-        call.timeout = Some(CHANGE_TIMEOUT);
-        call.json(&serde_json::Map::new())?;
-        self.call_json(&call, Safety::Write(None)).await
+        self.send_change(Call::post("/v1/archive/record", &serde_json::Map::new())?).await
     }
 
     /// Raises the ledger's format level, for good, and returns the level that it has then. With `dry_run`, only checks
@@ -154,25 +146,18 @@ impl Client {
     /// # Errors
     /// See [`Error`]. The code is `cluster_refused` if a member is too old, or does not answer.
     pub async fn raise_level(&self, level: u32, dry_run: bool) -> Result<Format, Error> {
-        let mut call = Call::new(Method::POST, "/v1/cluster/level");
-        call.timeout = Some(CHANGE_TIMEOUT);
-        call.json(&LevelRequest { level, dry_run })?;
-        self.call_json(&call, Safety::Write(None)).await
+        self.send_change(Call::post("/v1/cluster/level", &LevelRequest { level, dry_run })?).await
     }
 
     /// Asks for a change. Not repeated once it may have reached the leader, which refuses a change already made.
-    async fn change(
-        &self,
-        method: Method,
-        path: String,
-        body: Option<&impl Serialize>,
-    ) -> Result<(), Error> {
-        let mut call = Call::new(method, path);
+    async fn send_change<T: DeserializeOwned>(&self, mut call: Call) -> Result<T, Error> {
         call.timeout = Some(CHANGE_TIMEOUT);
-        if let Some(body) = body {
-            call.json(body)?;
-        }
-        let done: ClusterChanged = self.call_json(&call, Safety::Write(None)).await?;
+        self.call_json(&call, Safety::Write(None)).await
+    }
+
+    /// As [`Client::send_change`], for a change whose answer only says that it is done.
+    async fn change(&self, call: Call) -> Result<(), Error> {
+        let done: ClusterChanged = self.send_change(call).await?;
         if !done.done {
             return Err(Error::UnexpectedAnswer(
                 "a change was answered with `done` false".to_owned(),

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use reqwest::Method;
 use scribe_proof::Receipt;
 use scribe_proof::erasure::Keys;
 
@@ -148,9 +147,8 @@ impl OrderErasure<'_> {
     /// # Errors
     /// See [`Error`]. The code is `held` under a hold, and `cluster_refused` if a member is too old for erasures.
     pub async fn send(self) -> Result<ErasureOutcome, Error> {
-        let mut call = Call::new(Method::POST, ERASURES);
+        let mut call = Call::post(ERASURES, &self.request)?;
         call.timeout = self.timeout;
-        call.json(&self.request)?;
         if self.request.dry_run {
             return self.client.call_json(&call, Safety::Read).await;
         }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use percent_encoding::percent_encode;
-use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -171,9 +170,7 @@ impl Client {
         safety: Safety<'_>,
         progress: ShowProgress<'_>,
     ) -> Result<T, Error> {
-        let mut call = Call::new(Method::POST, path);
-        call.json(body)?;
-        self.read_last_line(call, safety, progress).await
+        self.read_last_line(Call::post(path, body)?, safety, progress).await
     }
 
     /// The node sends its progress each second, and then the result or an error.
@@ -190,10 +187,9 @@ impl Client {
             }
         };
         let attempt = || async {
-            let (request, server) = self.request(&call);
             let body = call.body.clone().unwrap_or_default();
             let timeout = self.inner.retry.attempt_timeout(body.len());
-            let response = self.open(request.body(body), server, timeout).await?;
+            let (response, server) = self.open(&call, Some(body), timeout).await?;
             let read = read_pieces(response, self.inner.answer_length_max, &show).await;
             read.and_then(last_line).map_err(|failure| self.leave_server(server, failure))
         };

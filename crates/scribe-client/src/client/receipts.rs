@@ -1,6 +1,5 @@
 //! Many receipts at once.
 
-use reqwest::Method;
 use scribe_proof::Receipt;
 
 use super::{Call, Client, not_understood};
@@ -49,8 +48,7 @@ impl ReceiptBatch<'_> {
     /// # Errors
     /// See [`Error`]. An error of one version is in the answer.
     pub async fn send(self) -> Result<Vec<Result<Receipt, Problem>>, Error> {
-        let mut call = Call::new(Method::POST, "/v1/receipts");
-        call.json(&self.request)?;
+        let call = Call::post("/v1/receipts", &self.request)?;
         let answer: ReceiptsResponse = self.client.call_json(&call, Safety::Read).await?;
         let (found, wanted) = (answer.receipts.len(), self.request.entries.len());
         if found != wanted {

@@ -33,12 +33,12 @@ impl Client {
         field: &str,
         time_field: Option<&str>,
     ) -> Result<IndexView, Error> {
-        let mut call = Call::new(Method::POST, INDEXES);
-        call.json(&IndexRequest {
+        let request = IndexRequest {
             prefix: prefix.into(),
             field: field.into(),
             time_field: time_field.map(Into::into),
-        })?;
+        };
+        let call = Call::post(INDEXES, &request)?;
         // A second request changes nothing.
         self.call_json(&call, Safety::Read).await
     }

@@ -248,14 +248,10 @@ async fn connect(
     if let Some(id) = last_id {
         call.header("last-event-id", id)?;
     }
-    let policy = &client.inner.retry;
-    let timeout = policy.attempt_timeout(0);
-    client
-        .repeat(&call, Safety::Read, || async {
-            let (request, server) = client.request(&call);
-            client.open(request, server, timeout).await
-        })
-        .await
+    let timeout = client.inner.retry.attempt_timeout(0);
+    let (response, _) =
+        client.repeat(&call, Safety::Read, || client.open(&call, None, timeout)).await?;
+    Ok(response)
 }
 
 fn too_long() -> Error {

@@ -245,12 +245,9 @@ impl Sender {
         let further = u32::try_from(lines.saturating_sub(1) / GROUP_LINES).unwrap_or(u32::MAX);
         let timeout =
             policy.attempt_timeout(body.len()).saturating_add(per_group.saturating_mul(further));
-        let response = client.repeat(&self.call, Safety::Write(None), || async {
-            let (request, server) = client.request(&self.call);
-            let request = request.body(body.clone());
-            client.open(request, server, timeout).await
-        });
-        let (response, replies) = (response.await?, Lines::default());
+        let attempt = || client.open(&self.call, Some(body.clone()), timeout);
+        let (response, _) = client.repeat(&self.call, Safety::Write(None), attempt).await?;
+        let replies = Lines::default();
         let mut part = Part { response, timeout, replies, broken: None, lines, stopped: false };
         while part.broken.is_none()
             && part.done().is_none()

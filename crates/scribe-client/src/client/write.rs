@@ -289,8 +289,7 @@ impl Transact<'_> {
     }
 
     pub(crate) async fn transmit<T: DeserializeOwned>(self) -> Result<T, Error> {
-        let mut call = Call::new(Method::POST, "/v1/transactions");
-        call.json(&self.request)?;
+        let call = Call::post("/v1/transactions", &self.request)?;
         send_write(self.client, call, self.how).await
     }
 }
