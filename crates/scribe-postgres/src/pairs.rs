@@ -76,7 +76,7 @@ impl<'a> Pairs<'a> {
         let page = VecDeque::from(source.next_page().await?);
         let is_first_copy = page.is_empty();
         if let Some((facts, layout)) = table {
-            snapshot.read(facts, layout, !is_first_copy).await?;
+            snapshot.read_where(facts, layout, "true", !is_first_copy).await?;
         }
         let (table, source) =
             (table.map(|(_, layout)| (snapshot, layout)), (!is_first_copy).then_some(source));

@@ -154,24 +154,11 @@ impl Snapshot {
     }
 
     pub(crate) fn rows_estimate(&self, oid: u32) -> u64 {
-        self.catalog
-            .tables
-            .iter()
-            .find(|found| found.facts.oid == oid)
-            .map_or(0, |found| found.rows_estimate)
+        self.catalog.table(oid).map_or(0, |found| found.rows_estimate)
     }
 
-    /// Begins to read a table that is held. With `is_sorted`, its rows come in the order of [`Layout::key`].
-    pub(crate) async fn read(
-        &mut self,
-        facts: &Facts,
-        layout: &Layout,
-        is_sorted: bool,
-    ) -> Result<()> {
-        self.read_where(facts, layout, "true", is_sorted).await
-    }
-
-    /// As [`Self::read`], for the rows that satisfy a condition in SQL.
+    /// Begins to read the rows of a held table that satisfy a condition in SQL. With `is_sorted`, they come in the
+    /// order of [`Layout::key`].
     pub(crate) async fn read_where(
         &mut self,
         facts: &Facts,

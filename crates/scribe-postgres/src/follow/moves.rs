@@ -57,7 +57,7 @@ impl Mover<'_> {
         let mut values = Values::new();
         let mut moved = 0;
         for &(arrives, leaves) in passes {
-            snapshot.read(&self.table.catalog, self.layout, false).await?;
+            snapshot.read_where(&self.table.catalog, self.layout, "true", false).await?;
             let mut has_more = true;
             while has_more {
                 let rows;
