@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use scribe_client::wire::AccessChange;
 use scribe_proof::leaf::{Leaf, SystemKind};
 
+use super::erasures::principal;
 use crate::access::rules::parse;
 
 /// Who wrote, and who was removed, in a part of the ledger. Entries come in order.
@@ -27,10 +28,7 @@ impl Authors {
             }
             return Ok(());
         }
-        let author = std::str::from_utf8(leaf.author).ok().and_then(|name| name.strip_prefix('p'));
-        let Some(author) = author.and_then(|id| id.parse::<u64>().ok()) else {
-            return Ok(());
-        };
+        let Some(author) = principal(leaf.author) else { return Ok(()) };
         if self.removed.contains(&author) {
             return Err(written_after_removal(author));
         }

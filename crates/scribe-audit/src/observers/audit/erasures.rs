@@ -22,12 +22,6 @@ pub(crate) struct Obeyed {
     times: Times,
 }
 
-impl std::fmt::Debug for Obeyed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Obeyed").finish_non_exhaustive()
-    }
-}
-
 impl Obeyed {
     pub(crate) fn new(sizes: Sizes, scratch: Scratch) -> Obeyed {
         let times = Times::new(sizes, scratch);
@@ -76,7 +70,8 @@ impl Obeyed {
     }
 }
 
-fn principal(author: &[u8]) -> Option<u64> {
+/// The id of the principal that an author names.
+pub(super) fn principal(author: &[u8]) -> Option<u64> {
     str::from_utf8(author).ok()?.strip_prefix('p')?.parse().ok()
 }
 

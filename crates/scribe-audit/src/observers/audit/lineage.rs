@@ -88,7 +88,6 @@ fn claim_of(item: Item<'_>) -> (Prev, Option<u64>) {
 }
 
 /// All entries so far. They come in order, from the first on. Its methods wait for a disk, and so does dropping it.
-#[derive(Debug)]
 pub(crate) struct Lineage {
     sorter: Sorter,
     roots: Roots,

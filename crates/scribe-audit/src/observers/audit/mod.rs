@@ -230,6 +230,14 @@ impl AuditError {
         }
     }
 
+    /// As [`Self::io`], for a file that must exist.
+    pub(crate) fn unread(name: &str, error: &std::io::Error) -> AuditError {
+        match error.kind() {
+            std::io::ErrorKind::NotFound => Finding::new(name, "the file is missing").into(),
+            _ => AuditError::io(name, error),
+        }
+    }
+
     /// As [`AuditError::io`], for a read of `length` bytes at `offset`. Finds the first unreadable byte.
     pub(crate) fn read(
         file: &File,

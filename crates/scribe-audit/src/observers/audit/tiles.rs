@@ -139,19 +139,14 @@ fn read_values(
     Ok(())
 }
 
-fn unread(name: &str, error: &io::Error) -> AuditError {
-    match error.kind() {
-        io::ErrorKind::NotFound => Finding::new(name, "the file is missing").into(),
-        _ => AuditError::io(name, error),
-    }
-}
-
 fn open_openings(directory: &Path, name: &str) -> Result<Openings<File>, AuditError> {
-    let file = File::open(directory.join(name)).map_err(|error| match unread(name, &error) {
-        AuditError::Finding(finding) => finding.hint(STALE_OPENINGS).into(),
-        error => error,
+    let file = File::open(directory.join(name)).map_err(|error| {
+        match AuditError::unread(name, &error) {
+            AuditError::Finding(finding) => finding.hint(STALE_OPENINGS).into(),
+            error => error,
+        }
     })?;
-    let file_length = file.metadata().map_err(|error| unread(name, &error))?.len();
+    let file_length = file.metadata().map_err(|error| AuditError::unread(name, &error))?.len();
     Ok(Openings::new(file, file_length))
 }
 
@@ -163,7 +158,7 @@ fn next_record(
 ) -> Result<Vec<u8>, AuditError> {
     let at = openings.offset();
     openings.record().map_err(|error| match error {
-        OpeningsError::Io(error) => unread(name, &error),
+        OpeningsError::Io(error) => AuditError::unread(name, &error),
         OpeningsError::Malformed(reason) => Finding::new(name, reason).at(at).entry(index).into(),
     })
 }
@@ -317,7 +312,7 @@ fn read_checkpoint(directory: &Path) -> Result<SignedCheckpoint, AuditError> {
 
 fn read_file(directory: &Path, name: &str, allowed: u64) -> Result<Vec<u8>, AuditError> {
     let path = directory.join(name);
-    let failed = |error: io::Error| unread(name, &error);
+    let failed = |error: io::Error| AuditError::unread(name, &error);
     let length = fs::metadata(&path).map_err(failed)?.len();
     if length > allowed {
         let reason = format!("the file has {length} bytes, allowed {allowed}");

@@ -296,13 +296,7 @@ fn list(directory: &Path) -> io::Result<Vec<String>> {
 }
 
 fn length_of(path: &Path, name: &str) -> Result<u64, AuditError> {
-    match fs::metadata(path) {
-        Ok(metadata) => Ok(metadata.len()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            Err(Finding::new(name, "the file is missing").into())
-        }
-        Err(error) => Err(AuditError::io(name, &error)),
-    }
+    Ok(fs::metadata(path).map_err(|error| AuditError::unread(name, &error))?.len())
 }
 
 fn read_small(directory: &Path, name: &str) -> Result<Vec<u8>, AuditError> {

@@ -9,12 +9,13 @@ use scribe_proof::hash::{Hash, empty_root};
 use scribe_proof::tree::{LEVEL_MAX, TreeBuilder, level_length, root_at};
 
 use super::derived::TreeReader;
-use super::segment::{Cleared, Head, Job, Shared};
+use super::segment::{Cleared, Facts, Head, Job, Shared};
 use crate::export::announced::Announced;
 use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::erasures::Erasures;
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::authors::Authors;
+use crate::observers::audit::entries::EntryRules;
 use crate::observers::audit::indexes::Declared;
 use crate::observers::audit::lineage::{Gathered, Lineage};
 use crate::observers::audit::{AuditError, Expected, Finding};
@@ -88,6 +89,15 @@ impl Ledger {
     ) -> Result<(), AuditError> {
         self.files.push((start, name.to_owned()));
         self.lineage.follow_all(gathered, name)
+    }
+
+    /// Adds the entries of the next segment file to the totals. Fails if one of their authors was removed before them.
+    pub(crate) fn count(&mut self, entries: EntryRules) -> Result<(), String> {
+        self.values += entries.values;
+        self.missing += entries.missing;
+        self.system_entries += entries.system_entries;
+        self.announced.append(entries.announced);
+        self.authors.append(entries.authors)
     }
 
     pub(crate) fn erasures(&self) -> Arc<Erasures> {
@@ -203,66 +213,62 @@ impl Ledger {
     pub(crate) fn take(
         &mut self,
         job: &Job,
-        facts: crate::observers::audit::directory::segment::Facts,
+        facts: Facts,
         shared: &Shared<'_>,
     ) -> Result<(), AuditError> {
-        let tree = shared.tree;
+        let (tree, rules) = (shared.tree, facts.rules);
         let (name, sealed) = (job.name.as_str(), &job.sealed);
         let (start_size, start_root) = (self.builder.size(), self.builder.root());
-        let first = facts.entries.first_timestamp_ms;
+        let first = rules.entries.first_timestamp_ms;
         if first.is_some_and(|first| first < self.last_timestamp_ms) {
             let reason = "its first timestamp is before the last one of the segment before";
             return Err(Finding::new(name, reason).entry(start_size.get()).into());
         }
-        // Level 0 is `facts.hashes` itself.
+        // Level 0 is `rules.hashes` itself.
         let mut above: Vec<Vec<Hash>> = vec![Vec::new(); usize::from(LEVEL_MAX)];
-        self.append(&facts.hashes, name, |level, hash| {
+        self.append(&rules.hashes, name, |level, hash| {
             if let Some(level) = usize::from(level).checked_sub(1) {
                 above[level].push(hash);
             }
         })?;
-        let levels = std::iter::once(&facts.hashes).chain(&above);
+        let levels = std::iter::once(&rules.hashes).chain(&above);
         for (level, hashes) in (0..).zip(levels) {
             tree.compare(level, level_length(level, start_size), hashes)?;
         }
-        self.check_heads(&facts.heads, tree, name)?;
+        self.check_heads(&rules.heads, tree, name)?;
 
         if first.is_some() {
-            self.last_timestamp_ms = facts.entries.last_timestamp_ms;
+            self.last_timestamp_ms = rules.entries.last_timestamp_ms;
         }
-        if let Some(membership) = facts.membership {
+        if let Some(membership) = rules.membership {
             self.membership = membership;
         }
-        self.level = self.level.max(facts.level);
-        if let Some(archive) = facts.archive {
+        self.level = self.level.max(rules.level);
+        if let Some(archive) = rules.archive {
             self.archive = archive;
         }
         if self.level < scribe_store::internal::SWEEPS.level {
             self.before_sweeps = self.builder.size();
         }
-        self.note_cleared(name, start_size, facts.cleared, facts.entries.has_restore);
-        self.values += facts.entries.values;
-        self.missing += facts.entries.missing;
+        self.note_cleared(name, start_size, rules.cleared, rules.entries.has_restore);
         if let (None, Some(offset)) = (&self.stray, facts.stray) {
             let reason = "a later erasure is reported done, but this frame without leaves still has a value or a fingerprint";
             let hint = "let the node run until it has rewritten its files";
             self.stray = Some((start_size, Finding::new(name, reason).at(offset).hint(hint)));
         }
-        self.system_entries += facts.entries.system_entries;
-        self.announced.append(facts.entries.announced);
-        let followed = self.authors.append(facts.entries.authors);
-        followed.map_err(|reason| Finding::new(name, reason).entry(start_size.get()))?;
-        self.index_sum = self.index_sum.wrapping_add(facts.sum);
-        self.index_versions += facts.versions;
-        self.previous = facts.last;
+        self.count(rules.entries)
+            .map_err(|reason| Finding::new(name, reason).entry(start_size.get()))?;
+        self.index_sum = self.index_sum.wrapping_add(rules.sum);
+        self.index_versions += rules.versions;
+        self.previous = rules.last;
 
-        let Some((last_log_id, last_chain)) = facts.last else {
+        let Some((last_log_id, last_chain)) = rules.last else {
             return Err(Finding::new(name, "a sealed segment without a frame").into());
         };
         let derived = SealedSegment {
             last_log_id,
             last_chain,
-            frame_count: facts.frames,
+            frame_count: rules.frames,
             // The footer keeps the hash of the bytes that were sealed. All else was checked by its content.
             body_sha256: if facts.is_filtered { sealed.body_sha256 } else { facts.body_sha256 },
             footer: FooterState {
@@ -288,12 +294,12 @@ impl Ledger {
                 .at(sealed.body_length + good.count() as u64)
                 .into());
         }
-        if !derived.is_same(sealed) || facts.end_size != sealed.footer.end_size {
+        if !derived.is_same(sealed) || rules.tree_size != sealed.footer.end_size {
             let reason = format!("its record of segment {} does not match the file", sealed.number);
             return Err(Finding::new("MANIFEST", reason).into());
         }
-        self.follow(&facts.gathered, start_size, name)?;
-        shared.give_back(facts.hashes, facts.gathered);
+        self.follow(&rules.gathered, start_size, name)?;
+        shared.give_back(rules.hashes, rules.gathered);
         Ok(())
     }
 }

@@ -24,8 +24,8 @@ use scribe_proof::TreeSize;
 use self::derived::{IndexCopy, TreeReader};
 use self::files::Inventory;
 use self::ledger::Ledger;
-use self::segment::{Job, Shared};
-use self::tail::{OpenFacts, OpenJob};
+use self::segment::{FrameRules, Job, Shared};
+use self::tail::OpenJob;
 use super::checkpoint::{self, expect_kept};
 use super::lineage::Lineage;
 use super::parallel::in_order;
@@ -206,11 +206,11 @@ fn expect_heads(
 
 enum Facts {
     Sealed(Box<segment::Facts>),
-    Open(Box<OpenFacts>),
+    Open(Box<FrameRules>),
 }
 
 /// Number and sum of the versions in the index, and the facts of the first open segment.
-type IndexAndOpen = ((u64, u64), Option<OpenFacts>);
+type IndexAndOpen = ((u64, u64), Option<FrameRules>);
 
 /// Checks all sealed segments and the first open one on all processors, and takes their facts in order.
 fn sealed_segments(

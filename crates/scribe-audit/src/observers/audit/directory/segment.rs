@@ -46,8 +46,8 @@ pub(crate) struct Head {
 }
 
 /// Checks frames one after the other, in sealed segments and after them.
-pub(crate) struct FrameRules<'a> {
-    pub(crate) name: &'a str,
+pub(crate) struct FrameRules {
+    name: String,
     /// What the next frame must match.
     pub(crate) expected: reader::Expected,
     /// Log id and chain CRC of the last frame; `None` before the first.
@@ -64,11 +64,12 @@ pub(crate) struct FrameRules<'a> {
     pub(crate) archive: Option<Option<ArchiveFacts>>,
     pub(crate) frames: u32,
     /// In a sealed segment: its number, and the hasher for [`record_fingerprint`].
-    pub(crate) in_index: Option<(u32, &'a RandomState)>,
+    in_index: Option<(u32, RandomState)>,
+    /// Sum of the records that the index must have for this segment.
     pub(crate) sum: u64,
     /// Number of versions in that sum.
     pub(crate) versions: u64,
-    pub(crate) index_key: Vec<u8>,
+    index_key: Vec<u8>,
     pub(crate) gathered: Gathered,
     pub(crate) cleared: Cleared,
 }
@@ -86,7 +87,36 @@ fn stream_of(batch: &Batch, mut slots: Range<usize>) -> Option<&[u8]> {
     slots.all(|slot| key_of(slot) == Some(key)).then_some(key)
 }
 
-impl<'a> FrameRules<'a> {
+impl FrameRules {
+    /// The rules for the first frame of a segment with this header. The other arguments describe the log before it.
+    pub(crate) fn new(
+        name: &str,
+        header: &SegmentHeader,
+        previous: Option<(LogId, u32)>,
+        tree_size: TreeSize,
+        last_timestamp_ms: u64,
+    ) -> FrameRules {
+        FrameRules {
+            name: name.to_owned(),
+            expected: reader::Expected::first(header, previous),
+            last: None,
+            tree_size,
+            entries: EntryRules::after(last_timestamp_ms),
+            hashes: Vec::new(),
+            heads: Vec::new(),
+            membership: None,
+            level: FormatLevel::BASE,
+            archive: None,
+            frames: 0,
+            in_index: None,
+            sum: 0,
+            versions: 0,
+            index_key: Vec::new(),
+            gathered: Gathered::default(),
+            cleared: Cleared::new(),
+        }
+    }
+
     /// Checks a frame and everything in it. Returns its entries; `None` if it has none or takes no leaves.
     pub(crate) fn frame(
         &mut self,
@@ -96,7 +126,7 @@ impl<'a> FrameRules<'a> {
     ) -> Result<Option<Batch>, Finding> {
         let frame = &parsed.frame;
         let first = self.tree_size;
-        let wrong = |reason: String| Finding::new(self.name, reason).at(offset).entry(first.get());
+        let wrong = |reason: String| Finding::new(&self.name, reason).at(offset).entry(first.get());
         self.expected.check(parsed).map_err(wrong)?;
         self.expected = reader::Expected::after(frame.log_id, parsed.chain);
         self.last = Some((frame.log_id, parsed.chain));
@@ -167,12 +197,12 @@ impl<'a> FrameRules<'a> {
                     marked.push(slot);
                 }
                 self.gathered.push(LeafIndex::new(index), &leaf, at, is_missing);
-                if let (Some((segment, hasher)), Some(key)) = (self.in_index, indexed_key(&leaf)) {
+                if let (Some((segment, hasher)), Some(key)) = (&self.in_index, indexed_key(&leaf)) {
                     let version = Version {
                         index: LeafIndex::new(index),
                         kind: leaf.kind,
                         position: FramePosition {
-                            segment,
+                            segment: *segment,
                             offset: offset as u32,
                             length: raw.len() as u32,
                         },
@@ -187,7 +217,7 @@ impl<'a> FrameRules<'a> {
                 Ok(scribe_proof::leaf_hash(bytes))
             });
             let hash = checked.map_err(|broken| {
-                Finding::new(self.name, broken.reason)
+                Finding::new(&self.name, broken.reason)
                     .at(offset + within as u64)
                     .entry(index)
                     .key(&broken.key)
@@ -212,11 +242,11 @@ impl<'a> FrameRules<'a> {
                 },
                 _ => continue,
             };
-            return Err(Finding::new(self.name, reason).at(offset).entry(first + start as u64));
+            return Err(Finding::new(&self.name, reason).at(offset).entry(first + start as u64));
         }
         match self.entries.open_transaction() {
             Some(reason) => {
-                Err(Finding::new(self.name, reason).at(offset).entry(self.tree_size.get()))
+                Err(Finding::new(&self.name, reason).at(offset).entry(self.tree_size.get()))
             }
             None => Ok(()),
         }
@@ -293,29 +323,16 @@ pub(crate) struct Job {
 }
 
 pub(crate) struct Facts {
-    pub(crate) hashes: Vec<Hash>,
-    pub(crate) heads: Vec<Head>,
-    pub(crate) membership: Option<Bytes>,
-    pub(crate) level: FormatLevel,
-    pub(crate) archive: Option<Option<ArchiveFacts>>,
-    pub(crate) entries: EntryRules,
-    pub(crate) last: Option<(LogId, u32)>,
-    pub(crate) frames: u32,
-    pub(crate) end_size: TreeSize,
+    /// The rules after the last frame, with all that they have gathered.
+    pub(crate) rules: FrameRules,
     pub(crate) body_sha256: Hash,
     /// Whether an erasure has rewritten a frame.
     pub(crate) is_filtered: bool,
     /// Where the first frame with [`has_stray_bytes`] is.
     pub(crate) stray: Option<u64>,
-    pub(crate) cleared: Cleared,
     pub(crate) sparse: Arc<[SparseEntry]>,
     /// The bytes after the body.
     pub(crate) footer: Vec<u8>,
-    /// Sum of the records that the index must have for this segment.
-    pub(crate) sum: u64,
-    /// Number of versions in that sum.
-    pub(crate) versions: u64,
-    pub(crate) gathered: Gathered,
 }
 
 pub(crate) struct Shared<'a> {
@@ -365,26 +382,9 @@ impl Job {
 
         let mut sha256 = Sha256::new();
         sha256.update(&header);
-        let (hashes, gathered) = shared.room();
-        let mut rules = FrameRules {
-            name,
-            expected: reader::Expected::first(&wanted, self.previous),
-            last: None,
-            tree_size: sealed.footer.start_size,
-            entries: EntryRules::after(0),
-            hashes,
-            heads: Vec::new(),
-            membership: None,
-            level: FormatLevel::BASE,
-            archive: None,
-            frames: 0,
-            in_index: shared.index.map(|_| (sealed.number, shared.hasher)),
-            sum: 0,
-            versions: 0,
-            index_key: Vec::new(),
-            gathered,
-            cleared: Cleared::new(),
-        };
+        let mut rules = FrameRules::new(name, &wanted, self.previous, sealed.footer.start_size, 0);
+        (rules.hashes, rules.gathered) = shared.room();
+        rules.in_index = shared.index.map(|_| (sealed.number, shared.hasher.clone()));
         let mut sparse = SparseBuilder::new(sealed.footer.start_size);
         let start = SEGMENT_HEADER_LENGTH as u64;
         let mut scanner = Scanner::new(&file, sealed.body_length);
@@ -414,24 +414,12 @@ impl Job {
         let footer = read_exactly(&*file, name, sealed.body_length..length)?;
         (shared.read)(footer.len() as u64);
         Ok(Facts {
-            hashes: rules.hashes,
-            heads: rules.heads,
-            membership: rules.membership,
-            level: rules.level,
-            archive: rules.archive,
-            entries: rules.entries,
-            last: rules.last,
-            frames: rules.frames,
-            end_size: rules.tree_size,
+            rules,
             body_sha256: Hash(sha256.finalize().into()),
             is_filtered: filtered,
             stray,
-            cleared: rules.cleared,
             sparse: sparse.finish().1,
             footer,
-            sum: rules.sum,
-            versions: rules.versions,
-            gathered: rules.gathered,
         })
     }
 }

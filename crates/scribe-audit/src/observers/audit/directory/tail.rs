@@ -3,21 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use scribe_proof::TreeSize;
-use scribe_proof::hash::Hash;
 
 use super::derived::TreeReader;
 use super::files::{Inventory, blank};
 use super::frames::{Found, locate};
 use super::ledger::Ledger;
-use super::segment::{Cleared, FrameRules, Head, expect_header, open_file, read_header};
-use crate::ledger::level::FormatLevel;
-use crate::observers::audit::entries::EntryRules;
-use crate::observers::audit::lineage::Gathered;
+use super::segment::{FrameRules, expect_header, open_file, read_header};
 use crate::observers::audit::{AuditError, Finding};
 use crate::store::paths::file_name;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SegmentHeader};
 use crate::store::segment::frame::{FrameError, LogId, LogIndex};
-use crate::store::segment::reader::{self, Scanner};
+use crate::store::segment::reader::Scanner;
 
 pub(crate) struct OpenJob {
     path: PathBuf,
@@ -28,15 +24,6 @@ pub(crate) struct OpenJob {
     previous: Option<(LogId, u32)>,
     tree_size: TreeSize,
     last_timestamp_ms: u64,
-}
-
-pub(crate) struct OpenFacts {
-    cleared: Cleared,
-    hashes: Vec<Hash>,
-    heads: Vec<Head>,
-    entries: EntryRules,
-    last: Option<(LogId, u32)>,
-    gathered: Gathered,
 }
 
 impl OpenJob {
@@ -87,43 +74,25 @@ impl OpenJob {
         &self,
         tree: &TreeReader,
         read: &(dyn Fn(u64) + Sync),
-    ) -> Result<OpenFacts, AuditError> {
+    ) -> Result<FrameRules, AuditError> {
         let name = self.name.as_str();
-        let mut rules = FrameRules {
+        let mut rules = FrameRules::new(
             name,
-            expected: reader::Expected::first(&self.wanted, self.previous),
-            last: None,
-            tree_size: self.tree_size,
-            entries: EntryRules::after(self.last_timestamp_ms),
-            hashes: Vec::new(),
-            heads: Vec::new(),
-            membership: None,
-            level: FormatLevel::BASE,
-            archive: None,
-            frames: 0,
-            in_index: None,
-            sum: 0,
-            versions: 0,
-            index_key: Vec::new(),
-            gathered: Gathered::default(),
-            cleared: Cleared::new(),
-        };
+            &self.wanted,
+            self.previous,
+            self.tree_size,
+            self.last_timestamp_ms,
+        );
         let end = self.frames(&mut rules, tree, read)?;
         read(blank(&self.path, name, end)?);
-        Ok(OpenFacts {
-            hashes: rules.hashes,
-            heads: rules.heads,
-            entries: rules.entries,
-            last: rules.last.or(self.previous),
-            gathered: rules.gathered,
-            cleared: rules.cleared,
-        })
+        rules.last = rules.last.or(self.previous);
+        Ok(rules)
     }
 
     /// Checks every frame. Returns where the last one ends.
     fn frames(
         &self,
-        rules: &mut FrameRules<'_>,
+        rules: &mut FrameRules,
         tree: &TreeReader,
         read: &(dyn Fn(u64) + Sync),
     ) -> Result<u64, AuditError> {
@@ -175,7 +144,7 @@ impl OpenJob {
 pub(crate) fn audit(
     directory: &Path,
     inventory: &Inventory,
-    mut first: Option<OpenFacts>,
+    mut first: Option<FrameRules>,
     tree: &mut TreeReader,
     ledger: &mut Ledger,
     read: &(dyn Fn(u64) + Sync),
@@ -203,12 +172,7 @@ pub(crate) fn audit(
         ledger.note_cleared(&name, start, facts.cleared, facts.entries.has_restore);
         ledger.previous = facts.last;
         ledger.last_timestamp_ms = facts.entries.last_timestamp_ms;
-        ledger.values += facts.entries.values;
-        ledger.missing += facts.entries.missing;
-        ledger.system_entries += facts.entries.system_entries;
-        ledger.announced.append(facts.entries.announced);
-        let followed = ledger.authors.append(facts.entries.authors);
-        followed.map_err(|reason| Finding::new(&name, reason))?;
+        ledger.count(facts.entries).map_err(|reason| Finding::new(&name, reason))?;
         if let Some((last, _)) = ledger.previous {
             next = last.index.next();
         }
