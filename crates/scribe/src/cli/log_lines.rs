@@ -115,22 +115,10 @@ fn write_all(lines: &Receiver<Item>, mut out: impl Write) {
     }
 }
 
-/// Takes each log event as one line. Never fails.
-pub(super) struct LogLines {
-    /// Whether [`tail`] has the line, too.
-    pub(super) kept: bool,
-}
-
-impl Write for LogLines {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if self.kept {
-            keep(&mut TAIL.lock(), line);
-        }
-        write(line.to_vec());
-        Ok(line.len())
+/// Takes a log event as one line. Never fails. With `kept`, [`tail`] has the line, too.
+pub(super) fn write_event(line: Vec<u8>, kept: bool) {
+    if kept {
+        keep(&mut TAIL.lock(), &line);
     }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    write(line);
 }

@@ -7,7 +7,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
 
-use super::log_lines::{self, LogLines};
+use super::log_lines;
 use super::output::Failure;
 use super::settings::Config;
 use crate::consensus::LOG_TARGET;
@@ -61,28 +61,29 @@ impl MakeWriter<'_> for Stderr {
     type Writer = Event;
 
     fn make_writer(&self) -> Event {
-        Event { lines: LogLines { kept: false }, inner_crate: None }
+        Event { kept: false, inner_crate: None }
     }
 
     /// Debug events of libraries may show entries, so `scribe diagnose` does not get them.
     fn make_writer_for(&self, event: &Metadata<'_>) -> Event {
         let inner_crate = INNER_CRATES.into_iter().find(|name| event.target().starts_with(name));
-        Event { lines: LogLines { kept: *event.level() <= Level::INFO }, inner_crate }
+        Event { kept: *event.level() <= Level::INFO, inner_crate }
     }
 }
 
 /// Takes the line of one event.
 struct Event {
-    lines: LogLines,
+    kept: bool,
     inner_crate: Option<&'static str>,
 }
 
 impl Write for Event {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let Some(name) = self.inner_crate else {
-            return self.lines.write(line);
+        let shown = match self.inner_crate {
+            Some(name) => renamed(&String::from_utf8_lossy(line), name).into_bytes(),
+            None => line.to_vec(),
         };
-        self.lines.write_all(renamed(&String::from_utf8_lossy(line), name).as_bytes())?;
+        log_lines::write_event(shown, self.kept);
         Ok(line.len())
     }
 
