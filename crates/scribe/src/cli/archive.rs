@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
 use super::common::files::read_checkpoint;
 use super::common::serving::archive::{open_existing, warn_if_moved};
-use super::output::{Failure, Output, ProgressUnit, long_progress, say};
+use super::output::{Failure, Output, ProgressUnit, long_progress, say, show_in};
 use crate::archive::Bucket;
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
 use crate::archive::check::{ErasedValues, check_with_erasures};
@@ -311,12 +311,7 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
         return output.print(text, &Checked { url, ..Checked::default() });
     };
     let bar = long_progress(0, ProgressUnit::Bytes);
-    let shown = bar.clone();
-    let checked = check_with_erasures(bucket, &owner, demands.checkpoints, move |done, total| {
-        shown.set_length(total);
-        shown.set_position(done);
-    });
-    let checked = checked.await;
+    let checked = check_with_erasures(bucket, &owner, demands.checkpoints, show_in(&bar)).await;
     bar.finish_and_clear();
     let (checked, values) = match checked {
         Ok(checked) => checked,
@@ -374,8 +369,7 @@ async fn first_unlocked(bucket: &Bucket) -> Result<String, Failure> {
     let pieces = Pieces::list(bucket).await?;
     let mut first = (i64::MAX, String::new());
     let places = scribe_store::internal::object_places(&pieces);
-    let bar = long_progress(places.len() as u64 + 1, ProgressUnit::Objects)
-        .with_finish(indicatif::ProgressFinish::AndClear);
+    let bar = long_progress(places.len() as u64 + 1, ProgressUnit::Objects);
     let names = places.into_iter().map(|place| place.name()).chain([OWNER_NAME.to_owned()]);
     let bucket = bucket.clone();
     let requests = names.map(move |name| {

@@ -219,15 +219,7 @@ impl TrustArgs {
 
     /// A client of the node at `url`. Sends nothing yet.
     pub(crate) fn client(&self, url: &str) -> Result<scribe_client::Client, Failure> {
-        self.client_with(url, None)
-    }
-
-    pub(crate) fn client_with(
-        &self,
-        url: &str,
-        retry: Option<scribe_client::RetryPolicy>,
-    ) -> Result<scribe_client::Client, Failure> {
-        self.client_of_several(url, &[], retry)
+        self.client_of_several(url, &[], None)
     }
 
     /// A client that asks the nodes at `others` while the one at `url` is away.
@@ -348,6 +340,24 @@ impl ClientArgs {
     }
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct OperatorArgs {
+    /// Connect as the operator to the local node that uses this key directory, instead of --server
+    #[arg(long, value_name = "DIR")]
+    key_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) client: ClientArgs,
+}
+
+impl OperatorArgs {
+    pub(crate) fn connect(&self) -> Result<scribe_client::Client, Failure> {
+        match &self.key_dir {
+            Some(directory) => socket_client(&directory.join(SOCKET_FILE)),
+            None => self.client.connect(),
+        }
+    }
+}
+
 /// Fails at once if no process listens at a local URL. The client would retry for 10 s: right for a remote node that
 /// restarts, wrong for a local node that was never started.
 pub(crate) fn expect_listener(url: &str) -> Result<(), Failure> {
@@ -392,8 +402,7 @@ pub(crate) fn read_key(key: &OsStr) -> Result<Vec<u8>, Failure> {
 pub(crate) fn key_bytes(key: &OsStr, base64: bool) -> Result<Vec<u8>, Failure> {
     let bytes = if base64 {
         let text = key.to_str().unwrap_or_default();
-        scribe_client::wire::bytes::from_base64("key", text)
-            .map_err(|error| Failure::user(error.to_string()))?
+        scribe_client::wire::bytes::from_base64("key", text).map_err(Failure::user)?
     } else {
         read_key(key)?
     };

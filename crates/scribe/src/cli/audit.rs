@@ -13,7 +13,7 @@ use super::args::{OutputArgs, SOCKET_SCHEME, TrustArgs, expect_listener};
 use super::common::files::read_signed;
 use super::common::searching::search::counted;
 use super::common::verifying::trust::{nothing_trusted, or_variables, trusted_policy};
-use super::output::{Exit, Failure, Output, ProgressUnit, long_progress, say};
+use super::output::{Exit, Failure, Output, ProgressUnit, long_progress, no_json, say};
 use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Finding};
 use crate::world::blocking;
 
@@ -125,7 +125,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
             let hint = "if the ledger has had new keys or nodes since the file was made, pass today's policy as --policy, \
                         and the file's as --evidence-policy";
             let applies = has_one_policy && failure.exit == Exit::Verification;
-            failure.maybe_hint(applies.then(|| hint.to_owned()))
+            failure.maybe_hint(applies.then_some(hint))
         };
         let claim =
             evidence::read(path, of_file.as_ref().or(options.policy.as_ref())).map_err(hinted)?;
@@ -268,11 +268,7 @@ async fn blocking<T: Send + 'static>(
 fn failure(error: AuditError) -> Failure {
     match error {
         AuditError::Finding(finding) => {
-            let failure = Failure::verification(format!("does not hold: {finding}"));
-            match finding.hint {
-                Some(hint) => failure.hint(hint),
-                None => failure,
-            }
+            Failure::verification(format!("does not hold: {finding}")).maybe_hint(finding.hint)
         }
         AuditError::Newer(error) => Failure::needs_newer(error),
         AuditError::User { message, hint } => Failure::user(message).hint(hint),
@@ -285,8 +281,7 @@ fn failure(error: AuditError) -> Failure {
 }
 
 fn write_report(path: &Path, shown: &impl Serialize) -> Result<(), Failure> {
-    let mut json = serde_json::to_string_pretty(shown)
-        .map_err(|error| Failure::unexpected(format!("cannot write JSON: {error}")))?;
+    let mut json = serde_json::to_string_pretty(shown).map_err(no_json)?;
     json.push('\n');
     std::fs::write(path, json).map_err(|error| Failure::file("write the report", path, &error))
 }

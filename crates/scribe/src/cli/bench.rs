@@ -132,9 +132,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         let measured =
             blocking::run(move || disk::measure(&dir, value_bytes, Duration::from_secs(seconds)))
                 .await
-                .map_err(|error| {
-                    Failure::unexpected(format!("the measurement stopped: {error}"))
-                })??;
+                .map_err(Failure::caused("the measurement stopped"))??;
         let target = arguments.data_dir.display().to_string();
         return print(output, target, arguments.operation, 1, value_bytes, measured, None);
     }
@@ -192,10 +190,7 @@ fn load(arguments: &Arguments, server: &str, value_bytes: usize) -> Result<Load,
         value: load::random_text(value_bytes),
         keys: in_range("--keys", arguments.keys, 1, 1 << 32)?,
         fill: !arguments.no_fill,
-        rate: match arguments.rate {
-            Some(rate) => Some(in_range("--rate", rate, 1, 10_000_000)?),
-            None => None,
-        },
+        rate: arguments.rate.map(|rate| in_range("--rate", rate, 1, 10_000_000)).transpose()?,
         bulk_lines: in_range("--bulk-lines", arguments.bulk_lines as u64, 1, 1_000_000)? as usize,
         path: arguments.path.clone(),
         read_suffix: "",

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::args::ClientArgs;
 use super::common::verifying::trust::{trust, with_all_voters};
-use super::output::{Failure, print_document, say};
+use super::output::{Failure, print_raw, say};
 
 /// How long the command waits for a checkpoint of all entries. By default, a node signs each second.
 const SIGNING_WAIT: Duration = Duration::from_secs(3);
@@ -106,7 +106,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     match output.is_json() {
         true => output.print("", &shown),
-        false => print_document(&shown.note),
+        false => print_raw(&shown.note),
     }
 }
 

@@ -87,9 +87,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     let (served, shown) = tokio::join!(serving, showing);
     node.shutdown().await;
-    served
-        .map_err(|error| Failure::unexpected(format!("the HTTP server failed: {error}")))
-        .and(shown)
+    served.map_err(Failure::caused("the HTTP server failed")).and(shown)
 }
 
 async fn listen(wanted: Option<SocketAddr>) -> Result<Listener, Failure> {

@@ -13,7 +13,7 @@ use scribe_client::token::TOKEN_LENGTH;
 use super::args::{key_dir_of_server, socket_client};
 use super::common::members;
 use super::log_lines;
-use super::output::{Failure, print_document, say};
+use super::output::{Failure, print_raw, say};
 use super::settings::{self, Flags};
 use crate::cluster::peer::JoinToken;
 use crate::http::server::operators::SOCKET_FILE;
@@ -85,7 +85,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let default = format!("scribe-diagnosis-{}.txt", now.strftime("%Y%m%d-%H%M%S"));
     let path = arguments.out.unwrap_or_else(|| default.into());
     if path == Path::new("-") {
-        return print_document(&text);
+        return print_raw(&text);
     }
     let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
     let written = file.and_then(|mut file| file.write_all(text.as_bytes()));

@@ -8,7 +8,7 @@ mod found;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys};
 use scribe_node::internal::forget::names_order;
 
@@ -17,7 +17,7 @@ use super::common::erasure::covers::{
 };
 use super::common::erasure::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasure::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, entries, erases, expect_start, send, show_counts,
+    NodeArgs, RangeArgs, ReferenceArgs, entries, erases, expect_start, overlaps, send, show_counts,
 };
 use super::common::searching::filter::ScopeArgs;
 use super::common::searching::search::{Condition, counted, parse_condition};
@@ -217,9 +217,7 @@ async fn erase(
     }
     if done.entries.is_empty() {
         let keys = keys.unwrap_or_default();
-        let overlaps =
-            |view: &ErasureView| view.keys().ok().flatten().is_some_and(|its| its.overlaps(&keys));
-        arguments.follow.follow_earlier(&client, overlaps).await?;
+        arguments.follow.follow_earlier(&client, |view| overlaps(view, &keys)).await?;
     }
     if let Some(name) = arguments.reference.reference.as_deref().filter(|name| names_order(name))
         && done.requested

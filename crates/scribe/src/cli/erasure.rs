@@ -13,11 +13,11 @@ use super::common::erasure::ages::{parse_age, show_age, warn_of_short_age};
 use super::common::erasure::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
 use super::common::erasure::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasure::erasures::{
-    NodeArgs, ReferenceArgs, author, erases, expect_in_force, in_words, print, send, show_state,
-    transaction_of, whole_list,
+    NodeArgs, author, erases, expect_in_force, in_words, list_from, print, send, show_state,
+    transaction_of,
 };
 use super::common::erasure::orders::{is_confirmed, show_waiting};
-use super::common::erasure::rules::{DryRunArgs, dry_run, end_rule, write_rule};
+use super::common::erasure::rules::{DryRunArgs, RuleArgs, dry_run, end_rule, write_rule};
 use super::common::searching::search::counted;
 use super::output::{Failure, say, show_time};
 
@@ -92,11 +92,7 @@ enum Verb {
         #[arg(long)]
         second_author: bool,
         #[command(flatten)]
-        reference: ReferenceArgs,
-        #[command(flatten)]
-        dry: DryRunArgs,
-        #[command(flatten)]
-        node: NodeArgs,
+        rule: RuleArgs,
     },
     /// Execute an order or a request whose delay has passed
     #[command(after_help = "Example: read the request, then confirm it
@@ -127,11 +123,7 @@ enum Verb {
         #[arg(value_name = "REFERENCE|INDEX", value_parser = parse_target)]
         index: Target,
         #[command(flatten)]
-        reference: ReferenceArgs,
-        #[command(flatten)]
-        dry: DryRunArgs,
-        #[command(flatten)]
-        node: NodeArgs,
+        rule: RuleArgs,
     },
 }
 
@@ -141,7 +133,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::List { out, node } => {
             let client = node.connect()?;
-            let ErasureList { erasures: all, partial, .. } = whole_list(&client, None).await?;
+            let ErasureList { erasures: all, partial, .. } = list_from(&client, None, 0).await?;
             if partial {
                 say(
                     "warning: this list is incomplete: it omits erasures and rules for keys outside your permissions. Do not \
@@ -165,15 +157,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             Some(Target::Entry(index)) => status(index, &follow, &node).await,
             None => overview(&follow, &node).await,
         },
-        Verb::Guard { delay, second_author, reference, dry, node } => {
+        Verb::Guard { delay, second_author, rule: RuleArgs { reference, dry, node } } => {
             let (client, request) =
                 (node.connect()?, reference.add_to(ErasureRequest::guard(delay, second_author)));
             check_guard(&client, delay, second_author, dry.dry_run).await?;
-            let outcome = match dry.dry_run {
-                true => dry_run(&client, &node, &request, "").await.map(|_| None)?,
-                false => Some(write_rule(&client, &node, &request).await?),
-            };
-            outcome.map_or(Ok(()), |outcome| expect_in_force(&outcome, ""))
+            match dry.dry_run {
+                true => dry_run(&client, &node, &request, "").await.map(drop),
+                false => expect_in_force(&write_rule(&client, &node, &request).await?, ""),
+            }
         }
         Verb::Confirm { index: Target::Order(_), no_delete: true, .. }
         | Verb::Confirm { index: Target::Entry(_), below: Some(_), .. } => {
@@ -214,22 +205,17 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             warn_of_other_requests(&client, index).await;
             reported
         }
-        Verb::Cancel { index: Target::Order(_), reference, .. }
-            if reference.reference.is_some() =>
-        {
+        Verb::Cancel { index: Target::Order(_), rule } if rule.reference.reference.is_some() => {
             Err(Failure::user(
                 "--reference goes with an index: an order is cancelled under its own reference",
             ))
         }
-        Verb::Cancel { index: Target::Order(reference), dry, node, .. } => {
-            order::cancel(&reference, &dry, &node).await
+        Verb::Cancel { index: Target::Order(reference), rule } => {
+            order::cancel(&reference, &rule.dry, &rule.node).await
         }
-        Verb::Cancel { index: Target::Entry(index), reference, dry, node } => {
-            end_rule(&node, (&reference, &dry), index, "request that waits", |view| {
-                view.state == "requested"
-            })
-            .await?;
-            warn_of_other_requests(&node.connect()?, index).await;
+        Verb::Cancel { index: Target::Entry(index), rule } => {
+            end_rule(&rule, index, "request that waits", |view| view.state == "requested").await?;
+            warn_of_other_requests(&rule.node.connect()?, index).await;
             Ok(())
         }
     }
@@ -241,7 +227,7 @@ async fn warn_of_other_requests(client: &Client, index: u64) {
     let Some(own) = client.erasure(index).await.ok().filter(|own| own.action == "erase") else {
         return;
     };
-    let mut others = whole_list(client, Some("erase")).await.unwrap_or_default().erasures;
+    let mut others = list_from(client, Some("erase"), 0).await.unwrap_or_default().erasures;
     let together = transaction_of(client, &own).await.unwrap_or_default();
     others.retain(|it| {
         it.reference == own.reference
@@ -283,7 +269,7 @@ async fn check_guard(
 
 /// Lists what waits, and says how far the newest erasure is.
 async fn overview(follow: &FollowArgs, node: &NodeArgs) -> Result<(), Failure> {
-    let all = whole_list(&node.connect()?, None).await?.erasures;
+    let all = list_from(&node.connect()?, None, 0).await?.erasures;
     let waiting = show_waiting(&all);
     // On stderr: scripts read the newest erasure from stdout.
     waiting.iter().for_each(|line| say(format_args!("waiting: {line}")));

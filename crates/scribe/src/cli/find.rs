@@ -18,7 +18,7 @@ use super::common::searching::search::{
 };
 use super::common::searching::summary::{details, open_period, statement};
 use super::common::verifying::proved::{ProofArgs, ProvedEntry};
-use super::output::{Failure, Output, say, show_key, show_time};
+use super::output::{Failure, Output, no_json, say, show_key, show_time};
 use crate::limits::PAGE_LIMIT_MAX;
 
 /// Look up an exact field value in a field index (`query` needs no index)
@@ -174,10 +174,6 @@ impl Printer {
         };
         counted(self.printed, noun) + more
     }
-}
-
-fn no_json(error: serde_json::Error) -> Failure {
-    Failure::unexpected(format!("cannot write JSON: {error}"))
 }
 
 /// Prints the results, or the versions that were not searched for one reason.

@@ -21,7 +21,7 @@ use super::common::erasure::covers::show_keys;
 use super::common::erasure::erasing::wait;
 use super::common::erasure::erasures::NodeArgs;
 use super::common::erasure::orders::{call_failed, is_confirmed, progress_bar, show_order};
-use super::common::searching::filter::{Moment, parse_field, parse_filter};
+use super::common::searching::filter::{Moment, parse_filter};
 use super::common::searching::search::counted;
 use super::common::verifying::signers::Signers;
 use super::output::{Failure, ProgressUnit, progress, say, show_time};
@@ -67,7 +67,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
     filter: Vec<String>,
     /// Field that holds the event's timestamp, such as @timestamp [default: the time the event was appended]
-    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     time: Option<Field>,
     /// Only events at or after this date, time or age. A time range can be used only with --in
     #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
@@ -76,7 +76,7 @@ pub struct Arguments {
     #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
     until: Option<Moment>,
     /// Accept this field in a filter even if it occurs in no event; can be repeated
-    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     may_lack: Vec<Field>,
     /// Exit with code 0 even if unreadable versions remain. Review them first; the file still counts them
     #[arg(long)]
@@ -297,8 +297,7 @@ async fn write_file(
     let mut draft = Draft::create(&arguments.file_name(1))?;
     let mut verifier = OrderVerifier::default();
     let mut lines = 0;
-    let bar =
-        progress(None, ProgressUnit::Entries).with_finish(indicatif::ProgressFinish::AndClear);
+    let bar = progress(None, ProgressUnit::Entries);
     let remains = loop {
         let page = client.order_file(&asked, &|_| bar.tick()).await?;
         for line in page.text.lines() {

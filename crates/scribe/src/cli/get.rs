@@ -47,7 +47,7 @@ pub struct Arguments {
     client: ClientArgs,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Got {
     index: u64,
     timestamp_ms: u64,
@@ -68,8 +68,7 @@ struct Got {
 
 impl Got {
     fn proved(entry: &Included<Entry>, value: &[u8]) -> Result<Got, Failure> {
-        let metadata =
-            entry.check_value(value).map_err(|error| Failure::verification(error.to_string()))?;
+        let metadata = entry.check_value(value).map_err(Failure::verification)?;
         Ok(Got {
             index: entry.index().get(),
             timestamp_ms: entry.timestamp_ms,
@@ -132,9 +131,7 @@ async fn read(client: &Client, key: &[u8], arguments: &Arguments) -> Result<(Byt
         content_type: value.head.content_type,
         metadata: value.head.metadata,
         value_length: value.bytes.len(),
-        as_of: None,
-        author: None,
-        checkpoint_size: None,
+        ..Got::default()
     };
     Ok((value.bytes, got))
 }

@@ -111,9 +111,7 @@ impl Printer<'_> {
             return Ok(VersionContent { metadata: told.metadata, value });
         };
         let value = value.unwrap_or_default();
-        let metadata = entry
-            .check_value(&value)
-            .map_err(|error| Failure::verification(format!("verification failed: {error}")))?;
+        let metadata = entry.check_value(&value).map_err(Failure::invalid)?;
         Ok(VersionContent {
             metadata: metadata.pairs.iter().cloned().collect(),
             value: (entry.kind == LeafKind::Put).then_some(value),

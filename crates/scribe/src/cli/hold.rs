@@ -4,10 +4,8 @@ use scribe_client::wire::ErasureRequest;
 
 use super::common::erasure::ages::{parse_age, warn_of_short_age};
 use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell};
-use super::common::erasure::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, entries, is_open, print,
-};
-use super::common::erasure::rules::{DryRunArgs, dry_run, end_rule, write_rule};
+use super::common::erasure::erasures::{NodeArgs, RangeArgs, entries, is_open, print};
+use super::common::erasure::rules::{RuleArgs, dry_run, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Protect keys from erasure, for a legal hold or a mandatory retention period
@@ -39,11 +37,7 @@ enum Verb {
         #[arg(long, value_name = "DURATION", value_parser = parse_age)]
         younger_than: Option<u64>,
         #[command(flatten)]
-        reference: ReferenceArgs,
-        #[command(flatten)]
-        dry: DryRunArgs,
-        #[command(flatten)]
-        node: NodeArgs,
+        rule: RuleArgs,
     },
     /// End a hold; retention rules then erase any values that are due
     #[command(after_help = "Example:
@@ -53,11 +47,7 @@ enum Verb {
         #[arg(value_name = "INDEX")]
         index: u64,
         #[command(flatten)]
-        reference: ReferenceArgs,
-        #[command(flatten)]
-        dry: DryRunArgs,
-        #[command(flatten)]
-        node: NodeArgs,
+        rule: RuleArgs,
     },
     /// List the holds that are in force
     #[command(after_help = "Example:
@@ -75,7 +65,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Add { younger_than: Some(0), .. } => {
             Err(Failure::user("--younger-than must be above 0").hint("leave it out to hold all"))
         }
-        Verb::Add { range, younger_than, reference, dry, node } => {
+        Verb::Add { range, younger_than, rule: RuleArgs { reference, dry, node } } => {
             let (keys, client) = (range.keys()?, node.connect()?);
             let request = reference.add_to(ErasureRequest::hold(&keys, younger_than));
             let found = match dry.dry_run {
@@ -111,8 +101,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             check_name(&client, &keys, is_empty, probe).await;
             Ok(())
         }
-        Verb::End { index, reference, dry, node } => {
-            end_rule(&node, (&reference, &dry), index, "hold", |view| view.action == "hold").await
+        Verb::End { index, rule } => {
+            end_rule(&rule, index, "hold", |view| view.action == "hold").await
         }
         Verb::List { node } => {
             let (mut holds, _) = entries(&node.connect()?, Some("hold")).await?;

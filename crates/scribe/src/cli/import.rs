@@ -31,7 +31,7 @@ use scribe_convert::input::{Encoding, Text};
 use self::uploader::Uploader;
 use super::args::{ClientArgs, DirectoryArgs};
 use super::common::verifying::proved::ProofArgs;
-use super::output::{Failure, ProgressUnit, progress, say};
+use super::output::{Failure, ProgressUnit, is_accepted, progress, say};
 use crate::limits::IDEMPOTENCY_KEY_LENGTH_MAX;
 
 /// Refused lines that are reported one by one.
@@ -366,10 +366,9 @@ fn open_terminal(arguments: &Arguments) -> Option<File> {
 }
 
 fn confirm(terminal: File, entries: u64, server: &str) -> Result<(), Failure> {
-    eprint!("entries cannot be taken back; append {entries} to {}? [y/N] ", without_tokens(server));
-    let mut answer = String::new();
-    let read = BufReader::new(terminal).read_line(&mut answer);
-    match read.is_ok() && matches!(answer.trim(), "y" | "Y" | "yes") {
+    let server = without_tokens(server);
+    let question = format!("entries cannot be taken back; append {entries} to {server}?");
+    match is_accepted(question, BufReader::new(terminal)) {
         true => Ok(()),
         false => Err(Failure::user("nothing was written")),
     }

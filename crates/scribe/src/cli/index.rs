@@ -1,16 +1,13 @@
 //! `scribe index`: adds, lists and drops field indexes.
 
-use std::path::PathBuf;
-
 use scribe_client::Client;
 use scribe_client::wire::IndexView;
 use scribe_proof::field_index::Rule;
 
-use super::args::{ClientArgs, socket_client};
+use super::args::OperatorArgs;
 use super::common::searching::advice::warn_of_a_slash;
 use super::common::searching::search::{grouped, wait_for_build};
 use super::output::{Failure, say, shell_word, show_key};
-use crate::http::server::operators::SOCKET_FILE;
 
 /// Add, list or drop field indexes, which are used to search JSON values by field
 ///
@@ -46,14 +43,14 @@ enum Verb {
         #[arg(long)]
         no_wait: bool,
         #[command(flatten)]
-        node: NodeArgs,
+        node: OperatorArgs,
     },
     /// List the indexes with their prefix, field, time field and the number of entries processed
     #[command(after_help = "Example:
   $ scribe index list")]
     List {
         #[command(flatten)]
-        node: NodeArgs,
+        node: OperatorArgs,
     },
     /// Drop an index; no entries are lost, and evidence files remain valid
     #[command(after_help = "Example:
@@ -62,7 +59,7 @@ enum Verb {
         #[command(flatten)]
         name: Name,
         #[command(flatten)]
-        node: NodeArgs,
+        node: OperatorArgs,
     },
 }
 
@@ -76,40 +73,22 @@ struct Name {
     field: String,
 }
 
-#[derive(Debug, clap::Args)]
-struct NodeArgs {
-    /// Connect as the operator to the local node that uses this key directory, instead of --server
-    #[arg(long, value_name = "DIR")]
-    key_dir: Option<PathBuf>,
-    #[command(flatten)]
-    client: ClientArgs,
-}
-
-impl NodeArgs {
-    fn connect(&self) -> Result<Client, Failure> {
-        self.key_dir.as_ref().map_or_else(
-            || self.client.connect(),
-            |directory| socket_client(&directory.join(SOCKET_FILE)),
-        )
-    }
-
-    fn print(&self, index: &IndexView) -> Result<(), Failure> {
-        let [prefix, field, time] =
-            [&index.prefix, &index.field, index.time_field.as_deref().unwrap_or("-")]
-                .map(|text| show_key(text.as_bytes()));
-        let state = match (&index.problem, index.building) {
-            (Some(problem), _) => format!("; {problem}"),
-            (None, true) => "; being built".to_owned(),
-            (None, false) => String::new(),
-        };
-        self.client.output().print(
-            format_args!(
-                "{prefix}\t{field}\t{time}\t{} entries read{state}",
-                grouped(index.indexed_size)
-            ),
-            index,
-        )
-    }
+fn print(node: &OperatorArgs, index: &IndexView) -> Result<(), Failure> {
+    let [prefix, field, time] =
+        [&index.prefix, &index.field, index.time_field.as_deref().unwrap_or("-")]
+            .map(|text| show_key(text.as_bytes()));
+    let state = match (&index.problem, index.building) {
+        (Some(problem), _) => format!("; {problem}"),
+        (None, true) => "; being built".to_owned(),
+        (None, false) => String::new(),
+    };
+    node.client.output().print(
+        format_args!(
+            "{prefix}\t{field}\t{time}\t{} entries read{state}",
+            grouped(index.indexed_size)
+        ),
+        index,
+    )
 }
 
 /// # Errors
@@ -126,12 +105,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                     "there is no index that you may search: `scribe index add PREFIX FIELD` adds one",
                 );
             }
-            indexes.iter().try_for_each(|index| node.print(index))
+            indexes.iter().try_for_each(|index| print(&node, index))
         }
         Verb::Drop { name, node } => {
             let dropped = node.connect()?.drop_index(&name.prefix, &name.field).await?;
             if node.client.output().is_json() {
-                return node.print(&dropped);
+                return print(&node, &dropped);
             }
             say("the index is dropped");
             Ok(())
@@ -143,7 +122,7 @@ async fn add(
     name: &Name,
     time: Option<&str>,
     no_wait: bool,
-    node: &NodeArgs,
+    node: &OperatorArgs,
 ) -> Result<(), Failure> {
     let (client, Name { prefix, field }) = (node.connect()?, name);
     let mut index = client.add_index(prefix, field, time).await?;
@@ -166,7 +145,7 @@ async fn add(
     ));
     // Scripts read the columns.
     if node.client.output().is_json() || !std::io::IsTerminal::is_terminal(&std::io::stdout()) {
-        node.print(&index)?;
+        print(node, &index)?;
     }
     warn_of_a_slash(&client, prefix).await;
     warn_of_a_sample(&client, &index).await;

@@ -84,9 +84,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         let page = request.clone().send().await?;
         left = left.saturating_sub(page.keys.len() as u64);
         for version in &page.keys {
-            let key = version
-                .key_bytes()
-                .map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))?;
+            let key = version.key_bytes().map_err(Failure::caused("unexpected answer"))?;
             output.print(format_args!("{}\t{}", version.index, show_key(&key)), version)?;
         }
         // A page without keys may have had only tombstones.

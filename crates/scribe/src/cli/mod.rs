@@ -169,7 +169,7 @@ pub fn main(arguments: Vec<OsString>) -> ExitCode {
     let outcome = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::unexpected(format!("cannot start threads: {error}")))
+        .map_err(Failure::caused("cannot start threads"))
         .and_then(|runtime| runtime.block_on(run(verb)));
     let code = match outcome {
         Ok(()) => ExitCode::SUCCESS,

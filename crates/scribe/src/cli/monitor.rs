@@ -9,7 +9,7 @@ use scribe_client::{FilePin, MemoryPin, PinStore, RetryPolicy};
 
 use super::args::{OutputArgs, TrustArgs, parse_duration};
 use super::common::verifying::trust::trusted_policy;
-use super::output::{Failure, Output, say};
+use super::output::{Failure, Output, no_json, say};
 use crate::observers::monitor::{Event, Kind, Monitor, MonitorError, MonitorOptions, Severity};
 
 /// How long a failed request is retried within one round.
@@ -87,7 +87,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let clients = arguments
         .urls
         .iter()
-        .map(|url| arguments.trust.client_with(url, Some(retry)))
+        .map(|url| arguments.trust.client_of_several(url, &[], Some(retry)))
         .collect::<Result<_, Failure>>()?;
     let store: Box<dyn PinStore> = match &arguments.state {
         Some(path) if crate::world::files::is_stream(path) => {
@@ -177,8 +177,7 @@ async fn tell(event: &Event, output: Output, exec: Option<&str>) -> Result<bool,
     let Some(command) = exec.filter(|_| event.severity != Severity::Info) else {
         return Ok(true);
     };
-    let json = serde_json::to_string(event)
-        .map_err(|error| Failure::unexpected(format!("cannot write JSON: {error}")))?;
+    let json = serde_json::to_string(event).map_err(no_json)?;
     let mut command_line = Command::new("sh");
     command_line
         .args(["-c", command])

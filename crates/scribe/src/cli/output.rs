@@ -63,21 +63,35 @@ pub struct Failure {
 }
 
 impl Failure {
-    pub fn user(message: impl Into<String>) -> Failure {
-        Failure { exit: Exit::User, message: message.into(), hints: Vec::new() }
+    fn new(exit: Exit, message: impl Display) -> Failure {
+        Failure { exit, message: message.to_string(), hints: Vec::new() }
     }
 
-    pub fn unexpected(message: impl Into<String>) -> Failure {
-        Failure { exit: Exit::Unexpected, message: message.into(), hints: Vec::new() }
+    pub fn user(message: impl Display) -> Failure {
+        Failure::new(Exit::User, message)
     }
 
-    pub fn verification(message: impl Into<String>) -> Failure {
-        Failure { exit: Exit::Verification, message: message.into(), hints: Vec::new() }
+    pub fn unexpected(message: impl Display) -> Failure {
+        Failure::new(Exit::Unexpected, message)
+    }
+
+    /// For `map_err`: an unexpected failure that says `what` has happened, and then gives the error.
+    pub(crate) fn caused<E: Display>(what: &'static str) -> impl Fn(E) -> Failure {
+        move |error| Failure::unexpected(format_args!("{what}: {error}"))
+    }
+
+    pub fn verification(message: impl Display) -> Failure {
+        Failure::new(Exit::Verification, message)
+    }
+
+    /// A proof or a signed file that does not hold.
+    pub(super) fn invalid(why: impl Display) -> Failure {
+        Failure::verification(format!("verification failed: {why}"))
     }
 
     /// Something of a later format. Nothing is known about it, so the exit code is not that of a forgery.
     pub fn needs_newer(what: impl Display) -> Failure {
-        Failure::unexpected(what.to_string()).hint(crate::ledger::level::NEWER_HINT)
+        Failure::unexpected(what).hint(crate::ledger::level::NEWER_HINT)
     }
 
     /// The ledger has signed, and the policy demands more cosignatures.
@@ -95,8 +109,8 @@ impl Failure {
         self
     }
 
-    pub(super) fn maybe_hint(mut self, hint: Option<String>) -> Failure {
-        self.hints.extend(hint);
+    pub(super) fn maybe_hint(mut self, hint: Option<impl Into<String>>) -> Failure {
+        self.hints.extend(hint.map(Into::into));
         self
     }
 
@@ -116,7 +130,7 @@ impl Failure {
             | io::ErrorKind::InvalidData => Failure::user(message),
             _ => Failure::unexpected(message),
         };
-        failure.maybe_hint(scribe_convert::input::hint(error).map(str::to_owned))
+        failure.maybe_hint(scribe_convert::input::hint(error))
     }
 
     /// An address that cannot be bound. With exit code 2, a service manager starts the program again.
@@ -162,8 +176,7 @@ impl From<KeyError> for Failure {
             },
             _ => Exit::User,
         };
-        let failure = Failure { exit, message: error.to_string(), hints: Vec::new() };
-        failure.maybe_hint(error.hint()).maybe_hint(owner_hint(&error))
+        Failure::new(exit, &error).maybe_hint(error.hint()).maybe_hint(owner_hint(&error))
     }
 }
 
@@ -206,14 +219,13 @@ impl From<scribe_convert::Error> for Failure {
             Io(BrokenPipe) => Exit::Pipe,
             Io(_) => Exit::Unexpected,
         };
-        Failure { exit, message: error.message, hints: error.hint.into_iter().collect() }
+        Failure::new(exit, error.message).maybe_hint(error.hint)
     }
 }
 
 impl From<TokenError> for Failure {
     fn from(error: TokenError) -> Failure {
-        let hint = error.hint().map(str::to_owned);
-        Failure::user(error.to_string()).maybe_hint(hint)
+        Failure::user(&error).maybe_hint(error.hint())
     }
 }
 
@@ -221,6 +233,11 @@ impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Failure {
         Failure::unexpected(error.rule()).maybe_hint(error.hint())
     }
+}
+
+/// The failure of a value that cannot be serialized.
+pub(super) fn no_json(error: serde_json::Error) -> Failure {
+    Failure::unexpected(format!("cannot write JSON: {error}"))
 }
 
 impl From<scribe_client::Error> for Failure {
@@ -245,7 +262,7 @@ impl From<scribe_client::Error> for Failure {
             }
             Error::Verification(error) => match error.missing_cosignature() {
                 Some(quorum) => Failure::missing_cosignature(quorum),
-                None => Failure::verification(format!("verification failed: {error}")),
+                None => Failure::invalid(error),
             },
             Error::InvalidArgument(message) => Failure::user(message),
             Error::Erased(ref erased) => Failure::user(format!("{error}; that is proved"))
@@ -303,14 +320,13 @@ impl Output {
     pub fn print(self, text: impl Display, json: &impl Serialize) -> Result<(), Failure> {
         let mut line = match self.format {
             Format::Text => readable::lines(&text.to_string()),
-            Format::Json => serde_json::to_string(json)
-                .map_err(|error| Failure::unexpected(format!("cannot write JSON: {error}")))?,
+            Format::Json => serde_json::to_string(json).map_err(no_json)?,
         };
         if !line.ends_with('\n') {
             line.push('\n');
         }
         match self.format {
-            Format::Text => print_raw(line.as_bytes()),
+            Format::Text => print_raw(line),
             Format::Json => {
                 let mut stdout = terminal::json_lines();
                 stdout
@@ -326,16 +342,8 @@ impl Output {
 ///
 /// # Errors
 /// Stdout cannot be written. If the reader closed it, the command ends without a message.
-pub fn print_raw(bytes: &[u8]) -> Result<(), Failure> {
-    terminal::write(bytes).map_err(stdout_failed)
-}
-
-/// As [`print_raw`], for a signed text or a policy.
-///
-/// # Errors
-/// As [`print_raw`].
-pub fn print_document(text: &str) -> Result<(), Failure> {
-    print_raw(text.as_bytes())
+pub fn print_raw(bytes: impl AsRef<[u8]>) -> Result<(), Failure> {
+    terminal::write(bytes.as_ref()).map_err(stdout_failed)
 }
 
 pub(super) fn clear_terminal() -> Result<(), Failure> {
@@ -347,7 +355,7 @@ fn stdout_failed(error: io::Error) -> Failure {
         io::ErrorKind::BrokenPipe => Exit::Pipe,
         _ => Exit::Unexpected,
     };
-    Failure { exit, message: format!("cannot write to stdout: {error}"), hints: Vec::new() }
+    Failure::new(exit, format!("cannot write to stdout: {error}"))
 }
 
 pub fn say(message: impl Display) {
@@ -355,7 +363,14 @@ pub fn say(message: impl Display) {
     log_lines::say(&readable::lines(&message.to_string()));
 }
 
-/// A progress bar on stderr, hidden unless stderr is a terminal. A pipe has no `total`.
+/// Asks a question on stderr, and returns whether the next line of `answers` says yes.
+pub(super) fn is_accepted(question: impl Display, mut answers: impl io::BufRead) -> bool {
+    eprint!("{question} [y/N] ");
+    let mut answer = String::new();
+    answers.read_line(&mut answer).is_ok() && matches!(answer.trim(), "y" | "Y" | "yes")
+}
+
+/// A progress bar on stderr, hidden unless stderr is a terminal, and cleared when it is dropped. A pipe has no `total`.
 pub fn progress(total: Option<u64>, unit: ProgressUnit) -> ProgressBar {
     let bar = match total {
         Some(total) => ProgressBar::new(total),
@@ -405,6 +420,15 @@ fn progress_line(done: u64, total: u64, left: std::time::Duration) -> String {
     }
     let percent = 100.0 * done as f64 / total as f64;
     format!("progress: {percent:.1} %, about {} left", indicatif::HumanDuration(left))
+}
+
+/// A callback that shows the amount done and the total in `bar`.
+pub(super) fn show_in(bar: &ProgressBar) -> impl Fn(u64, u64) + use<> {
+    let bar = bar.clone();
+    move |done, total| {
+        bar.set_length(total);
+        bar.set_position(done);
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

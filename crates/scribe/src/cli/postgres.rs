@@ -17,7 +17,7 @@ use super::args::{ClientArgs, KeyArgs, parse_duration};
 use super::common::serving::metrics::serve_metrics_at;
 use super::common::serving::signals::stop_signal;
 use super::common::verifying::trust::trusted_policy;
-use super::output::{Exit, Failure, print_document, say};
+use super::output::{Exit, Failure, print_raw, say};
 use super::settings::units::parse_bytes;
 
 const DATABASE_VARIABLE: &str = "SCRIBE_DATABASE";
@@ -290,8 +290,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let mut options = SetupOptions::default();
             (options.tables, options.schemas, options.who) = (tables, schemas, who);
             (options.exclude_tables, options.exclude_columns) = (exclude_tables, exclude_columns);
-            print_document(
-                &scribe_postgres::setup_with(&database.address()?, &database.name, &options, &tell)
+            print_raw(
+                scribe_postgres::setup_with(&database.address()?, &database.name, &options, &tell)
                     .await?,
             )
         }
@@ -328,9 +328,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                     .hint("`scribe postgres follow` starts one, or says why it cannot")),
             }
         }
-        Verb::Stop(Stop { database }) => print_document(
-            &scribe_postgres::stop(&database.address()?, &database.name, &tell).await?,
-        ),
+        Verb::Stop(Stop { database }) => {
+            print_raw(scribe_postgres::stop(&database.address()?, &database.name, &tell).await?)
+        }
     }
 }
 
@@ -364,9 +364,8 @@ async fn compare(arguments: Compare) -> Result<(), Failure> {
             say(
                 "note: no --vkey or --policy: the proofs are verified with the keys that the node names",
             );
-            Policy::parse(&client.ledger().await?.policy).map_err(|error| {
-                Failure::unexpected(format!("cannot read the node's policy: {error}"))
-            })?
+            Policy::parse(&client.ledger().await?.policy)
+                .map_err(Failure::caused("cannot read the node's policy"))?
         }
     };
     let verifying = VerifyingClient::new(client, policy, MemoryPin::default())?;

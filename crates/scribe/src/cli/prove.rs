@@ -12,7 +12,7 @@ use scribe_client::verify::question_answered;
 use scribe_client::wire::At;
 use scribe_client::wire::bytes::to_members;
 use scribe_client::{Client, ErrorCode};
-use scribe_convert::input::{Document, without_mark};
+use scribe_convert::input::without_mark;
 use scribe_proof::evidence::{Asked, signed};
 use scribe_proof::tile::parse_bundle;
 use scribe_proof::tree::TILE_WIDTH;
@@ -21,13 +21,13 @@ use serde::Serialize;
 
 use super::args::{ClientArgs, key_bytes, parse_at};
 use super::common::draft::Draft;
+use super::common::files::read_input;
 use super::common::searching::search::{Condition, parse_condition, parse_moment, search_of};
 use super::common::verifying::evidence::{metadata_of, note_metadata, note_neighbours};
 use super::common::verifying::signers::{Signers, wrong};
 use super::common::verifying::trust::trusted_policy;
-use super::output::{Failure, Output, print_document, say, show_key, show_time};
+use super::output::{Failure, Output, print_raw, say, show_key, show_time};
 use crate::limits;
-use crate::world::files::read_document;
 
 /// Longest `--keys-from` file in bytes: a million of the longest keys in base64.
 const KEYS_FILE_LENGTH_MAX: u64 = 1 << 31;
@@ -246,7 +246,7 @@ async fn prove_answer(arguments: &Arguments, question: Question) -> Result<(), F
     }
     note_neighbours(&answer.neighbours().into_iter().map(show_key).collect());
     if path.as_os_str() == "-" {
-        return print_document(&answer.to_text());
+        return print_raw(answer.to_text());
     }
     fs::write(path, answer.to_text()).map_err(|error| Failure::file("write", path, &error))?;
     let output = arguments.client.output();
@@ -327,13 +327,7 @@ fn keys_of(arguments: &Arguments) -> Result<Vec<Vec<u8>>, Failure> {
         let keys = arguments.keys.iter();
         return keys.map(|key| key_bytes(key, arguments.base64)).collect();
     };
-    let document = match path.as_os_str() == "-" {
-        true => Document::read(std::io::stdin().lock(), KEYS_FILE_LENGTH_MAX),
-        false => read_document(path, KEYS_FILE_LENGTH_MAX),
-    };
-    let document = document.map_err(|error| Failure::file("read", path, &error))?;
-    document
-        .bytes
+    read_input(path, KEYS_FILE_LENGTH_MAX)?
         .split(|byte| *byte == b'\n')
         .map(|line| without_mark(line.strip_suffix(b"\r").unwrap_or(line)))
         .filter(|line| !line.is_empty())
@@ -367,7 +361,7 @@ async fn prove_one(
     };
     note_metadata("the receipt", metadata_of(&receipt).into_keys());
     let file = match path {
-        Some(path) if path.as_os_str() == "-" => return print_document(&text),
+        Some(path) if path.as_os_str() == "-" => return print_raw(&text),
         Some(path) => write(&text, path)?,
         None => write_new(&text, key, receipt.index)?,
     };

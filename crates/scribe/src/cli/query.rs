@@ -16,9 +16,7 @@ use scribe_proof::readable;
 use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, read_key};
-use super::common::searching::filter::{
-    ScanBar, ScopeArgs, note_rounded_size, parse_field, parse_filter,
-};
+use super::common::searching::filter::{ScanBar, ScopeArgs, note_rounded_size, parse_filter};
 use super::common::searching::rows::Rows;
 use super::common::searching::search::{counted, grouped};
 use super::common::serving::signals::stop_signal;
@@ -97,7 +95,7 @@ pub struct Arguments {
     #[arg(long)]
     undecided: bool,
     /// Count the results by the value of this field, most frequent first; limited to 10,000 distinct values
-    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     #[arg(conflicts_with_all = ["undecided", "oldest_first", "column", "verified"])]
     count_by: Option<Field>,
     /// Write a signed result for `scribe verify` to this file; use - for stdout

@@ -12,7 +12,7 @@ use super::common::erasure::later;
 use super::common::files::{SMALL_FILE_LENGTH_MAX, read_checkpoint, read_text};
 use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
-use super::output::{Failure, Output, ProgressUnit, progress, say};
+use super::output::{Failure, Output, ProgressUnit, progress, say, show_in};
 use crate::keys::names::LEDGER_KEY_FILE;
 use crate::node::options::StartError;
 use crate::node::repair::{Repair, RepairOutcome, TrustError, Trusted, repair, trust_checkpoint};
@@ -156,10 +156,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let report = blocking::run(move || {
         let bar = progress(None, ProgressUnit::Bytes);
-        let report = repair(&options, action, &mut |done, total| {
-            bar.set_length(total);
-            bar.set_position(done);
-        });
+        let report = repair(&options, action, &mut show_in(&bar));
         bar.finish_and_clear();
         report
     })

@@ -252,7 +252,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         let trusted = blocking::run(move || {
             trust_checkpoint(&options, note.as_deref().map_or(Trusted::Data, Trusted::Note))
         });
-        let trusted = trusted.await.map_err(|error| Failure::unexpected(error.to_string()))?;
+        let trusted = trusted.await.map_err(Failure::unexpected)?;
         let outcome = trusted.map_err(|error| match error {
             TrustError::Refused(rule) => Failure::verification(rule).hint(NEW_KEYS),
             TrustError::Start(error) => start_failure(&error),

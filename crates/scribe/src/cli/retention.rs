@@ -16,7 +16,7 @@ use super::common::erasure::erasures::{
     NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, print, send,
     show_counts,
 };
-use super::common::erasure::rules::{DryRunArgs, end_rule, write_rule};
+use super::common::erasure::rules::{RuleArgs, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Erase values automatically once they reach a given age
@@ -64,11 +64,7 @@ enum Verb {
         #[arg(value_name = "INDEX")]
         index: u64,
         #[command(flatten)]
-        reference: ReferenceArgs,
-        #[command(flatten)]
-        dry: DryRunArgs,
-        #[command(flatten)]
-        node: NodeArgs,
+        rule: RuleArgs,
     },
     /// Erase everything that is due now, even if retention has paused; without --yes, only count
     #[command(after_help = "Example: check the clocks and the count, then resume retention
@@ -128,11 +124,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             ));
             Ok(())
         }
-        Verb::End { index, reference, dry, node } => {
-            end_rule(&node, (&reference, &dry), index, "retention rule", |view| {
-                view.action == "retain"
-            })
-            .await
+        Verb::End { index, rule } => {
+            end_rule(&rule, index, "retention rule", |view| view.action == "retain").await
         }
         Verb::Run { yes: false, node, .. } => {
             dry_run(&node, ErasureRequest::run()).await?;

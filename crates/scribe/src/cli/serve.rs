@@ -14,7 +14,7 @@ use super::common::serving::node::{node_options, scheme, start_node};
 use super::common::serving::signals::{hangup_signal, stop_signal};
 use super::log_lines;
 use super::logging::start_logging;
-use super::output::{Failure, ProgressUnit, progress, say, shell_word};
+use super::output::{Failure, ProgressUnit, progress, say, shell_word, show_in};
 use super::settings::Config;
 use crate::cluster::files::ClusterFiles;
 use crate::http::options::HttpOptions;
@@ -182,11 +182,7 @@ async fn follow(url: &str, config: &Config, options: &mut NodeOptions) -> Result
     let bucket = super::common::serving::archive::open(url, config)?.with_keys(keys);
     options.key_dir = options.data_dir.join("follower");
     let bar = progress(Some(0), ProgressUnit::Bytes);
-    let fetched = restore::follow(options, &bucket, |done, total| {
-        bar.set_length(total);
-        bar.set_position(done);
-    });
-    let fetched = fetched.await;
+    let fetched = restore::follow(options, &bucket, show_in(&bar)).await;
     bar.finish_and_clear();
     let interval_ms = config.archive_interval_ms / 2;
     options.follow = Some(FollowOptions { bucket, cursor: fetched?, interval_ms });
@@ -234,9 +230,8 @@ fn own_certificate(config: &Config, http_addr: &str) -> Result<Arc<HttpTls>, Fai
     }
     names.sort();
     names.dedup();
-    let ca = OwnCa::open(&config.key_dir, names, &World::real())
-        .map_err(|error| Failure::unexpected(error.to_string()))?;
-    let tls = HttpTls::own(ca).map_err(|error| Failure::unexpected(error.to_string()))?;
+    let ca = OwnCa::open(&config.key_dir, names, &World::real()).map_err(Failure::unexpected)?;
+    let tls = HttpTls::own(ca).map_err(Failure::unexpected)?;
     Ok(Arc::new(tls))
 }
 
@@ -334,7 +329,7 @@ fn parent_gone(watched: bool) -> Result<impl Future<Output = ()>, Failure> {
                 while matches!(std::io::stdin().read(&mut byte), Ok(1..)) {}
                 drop(gone);
             })
-            .map_err(|error| Failure::unexpected(format!("cannot start threads: {error}")))?;
+            .map_err(Failure::caused("cannot start threads"))?;
         return Ok(futures::future::Either::Left(async {
             let _ = closed.await;
         }));

@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use scribe_client::wire::{Operation, TransactionRequest, json};
-use scribe_convert::input::Document;
 
 use super::args::{ClientArgs, key_bytes};
+use super::common::files::read_input;
 use super::common::verifying::proved::{ProofArgs, show_write};
 use super::common::writes::{WaitArgs, print_written, unproved};
 use super::output::{Failure, show_key};
 use crate::limits::JSON_BODY_LENGTH_MAX;
-use crate::world::files::read_document;
 
 /// Write several keys atomically
 ///
@@ -162,12 +161,8 @@ fn key_of(operation: &Operation) -> Vec<u8> {
 }
 
 fn read_operations(path: &Path) -> Result<Vec<Operation>, Failure> {
-    let document = match path.as_os_str() == "-" {
-        true => Document::read(std::io::stdin().lock(), JSON_BODY_LENGTH_MAX as u64),
-        false => read_document(path, JSON_BODY_LENGTH_MAX as u64),
-    };
-    let document = document.map_err(|error| Failure::file("read", path, &error))?;
-    let request: TransactionRequest = json::from_slice(&document.bytes).map_err(|error| {
+    let bytes = read_input(path, JSON_BODY_LENGTH_MAX as u64)?;
+    let request: TransactionRequest = json::from_slice(&bytes).map_err(|error| {
         Failure::user(format!("`{}` is no transaction: {error}", path.display()))
             .hint(r#"a transaction is like {"operations": [{"put": {"key": "a", "value": "1"}}]}"#)
     })?;

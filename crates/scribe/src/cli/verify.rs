@@ -31,7 +31,6 @@ use super::common::files::{
     SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, proof_text,
     read_proof_text, read_text,
 };
-use super::common::searching::filter::parse_field;
 use super::common::searching::search::{Condition, parse_condition, parse_moment};
 use super::common::verifying::evidence::{EvidenceFile, metadata_of};
 use super::common::verifying::trust::{
@@ -115,7 +114,7 @@ pub struct Arguments {
     #[arg(long, value_name = "TIME", value_parser = parse_moment, requires = "query")]
     up_to: Option<u64>,
     /// In a signed result, accept that this field occurs in no event (for example, in a month without errors); can be repeated
-    #[arg(long, value_name = "FIELD", value_parser = parse_field, conflicts_with = "old")]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse, conflicts_with = "old")]
     may_lack: Vec<Field>,
     /// In a signed result, accept up to this many versions that were erased on request and might have matched
     #[arg(long, value_name = "COUNT", conflicts_with = "old")]
@@ -302,20 +301,18 @@ fn verify_receipt(
     }
     if let Some((_, found)) = changed_on_its_way(&text, Answer::parse) {
         let changed = Unreadable::<ReceiptError>::Changed(found);
-        return Err(Failure::verification(format!("verification failed: {changed}"))
-            .hint("fetch the answer again, or undo that change"));
+        return Err(Failure::invalid(changed).hint("fetch the answer again, or undo that change"));
     }
     if arguments.prefix.is_some() || arguments.at.is_some() {
-        return Err(Failure::verification(format!(
-            "verification failed: `{}` is not an answer, which --prefix and --at require",
+        return Err(Failure::invalid(format!(
+            "`{}` is not an answer, which --prefix and --at require",
             path.display()
         ))
         .hint("`scribe prove --latest` writes answers"));
     }
     let receipt = parse_signed(&text, Receipt::parse).map_err(|error| match error {
         Unreadable::Other(error) => mismatch(path, &error),
-        changed => Failure::verification(format!("verification failed: {changed}"))
-            .hint("fetch the receipt again, or undo that change"),
+        changed => Failure::invalid(changed).hint("fetch the receipt again, or undo that change"),
     })?;
     let entry = receipt.verify(trust.as_ref()).map_err(|error| mismatch(path, &error))?;
 
@@ -373,10 +370,9 @@ fn expect_no_search(arguments: &Arguments, path: &Path, text: &str) -> Result<()
         .hint(hint));
     }
     if arguments.insists_on_search() {
-        return Err(Failure::verification(format!(
-            "verification failed: `{path}` is not the evidence of a search"
-        ))
-        .hint(hint));
+        return Err(
+            Failure::invalid(format!("`{path}` is not the evidence of a search")).hint(hint)
+        );
     }
     if csv.is_some() || out_dir.is_some() {
         return Err(Failure::user(format!(
@@ -420,8 +416,7 @@ fn check_entry(arguments: &Arguments, entry: &Included<Entry>) -> Result<(), Che
     match entry.get().check_value(&value) {
         Err(error @ ReceiptError::Value { .. }) => Err(match nearly(entry.get(), &value) {
             Some(change) => Check::Failed(
-                Failure::verification(format!("verification failed: {error}"))
-                    .hint(format!("the value would match {change}")),
+                Failure::invalid(error).hint(format!("the value would match {change}")),
             ),
             None => Check::Mismatch(error),
         }),
@@ -483,7 +478,7 @@ fn mismatch(path: &Path, error: &ReceiptError) -> Failure {
     if let Some(quorum) = error.missing_cosignature() {
         return Failure::missing_cosignature(quorum);
     }
-    let failure = Failure::verification(format!("verification failed: {error}"));
+    let failure = Failure::invalid(error);
     match error {
         _ if error.needs_newer_version() => Failure::needs_newer(error),
         ReceiptError::EntryKey => failure.hint(
@@ -562,10 +557,7 @@ impl Report {
     }
 
     fn to_text(&self) -> String {
-        let cosigners = match self.cosigners.is_empty() {
-            true => String::new(),
-            false => format!(", cosigned by {}", self.cosigners.join(", ")),
-        };
+        let cosigners = cosigned_by(&self.cosigners);
         let pair = |(name, text): (_, &String)| format!("meta   {name}={}\n", readable::line(text));
         let metadata: String = self.metadata.iter().map(pair).collect();
         format!(
@@ -579,6 +571,11 @@ impl Report {
             self.tree_size,
         )
     }
+}
+
+/// The end of a verdict's line; empty without cosigners.
+fn cosigned_by(names: &[impl std::borrow::Borrow<str>]) -> String {
+    if names.is_empty() { String::new() } else { format!(", cosigned by {}", names.join(", ")) }
 }
 
 #[derive(Serialize)]

@@ -221,9 +221,7 @@ fn note(erasure: &ErasureView) {
 fn show_entry(entry: &EntryView, gone: Option<String>) -> Result<String, Failure> {
     let key = match entry.kind {
         Kind::System => Vec::new(),
-        _ => entry
-            .key_bytes()
-            .map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))?,
+        _ => entry.key_bytes().map_err(Failure::caused("unexpected answer"))?,
     };
     let length = gone.unwrap_or_else(|| format!("{} bytes", entry.value_length));
     Ok(line(entry.index, entry.timestamp_ms, entry.kind, &length, &key))

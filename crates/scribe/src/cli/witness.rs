@@ -104,7 +104,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let address = listener.local_addr();
     let witness = blocking::run(move || Witness::open(options))
         .await
-        .map_err(|error| Failure::unexpected(format!("cannot open the directories: {error}")))?
+        .map_err(Failure::caused("cannot open the directories"))?
         .map_err(refused)?;
     let scheme = if tls.is_some() { "https" } else { "http" };
     // A closed stdout does not stop the witness.
@@ -133,7 +133,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let _ = stopping.send(());
             tokio::select! {
                 outcome = &mut serving => {
-                    outcome.map_err(|error| Failure::unexpected(format!("the HTTP server failed: {error}")))
+                    outcome.map_err(Failure::caused("the HTTP server failed"))
                 }
                 () = again => Ok(()),
             }
@@ -172,10 +172,7 @@ fn refused(error: WitnessStartError) -> Failure {
         }
         _ => Failure::user(error.to_string()),
     };
-    match error.hint() {
-        Some(hint) => failure.hint(hint),
-        None => failure,
-    }
+    failure.maybe_hint(error.hint())
 }
 
 fn announce(arguments: &Arguments, witness: &Witness, url: &str) -> Result<(), Failure> {

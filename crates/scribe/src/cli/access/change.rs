@@ -31,8 +31,7 @@ pub(super) struct Changes {
 impl Changes {
     /// Makes the leader's checks, on a copy of these rules.
     pub(super) fn check(&self, access: &Access, now: &SignInRules) -> Result<(), Failure> {
-        let refused =
-            |InvalidChange { rule, hint }| Failure::user(rule).maybe_hint(hint.map(str::to_owned));
+        let refused = |InvalidChange { rule, hint }| Failure::user(rule).maybe_hint(hint);
         let of_access = |change| {
             encode(&AccessRecord { version: ACCESS_VERSION, node: 0, uid: 0, change })
                 .map_err(Failure::user)

@@ -272,7 +272,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             let key = show_key(&key);
             match may {
-                true => print_raw(format!("yes: `{name}` may {verb} `{key}`\n").as_bytes()),
+                true => print_raw(format!("yes: `{name}` may {verb} `{key}`\n")),
                 false => Err(Failure::user(format!("no: `{name}` may not {verb} `{key}`"))),
             }
         }
@@ -362,7 +362,7 @@ fn print_token(token: &Token, arguments: &TokenArgs, access: &Access) -> Result<
         (true, Some((scheme, rest))) => format!("{scheme}://{token}@{rest}\n"),
         _ => format!("{token}\n"),
     };
-    print_raw(text.as_bytes())
+    print_raw(text)
 }
 
 fn in_force(changed: &AccessChanged) -> String {

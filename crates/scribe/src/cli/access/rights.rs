@@ -33,7 +33,7 @@ pub(super) struct Rights {
     #[arg(long, value_name = "N")]
     requests: Option<u32>,
     /// Maximum number of bytes written in 24 hours, such as 10GiB
-    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     write_bytes: Option<u64>,
 }
 
@@ -42,10 +42,6 @@ fn parse_name(text: &str) -> Result<String, String> {
         "" => Err("an empty name would let it erase the whole ledger".to_owned()),
         name => check_name(name).map(|()| name.to_owned()),
     }
-}
-
-fn parse_size(text: &str) -> Result<u64, String> {
-    parse_bytes(text).map_err(|error| error.to_string())
 }
 
 impl Rights {

@@ -126,7 +126,7 @@ impl Batches {
             shared.changed.notify_one();
             shared.ended.cancel();
         });
-        reader.map_err(|error| Failure::unexpected(format!("cannot start a thread: {error}")))?;
+        reader.map_err(Failure::caused("cannot start a thread"))?;
         Ok(Batches { queue, stop, only_full })
     }
 

@@ -145,7 +145,7 @@ impl Inputs {
             bar.finish_and_clear();
             files.map_err(|failure| failure.hint("nothing was written"))
         });
-        let files = read.await.map_err(|error| Failure::unexpected(error.to_string()))??;
+        let files = read.await.map_err(Failure::unexpected)??;
         super::print_preview(output, &Preview { files, ..Preview::default() })
     }
 

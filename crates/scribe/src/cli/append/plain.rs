@@ -21,7 +21,7 @@ use super::inputs::Inputs;
 use super::runs::{RunName, was_begun};
 use super::stoppable::Stop;
 use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
-use crate::cli::output::{Failure, ProgressUnit, progress, say, show_key};
+use crate::cli::output::{Failure, ProgressUnit, is_accepted, progress, say, show_key};
 
 /// How long a pipe is read on after a signal. A service that is stopped still logs the requests that it finishes.
 const WRITER_GRACE: Duration = Duration::from_secs(30);
@@ -205,12 +205,8 @@ async fn confirm(bar: &ProgressBar) -> Result<(), Failure> {
     let bar = bar.clone();
     // Not of the runtime's pool: after a signal, the program must not wait for an answer.
     std::thread::spawn(move || {
-        let mut line = String::new();
-        let read = bar.suspend(|| {
-            eprint!("appending cannot be undone; continue despite the warnings? [y/N] ");
-            io::stdin().read_line(&mut line)
-        });
-        sender.send(read.is_ok() && matches!(line.trim(), "y" | "Y" | "yes"))
+        let question = "appending cannot be undone; continue despite the warnings?";
+        sender.send(bar.suspend(|| is_accepted(question, io::stdin().lock())))
     });
     if answer.await == Ok(true) { Ok(()) } else { Err(Failure::user("nothing was written")) }
 }

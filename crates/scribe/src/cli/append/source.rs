@@ -92,7 +92,7 @@ pub(super) async fn run(
     let job = Job { arguments, header, format, remote, bar: bar.clone(), stop };
     // Not of the runtime's pool: after a signal, the program must not wait for a slow file system.
     let thread = std::thread::Builder::new().spawn(move || ended_sender.send(job.run()));
-    thread.map_err(|error| Failure::unexpected(format!("cannot start a thread: {error}")))?;
+    thread.map_err(Failure::caused("cannot start a thread"))?;
     let stopping = async {
         signal.as_mut().await;
         if is_following && stop_sender.send(()).is_ok() {
@@ -425,8 +425,7 @@ fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result
         std::iter::once(line).chain(report.findings.iter().cloned()).chain(gaps).collect();
     output.print(lines.join("\n"), report)?;
     if missing + differing + doubled > 0 {
-        let hint =
-            (missing > 0).then(|| "without --check, the command sends what is new".to_owned());
+        let hint = (missing > 0).then_some("without --check, the command sends what is new");
         return Err(Failure::verification("some events are not in the ledger exactly once")
             .maybe_hint(hint));
     }

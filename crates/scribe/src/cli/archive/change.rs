@@ -51,10 +51,7 @@ struct Stages(Option<(Stage, ProgressBar)>);
 
 impl Stages {
     fn show(&mut self, stage: Stage, done: u64, total: u64) {
-        self.0
-            .take_if(|(shown, _)| *shown != stage)
-            .iter()
-            .for_each(|(_, bar)| bar.finish_and_clear());
+        self.0.take_if(|(shown, _)| *shown != stage);
         let (_, bar) = self.0.get_or_insert_with(|| {
             say(match stage {
                 Stage::Check => "checking the archive",
@@ -66,12 +63,6 @@ impl Stages {
         });
         bar.set_length(total);
         bar.set_position(done);
-    }
-}
-
-impl Drop for Stages {
-    fn drop(&mut self) {
-        self.0.iter().for_each(|(_, bar)| bar.finish_and_clear());
     }
 }
 

@@ -3,7 +3,6 @@
 //! It reads only what shows the end of an answer: the status, `content-length`, `transfer-encoding: chunked` and
 //! `connection: close`. Bodies are skipped; their last bytes are kept for messages.
 
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 
@@ -24,12 +23,6 @@ const WRITE_ALONE_MAX: usize = 64 * 1_024;
 pub(super) struct Target {
     pub(super) address: SocketAddr,
     pub(super) tls: Option<TlsTarget>,
-}
-
-impl fmt::Display for Target {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.address.fmt(f)
-    }
 }
 
 pub(super) struct Connection {

@@ -1,33 +1,25 @@
 //! The disk's own limit: one append and one fdatasync after another.
 
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use hdrhistogram::Histogram;
+use tempfile::TempPath;
 
-use super::load::{LATENCY_MAX_US, Measured, random_text};
+use super::load::{Measured, random_text};
 use crate::cli::output::Failure;
 
 /// Length of the test file. It is allocated first and overwritten in a loop, as a log is: a growing file would
 /// measure the file system, too.
 const FILE_LENGTH: u64 = 256 * 1_024 * 1_024;
 
-struct Temporary(PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
-}
-
 /// Appends `length` bytes (at least 1) and syncs, again and again, in a temporary file in `dir`.
 pub(super) fn measure(dir: &Path, length: usize, duration: Duration) -> Result<Measured, Failure> {
     let path = dir.join(format!("scribe-bench-{}.tmp", std::process::id()));
     let failed = |error: std::io::Error| Failure::file("write", &path, &error);
     let file = OpenOptions::new().write(true).create_new(true).open(&path).map_err(failed)?;
-    let _temporary = Temporary(path.clone());
+    let _temporary = TempPath::try_from_path(&path).map_err(failed)?;
     let bytes = random_text(length.max(1));
     let length = bytes.len() as u64;
     let file_length = FILE_LENGTH.max(length);
@@ -36,19 +28,18 @@ pub(super) fn measure(dir: &Path, length: usize, duration: Duration) -> Result<M
     }
     file.sync_all().map_err(failed)?;
 
-    let mut latency_us = Histogram::new_with_bounds(1, LATENCY_MAX_US, 3)
-        .map_err(|error| Failure::unexpected(error.to_string()))?;
-    let (start, mut operations, mut offset) = (Instant::now(), 0, 0);
+    let mut measured = Measured::new(duration)?;
+    let (start, mut offset) = (Instant::now(), 0);
     while start.elapsed() < duration {
         let begun = Instant::now();
         file.write_all_at(&bytes, offset).map_err(failed)?;
         file.sync_data().map_err(failed)?;
-        latency_us.saturating_record(begun.elapsed().as_micros().max(1) as u64);
-        operations += 1;
+        measured.latency_us.saturating_record(begun.elapsed().as_micros().max(1) as u64);
+        measured.operations += 1;
         offset += length;
         if offset + length > file_length {
             offset = 0;
         }
     }
-    Ok(Measured { latency_us, operations, errors: 0, first_error: None, elapsed: start.elapsed() })
+    Ok(Measured { elapsed: start.elapsed(), ..measured })
 }

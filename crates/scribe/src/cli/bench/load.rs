@@ -46,6 +46,12 @@ pub(super) struct Measured {
 }
 
 impl Measured {
+    pub(super) fn new(elapsed: Duration) -> Result<Measured, Failure> {
+        let latency_us =
+            Histogram::new_with_bounds(1, LATENCY_MAX_US, 3).map_err(Failure::unexpected)?;
+        Ok(Measured { latency_us, operations: 0, errors: 0, first_error: None, elapsed })
+    }
+
     pub(super) fn per_second(&self) -> f64 {
         self.operations as f64 / self.elapsed.as_secs_f64()
     }
@@ -60,7 +66,7 @@ pub(super) async fn run(load: Load) -> Result<Measured, Failure> {
     let load = Arc::new(load);
     // One clear message instead of one per connection.
     Connection::open(&load.target).await.map_err(|error| {
-        Failure::unexpected(format!("cannot connect to {}: {error}", load.target))
+        Failure::unexpected(format!("cannot connect to {}: {error}", load.target.address))
             .hint(NO_NODE_HINT)
     })?;
     if load.fill && matches!(load.operation, Operation::Get | Operation::Receipt | Operation::Mixed)
@@ -75,32 +81,16 @@ pub(super) async fn run(load: Load) -> Result<Measured, Failure> {
     let workers: Vec<_> = (0..load.connections)
         .map(|number| spawn(worker(Arc::clone(&load), number as u64, begin, end)))
         .collect();
-    let mut total = Measured {
-        latency_us: histogram()?,
-        operations: 0,
-        errors: 0,
-        first_error: None,
-        elapsed: load.duration,
-    };
+    let mut total = Measured::new(load.duration)?;
     for worker in workers {
-        let measured = worker.await.map_err(|error| {
-            Failure::unexpected(format!("a connection's task failed: {error}"))
-        })??;
-        total
-            .latency_us
-            .add(&measured.latency_us)
-            .map_err(|error| Failure::unexpected(error.to_string()))?;
+        let measured = worker.await.map_err(Failure::caused("a connection's task failed"))??;
+        total.latency_us.add(&measured.latency_us).map_err(Failure::unexpected)?;
         total.operations += measured.operations;
         total.errors += measured.errors;
         total.first_error = total.first_error.or(measured.first_error);
     }
     bar.finish_and_clear();
     Ok(total)
-}
-
-fn histogram() -> Result<Histogram<u64>, Failure> {
-    Histogram::new_with_bounds(1, LATENCY_MAX_US, 3)
-        .map_err(|error| Failure::unexpected(error.to_string()))
 }
 
 async fn fill(load: &Arc<Load>) -> Result<(), Failure> {
@@ -133,7 +123,7 @@ async fn fill(load: &Arc<Load>) -> Result<(), Failure> {
             .await
             .map_err(|error| error.to_string())
             .and_then(|filled| filled)
-            .map_err(|error| Failure::unexpected(format!("cannot put the keys first: {error}")))?;
+            .map_err(Failure::caused("cannot put the keys first"))?;
     }
     bar.finish_and_clear();
     Ok(())
@@ -145,13 +135,7 @@ async fn worker(
     begin: Instant,
     end: Instant,
 ) -> Result<Measured, Failure> {
-    let mut measured = Measured {
-        latency_us: histogram()?,
-        operations: 0,
-        errors: 0,
-        first_error: None,
-        elapsed: load.duration,
-    };
+    let mut measured = Measured::new(load.duration)?;
     let mut requests = Requests::new(number);
     let mut connection = None;
     let mut failures = 0;
@@ -326,7 +310,7 @@ impl Requests {
     }
 }
 
-pub(crate) const LATENCY_MAX_US: u64 = 120_000_000;
+const LATENCY_MAX_US: u64 = 120_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "snake_case")]

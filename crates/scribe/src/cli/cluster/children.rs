@@ -22,8 +22,7 @@ pub(super) struct Ended {
 
 #[derive(Debug)]
 pub(super) struct Node {
-    id: NodeId,
-    pid: u32,
+    pub(super) pid: u32,
     child: Arc<Mutex<Child>>,
     /// Closing it stops the node.
     stdin: Option<ChildStdin>,
@@ -63,15 +62,7 @@ impl Node {
                 let _ = ended.send(Ended { id, status });
             })
             .map_err(cannot)?;
-        Ok(Node { id, pid, child, stdin })
-    }
-
-    pub(super) fn id(&self) -> NodeId {
-        self.id
-    }
-
-    pub(super) fn pid(&self) -> u32 {
-        self.pid
+        Ok(Node { pid, child, stdin })
     }
 
     pub(super) fn stop(&mut self) {

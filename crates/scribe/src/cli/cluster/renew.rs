@@ -28,10 +28,7 @@ pub struct Arguments {
 /// # Errors
 /// The directory is not a member's (exit 1), or files cannot be read or written.
 pub fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let mut flags = Flags::new();
-    if let Some(dir) = &arguments.key_dir {
-        flags.insert("key_dir", dir.clone());
-    }
+    let flags = Flags::from_iter(arguments.key_dir.clone().map(|dir| ("key_dir", dir)));
     let key_dir = settings::load(&flags, arguments.config.as_deref())?.key_dir;
     let Some(files) = ClusterFiles::load(&key_dir)? else {
         return Err(Failure::user(format!(

@@ -32,7 +32,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if output.is_json() {
         return output.print("", &rotated).map_err(unprinted);
     }
-    print_raw(format!("{}\n", rotated.verifier_key).as_bytes()).map_err(unprinted)?;
+    print_raw(format!("{}\n", rotated.verifier_key)).map_err(unprinted)?;
     say(format_args!(
         "the ledger has a new key since entry {}; both sign for 30 days\n\
          hint: back up the new file ledger-*.key now. Within the 30 days, give the new key to each verifier, and to each \

@@ -44,7 +44,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if output.is_json() {
         return output.print("", &token).map_err(unprinted);
     }
-    print_raw(format!("{}\n", token.token).as_bytes()).map_err(unprinted)?;
+    print_raw(format!("{}\n", token.token)).map_err(unprinted)?;
     say(format_args!(
         "
 This lets one new node in, until {until}. Put it in a file on the new machine, and start

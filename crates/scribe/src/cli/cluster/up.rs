@@ -203,9 +203,8 @@ fn create(arguments: &Arguments) -> Result<Members, Failure> {
                     "--any-port takes free ports, --base-http-port and --base-raft-port others",
                 )
             })?;
-            let address = listener.local_addr().map_err(|error| {
-                Failure::unexpected(format!("cannot find a free port: {error}"))
-            })?;
+            let address =
+                listener.local_addr().map_err(Failure::caused("cannot find a free port"))?;
             held.push(listener);
             Ok::<_, Failure>(address.to_string())
         };
@@ -336,11 +335,10 @@ impl Running {
         for (id, node) in &self.nodes {
             let Member { address, client, .. } = &self.members[id];
             text.push_str(&format!(
-                "node {}  http {}  raft {}  pid {}\n",
-                node.id(),
+                "node {id}  http {}  raft {}  pid {}\n",
                 client.url(),
                 address.raft_addr,
-                node.pid()
+                node.pid
             ));
         }
         let some = self.nodes.keys().next().and_then(|id| self.members.get(id));
@@ -353,7 +351,7 @@ impl Running {
             some.map_or("", |member| member.client.url()),
         ));
         // A closed stdout does not stop the nodes.
-        if let Err(failure) = print_raw(text.as_bytes()) {
+        if let Err(failure) = print_raw(text) {
             failure.report();
         }
     }

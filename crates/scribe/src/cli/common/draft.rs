@@ -86,7 +86,7 @@ impl Draft {
                 .map_err(failed);
         }
         io::BufRead::split(io::BufReader::new(file), b'\n')
-            .try_for_each(|line| print_raw(&[&line.map_err(failed)?[..], b"\n"].concat()))
+            .try_for_each(|line| print_raw([&line.map_err(failed)?[..], b"\n"].concat()))
     }
 }
 

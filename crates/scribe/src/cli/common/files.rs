@@ -18,6 +18,15 @@ pub(crate) fn read_text(path: &Path, limit: u64) -> Result<String, Failure> {
     files::read_text(path, limit).map_err(|error| Failure::file("read", path, &error))
 }
 
+/// The bytes of a file, or of stdin if `path` is `-`.
+pub(crate) fn read_input(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
+    let document = match path.as_os_str() == "-" {
+        true => Document::read(std::io::stdin().lock(), limit),
+        false => files::read_document(path, limit),
+    };
+    Ok(document.map_err(|error| Failure::file("read", path, &error))?.bytes)
+}
+
 /// The text of a file that is verified, however it was saved. Bytes that are no text are damage (exit 3).
 pub(crate) fn read_proof_text(path: &Path, limit: u64) -> Result<String, Failure> {
     let file = std::fs::File::open(path).map_err(|error| Failure::file("read", path, &error))?;
@@ -32,7 +41,7 @@ pub(crate) fn proof_text(
 ) -> Result<String, Failure> {
     let failed = |error: std::io::Error| match error.kind() {
         std::io::ErrorKind::InvalidData => {
-            Failure::verification(format!("verification failed: `{}`: {error}", path.display()))
+            Failure::invalid(format!("`{}`: {error}", path.display()))
                 .hint("the file is damaged, or was saved in another encoding: fetch it again")
         }
         _ => Failure::file("read", path, &error),

@@ -42,7 +42,7 @@ pub(super) async fn requests(
     let unreadable =
         each_page(client, &search, None, |page| versions.extend(page.iter().map(version_of)))
             .await?;
-    let path = FieldPath::parse(&search.field).map_err(|error| Failure::user(error.to_string()))?;
+    let path = FieldPath::parse(&search.field).map_err(Failure::user)?;
     let mut left = Left::default();
     if unreadable > 0 {
         versions.extend(in_pieces(client, &search, &path, &mut left).await?);

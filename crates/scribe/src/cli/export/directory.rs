@@ -128,9 +128,7 @@ impl Directory {
     /// Creates `<path>.partial`, to be written and handed to [`Directory::end`].
     pub(super) fn begin(&mut self, path: &str) -> Result<(File, PathBuf, PathBuf), Failure> {
         let path = self.root.join(path);
-        let mut partial = path.as_os_str().to_owned();
-        partial.push(".partial");
-        let partial = PathBuf::from(partial);
+        let partial = super::partial_name(&path);
         let parent = path.parent().unwrap_or(&self.root).to_owned();
         if !self.touched.contains(&parent) {
             fs::create_dir_all(&parent)

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use scribe_client::Client;
@@ -18,7 +18,7 @@ use super::source::{
     stored_entries,
 };
 use super::writer::{Exported, Writer};
-use super::{Arguments, expect_values, offline, past_gaps, stopped_node};
+use super::{Arguments, expect_values, offline, partial_name, past_gaps, stopped_node};
 use crate::cli::common::gaps::PAST_GAPS_HINT;
 use crate::cli::common::serving::archive::open_existing;
 use crate::cli::common::serving::node::{node_options, start_failure};
@@ -170,12 +170,6 @@ fn say_gaps(exported: &Exported, checked: &str, path: &Path) {
     ));
 }
 
-fn partial_name(path: &Path) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".partial");
-    PathBuf::from(name)
-}
-
 async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
     let client = arguments.client.connect()?;
     let (ledger, size, level) = if arguments.stale {
@@ -258,8 +252,7 @@ async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Ex
 async fn from_survivor(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
     let options = node_options(&stopped_node(&arguments.directory)?)?;
     let opened = blocking::run(move || SurvivorLog::open(&options)).await;
-    let opened =
-        opened.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
+    let opened = opened.map_err(Failure::caused("reading stopped"))?;
     let log = Arc::new(opened.map_err(|error| start_failure(&error))?);
     let size = log.size();
     writer.begin(&log.origin, size, log.level(), None)?;

@@ -8,7 +8,7 @@ mod source;
 mod tiles;
 mod writer;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use scribe_audit::export::missing::Lost;
 
@@ -94,6 +94,13 @@ fn expect_values(missing: Lost) -> Result<(), Failure> {
 fn temporary_failed(error: std::io::Error) -> Failure {
     Failure::unexpected(format!("cannot use a temporary file: {error}"))
         .hint("TMPDIR names a directory with room for the keys of all erased values")
+}
+
+/// The name under which a file is written until it is complete.
+fn partial_name(path: &Path) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(".partial");
+    PathBuf::from(name)
 }
 
 /// The settings of a stopped node whose directories exist.

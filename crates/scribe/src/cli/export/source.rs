@@ -65,9 +65,7 @@ impl Source {
             Source::Directory(node, published) => {
                 let (node, published) = (node.clone(), Arc::clone(published));
                 let read = blocking::run(move || node.tile(&path, &published)).await;
-                let tile = read
-                    .map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?
-                    .map_err(failed)?;
+                let tile = read.map_err(Failure::caused("reading stopped"))?.map_err(failed)?;
                 Ok(tile.bytes)
             }
         }
@@ -126,7 +124,7 @@ pub(super) async fn entries_on_disk(
     let limit = (end - from).min(limits::PAGE_LIMIT_MAX as u64) as usize;
     let entries = blocking::run(move || read(LeafIndex::new(from), limit, limits::PAGE_BYTES_MAX))
         .await
-        .map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?
+        .map_err(Failure::caused("reading stopped"))?
         .map_err(failed)?;
     if entries.is_empty() {
         return Err(Failure::unexpected(format!(

@@ -336,13 +336,9 @@ impl<'a> Export<'a> {
         for tile in Tile::new_since(old, self.checkpoint.size).filter(|tile| tile.level() > 0) {
             let hashes = self.tile(tile.level(), tile.index()).await?;
             let bytes = bytes_of(hashes);
-            self.write_tile(&tile, &bytes)?;
+            self.write_file(&tile.path(), &bytes)?;
         }
         Ok(())
-    }
-
-    fn write_tile(&mut self, tile: &Tile, bytes: &[u8]) -> Result<(), Failure> {
-        self.write_file(&tile.path(), bytes)
     }
 
     /// Writes a file, unless it has these bytes already.
@@ -399,7 +395,7 @@ impl<'a> Export<'a> {
             };
             let path = tile.entries_path().unwrap_or_default();
             self.write_file(&path, &bundle)?;
-            self.write_tile(&tile, &bytes_of(&hashes))?;
+            self.write_file(&tile.path(), &bytes_of(&hashes))?;
             if values {
                 self.write_openings(&tile, &bundle).await?;
             }

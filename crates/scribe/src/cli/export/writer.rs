@@ -16,7 +16,7 @@ use crate::cli::common::gaps::{EndWithGaps, MissingEntries};
 use crate::cli::output::{Failure, ProgressUnit, progress};
 use crate::ledger::level::FormatLevel;
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(super) struct Exported {
     pub(super) origin: String,
     pub(super) tree_size: u64,
@@ -197,11 +197,8 @@ impl Writer {
                 .filter(|erased| *erased > 0),
             without_value: Some(without_value).filter(|count| *count > 0),
             lost: Some(lost.recorded).filter(|lost| *lost > 0),
-            committed_size: None,
-            last_term: None,
-            cluster_id: [0; 16],
-            last_log_index: None,
             missing: lost,
+            ..Exported::default()
         })
     }
 

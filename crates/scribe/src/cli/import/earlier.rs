@@ -96,7 +96,7 @@ impl Latest<'_> {
                     let entries = response.entries.into_iter().filter_map(|found| found.entry);
                     let batch = entries.map(|entry| entry.key_bytes().map(|key| (key, entry)));
                     let batch = batch.collect::<Result<_, _>>();
-                    return batch.map(Some).map_err(|error| Failure::unexpected(error.to_string()));
+                    return batch.map(Some).map_err(Failure::unexpected);
                 }
                 Err(scribe_client::Error::Server(problem)) if problem.status == 403 => {
                     self.is_forbidden = true;

@@ -1,8 +1,8 @@
 //! The erasures of an export. They come after their puts, so a first reading finds them, and a second one leaves the values out.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
+use parking_lot::{Mutex, RwLock};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::{Leaf, LeafIndex, LeafKind, TreeSize};
 
@@ -48,40 +48,36 @@ impl Erased {
     pub(super) fn fold(&self, index: LeafIndex, leaf: &[u8]) {
         if let Ok(leaf) = Leaf::parse(leaf) {
             self.note_loss(&leaf, index);
-            self.erasures.write().unwrap_or_else(PoisonError::into_inner).fold(index, &leaf);
+            self.erasures.write().fold(index, &leaf);
         }
     }
 
     pub(super) fn covers(&self, leaf: &Leaf<'_>, index: u64) -> bool {
-        let erasures = self.erasures.read().unwrap_or_else(PoisonError::into_inner);
+        let erasures = self.erasures.read();
         leaf.kind == LeafKind::Put && erasures.erased_by(leaf.key, LeafIndex::new(index)).is_some()
     }
 
     /// Counts a put that is left out. `named` is the erase entry that its line names.
     pub(super) fn count_skipped(&self, leaf: &Leaf<'_>, index: u64, named: Option<u64>) {
-        let erasures = self.erasures.read().unwrap_or_else(PoisonError::into_inner);
+        let erasures = self.erasures.read();
         let by = erasures.erased_by(leaf.key, LeafIndex::new(index)).map(LeafIndex::get).or(named);
-        *self.tally().skipped.entry(by.unwrap_or(0)).or_default() += 1;
+        *self.tally.lock().skipped.entry(by.unwrap_or(0)).or_default() += 1;
     }
 
     /// Notes a system entry that records a loss. It may come after the puts that were left out for it.
     pub(super) fn note_loss(&self, leaf: &Leaf<'_>, index: LeafIndex) {
         let action = Erasure::of_leaf(leaf, index).map(|erasure| erasure.action);
         if matches!(action, Ok(Action::Erase { ground: Ground::Lost, .. })) {
-            self.tally().losses.insert(index.get());
+            self.tally.lock().losses.insert(index.get());
         }
     }
 
     /// The puts that were left out since the last call.
     pub(super) fn take_skipped(&self) -> Skipped {
-        let Tally { skipped, losses } = &mut *self.tally();
+        let Tally { skipped, losses } = &mut *self.tally.lock();
         let skipped = std::mem::take(skipped);
         let lost = losses.iter().filter_map(|by| skipped.get(by)).sum();
         Skipped { erased: skipped.values().sum(), lost }
-    }
-
-    fn tally(&self) -> MutexGuard<'_, Tally> {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -13,6 +13,7 @@ use scribe_proof::erasure::Keys;
 
 use super::super::output::Failure;
 use super::copy_failed;
+use crate::cli::common::erasure::erasures::erases;
 use crate::limits::{IDEMPOTENCY_WINDOW_MS, PAGE_LIMIT_MAX};
 
 /// How often a running import asks for new erasures.
@@ -109,8 +110,7 @@ impl<'a> ErasedKeys<'a> {
         // Retention erases in its whole prefix each day, but only old versions.
         let age_ms = entry.basis.and_then(|rule| self.ages_ms.get(&rule).copied());
         let newest_ms = entry.timestamp_ms.saturating_sub(age_ms.unwrap_or_default());
-        let erases = entry.action == "erase" && matches!(&*entry.state, "in_force" | "done");
-        if !erases || newest_ms < self.since_ms {
+        if !erases(entry) || newest_ms < self.since_ms {
             return Ok(());
         }
         let keys = entry.keys().map_err(Failure::unexpected)?.unwrap_or_else(|| Keys::prefix(b""));

@@ -89,8 +89,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let reading =
         tokio::task::spawn_blocking(move || read_all(input, &erased, &of, accepts, &sender));
     let appended = append_all(&node, batches, &marker).await;
-    let read =
-        reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
+    let read = reading.await.map_err(Failure::caused("reading stopped"))?;
     bar.finish_and_clear();
     // A failed node stops the reader without an error there. A wrong line ends the batches without an error of the
     // node.
@@ -113,7 +112,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let public_key = node.key_after_import().to_text();
     node.shutdown().await;
     let ((skipped, summary), owed) = outcome?;
-    paused.map_err(|error| Failure::unexpected(format!("cannot pause retention: {error}")))?;
+    paused.map_err(Failure::caused("cannot pause retention"))?;
     let imported =
         Imported { tree_size: summary.size.get(), root_hash: summary.root.to_hex(), skipped };
     say(format_args!(
@@ -219,7 +218,7 @@ async fn erase(
         let all = summary.again.iter().chain(accepted);
         all.filter(|erasure| !there.contains(&bytes(erasure))).cloned().collect::<Vec<_>>()
     });
-    let wanted = wanted.map_err(|error| Failure::unexpected(error.to_string()))?;
+    let wanted = wanted.map_err(Failure::unexpected)?;
     if wanted.is_empty() && list.is_none() {
         return Ok(None);
     }
@@ -227,8 +226,7 @@ async fn erase(
         keys::put_private(marker, b"")?;
     }
     let appended = node.append_as_ledger(wanted).await;
-    appended
-        .map_err(|error| Failure::unexpected(format!("cannot append the erasures: {error}")))?;
+    appended.map_err(Failure::caused("cannot append the erasures"))?;
     let Some(list) = list else { return Ok(None) };
     let repeated = repeat_now(node, list, summary.size).await;
     let unfinished = "no node starts on the directory before the same import has ended well";
@@ -279,7 +277,7 @@ fn read_all(
                     |error| Failure::verification(format!("line {number}: {error}"));
                 let has_gap = found.index > checked.size().get();
                 checked.add(found.index, &entry).map_err(|error| {
-                    does_not_hold(error).maybe_hint(has_gap.then(|| GAPS_HINT.to_owned()))
+                    does_not_hold(error).maybe_hint(has_gap.then_some(GAPS_HINT))
                 })?;
                 if batch.is_full_before(place) {
                     let next = Batch::at(LeafIndex::new(found.index), batch.level);
@@ -358,7 +356,7 @@ async fn append_all(
         }
         if batch.level > node.format_level() {
             let raised = node.require_level(Feature::new("the export", batch.level)).await;
-            raised.map_err(|error| Failure::unexpected(error.to_string()))?;
+            raised.map_err(Failure::unexpected)?;
         }
         node.import(batch.entries).await.map_err(|error| {
             Failure::unexpected(format!("cannot append starting at index {}: {error}", batch.first))
@@ -369,7 +367,7 @@ async fn append_all(
 
 /// Refuses a directory that has another entry at this index than the file.
 fn expect_same(node: &Node, index: LeafIndex, entry: &ImportedEntry) -> Result<(), Failure> {
-    let found = node.entry(index).map_err(|error| Failure::unexpected(error.to_string()))?;
+    let found = node.entry(index).map_err(Failure::unexpected)?;
     if let Some(found) = found.filter(|found| found.leaf == entry.leaf) {
         // The file's done entry would be false here, and --accept-missing would erase a good value.
         if found.private.is_some() && entry.private.is_none() {
@@ -391,9 +389,8 @@ fn expect_same(node: &Node, index: LeafIndex, entry: &ImportedEntry) -> Result<(
 }
 
 fn compare(node: &Node, summary: &Summary) -> Result<(), Failure> {
-    let root = node
-        .root_at(summary.size)
-        .map_err(|error| Failure::unexpected(format!("cannot compute the root hash: {error}")))?;
+    let root =
+        node.root_at(summary.size).map_err(Failure::caused("cannot compute the root hash"))?;
     if root == summary.root {
         return Ok(());
     }

@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
+use parking_lot::Mutex;
 use scribe_client::Client;
 use scribe_client::wire::bytes::from_members;
 use scribe_client::wire::{BulkLine, BulkReply};
@@ -86,15 +87,12 @@ pub(super) async fn run(
         }
     };
     // Not on the blocking pool: after a failed upload, the program must not wait for a quiet pipe.
-    std::thread::Builder::new()
-        .spawn(read)
-        .map_err(|error| Failure::unexpected(format!("cannot start threads: {error}")))?;
+    std::thread::Builder::new().spawn(read).map_err(Failure::caused("cannot start threads"))?;
     let mut overtaken = Overtaken::default();
     let uploaded = upload(client, lines, &sent, &mut overtaken, &bar, is_named).await;
     bar.finish_and_clear();
     let mut imported = uploaded?;
-    let read =
-        reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
+    let read = reading.await.map_err(Failure::caused("reading stopped"))?;
     append_again(client, overtaken.into_lines(), &mut imported).await?;
     let Skipped { erased, lost } = erased.take_skipped();
     [imported.erased, imported.lost] = [erased, lost].map(|count| (count > 0).then_some(count));
@@ -182,7 +180,7 @@ fn read_all(
                     show_key(&key)
                 ));
             } else {
-                sent.lock().unwrap_or_else(PoisonError::into_inner).push_back((number, named));
+                sent.lock().push_back((number, named));
                 if sender.blocking_send(read).is_err() {
                     break;
                 }
@@ -216,7 +214,7 @@ async fn upload(
         match reply.map_err(|error| broken_off(error, sent, is_named))? {
             BulkReply::Result(result) => {
                 imported.lines += 1;
-                let asked = sent.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+                let asked = sent.lock().pop_front();
                 let (number, named) = asked.unwrap_or((result.line, None));
                 match result.outcome {
                     Ok(appended) => {
@@ -250,7 +248,7 @@ async fn upload(
 
 /// Says which lines have no result, and how to continue.
 fn broken_off(error: scribe_client::Error, sent: &Sent, is_named: bool) -> Failure {
-    let sent = sent.lock().unwrap_or_else(PoisonError::into_inner);
+    let sent = sent.lock();
     let (Some((first, _)), Some((last, _))) = (sent.front(), sent.back()) else {
         return error.into();
     };

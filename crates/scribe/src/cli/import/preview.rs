@@ -284,8 +284,7 @@ impl Preview {
             let page = request.send().await?;
             let mut reached = None;
             for version in &page.keys {
-                let key =
-                    version.key_bytes().map_err(|error| Failure::unexpected(error.to_string()))?;
+                let key = version.key_bytes().map_err(Failure::unexpected)?;
                 existing.extend(self.keys.get(&key).cloned());
                 reached = Some(key);
             }

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::read_policy;
 use crate::cli::args::ClientArgs;
 use crate::cli::common::files::read_checkpoint;
+use crate::cli::common::verifying::trust::read_policy;
 use crate::cli::output::{Failure, show_time};
 
 /// Check whether a checkpoint satisfies a policy, and show who signed it

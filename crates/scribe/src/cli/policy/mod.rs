@@ -6,11 +6,6 @@ mod check;
 mod show;
 mod update;
 
-use std::path::Path;
-
-use scribe_proof::Policy;
-
-use super::common::files::{POLICY_LENGTH_MAX, parse_own, read_text};
 use super::output::Failure;
 
 /// Show, check or update a trust policy, which lists the signatures you require
@@ -48,11 +43,4 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Check(arguments) => check::run(arguments).await,
         Verb::Update(arguments) => update::run(arguments).await,
     }
-}
-
-fn read_policy(path: &Path) -> Result<(String, Policy), Failure> {
-    let text = read_text(path, POLICY_LENGTH_MAX)?;
-    let parse = |text: &str| Policy::parse(text).map(|policy| (text.to_owned(), policy));
-    parse_own(path, &text, parse)
-        .map_err(|error| Failure::user(format!("cannot read policy `{}`: {error}", path.display())))
 }

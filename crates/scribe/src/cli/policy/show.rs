@@ -4,7 +4,7 @@ use scribe_proof::Rotation;
 
 use crate::cli::args::ClientArgs;
 use crate::cli::common::verifying::trust::with_all_voters;
-use crate::cli::output::{Failure, print_document, say};
+use crate::cli::output::{Failure, print_raw, say};
 
 /// Print the policy that a node proposes: the ledger's key and a majority of its nodes
 ///
@@ -42,7 +42,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if output.is_json() {
         return output.print("", &serde_json::json!({ "policy": ledger.policy }));
     }
-    print_document(&ledger.policy)?;
+    print_raw(&ledger.policy)?;
     say("this is the node's own word: compare it with what others see before you trust it");
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! `scribe policy update`: takes proved changes of a ledger's nodes and key into a policy.
 
-use std::io::{self, BufRead as _, IsTerminal as _};
+use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::LedgerInfo;
@@ -13,11 +13,10 @@ use scribe_proof::{
 };
 use serde::Serialize;
 
-use super::read_policy;
 use crate::cli::args::ClientArgs;
 use crate::cli::common::files::read_checkpoint;
-use crate::cli::common::verifying::trust::with_all_voters;
-use crate::cli::output::{Failure, say, shell_word, show_time};
+use crate::cli::common::verifying::trust::{read_policy, with_all_voters};
+use crate::cli::output::{Failure, is_accepted, say, shell_word, show_time};
 use crate::observers::monitor::proof::{Consistency, consistent};
 
 /// Most announcements that are fetched. A policy has room for no more.
@@ -326,10 +325,7 @@ fn confirm() -> Result<(), Failure> {
         )
         .hint("--yes accepts them"));
     }
-    eprint!("accept these changes? [y/N] ");
-    let mut answer = String::new();
-    let read = io::stdin().lock().read_line(&mut answer);
-    match read.is_ok() && matches!(answer.trim(), "y" | "Y" | "yes") {
+    match is_accepted("accept these changes?", io::stdin().lock()) {
         true => Ok(()),
         false => Err(Failure::user("the policy was left as it is")),
     }

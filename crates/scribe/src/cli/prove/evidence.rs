@@ -39,8 +39,7 @@ pub(super) async fn fetch(
     let mut draft = Draft::create(path)?;
     let mut verifier = Verifier::new(signers);
     let mut parts = at.into_iter().fold(client.evidence(asked), |parts, at| parts.at(at));
-    let bar =
-        progress(None, ProgressUnit::Entries).with_finish(indicatif::ProgressFinish::AndClear);
+    let bar = progress(None, ProgressUnit::Entries);
     let (mut waiting, mut erased, mut names) =
         (Waiting::default(), Gone::default(), BTreeSet::new());
     let mut neighbours = BTreeSet::new();

@@ -7,7 +7,7 @@ use scribe_proof::policy::Trust;
 use scribe_proof::{Answer, AnswerError, AsOf, Claim, LeafKind, Question, TreeSize, answer::Found};
 use serde::Serialize;
 
-use super::{Arguments, Check, mismatch, read_value};
+use super::{Arguments, cosigned_by, mismatch, read_value};
 use crate::cli::args::key_bytes;
 use crate::cli::output::{Failure, Output, show_key, show_kind};
 
@@ -56,7 +56,7 @@ pub(super) fn verify(
                 }
                 _ => "something was left out or changed: do not trust this file",
             };
-            Failure::verification(format!("verification failed: {error}")).hint(hint)
+            Failure::invalid(error).hint(hint)
         }
     })?;
     if let Some(value) = &arguments.value {
@@ -86,10 +86,7 @@ fn check_value(path: &Path, value: &Path, found: &AsOf<Found>) -> Result<(), Fai
         Failure::verification("value does not match: the answer names no single version")
             .hint("`scribe prove KEY --latest` proves one that a value can be compared with")
     })?;
-    let value = read_value(value).map_err(|error| match error {
-        Check::Mismatch(error) => mismatch(path, &error),
-        Check::Failed(failure) | Check::Unread(failure) => failure,
-    })?;
+    let value = read_value(value).map_err(|error| error.into_failure(path))?;
     entry.check_value(&value).map(drop).map_err(|error| mismatch(path, &error))
 }
 
@@ -116,10 +113,7 @@ fn report(found: &AsOf<Found>, question: &Question) -> Report {
 }
 
 fn to_text(report: &Report, found: &Found, question: &Question) -> String {
-    let cosigners = match report.cosigners.is_empty() {
-        true => String::new(),
-        false => format!(", cosigned by {}", report.cosigners.join(", ")),
-    };
+    let cosigners = cosigned_by(&report.cosigners);
     let mut text = format!(
         "valid as of the first {} entries\nledger {} (tree size {}{cosigners})\n",
         report.at, report.origin, report.tree_size

@@ -37,7 +37,7 @@ pub(super) fn verify(
     let index = entry.index();
     let (erasure, mut statement) = if let Some(path) = &arguments.erasure {
         let covering = find(path, trust, |erasure| erasure.covers(entry))?.ok_or_else(|| {
-            failed(format!("no erasure in `{}` covers entry {index}", path.display()))
+            Failure::invalid(format!("no erasure in `{}` covers entry {index}", path.display()))
                 .hint("another erasure may cover it: try erasures.jsonl, or the whole list of `scribe erasure list --out`")
 .hint("a value that is gone without such an erasure is lost, or withheld")
         })?;
@@ -69,7 +69,11 @@ pub(super) fn verify(
                     && done.erasure.reports_done(erasure.entry.index())
             };
             let done = find(path, trust, reports)?.ok_or_else(|| {
-                failed(format!("`{}` does not report erasure {} done", path.display(), view.index))
+                Failure::invalid(format!(
+                    "`{}` does not report erasure {} done",
+                    path.display(),
+                    view.index
+                ))
             })?;
             let done = self::view(&done);
             statement += "; the ledger reported it done";
@@ -148,7 +152,10 @@ pub(super) fn verify_list(
                 })
         };
         let report = view(&find(path, trust, reports)?.ok_or_else(|| {
-            failed(format!("`{}` does not report each erasure of the list done", path.display()))
+            Failure::invalid(format!(
+                "`{}` does not report each erasure of the list done",
+                path.display()
+            ))
         })?);
         done = match report.in_archive.as_deref() {
             Some("may_keep_versions") => {
@@ -186,7 +193,8 @@ fn find_in(
     trust: &dyn Trust,
     mut is_wanted: impl FnMut(&IncludedErasure) -> bool,
 ) -> Result<Option<IncludedErasure>, Failure> {
-    let unread = |error: &dyn std::fmt::Display| failed(format!("`{}`: {error}", path.display()));
+    let unread =
+        |error: &dyn std::fmt::Display| Failure::invalid(format!("`{}`: {error}", path.display()));
     let listed = parse_lines(text).map(|(number, line)| {
         let receipt = line.and_then(|line| line.erasure.ok_or_else(|| "it has no receipt".into()));
         receipt.map_err(|error| unread(&format!("line {number}: {error}")))
@@ -212,14 +220,10 @@ fn read(entry: Included<Entry>, receipt: Receipt) -> Result<IncludedErasure, Fai
     let index = entry.index();
     IncludedErasure::new(entry, receipt).map_err(|error| match error {
         ErasureError::UnknownVersion(_) => Failure::needs_newer(error),
-        _ => failed(format!("entry {index}: {error}")),
+        _ => Failure::invalid(format!("entry {index}: {error}")),
     })
 }
 
 fn view(IncludedErasure { entry, erasure, .. }: &IncludedErasure) -> ErasureView {
     ErasureView::new(entry.index().get(), entry.timestamp_ms, &entry.author, erasure)
-}
-
-fn failed(why: String) -> Failure {
-    Failure::verification(format!("verification failed: {why}"))
 }

@@ -9,10 +9,10 @@ use scribe_proof::policy::Trust;
 use scribe_proof::query::{Narrowed, Query};
 use serde::Serialize;
 
-use super::Arguments;
 use super::filter::{self, NARROWING_HINT};
-use super::narrowing::Choosing;
+use super::narrowing::{Choosing, Listing};
 use super::results::Results;
+use super::{Arguments, cosigned_by};
 use crate::cli::args::key_bytes;
 use crate::cli::common::searching::search::as_of;
 use crate::cli::common::searching::summary::{Gone, json_counts, open_period, statement};
@@ -79,22 +79,16 @@ pub(super) fn verify(
     if let Some(flag) = other_question(arguments, &proved, gone, narrowed.as_ref())? {
         advise();
         let may_be_mixed_up = matches!(flag, "--where" | "--from" | "--until" | "--time");
-        return Err(Failure::verification(format!(
-            "verification failed: the evidence is valid, but does not match {flag}"
-        ))
-        .hint(format!("it says, {}: {statement}", as_of(&proved)))
-        .maybe_hint(may_be_mixed_up.then(|| NARROWING_HINT.to_owned())));
+        return Err(Failure::invalid(format!("the evidence is valid, but does not match {flag}"))
+            .hint(format!("it says, {}: {statement}", as_of(&proved)))
+            .maybe_hint(may_be_mixed_up.then_some(NARROWING_HINT)));
     }
     results.finish()?;
-    let has_listed = listing.map_or(Ok(false), |listing| listing.print(output))?;
+    let has_listed = listing.map_or(Ok(false), Listing::print)?;
     let mut report = report(&proved);
     report.question.extend(json_counts(proved.summary().as_ref(), gone));
     report.question.extend(narrowed.iter().map(|narrowed| ("filter", filter::to_json(narrowed))));
-    let cosigned = if report.cosigners.is_empty() {
-        String::new()
-    } else {
-        format!(", cosigned by {}", report.cosigners.join(", "))
-    };
+    let cosigned = cosigned_by(&report.cosigners);
     let signers = match report.cosigners.is_empty() {
         true => "any one node of the ledger",
         false => "the ledger's own nodes",

@@ -8,9 +8,7 @@ use scribe_proof::query::{Narrowed, NoValues, Query};
 use scribe_proof::{Answer, Claim, Leaf, Receipt};
 use serde_json::{Value, json};
 
-use crate::cli::common::searching::filter::{
-    expect_period, parse_field, parse_filter, parse_moment_or_age,
-};
+use crate::cli::common::searching::filter::{expect_period, parse_filter, parse_moment_or_age};
 use crate::cli::common::searching::summary::{Gone, file_statement};
 use crate::cli::output::{Failure, shell_word, show_key};
 
@@ -26,7 +24,7 @@ pub(super) struct FilterArgs {
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
     filter: Option<String>,
     /// Field that holds the event's timestamp, for --filter-from and --filter-until [default: the time it was appended]
-    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     filter_time: Option<Field>,
     /// Show only events at or after this date (UTC), time or age, such as 2026-03-01 or 24h
     #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
@@ -39,7 +37,7 @@ pub(super) struct FilterArgs {
     #[arg(long)]
     pub(super) undecided: bool,
     /// Instead of listing the results, count them by the value of this field; limited to 10,000 distinct values
-    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     #[arg(conflicts_with_all = ["undecided", "column", "metadata", "ground", "out_dir"])]
     pub(super) count_by: Option<Field>,
 }

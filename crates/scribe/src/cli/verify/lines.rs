@@ -6,14 +6,14 @@ use scribe_proof::evidence::{Asked, Hit, Verifier};
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::policy::Trust;
 use scribe_proof::query::Undecided;
-use serde::Serialize;
 
 use crate::cli::common::draft::Draft;
 use crate::cli::common::searching::in_order::{Happened, InOrder};
+use crate::cli::common::searching::rows::ProvedRow;
 use crate::cli::common::searching::search::value_on_one_line;
 use crate::cli::common::searching::summary::show_gone;
 use crate::cli::common::verifying::proved::ProvedEntry;
-use crate::cli::output::{Failure, show_key, show_time};
+use crate::cli::output::{Failure, no_json, show_key, show_time};
 
 /// A version that a filter has chosen.
 pub(super) struct Chosen<'a> {
@@ -23,16 +23,6 @@ pub(super) struct Chosen<'a> {
     /// Whether `event_ms` comes from a field of the event.
     pub(super) has_time_field: bool,
     pub(super) undecided: Option<Undecided>,
-}
-
-#[derive(Serialize)]
-struct Listed {
-    #[serde(flatten)]
-    entry: Option<ProvedEntry>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    event_ms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    undecided: Option<&'static str>,
 }
 
 impl Chosen<'_> {
@@ -59,14 +49,12 @@ impl Chosen<'_> {
         hit: &Hit,
         verifier: &Verifier<&dyn Trust>,
     ) -> Result<String, Failure> {
-        let listed = Listed {
+        let listed = ProvedRow {
             entry: ProvedEntry::in_evidence(hit, verifier.erased(), &self.version),
             event_ms: self.event_ms,
             undecided: self.undecided.map(Undecided::name),
         };
-        let line = serde_json::to_string(&listed)
-            .map_err(|error| Failure::unexpected(format!("cannot write JSON: {error}")))?;
-        Ok(line + "\n")
+        Ok(serde_json::to_string(&listed).map_err(no_json)? + "\n")
     }
 }
 

@@ -6,16 +6,14 @@ use scribe_proof::evidence::{Hit, Proved, Verifier};
 use scribe_proof::filter::{Field, Version};
 use scribe_proof::policy::Trust;
 use scribe_proof::query::{Groups, Narrowed, Narrowing, Outcome, Query, TooManyValues};
-use serde::Serialize;
 
 use super::Arguments;
 use super::filter::no_values;
 use super::lines::{Chosen, Lines};
 use super::results::Results;
-use crate::cli::common::draft::Draft;
+use crate::cli::common::searching::rows::Rows;
 use crate::cli::common::searching::search::counted;
-use crate::cli::common::searching::table::row;
-use crate::cli::output::{Failure, Output, say, show_key};
+use crate::cli::output::{Failure, Output, say};
 
 pub(super) struct Choosing {
     narrowing: Narrowing,
@@ -36,13 +34,8 @@ pub(super) enum Listing {
 pub(super) struct Counts {
     field: Field,
     groups: Groups,
-    csv: Option<Draft>,
-}
-
-#[derive(Serialize)]
-struct Group<'a> {
-    value: &'a str,
-    count: u64,
+    rows: Rows<'static>,
+    takes_stdout: bool,
 }
 
 impl Choosing {
@@ -52,7 +45,7 @@ impl Choosing {
         output: Output,
     ) -> Result<Self, Failure> {
         let listing = if let Some(field) = query.count_by.clone() {
-            Listing::Counts(Box::new(Counts::create(field, arguments)?))
+            Listing::Counts(Box::new(Counts::create(field, arguments, output)?))
         } else if arguments.csv.is_some() || arguments.out_dir.is_some() {
             Listing::Nothing
         } else {
@@ -99,19 +92,23 @@ impl Choosing {
 
 impl Listing {
     /// Returns whether it has taken stdout.
-    pub(super) fn print(self, output: Output) -> Result<bool, Failure> {
+    pub(super) fn print(self) -> Result<bool, Failure> {
         match self {
             Listing::Nothing => Ok(false),
             Listing::Lines(lines) => lines.finish().map(|()| true),
-            Listing::Counts(counts) => counts.print(output),
+            Listing::Counts(counts) => counts.print(),
         }
     }
 }
 
 impl Counts {
-    pub(super) fn create(field: Field, arguments: &Arguments) -> Result<Counts, Failure> {
-        let csv = arguments.csv.as_deref().map(Draft::create).transpose()?;
-        Ok(Counts { field, groups: Groups::default(), csv })
+    pub(super) fn create(
+        field: Field,
+        arguments: &Arguments,
+        output: Output,
+    ) -> Result<Counts, Failure> {
+        let rows = Rows::new(output, arguments.csv.as_deref(), &[], Some(&field), false)?;
+        Ok(Counts { field, groups: Groups::default(), rows, takes_stdout: arguments.csv.is_none() })
     }
 
     pub(super) fn add(&mut self, version: &Version<'_>) -> Result<(), Failure> {
@@ -119,25 +116,15 @@ impl Counts {
         counted.map_err(|error| Failure::user(error.to_string()).hint(TooManyValues::HINT))
     }
 
-    pub(super) fn print(self, output: Output) -> Result<bool, Failure> {
-        let (name, takes_stdout) = (self.field.to_string(), self.csv.is_none());
-        if let Some(mut csv) = self.csv {
-            csv.write(row([&name, "count"].into_iter()).as_bytes())?;
-            for (value, count) in self.groups.sorted() {
-                csv.write(row([value, &count.to_string()].into_iter()).as_bytes())?;
-            }
-            csv.finish()?;
-        } else {
-            for (value, count) in self.groups.sorted() {
-                // As a key, it stays on its line, and two values never look alike.
-                let shown =
-                    if value.is_empty() { "\"\"".to_owned() } else { show_key(value.as_bytes()) };
-                output.print(format_args!("{count}\t{shown}"), &Group { value, count })?;
-            }
+    pub(super) fn print(mut self) -> Result<bool, Failure> {
+        for (value, count) in self.groups.sorted() {
+            self.rows.group(value, count)?;
         }
+        self.rows.finish()?;
         if self.groups.without > 0 {
+            let name = self.field.to_string();
             say(format_args!("“{name}” is missing in {}.", counted(self.groups.without, "result")));
         }
-        Ok(takes_stdout)
+        Ok(self.takes_stdout)
     }
 }

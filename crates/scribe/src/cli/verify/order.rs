@@ -39,7 +39,7 @@ pub(super) fn verify(
 }
 
 fn refused(line: u64, error: &OrderFileError) -> Failure {
-    let failed = Failure::verification(format!("verification failed: line {line}: {error}"));
+    let failed = Failure::invalid(format!("line {line}: {error}"));
     match error {
         OrderFileError::Format(_) => Failure::needs_newer(error),
         OrderFileError::Receipt(cause) if cause.needs_newer_version() => {

@@ -30,7 +30,7 @@ pub(super) fn verify(
     let path = file.path;
     expect_other_file(arguments, path)?;
     let count_by = arguments.narrowing.count_by.clone();
-    let mut counts = count_by.map(|field| Counts::create(field, arguments)).transpose()?;
+    let mut counts = count_by.map(|field| Counts::create(field, arguments, output)).transpose()?;
     let lists_undecided = file.signed_query().is_some_and(|asked| asked.undecided);
     let csv = arguments.csv.as_deref().filter(|_| counts.is_none());
     let mut table = csv
@@ -77,14 +77,12 @@ pub(super) fn verify(
     };
     if let Some(flag) = mismatch {
         result.as_deref().into_iter().for_each(say_hints);
-        return Err(Failure::verification(format!(
-            "verification failed: the file is valid, but does not match {flag}"
-        ))
-        .hint(format!("it says: {}", text.trim_end())));
+        return Err(Failure::invalid(format!("the file is valid, but does not match {flag}"))
+            .hint(format!("it says: {}", text.trim_end())));
     }
     files.map(ResultFiles::finish).transpose()?;
     table.map(Rows::finish).transpose()?;
-    if counts.map_or(Ok(false), |counts| counts.print(output))? || arguments.prints_csv() {
+    if counts.map_or(Ok(false), Counts::print)? || arguments.prints_csv() {
         say(text.trim_end());
     } else {
         output.print(text, &json)?;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::covers::count;
 use super::deleted::Deleted;
-use super::erasures::{entries, erases, expect_in_force, in_words, order_of};
+use super::erasures::{entries, erases, expect_in_force, in_words, order_of, overlaps};
 use crate::cli::args::parse_duration;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::files::read_text;
@@ -76,8 +76,7 @@ pub(crate) async fn write_list(
 ) -> Result<(), Failure> {
     let mut draft = Draft::create(path)?;
     draft.write(before.as_bytes())?;
-    let bar = progress(Some(indexes.len() as u64), ProgressUnit::Entries)
-        .with_finish(indicatif::ProgressFinish::AndClear);
+    let bar = progress(Some(indexes.len() as u64), ProgressUnit::Entries);
     let mut known = Deleted::default();
     for index in indexes {
         let receipt = client.erasure_receipt(*index).await?;
@@ -169,10 +168,7 @@ impl FollowArgs {
                 return self.follow(client, client.erasure(*last).await?, &indexes).await.map(drop);
             } else if values == 0 {
                 // An erasure on another ground may have taken what is due.
-                let overlaps = |view: &ErasureView| {
-                    view.keys().ok().flatten().is_some_and(|its| its.overlaps(&keys))
-                };
-                return self.follow_earlier(client, overlaps).await;
+                return self.follow_earlier(client, |view| overlaps(view, &keys)).await;
             } else if began.elapsed() >= patience
                 || problem.is_some() && began.elapsed() > 3 * LOOK_MAX
             {

@@ -1,7 +1,6 @@
 //! What the commands for erasures share: their flags, their requests, and an erasure entry in words.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use scribe_client::wire::{
@@ -10,10 +9,9 @@ use scribe_client::wire::{
 use scribe_client::{Client, Error, Keys};
 
 use super::ages::show_age;
-use crate::cli::args::{ClientArgs, key_bytes, read_key, socket_client};
+use crate::cli::args::{OperatorArgs, key_bytes, read_key};
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, Format, Output, say, show_time};
-use crate::http::server::operators::SOCKET_FILE;
 use crate::limits::PAGE_LIMIT_MAX;
 
 /// A node counts each value and deletes each key before it responds.
@@ -25,11 +23,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodeArgs {
-    /// Connect as the operator to the local node that uses this key directory, instead of --server
-    #[arg(long, value_name = "DIR")]
-    key_dir: Option<PathBuf>,
     #[command(flatten)]
-    client: ClientArgs,
+    operator: OperatorArgs,
     /// Short for --output json
     #[arg(long)]
     json: bool,
@@ -37,14 +32,11 @@ pub(crate) struct NodeArgs {
 
 impl NodeArgs {
     pub(crate) fn connect(&self) -> Result<Client, Failure> {
-        match &self.key_dir {
-            Some(directory) => socket_client(&directory.join(SOCKET_FILE)),
-            None => self.client.connect(),
-        }
+        self.operator.connect()
     }
 
     pub(crate) fn output(&self) -> Output {
-        if self.json { Output::new(Format::Json) } else { self.client.output() }
+        if self.json { Output::new(Format::Json) } else { self.operator.client.output() }
     }
 }
 
@@ -151,15 +143,7 @@ pub(crate) async fn entries(
     client: &Client,
     action: Option<&str>,
 ) -> Result<(Vec<ErasureView>, Option<String>), Error> {
-    whole_list(client, action).await.map(|list| (list.erasures, list.retention_problem))
-}
-
-/// All pages as one.
-pub(crate) async fn whole_list(
-    client: &Client,
-    action: Option<&str>,
-) -> Result<ErasureList, Error> {
-    list_from(client, action, 0).await
+    list_from(client, action, 0).await.map(|list| (list.erasures, list.retention_problem))
 }
 
 /// The erase entries or requests that were written in one transaction with this one.
@@ -209,7 +193,13 @@ pub(crate) fn erases(view: &ErasureView) -> bool {
     view.action == "erase" && matches!(view.state.as_str(), "in_force" | "done")
 }
 
-async fn list_from(
+/// Whether an entry is about any of these keys.
+pub(crate) fn overlaps(view: &ErasureView, keys: &Keys) -> bool {
+    view.keys().ok().flatten().is_some_and(|its| its.overlaps(keys))
+}
+
+/// All pages from the index `from` on, as one.
+pub(crate) async fn list_from(
     client: &Client,
     action: Option<&str>,
     mut from: u64,

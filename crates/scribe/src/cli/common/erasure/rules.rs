@@ -17,6 +17,17 @@ pub(crate) struct DryRunArgs {
     pub(crate) dry_run: bool,
 }
 
+// The flags of each command that sets or ends a rule.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RuleArgs {
+    #[command(flatten)]
+    pub(crate) reference: ReferenceArgs,
+    #[command(flatten)]
+    pub(crate) dry: DryRunArgs,
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+}
+
 /// Sends a request that sets or ends a rule, and prints its entry. [`expect_in_force`] must follow.
 pub(crate) async fn write_rule(
     client: &Client,
@@ -84,8 +95,7 @@ pub(crate) async fn dry_run(
 
 /// Ends an entry of one kind. A mistyped index must not end a hold in the place of a request.
 pub(crate) async fn end_rule(
-    node: &NodeArgs,
-    (reference, dry): (&ReferenceArgs, &DryRunArgs),
+    RuleArgs { reference, dry, node }: &RuleArgs,
     index: u64,
     what: &str,
     is_such: fn(&ErasureView) -> bool,

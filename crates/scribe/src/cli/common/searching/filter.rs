@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressFinish};
+use indicatif::ProgressBar;
 use scribe_client::QueryRequest;
 use scribe_client::wire::{At, Kind, QueryEntry, QueryProgress};
 use scribe_proof::Metadata;
 use scribe_proof::field::show_time;
-use scribe_proof::filter::{self, Content, Field, Filter, FilterError, MomentError, Version};
+use scribe_proof::filter::{self, Content, Field, Filter, MomentError, Version};
 use scribe_proof::query::{Query, Undecided};
 
 use crate::cli::args::parse_at;
@@ -28,11 +28,6 @@ pub(crate) fn parse_filter(text: &str) -> Result<Filter, Failure> {
         let pointer = error.pointer(text).replace('\n', "\n  ");
         Failure::user(format!("invalid filter: {error}\n  {pointer}")).hint(error.hint)
     })
-}
-
-/// For clap: the name of a field.
-pub(crate) fn parse_field(text: &str) -> Result<Field, FilterError> {
-    Field::parse(text)
 }
 
 /// For clap: a day, a time, or an age by this machine's clock.
@@ -59,7 +54,7 @@ pub(crate) fn expect_period(query: &Query, flags: [&str; 2]) -> Result<(), Failu
 #[derive(Debug, clap::Args)]
 pub(crate) struct ScopeArgs {
     /// Field that holds the event's timestamp, such as @timestamp [default: the time the event was appended]
-    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     time: Option<Field>,
     /// Only events at or after this time: a date such as 2026-03-01, a time such as 2026-03-01T09:00:00+01:00 (UTC if
     /// no zone is given), or an age such as 15m (minutes), 24h, 7d, 18mo or 2y
@@ -172,9 +167,7 @@ impl ScanBar {
 
     pub(crate) fn show(&mut self, QueryProgress { done, total, .. }: QueryProgress) {
         if done < total && self.began.elapsed() >= BAR_DELAY {
-            let new = || {
-                progress(Some(total), ProgressUnit::Entries).with_finish(ProgressFinish::AndClear)
-            };
+            let new = || progress(Some(total), ProgressUnit::Entries);
             let is_new = self.bar.is_none();
             let bar = self.bar.get_or_insert_with(new);
             // The pages before the bar would count as done in no time.

@@ -31,13 +31,13 @@ struct Row<'a> {
 }
 
 #[derive(Serialize)]
-struct ProvedRow {
+pub(crate) struct ProvedRow {
     #[serde(flatten)]
-    entry: ProvedEntry,
+    pub(crate) entry: Option<ProvedEntry>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    event_ms: Option<u64>,
+    pub(crate) event_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    undecided: Option<&'static str>,
+    pub(crate) undecided: Option<&'static str>,
 }
 
 #[derive(Serialize)]
@@ -120,7 +120,7 @@ impl<'a> Rows<'a> {
                     QueryVersion::Erased(erased) => ProvedEntry::erased(erased),
                     other => ProvedEntry::new(other.entry()),
                 };
-                ProvedRow { entry, event_ms, undecided }
+                ProvedRow { entry: Some(entry), event_ms, undecided }
             },
         )
     }

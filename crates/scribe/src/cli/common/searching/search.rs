@@ -88,8 +88,7 @@ pub(crate) async fn wait_for_build(
     prefix: &str,
     field: &str,
 ) -> Result<Option<IndexView>, Error> {
-    let bar =
-        progress(Some(0), ProgressUnit::Entries).with_finish(indicatif::ProgressFinish::AndClear);
+    let bar = progress(Some(0), ProgressUnit::Entries);
     loop {
         match index_of(client, prefix, field).await? {
             Some((index, size)) if index.building => {
@@ -191,7 +190,7 @@ pub(crate) fn key_and_value(found: &FoundEntry) -> Result<(Vec<u8>, Vec<u8>), Fa
     let entry = &found.entry;
     let value = if entry.value_length == 0 { Ok(Vec::new()) } else { entry.value_bytes() };
     let both = entry.key_bytes().and_then(|key| Ok((key, value?)));
-    both.map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))
+    both.map_err(Failure::caused("unexpected answer"))
 }
 
 /// Users' text inside a sentence. In quotes, it cannot pass for the sentence's own words.

@@ -87,10 +87,7 @@ impl From<BucketError> for Failure {
             error if error.lacks_key() => Failure::user(&error.message),
             error => Failure::unexpected(&error.message),
         };
-        match error.hint {
-            Some(hint) => failure.hint(hint),
-            None => failure,
-        }
+        failure.maybe_hint(error.hint)
     }
 }
 

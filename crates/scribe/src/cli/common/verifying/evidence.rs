@@ -26,8 +26,7 @@ pub(crate) struct EvidenceFile<'a> {
 impl<'a> EvidenceFile<'a> {
     pub(crate) fn open(path: &'a Path, input: impl Read + 'a) -> Result<Self, Failure> {
         let length = path.metadata().ok().map(|file| file.len()).filter(|length| *length > 0);
-        let bar =
-            progress(length, ProgressUnit::Bytes).with_finish(indicatif::ProgressFinish::AndClear);
+        let bar = progress(length, ProgressUnit::Bytes);
         let text = Text::open(BufReader::new(bar.wrap_read(input)), None)
             .map_err(|error| unread(path, &error))?;
         let mut file =
@@ -95,7 +94,7 @@ fn unread(path: &Path, error: &std::io::Error) -> Failure {
     use std::io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
     match error.kind() {
         InvalidData | InvalidInput | UnexpectedEof => {
-            Failure::verification(format!("verification failed: `{}`: {error}", path.display()))
+            Failure::invalid(format!("`{}`: {error}", path.display()))
         }
         _ => Failure::file("read", path, error),
     }
@@ -156,5 +155,5 @@ fn refused(error: &EvidenceError, line: &[u8]) -> Failure {
         }
         _ => "do not trust this file: it is cut off or was changed. Ask its sender for it again",
     };
-    Failure::verification(format!("verification failed: {error}")).hint(hint)
+    Failure::invalid(error).hint(hint)
 }

@@ -37,7 +37,7 @@ pub(crate) fn or_variables(
 /// What `--vkey` or `--policy` trusts, if one is given.
 pub(crate) fn trust(vkey: Option<&str>, policy: Option<&Path>) -> Result<Option<Trusted>, Failure> {
     if let Some(path) = policy {
-        return Ok(Some(Box::new(read_policy(path)?)));
+        return Ok(Some(Box::new(read_policy(path)?.1)));
     }
     match vkey {
         None => Ok(None),
@@ -52,7 +52,7 @@ pub(crate) fn trusted_policy(
 ) -> Result<Option<Policy>, Failure> {
     match (vkey, policy) {
         (None, None) => Ok(None),
-        (_, Some(path)) => read_policy(path).map(Some),
+        (_, Some(path)) => Ok(Some(read_policy(path)?.1)),
         (Some(vkey), None) => Policy::from_key(read_vkey(vkey)?)
             .map(Some)
             .map_err(|error| Failure::user(format!("cannot use --vkey: {error}"))),
@@ -65,9 +65,11 @@ pub(crate) fn nothing_trusted(what: &str) -> Failure {
         .hint("`scribe vkey > ledger.vkey` saves the ledger's public key. SCRIBE_VKEY or SCRIBE_POLICY can be used instead of the flag")
 }
 
-fn read_policy(path: &Path) -> Result<Policy, Failure> {
+/// A policy, and the text from which it was parsed.
+pub(crate) fn read_policy(path: &Path) -> Result<(String, Policy), Failure> {
     let text = read_text(path, POLICY_LENGTH_MAX)?;
-    parse_own(path, &text, Policy::parse)
+    let parse = |text: &str| Policy::parse(text).map(|policy| (text.to_owned(), policy));
+    parse_own(path, &text, parse)
         .map_err(|error| Failure::user(format!("cannot read policy `{}`: {error}", path.display())))
 }
 

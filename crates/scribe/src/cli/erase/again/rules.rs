@@ -8,7 +8,7 @@ use scribe_proof::LeafIndex;
 use scribe_proof::erasure::{Action, Erasure};
 
 use super::{Arguments, size_at};
-use crate::cli::common::erasure::covers::tell;
+use crate::cli::common::erasure::covers::{count, tell};
 use crate::cli::common::erasure::erasures::{entries, expect_in_force, send};
 use crate::cli::common::erasure::later::{warn_of, words};
 use crate::cli::common::searching::search::counted;
@@ -59,7 +59,7 @@ impl Plan {
         for entry in self.0.owed().holds.iter().chain(&self.0.owed().rules) {
             let mut due = String::new();
             if matches!(entry.action, Action::Retain { .. }) {
-                let values = send(client, &dry(&request(entry))).await?.values;
+                let values = count(client, &request(entry)).await?.values;
                 due = format!(
                     "; unless a hold stops it, it erases up to {} at once",
                     counted(values, "value")
@@ -156,14 +156,8 @@ impl Plan {
 
 /// Whether an erasure has anything left to erase. Only then does a hold refuse it.
 async fn has_values(client: &Client, request: &ErasureRequest) -> Result<bool, Failure> {
-    match client.order_erasure(&dry(request)).send().await {
+    match client.order_erasure(request).dry_run().send().await {
         Err(error) if error.code() == Some(ErrorCode::Held) => Ok(true),
         counted => Ok(counted?.values > 0),
     }
-}
-
-fn dry(request: &ErasureRequest) -> ErasureRequest {
-    let mut request = request.clone();
-    request.dry_run = true;
-    request
 }
