@@ -82,7 +82,7 @@ impl<'a> Forwarder<'a> {
         let mut reader = Reader::new(client, self.options);
         if let Some(from) = self.options.from.filter(|_| self.state.is_new()) {
             let found = self.stop.run_until_cancelled(reader.find_last_before(from)).await;
-            self.state.save_start(from, found.ok_or(Error::Stopped)??).await?;
+            self.state.save(found.ok_or(Error::Stopped)??, Some(from)).await?;
         } else if let Some(next) = self.state.unexpected_start(self.options.from) {
             (self.options.say)(&format!(
                 "note: the state file continues at index {next}; for another start, name a new one"
@@ -163,7 +163,7 @@ impl<'a> Forwarder<'a> {
             progress.last_index = Some(last.index);
         }
         // Crash here: the next start sends this batch again.
-        self.state.save_accepted(last).await
+        self.state.save(Some(last), None).await
     }
 
     async fn post(&self, body: Vec<u8>) -> Result<Result<(), Rejection>, Error> {

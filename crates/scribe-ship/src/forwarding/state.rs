@@ -116,20 +116,12 @@ impl StateFile {
         self.state.as_ref().filter(|state| state.from.is_none())?.after
     }
 
-    /// Keeps the version that `--from` stands for. After a restore, the index alone would skip new events.
-    pub(super) async fn save_start(
+    /// With `from`, keeps the version that `--from` stands for. After a restore, the index alone would skip new events.
+    pub(super) async fn save(
         &mut self,
-        from: u64,
         after: Option<Position>,
+        from: Option<u64>,
     ) -> Result<(), Error> {
-        self.save(after, Some(from)).await
-    }
-
-    pub(super) async fn save_accepted(&mut self, last: Position) -> Result<(), Error> {
-        self.save(Some(last), None).await
-    }
-
-    async fn save(&mut self, after: Option<Position>, from: Option<u64>) -> Result<(), Error> {
         let state = State { version: VERSION, route: self.route.clone(), after, from };
         let path = self.path.clone();
         let saving = tokio::task::spawn_blocking(move || replace(&path, &state).map(|()| state));

@@ -119,9 +119,8 @@ impl Source<'_> {
         listing: &FileListing,
         earlier: &mut EarlierRows,
     ) -> Result<u64, Error> {
-        let (unchanged, others): (Vec<_>, Vec<_>) = listing.files.iter().partition(|file| {
-            self.catalog.of_file(file).is_some_and(|number| self.is_sent(number, file))
-        });
+        let (unchanged, others): (Vec<_>, Vec<_>) =
+            listing.files.iter().partition(|file| self.complete_position(file).is_some());
         let search = |source: &mut Self, files: Vec<_>, earlier: &mut EarlierRows| {
             files.into_iter().try_for_each(|listed| {
                 let file = Snapshot::take(listed).and_then(|it| source.survey(it, Depth::Whole));
@@ -134,7 +133,7 @@ impl Source<'_> {
         search(self, unchanged, earlier)?;
         let (mut rows, mut may_read) = (0, true);
         for number in 1..=self.catalog.len() {
-            let mut spans = self.catalog.spans(self.ledger, &self.header, number);
+            let mut spans = self.walker().spans(number);
             while let Some((span, is_own)) = spans.read()? {
                 rows += if is_own { span.batch.events() } else { 0 };
                 may_read = may_read && (!is_own || self.search_stream(span, earlier)?);
@@ -151,23 +150,17 @@ impl Source<'_> {
         earlier: &mut EarlierRows,
     ) -> Result<(), Error> {
         let listed = &file.snapshot.file;
-        let identity = match self.catalog.of_file(listed) {
-            Some(number) if self.is_sent(number, listed) => {
+        let identity = match self.complete_position(listed) {
+            Some(number) => {
                 Identity::Own(number, Progress::at(self.catalog.get(number).position.cursor))
             }
-            _ => self.identify(file, listing)?,
+            None => self.identify(file, listing)?,
         };
         let shared = self.decide(file, &identity, listing)?.relation.map(|it| it.overlap);
         let (number, sent) = identity.continuation().unwrap_or_default();
         let places = match number {
             0 => Vec::new(),
-            _ => self.catalog.places(
-                self.ledger,
-                &self.header,
-                number,
-                sent.cursor().events,
-                |_| true,
-            )?,
+            _ => self.walker().places(number, sent.cursor().events, |_| true)?,
         };
         let mut places = places.into_iter().map(|(_, place)| place);
         let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;

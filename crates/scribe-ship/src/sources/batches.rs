@@ -3,7 +3,7 @@
 use scribe_client::wire::RECEIPTS_MAX;
 
 use super::catalog::{FirstEvent, KnownPosition};
-use super::error::{Error, FileProblem, ProblemKind};
+use super::error::Error;
 use super::ledger::{Commit, ConditionalPut, StreamEntry, Transaction};
 use super::listing::private_hash;
 use super::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Span, Start};
@@ -168,11 +168,8 @@ impl Committer {
                 "an event has at most {ENTRIES_MAX} pieces, found one of {} bytes, and the node takes about {length}",
                 long.len()
             );
-            return Err(Error::File(FileProblem::new(
-                ProblemKind::Unfit,
-                rule,
-                "raise the node's `value_length_max`, and start this command again",
-            )));
+            let hint = "raise the node's `value_length_max`, and start this command again";
+            return Err(Error::unfit(rule, hint));
         }
         position.batch = Batch::Pieces { entries: all as u64, length: length as u64 };
         let piece =
@@ -228,10 +225,7 @@ impl Committer {
     /// # Errors
     /// Also if another process keeps writing them.
     pub(super) fn reload(&mut self, source: &mut Source<'_>) -> Result<(), Error> {
-        let newest_index = |source: &Source<'_>| {
-            source.catalog.newest().map(|number| source.catalog.get(number).index)
-        };
-        let before = newest_index(source);
+        let before = source.catalog.newest_index();
         source.load()?;
         if let Some(update) =
             self.unconfirmed.take().filter(|update| update.number <= source.catalog.len())
@@ -242,7 +236,7 @@ impl Committer {
                 record(source, update, index);
             }
         }
-        if newest_index(source) < before {
+        if source.catalog.newest_index() < before {
             source.status.say("warning: the ledger has lost its newest positions, as by a restore; the lines after them are sent again");
         }
         let is_foreign = |known: &KnownPosition| {

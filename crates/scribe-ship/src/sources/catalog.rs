@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use scribe_client::wire::KEYS_GET_MAX;
 
 use super::error::Error;
-use super::ledger::{Commitment, EndEvent, Ends, History, Ledger, Order, Spans};
+use super::ledger::{Commitment, EndEvent, Ends, Ledger};
 use super::listing::{FileId, FileListing, ListedFile, private_hash};
-use super::position::{Batch, Header, Number, Position, Span, Start, State};
+use super::position::{Header, Number, Position, Start, State};
 use super::reading::Progress;
 
 /// A position, and what this process has learned about its file.
@@ -187,6 +187,10 @@ impl Catalog {
         self.newest
     }
 
+    pub(super) fn newest_index(&self) -> Option<u64> {
+        self.newest.map(|number| self.get(number).index)
+    }
+
     /// Whether the position's own file is in the listing.
     pub(super) fn has_its_file(&self, number: Number, listing: &FileListing) -> bool {
         let position = &self.get(number).position;
@@ -229,45 +233,6 @@ impl Catalog {
             };
             self.has_its_file(number, listing) && listing.files.iter().any(precedes)
         })
-    }
-
-    pub(super) fn spans<'a>(
-        &self,
-        ledger: &'a dyn Ledger,
-        header: &'a Header,
-        number: Number,
-    ) -> Spans<'a> {
-        let versions = 0..self.get(number).index + 1;
-        Spans::new(
-            header,
-            History::new(ledger, &header.position_key(number), versions, Order::OldestFirst),
-        )
-    }
-
-    /// The number, from 1, and the place of each wanted event among the first `events` of a position.
-    pub(super) fn places(
-        &self,
-        ledger: &dyn Ledger,
-        header: &Header,
-        number: Number,
-        events: u64,
-        is_wanted: impl Fn(u64) -> bool,
-    ) -> Result<Vec<(u64, Span)>, Error> {
-        let KnownPosition { index, position, .. } = self.get(number);
-        let (mut numbers, mut places) = (1..=events.min(position.cursor.events), Vec::new());
-        let mut add = |span: Span| {
-            let numbered = span.places().zip(&mut numbers).map(|(place, event)| (event, place));
-            places.extend(numbered.filter(|(event, _)| is_wanted(*event)));
-            !numbers.is_empty()
-        };
-        // A file that was sent in one transaction needs no request.
-        if position.batch == Batch::Events(position.cursor.events) {
-            add(position.spans(*index)[0]);
-        } else {
-            let mut spans = self.spans(ledger, header, number);
-            while spans.read()?.is_some_and(|(span, _)| add(span)) {}
-        }
-        Ok(places)
     }
 
     /// The positions whose first event this process has read, and found to have this hash.

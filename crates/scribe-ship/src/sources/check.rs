@@ -111,11 +111,7 @@ impl Source<'_> {
                 Err(error) => return Err(error),
             }
         }
-        let is_unsent = |snapshot: &&Snapshot| {
-            self.catalog
-                .of_file(&snapshot.file)
-                .is_none_or(|number| !self.is_sent(number, &snapshot.file))
-        };
+        let is_unsent = |snapshot: &&Snapshot| self.complete_position(&snapshot.file).is_none();
         if let Some(age) = snapshots
             .iter()
             .filter(is_unsent)
@@ -333,7 +329,7 @@ impl Source<'_> {
     fn recorded_gaps(&self) -> Result<Vec<Gap>, Error> {
         let key = self.header.gaps_key();
         // Each gap is followed by a position.
-        let end = self.catalog.newest().map_or(0, |number| self.catalog.get(number).index + 1);
+        let end = self.catalog.newest_index().map_or(0, |index| index + 1);
         let mut history = History::new(self.ledger, &key, 0..end, Order::OldestFirst);
         let mut gaps = Vec::new();
         while let Some(version) = history.read()? {

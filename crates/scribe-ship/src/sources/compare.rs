@@ -98,14 +98,9 @@ impl Comparer<'_> {
         if events > SAMPLE_EVENTS {
             let mut history =
                 History::new(self.ledger, &self.key, 0..self.known.index, Order::NewestFirst);
-            while let Some(version) = history.read()? {
-                let earlier = self.header.decode_position(
-                    &self.key,
-                    version.index,
-                    version.value.as_deref(),
-                )?;
+            while let Some((index, earlier)) = history.read_position(self.header)? {
                 if earlier.cursor.events + SAMPLE_EVENTS <= events {
-                    return self.after(earlier.cursor, version.index + 1);
+                    return self.after(earlier.cursor, index + 1);
                 }
             }
         }
@@ -128,13 +123,8 @@ impl Comparer<'_> {
         let earlier = since..if has_earlier_events { *index } else { since };
         let mut history = History::new(self.ledger, &self.key, earlier, Order::OldestFirst);
         loop {
-            let (at, version) = match history.read()? {
-                Some(found) => (
-                    found.index,
-                    self.header.decode_position(&self.key, found.index, found.value.as_deref())?,
-                ),
-                None => (*index, position.clone()),
-            };
+            let (at, version) =
+                history.read_position(self.header)?.unwrap_or_else(|| (*index, position.clone()));
             if version.cursor.events - version.batch.events() != cursor.events {
                 return Err(self.header.erased(&self.key));
             }

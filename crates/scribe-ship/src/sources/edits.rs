@@ -89,20 +89,15 @@ impl Relation {
     /// Lines that are erased in the ledger might be sent, or the common lines might be sent twice.
     pub(super) fn expect_sendable(&self, earlier_name: &str, is_export: bool) -> Result<(), Error> {
         let overlap = &self.overlap;
-        let hold = |rule: String, hint: &str| {
-            Err(Error::File(FileProblem::new(ProblemKind::Unfit, rule, hint)))
-        };
         if overlap.may_renew_erased || !self.is_shared() && overlap.uncompared > 0 {
             let log_hint = "remove the erased lines from it, and those that were sent; or continue after it, with a new --source and --from-end";
-            return hold(
-                format!(
-                    "it has events that were sent from {earlier_name}, and may have lines that are erased in the ledger"
-                ),
-                if is_export { ROW_KEY_HINT } else { log_hint },
+            let rule = format!(
+                "it has events that were sent from {earlier_name}, and may have lines that are erased in the ledger"
             );
+            return Err(Error::unfit(rule, if is_export { ROW_KEY_HINT } else { log_hint }));
         }
         if self.kinship == Kinship::Unresolved {
-            return hold(format!("it {}", self.in_words(earlier_name)), ROW_KEY_HINT);
+            return Err(Error::unfit(format!("it {}", self.in_words(earlier_name)), ROW_KEY_HINT));
         }
         if self.kinship == Kinship::ChangedAfterErasure {
             return Err(Error::File(FileProblem::new(
@@ -320,13 +315,10 @@ impl Walker<'_> {
             }
         }
         if let Some(line) = widened_line.filter(|line| is_new(&shared, *line)) {
-            return Err(Error::File(FileProblem::new(
-                ProblemKind::Unfit,
-                format!(
-                    "its row {line} was sent with fewer columns, so the new rows cannot be determined"
-                ),
-                ROW_KEY_HINT,
-            )));
+            let rule = format!(
+                "its row {line} was sent with fewer columns, so the new rows cannot be determined"
+            );
+            return Err(Error::unfit(rule, ROW_KEY_HINT));
         }
         let would_double = |Relation { overlap, .. }: &Relation| {
             (sent + 1..=overlap.end())
@@ -550,7 +542,7 @@ impl Walker<'_> {
         is_thorough: bool,
     ) -> Result<Overlap, Error> {
         let mut walk = Walk::new(file, self.format, is_thorough)?;
-        let mut spans = self.catalog.spans(self.ledger, self.header, number);
+        let mut spans = self.spans(number);
         let mut places = Vec::new();
         while let Some((span, _)) = spans.read()? {
             if let Batch::Skipped(_) = span.batch {

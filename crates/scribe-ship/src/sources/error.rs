@@ -27,6 +27,10 @@ impl Error {
     pub(super) fn refused(rule: impl Into<String>, hint: impl Into<String>) -> Error {
         Error::Refused { rule: rule.into(), hint: hint.into() }
     }
+
+    pub(super) fn unfit(rule: impl Into<String>, hint: &str) -> Error {
+        Error::File(FileProblem::new(ProblemKind::Unfit, rule, hint))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -53,6 +57,10 @@ pub enum ProblemKind {
 impl FileProblem {
     pub(super) fn new(kind: ProblemKind, rule: impl Into<String>, hint: impl Into<String>) -> Self {
         FileProblem { kind, rule: rule.into(), hint: Some(hint.into()) }
+    }
+
+    pub(super) fn incomplete(rule: impl Into<String>) -> FileProblem {
+        FileProblem { kind: ProblemKind::Incomplete, rule: rule.into(), hint: None }
     }
 
     pub(super) fn of_io(error: &io::Error) -> FileProblem {

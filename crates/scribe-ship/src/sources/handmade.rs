@@ -99,11 +99,7 @@ impl Source<'_> {
         let (key, versions) =
             (self.header.position_key(number), 0..self.catalog.get(number).index + 1);
         let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
-        let first = history.read()?.ok_or(Error::Outdated)?;
-        Ok(self
-            .header
-            .decode_position(&key, first.index, first.value.as_deref())?
-            .stamp
-            .modified_ns)
+        let (_, first) = history.read_position(&self.header)?.ok_or(Error::Outdated)?;
+        Ok(first.stamp.modified_ns)
     }
 }

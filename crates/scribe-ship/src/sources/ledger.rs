@@ -6,7 +6,7 @@ use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 
 use super::error::Error;
 use super::listing::private_hash;
-use super::position::{Batch, Header, Span};
+use super::position::{Batch, Header, Position, Span};
 
 /// One version of a key below `sources/`.
 #[derive(Debug, Clone)]
@@ -220,6 +220,15 @@ impl<'a> History<'a> {
         }
         Ok(self.page.next())
     }
+
+    /// The next version of a position's key, with its index.
+    pub(super) fn read_position(
+        &mut self,
+        header: &Header,
+    ) -> Result<Option<(u64, Position)>, Error> {
+        let Some(Version { index, value }) = self.read()? else { return Ok(None) };
+        Ok(Some((index, header.decode_position(&self.key, index, value.as_deref())?)))
+    }
 }
 
 /// Where the events of one position are, in the order of its file.
@@ -238,10 +247,8 @@ impl<'a> Spans<'a> {
     /// The next span, and whether this position has sent or skipped its events itself.
     pub(super) fn read(&mut self) -> Result<Option<(Span, bool)>, Error> {
         while self.version.0.len() == 0
-            && let Some(Version { index, value }) = self.history.read()?
+            && let Some((index, position)) = self.history.read_position(self.header)?
         {
-            let position =
-                self.header.decode_position(&self.history.key, index, value.as_deref())?;
             self.version =
                 (position.spans(index).into_iter(), matches!(position.batch, Batch::Known(_)));
         }

@@ -11,10 +11,10 @@ use std::rc::Rc;
 use scribe_client::wire::RECEIPTS_MAX;
 use scribe_events::input::InputFormat;
 
-use super::catalog::Catalog;
+use super::catalog::{Catalog, KnownPosition};
 use super::compare::FIRST_RECEIPTS;
 use super::error::Error;
-use super::ledger::{Ledger, StoredEvent};
+use super::ledger::{History, Ledger, Order, Spans, StoredEvent};
 use super::listing::{ListedFile, private_hash};
 use super::position::{Batch, Header, Number, Span};
 use super::reading::{Events, Progress};
@@ -72,7 +72,37 @@ pub(super) struct Walker<'a> {
     pub(super) cache: &'a SampleCache,
 }
 
-impl Walker<'_> {
+impl<'a> Walker<'a> {
+    pub(super) fn spans(&self, number: Number) -> Spans<'a> {
+        let key = self.header.position_key(number);
+        let versions = 0..self.catalog.get(number).index + 1;
+        Spans::new(self.header, History::new(self.ledger, &key, versions, Order::OldestFirst))
+    }
+
+    /// The number, from 1, and the place of each wanted event among the first `events` of a position.
+    pub(super) fn places(
+        &self,
+        number: Number,
+        events: u64,
+        is_wanted: impl Fn(u64) -> bool,
+    ) -> Result<Vec<(u64, Span)>, Error> {
+        let KnownPosition { index, position, .. } = self.catalog.get(number);
+        let (mut numbers, mut places) = (1..=events.min(position.cursor.events), Vec::new());
+        let mut add = |span: Span| {
+            let numbered = span.places().zip(&mut numbers).map(|(place, event)| (event, place));
+            places.extend(numbered.filter(|(event, _)| is_wanted(*event)));
+            !numbers.is_empty()
+        };
+        // A file that was sent in one transaction needs no request.
+        if position.batch == Batch::Events(position.cursor.events) {
+            add(position.spans(*index)[0]);
+        } else {
+            let mut spans = self.spans(number);
+            while spans.read()?.is_some_and(|(span, _)| add(span)) {}
+        }
+        Ok(places)
+    }
+
     /// The probes of these positions. The cache drops those of all others.
     pub(super) fn probes(&self, numbers: &[Number]) -> Result<Vec<Rc<Probes>>, Error> {
         let mut cached = self.cache.probes.take();
@@ -119,8 +149,7 @@ impl Walker<'_> {
     ) -> Result<Vec<Vec<(u64, StoredEvent)>>, Error> {
         let mut wanted: Vec<((usize, u64), Span)> = Vec::new();
         for (owner, number) in numbers.iter().enumerate() {
-            let places =
-                self.catalog.places(self.ledger, self.header, *number, events, &is_wanted)?;
+            let places = self.places(*number, events, &is_wanted)?;
             wanted.extend(places.into_iter().map(|(event, place)| ((owner, event), place)));
         }
         wanted.retain(|(_, place)| !matches!(place.batch, Batch::Skipped(_)));

@@ -94,8 +94,7 @@ impl<'a> Sender<'a> {
 
     /// The index of the source's newest entry.
     pub fn newest_index(&self) -> Option<u64> {
-        let catalog = &self.source.catalog;
-        catalog.newest().map(|number| catalog.get(number).index)
+        self.source.catalog.newest_index()
     }
 
     /// Writes the newest position again, without events.
@@ -471,8 +470,7 @@ impl<'a> Sender<'a> {
                 if *restarts <= RESTARTS_MAX {
                     return Err(Error::FileChanged);
                 }
-                let rule = "it is rewritten all the time".to_owned();
-                FileProblem { kind: ProblemKind::Incomplete, rule, hint: None }
+                FileProblem::incomplete("it is rewritten all the time")
             }
             Err(error) => return Err(error),
         };
@@ -504,7 +502,8 @@ impl<'a> Sender<'a> {
         }
         let file = self.source.survey(Snapshot::take(listed)?, Depth::Known)?;
         let Some(sent) = self.source.resume(number, &file)? else {
-            let gap = self.source.gap_of_replaced(number);
+            let is_open = self.source.catalog.get(number).position.state == State::Open;
+            let gap = is_open.then(|| self.source.gap(GapKind::Cut, number));
             self.set_state(number, State::Replaced, gap)?;
             // A copy of the old content may have appeared since the listing.
             return Err(Error::FileChanged);

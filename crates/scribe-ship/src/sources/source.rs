@@ -216,6 +216,11 @@ impl<'a> Source<'a> {
         position.at_end && position.stamp == file.stamp && is_current
     }
 
+    /// The file's own position, if that says that the file has nothing new.
+    pub(super) fn complete_position(&self, file: &ListedFile) -> Option<Number> {
+        self.catalog.of_file(file).filter(|number| self.is_sent(*number, file))
+    }
+
     pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<SurveyedFile, Error> {
         SurveyedFile::new(snapshot, &self.format, depth, !self.is_following)
     }
@@ -265,12 +270,6 @@ impl<'a> Source<'a> {
         Gap { kind, position: number, file: position.file.clone(), events, offset, unread_bytes }
     }
 
-    /// The gap to record if a position's own file has other content now.
-    pub(super) fn gap_of_replaced(&self, number: Number) -> Option<Gap> {
-        (self.catalog.get(number).position.state == State::Open)
-            .then(|| self.gap(GapKind::Cut, number))
-    }
-
     /// Where a position's own file goes on; `None` if it has other content now.
     pub(super) fn resume(
         &mut self,
@@ -287,9 +286,13 @@ impl<'a> Source<'a> {
         }
         let has_grown = file.snapshot.file.stamp.size > stamp.size;
         if has_grown && !file.is_written_once && !self.beginning_like(&[number], file)?.is_empty() {
-            let found = match progress.filter(|progress| progress.before_last.is_some()) {
-                Some(progress) => self.read_last_again(file, progress)?,
-                None => Some(self.comparer(number, file).last_events()?)
+            let found = match progress {
+                // The same progress, if the file still has its last event there.
+                Some(progress @ Progress { before_last: Some(end), .. }) => {
+                    let from = Progress { end, before_last: None, ..progress };
+                    self.read_again(file, from, progress)?
+                }
+                _ => Some(self.comparer(number, file).last_events()?)
                     .filter(|sample| sample.agrees() && !sample.is_shorter)
                     .map(|sample| sample.end),
             };
@@ -361,17 +364,6 @@ impl<'a> Source<'a> {
             );
             self.status.say_once(&warning, &warning);
         }
-    }
-
-    /// The same progress, if the file still has its last event there.
-    fn read_last_again(
-        &self,
-        file: &SurveyedFile,
-        progress: Progress,
-    ) -> Result<Option<Progress>, Error> {
-        let Some(before) = progress.before_last else { return Ok(None) };
-        let from = Progress { end: before, before_last: None, ..progress };
-        self.read_again(file, from, progress)
     }
 
     /// Reads the events between two places again. Returns the later one, if they are the same as before.
@@ -528,14 +520,13 @@ impl<'a> Source<'a> {
                 Ok(Identity::New(same))
             }
             Some((number, found)) if self.ends_in_erased_end(number, &found, listing)? => {
-                Err(Error::File(FileProblem::new(
-                    ProblemKind::Unfit,
+                Err(Error::unfit(
                     format!(
                         "it is shorter than what was sent from {}, and its last lines stand in the place of erased events, so they may be new",
                         self.name_of(number)
                     ),
                     "if they are new, append them without --source; then remove them from the file",
-                )))
+                ))
             }
             // It may be a new error with the stack trace of an erased one, or a copy that is still being written.
             Some((number, found))
@@ -545,7 +536,7 @@ impl<'a> Source<'a> {
                     && self.catalog.is_successor(listed, listing) =>
             {
                 let rule = format!("it may be a partial copy of {}", self.name_of(number));
-                let problem = FileProblem { kind: ProblemKind::Incomplete, rule, hint: None };
+                let problem = FileProblem::incomplete(rule);
                 if file.is_final { Ok(Identity::New(None)) } else { Err(Error::File(problem)) }
             }
             Some((number, found)) => Ok(Identity::Known(number, found)),

@@ -71,12 +71,8 @@ impl SurveyedFile {
     ) -> Result<SurveyedFile, Error> {
         let is_quiet = snapshot.is_quiet();
         if !is_quiet && is_document(format) && snapshot.read_from(0)?.next_hole().is_some() {
-            let rule = "some of its parts have not been written yet".to_owned();
-            return Err(Error::File(FileProblem {
-                kind: ProblemKind::Incomplete,
-                rule,
-                hint: None,
-            }));
+            let rule = "some of its parts have not been written yet";
+            return Err(Error::File(FileProblem::incomplete(rule)));
         }
         let surveyed = SurveyedFile::read(snapshot.clone(), format, depth, is_quiet);
         // A fault in a document that was just changed may be its unfinished end.
@@ -213,8 +209,7 @@ fn read_document(
     whole.objection = fault.or(whole.objection).or(keys.finish());
     // JSON shows by itself that it is complete. A row does not.
     if !is_final && events.has_open_end() && may_be_cut {
-        let rule = "its last line has no line end".to_owned();
-        return Err(Error::File(FileProblem { kind: ProblemKind::Incomplete, rule, hint: None }));
+        return Err(Error::File(FileProblem::incomplete("its last line has no line end")));
     }
     Ok(whole)
 }
