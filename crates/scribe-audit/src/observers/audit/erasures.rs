@@ -19,7 +19,7 @@ pub(crate) struct Obeyed {
     pub(crate) erasures: Arc<Erasures>,
     access: Rules,
     /// An erasure names the age of an entry that may be long before it.
-    times: Times,
+    pub(super) times: Times,
 }
 
 impl Obeyed {
@@ -31,11 +31,6 @@ impl Obeyed {
     /// Whether [`Obeyed::follow`] needs this leaf.
     pub(crate) fn needs(leaf: &Leaf<'_>) -> bool {
         matches!(leaf.system_kind(), Some(SystemKind::Access | SystemKind::Erasure))
-    }
-
-    /// Takes the time of the next entry.
-    pub(crate) fn push_time(&mut self, timestamp_ms: u64) -> io::Result<()> {
-        self.times.push(timestamp_ms)
     }
 
     /// Takes an access entry or an erasure entry, after the times up to it. Returns the rule that it breaks.

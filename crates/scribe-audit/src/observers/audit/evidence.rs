@@ -11,9 +11,9 @@ use serde::Serialize;
 pub use super::values::Source;
 use super::values::{Entry, Values};
 use super::{AuditError, Finding, Progress, directory, live, tiles};
+use crate::ledger::batch::Opening;
 
-pub(super) const FILE: &str = "the evidence file";
-pub(super) const HINT: &str = "the file's signers have lied: keep the file and the ledger";
+const FILE: &str = "the evidence file";
 
 /// What a scan has found to be as the file says.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -76,7 +76,7 @@ pub fn compare(
             results: found,
         });
     };
-    Err(Finding::new(FILE, reason).hint(HINT).into())
+    Err(lie(reason).into())
 }
 
 /// Visits the entries of a file's checkpoint. Returns the time of the entry after them, if a directory has one.
@@ -110,11 +110,13 @@ pub(super) fn visit_entries(
     Ok(next_ms)
 }
 
+/// A difference between the file and the ledger.
+pub(super) fn lie(reason: impl Into<String>) -> Finding {
+    Finding::new(FILE, reason).hint("the file's signers have lied: keep the file and the ledger")
+}
+
 pub(super) fn left_out(index: u64, key: &[u8]) -> Finding {
-    Finding::new(FILE, "this entry answers its question, but is left out")
-        .entry(index)
-        .key(key)
-        .hint(HINT)
+    lie("this entry answers its question, but is left out").entry(index).key(key)
 }
 
 struct Scan<'a> {
@@ -161,7 +163,7 @@ impl Scan<'_> {
                 "it says that this entry has the time {} ms, found {} ms",
                 searched.until_ms, leaf.timestamp_ms
             );
-            return Err(Finding::new(FILE, reason).entry(index.get()).hint(HINT).into());
+            return Err(lie(reason).entry(index.get()).into());
         }
         let is_indexed = searched.as_ref().is_some_and(|searched| searched.rule.has(leaf));
         let erased_by = entry.erased_by.filter(|_| is_indexed);
@@ -184,7 +186,7 @@ impl Scan<'_> {
                 (self.results.binary_search(&index.get()).is_ok(), *all)
             }
             (Asked::Find { search, all }, Some(searched)) if is_indexed => {
-                let (salt, value) = entry.opened()?;
+                let Opening { salt, value, .. } = entry.opening()?;
                 let fields = searched.rule.read(value);
                 let time_ms = searched
                     .rule

@@ -101,6 +101,12 @@ pub(crate) struct Lineage {
     one: Gathered,
 }
 
+impl Default for Lineage {
+    fn default() -> Lineage {
+        Lineage::new(None)
+    }
+}
+
 impl Lineage {
     /// No temporary file will be in the `audited` directory.
     pub(crate) fn new(audited: Option<&Path>) -> Lineage {
@@ -169,7 +175,7 @@ impl Lineage {
         let mut states = entries.states.iter().peekable();
         let mut rules = entries.rules.iter().peekable();
         for (item, time_ms) in Item::all(&entries.items).zip(&entries.times) {
-            self.obeyed.push_time(*time_ms).map_err(|error| self.failed(&error))?;
+            self.obeyed.times.push(*time_ms).map_err(|error| self.failed(&error))?;
             let is_here = |(index, ..): &&(LeafIndex, _, _)| index.get() == item.index();
             if let Some((index, offset, body)) = states.next_if(is_here) {
                 let difference = if item.subtype() == SystemKind::State as u16 {

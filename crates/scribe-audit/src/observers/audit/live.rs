@@ -67,13 +67,13 @@ pub async fn audit(
         ));
         size = kept;
     }
-    let ledger = Ledger { expected, ..Ledger::empty() };
+    let ledger = Ledger { expected, ..Ledger::default() };
     let mut newest = signed.clone();
     let (outcome, mut ledger) = read_on(client, policy, &mut newest, size, ledger, progress).await;
     report.checkpoint_size = Some(newest.checkpoint().size.get());
     let (signed, erasures) = (newest, ledger.lineage.erasures());
     let checkpoint = signed.checkpoint();
-    let lineage = std::mem::replace(&mut ledger.lineage, Lineage::new(None));
+    let lineage = std::mem::take(&mut ledger.lineage);
     let conclude = move || lineage.conclude(outcome, |_| ENTRIES.to_owned());
     let outcome = blocking::run(conclude).await;
     let declared = match outcome.map_err(|error| AuditError::Unexpected(error.to_string()))? {
@@ -250,6 +250,7 @@ pub(super) fn wrong_entry(wrong: WrongEntry) -> Finding {
     Finding::new(ENTRIES, wrong.reason).entry(wrong.index).key(&wrong.key)
 }
 
+#[derive(Default)]
 struct Ledger {
     tree: Frontier,
     rules: EntryRules,
@@ -312,7 +313,7 @@ async fn read(
             }
             // The task took the ledger with it.
             Err(error) => {
-                return Err((AuditError::Unexpected(error.to_string()), Ledger::empty()));
+                return Err((AuditError::Unexpected(error.to_string()), Ledger::default()));
             }
         };
         if let Err(error) = outcome {
@@ -363,19 +364,6 @@ fn fetch(client: &Client, from: u64, size: TreeSize) -> Coming {
 }
 
 impl Ledger {
-    fn empty() -> Ledger {
-        Ledger {
-            tree: Frontier::new(),
-            rules: EntryRules::default(),
-            lineage: Lineage::new(None),
-            expected: Expected::default(),
-            bytes: 0,
-            marks: Marks::default(),
-            without_values: false,
-            erased_by_max: None,
-        }
-    }
-
     fn page(&mut self, page: Page) -> Result<(), AuditError> {
         self.without_values |= matches!(page, Page::Leaves(_));
         for entry in page.hashed() {
@@ -420,7 +408,6 @@ async fn narrow(
     signed: &SignedCheckpoint,
 ) -> Finding {
     let new = signed.checkpoint();
-    let client = Arc::new(client.clone());
     let (mut good, mut bad) = (0, ledger.tree.size().get());
     let candidates: Vec<(TreeSize, Hash)> =
         ledger.marks.kept.iter().copied().filter(|(size, _)| *size < new.size).collect();

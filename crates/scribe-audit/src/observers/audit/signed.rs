@@ -10,9 +10,9 @@ use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::{Judge, Outcome, Tally};
 use scribe_proof::{LeafIndex, LeafKind, Metadata, Policy};
 
-use super::evidence::{Compared, FILE, HINT, left_out, visit_entries};
+use super::evidence::{Compared, left_out, lie, visit_entries};
 use super::values::{Entry, Source};
-use super::{AuditError, Finding, Progress};
+use super::{AuditError, Progress};
 
 /// A signed result that is verified.
 #[derive(Debug)]
@@ -84,16 +84,14 @@ pub fn compare_signed(
             "it claims all entries up to {} ms, but ends before this one of {ms} ms",
             asked.as_of_ms
         );
-        return Err(Finding::new(FILE, reason).entry(asked.at).hint(HINT).into());
+        return Err(lie(reason).entry(asked.at).into());
     }
     if erased != file.result.erased {
         let reason = format!("it counts {:?}, found {erased:?}", file.result.erased);
-        return Err(Finding::new(FILE, reason).hint(HINT).into());
+        return Err(lie(reason).into());
     }
     if has_version == *is_empty {
-        return Err(Finding::new(FILE, "it is wrong about whether its prefix has a version")
-            .hint(HINT)
-            .into());
+        return Err(lie("it is wrong about whether its prefix has a version").into());
     }
     Ok(scan.compared)
 }
@@ -124,7 +122,7 @@ impl Rescan<'_> {
                     "for the leaves {:?} it counts {signed:?}, found {found:?}",
                     note.range
                 );
-                return Err(Finding::new(FILE, reason).hint(HINT).into());
+                return Err(lie(reason).into());
             }
             self.notes = rest;
             self.judge = Judge::new(&self.asked.query);

@@ -237,9 +237,9 @@ fn check(
             // Each leaf follows two bytes of length.
             let mut offset = 2;
             for (slot, bytes) in bundle.leaves.iter().enumerate() {
-                let leaf = rules.leaf(bytes).map_err(|broken| {
-                    reader.broken(index, slot, &bundle.leaves, &bundle.name, broken)
-                })?;
+                let leaf = rules
+                    .leaf(bytes)
+                    .map_err(|broken| locate(index, slot, &bundle.leaves, &bundle.name, broken))?;
                 lineage.follow_one(&leaf, &bundle.name, Some(offset), bundle.is_empty[slot])?;
                 offset += bytes.len() as u64 + 2;
                 if leaf.kind == LeafKind::System {
@@ -441,15 +441,10 @@ impl Reader<'_> {
         let is_empty = [false; TILE_WIDTH];
         let mut bundle = Bundle { name, hashes, values: 0, missing: 0, is_empty, differs, leaves };
         if self.openings {
-            let opened = self.openings(&tile, &mut bundle);
-            match (opened, bundle.differs.take()) {
+            self.openings(&tile, &mut bundle).map_err(|error| {
                 // The opening matches the stored hash, so the leaf is damaged.
-                (Err(_), Some(differs)) => return Err(differs.leaf.into()),
-                (opened, differs) => {
-                    opened?;
-                    bundle.differs = differs;
-                }
-            }
+                bundle.differs.take().map_or(error, |differs| differs.leaf.into())
+            })?;
         }
         Ok(bundle)
     }
@@ -490,7 +485,7 @@ impl Reader<'_> {
             .at((slot * Hash::LENGTH + same.count()) as u64)
             .entry(index)
             .key(&broken.key);
-        let leaf = self.broken(tile.index(), slot, leaves, name, broken);
+        let leaf = locate(tile.index(), slot, leaves, name, broken);
         let stored: Vec<Hash> = stored.iter().map(|hash| Hash(*hash)).collect();
         match self.tile_is_good(tile, &stored) {
             Some(true) => Err(leaf.into()),
@@ -508,22 +503,6 @@ impl Reader<'_> {
         let bytes = read_file(self.directory, &above.path(), TILE_LENGTH_MAX).ok()?;
         let at = (tile.index() % WIDTH) as usize * 32;
         Some(bytes.get(at..at + 32)? == tile_root(stored).as_bytes())
-    }
-
-    /// Adds the place of an entry in its bundle to a broken rule.
-    fn broken(
-        &self,
-        tile: u64,
-        slot: usize,
-        leaves: &[Bytes],
-        name: &str,
-        broken: Broken,
-    ) -> Finding {
-        let offset: usize = leaves[..slot].iter().map(|leaf| 2 + leaf.len()).sum();
-        Finding::new(name, broken.reason)
-            .at(offset as u64 + 2)
-            .entry(tile * WIDTH + slot as u64)
-            .key(&broken.key)
     }
 
     /// Checks the openings of a bundle, one at a time: a bundle of large values may not fit into memory.
@@ -647,6 +626,15 @@ impl Reader<'_> {
         (self.read)(bytes.len() as u64);
         Ok(bytes)
     }
+}
+
+/// Adds the place of an entry in its bundle to a broken rule.
+fn locate(tile: u64, slot: usize, leaves: &[Bytes], name: &str, broken: Broken) -> Finding {
+    let offset: usize = leaves[..slot].iter().map(|leaf| 2 + leaf.len()).sum();
+    Finding::new(name, broken.reason)
+        .at(offset as u64 + 2)
+        .entry(tile * WIDTH + slot as u64)
+        .key(&broken.key)
 }
 
 fn as_bytes(hashes: &[Hash]) -> Vec<u8> {

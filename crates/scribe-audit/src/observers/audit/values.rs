@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use scribe_client::Client;
 use scribe_proof::tree::Frontier;
-use scribe_proof::{Hash, Leaf, LeafIndex, LeafKind, SALT_LENGTH, TreeSize, leaf_hash};
+use scribe_proof::{Hash, Leaf, LeafIndex, LeafKind, TreeSize, leaf_hash};
 use tokio::runtime::Handle;
 
 use super::{AuditError, Finding, Progress};
@@ -57,12 +57,7 @@ impl<'a> Entry<'a> {
         Finding::new(self.place, reason).entry(self.index.get()).key(self.leaf.key)
     }
 
-    /// The salt and the value of a put. Only the values that are asked for are hashed.
-    pub(super) fn opened(&self) -> Result<(&'a [u8; SALT_LENGTH], &'a [u8]), AuditError> {
-        self.opening().map(|opening| (opening.salt, opening.value))
-    }
-
-    /// As [`Self::opened`], with the metadata.
+    /// The salt, the metadata and the value of a put. Only the values that are asked for are hashed.
     pub(super) fn opening(&self) -> Result<Opening<'a>, AuditError> {
         match self.beside {
             Beside::Checked(opening) => Ok(opening),
@@ -96,7 +91,20 @@ pub(super) struct Values<'a> {
     pub(super) next_ms: Option<u64>,
 }
 
-impl Values<'_> {
+impl<'a> Values<'a> {
+    fn new(end: TreeSize, visit: &'a mut Visit<'a>, progress: Progress<'a>) -> Self {
+        Values {
+            tree: Frontier::new(),
+            end,
+            visit,
+            progress,
+            erasures: Arc::default(),
+            finding: None,
+            later: None,
+            next_ms: None,
+        }
+    }
+
     /// Visits the first `end` entries, which `read` passes to [`Values::take`]. `whose` says who names their `root`.
     /// Progress is counted in entries.
     pub(super) fn visit(
@@ -105,16 +113,7 @@ impl Values<'_> {
         read: impl FnOnce(&mut Values<'_>) -> Result<(), AuditError>,
         mut visit: impl FnMut(&Entry<'_>) -> Result<(), AuditError>,
     ) -> Result<(), AuditError> {
-        let mut values = Values {
-            tree: Frontier::new(),
-            end,
-            visit: &mut visit,
-            progress,
-            erasures: Arc::default(),
-            finding: None,
-            later: None,
-            next_ms: None,
-        };
+        let mut values = Values::new(end, &mut visit, progress);
         read(&mut values)?;
         let (size, found) = (values.size(), values.tree.root());
         if size < end {
@@ -156,22 +155,14 @@ impl Values<'_> {
         read: impl FnOnce(&mut Values<'_>) -> Result<(), AuditError>,
     ) -> Result<Frontier, AuditError> {
         let mut erasures = Erasures::default();
-        let mut all = Values {
-            tree: Frontier::new(),
-            end: TreeSize::new(u64::MAX),
-            visit: &mut |entry| {
-                if entry.index == self.end.next_index() {
-                    self.next_ms = Some(entry.leaf.timestamp_ms);
-                }
-                erasures.fold(entry.index, &entry.leaf);
-                Ok(())
-            },
-            progress: &|_, _| (),
-            erasures: Arc::default(),
-            finding: None,
-            later: None,
-            next_ms: None,
+        let mut visit = |entry: &Entry<'_>| {
+            if entry.index == self.end.next_index() {
+                self.next_ms = Some(entry.leaf.timestamp_ms);
+            }
+            erasures.fold(entry.index, &entry.leaf);
+            Ok(())
         };
+        let mut all = Values::new(TreeSize::new(u64::MAX), &mut visit, &|_, _| ());
         read(&mut all)?;
         let tree = all.tree;
         self.know(Arc::new(erasures));

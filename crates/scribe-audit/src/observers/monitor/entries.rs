@@ -241,12 +241,8 @@ fn unread(error: SourceError) -> (Kind, String) {
 
 async fn edge(client: &Client, old: TreeSize, new: TreeSize) -> Result<Frontier, (Kind, String)> {
     let reader = TileReader::new(client, new);
-    let read = blocking::run(move || Frontier::from_reader(&reader, old)).await;
-    match read {
-        Ok(Ok(frontier)) => Ok(frontier),
-        Ok(Err(error)) => Err((Kind::Unproved, error.to_string())),
-        Err(error) => Err((Kind::Unproved, error.to_string())),
-    }
+    let read = blocking::io(move || Frontier::from_reader(&reader, old)).await;
+    read.map_err(|error| (Kind::Unproved, error.to_string()))
 }
 
 /// Whether a node says that it has user entries after its checkpoint. Its word is enough for a warning.

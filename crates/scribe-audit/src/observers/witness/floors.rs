@@ -6,7 +6,7 @@
 //! the states made after the last start or stop is accepted.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use scribe_proof::index::TreeSize;
 
@@ -24,7 +24,7 @@ pub(crate) struct Floors(pub BTreeMap<String, TreeSize>);
 impl Floors {
     /// Reads the file. `None` if there is none: the key was restored without it.
     pub fn load(key_dir: &Path) -> Result<Option<Floors>, String> {
-        let path = file(key_dir);
+        let path = key_dir.join(WITNESSED_FILE);
         let text =
             read_private(&path, limits::WITNESSED_LENGTH_MAX).map_err(|error| error.to_string())?;
         let Some(text) = text else {
@@ -40,7 +40,7 @@ impl Floors {
 
     /// Writes the file. Durable when it returns.
     pub fn store(&self, key_dir: &Path) -> Result<(), KeyError> {
-        put_private(&file(key_dir), self.to_text().as_bytes())
+        put_private(&key_dir.join(WITNESSED_FILE), self.to_text().as_bytes())
     }
 
     pub(crate) fn to_text(&self) -> String {
@@ -50,10 +50,6 @@ impl Floors {
         }
         text
     }
-}
-
-fn file(key_dir: &Path) -> PathBuf {
-    key_dir.join(WITNESSED_FILE)
 }
 
 /// Parses exactly the text that [`Floors::to_text`] writes.

@@ -233,14 +233,17 @@ impl Witness {
         let state_lock = DirLock::take(&*disk, &state_dir)?;
 
         let mut accepted = false;
-        let recorded = Floors::load(&key_dir).map_err(WitnessStartError::Damaged)?;
-        if recorded.is_none() {
-            let lost = WitnessStartError::NoRecord { key_file };
+        let mut accept = |lost: WitnessStartError| {
             if !accept_lost_state {
                 return Err(lost);
             }
             tracing::warn!("{lost}; starting anyway, because of --accept-lost-state");
             accepted = true;
+            Ok(())
+        };
+        let recorded = Floors::load(&key_dir).map_err(WitnessStartError::Damaged)?;
+        if recorded.is_none() {
+            accept(WitnessStartError::NoRecord { key_file })?;
         }
         let mut floors = recorded.unwrap_or_default();
         let mut followed = BTreeMap::new();
@@ -251,12 +254,7 @@ impl Witness {
             if let Some(floor) = floor
                 && let Some(found) = lost(&state, floor, &states.path(&log).display())
             {
-                let lost = WitnessStartError::Lost { origin: log.origin.clone(), floor, found };
-                if !accept_lost_state {
-                    return Err(lost);
-                }
-                tracing::warn!("{lost}; starting anyway, because of --accept-lost-state");
-                accepted = true;
+                accept(WitnessStartError::Lost { origin: log.origin.clone(), floor, found })?;
             }
             if state == State::Missing {
                 // Crash here: a state that the record does not list. The next start lists it. (A listed state without a
@@ -342,10 +340,7 @@ impl Witness {
 
     /// Answers an `add-checkpoint` request. The checkpoint is on disk before the cosignature is returned.
     pub async fn add_checkpoint(&self, body: &[u8]) -> Outcome {
-        let outcome = match self.judged(body).await {
-            Ok(outcome) => outcome,
-            Err(refused) => Outcome::Refused(refused),
-        };
+        let outcome = self.judged(body).await.unwrap_or_else(Outcome::Refused);
         let stats = &self.inner.stats;
         let counter = match &outcome {
             Outcome::Cosigned(_) => &stats.cosigned,
@@ -423,13 +418,7 @@ impl Inner {
         let new = request.checkpoint.checkpoint();
         let origin = &followed.log.origin;
         let decided = decide::decide(last.as_ref(), request, self.world.now_ms() / 1_000);
-        let cosign = match decided {
-            Ok(cosign) => cosign,
-            Err(refused) => {
-                self.log_refusal(origin, &refused, request);
-                return Err(refused);
-            }
-        };
+        let cosign = decided.inspect_err(|refused| self.log_refusal(origin, refused, request))?;
         let text = &request.checkpoint.note().text;
         let signature = match cosignature::sign(text, &self.key, cosign.timestamp_s) {
             Ok(signature) => signature,

@@ -24,6 +24,7 @@ use super::scratch::Scratch;
 use super::sorter::{Item, Sizes, Sorter};
 use super::values::{Entry, Values};
 use super::{AuditError, AuditReport, Progress};
+use crate::ledger::batch::Opening;
 
 /// Indexes that one reading sorts. Each takes memory and open files.
 const SORTED_AT_ONCE: usize = 8;
@@ -205,7 +206,7 @@ impl Sorted {
     fn record(&mut self, entry: &Entry<'_>) -> Result<FieldRecord, AuditError> {
         let (index, leaf_ms) = (entry.index, entry.leaf.timestamp_ms);
         let Some(by) = entry.erased_by else {
-            let (salt, value) = entry.opened()?;
+            let Opening { salt, value, .. } = entry.opening()?;
             return Ok(self.rule.record(index, leaf_ms, salt, self.rule.read(value).as_ref()));
         };
         let grain = index.get() / RUN_GRAIN;
