@@ -48,7 +48,7 @@ pub struct Conversion {
     entries: u64,
     facts: Map<String, Value>,
     notes: Vec<String>,
-    summary: Summary,
+    pub(crate) summary: Summary,
     origins: RandomState,
 }
 
@@ -78,10 +78,6 @@ impl Conversion {
 
     pub(crate) fn note(&mut self, note: String) {
         self.notes.push(note);
-    }
-
-    pub(crate) fn summary(&self) -> &Summary {
-        &self.summary
     }
 
     pub(crate) fn add(&mut self, entry: &Entry<'_>) -> Result<()> {

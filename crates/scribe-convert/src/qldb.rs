@@ -144,12 +144,8 @@ impl Journal {
                 documents.get(id).map(|document| self.tables.prefix(document)).transpose()?;
             self.without_table += u64::from(table.is_none());
             let data = revision.get("data");
-            let redacted = revision
-                .get("dataHash")
-                .filter(|_| data.is_none())
-                .map(Value::text)
-                .transpose()?
-                .unwrap_or_default();
+            let redacted =
+                revision.get("dataHash").filter(|_| data.is_none()).map_or(Ok(""), Value::text)?;
             self.redacted += u64::from(!redacted.is_empty());
             let (value, content_type) = match data {
                 Some(data) if self.options.ion => (reader.source(data).to_vec(), "application/ion"),

@@ -101,7 +101,7 @@ pub fn etcd_with(
     ];
     conversion.record("format", "etcd");
     let (mut has_values, mut count) = (false, 0);
-    let before = conversion.summary().records;
+    let before = conversion.summary.records;
     read_document(input, "etcdctl get '' --prefix --write-out json", &mut |reader| {
         reader.sequence(*b"{}", &mut |reader| {
             let name = reader.field_name()?;
@@ -126,7 +126,7 @@ pub fn etcd_with(
             Ok(())
         })
     })?;
-    let keys = conversion.summary().records - before;
+    let keys = conversion.summary.records - before;
     if keys < count {
         return Err(Error::input(format!(
             "the export must have all its keys, found {keys} of {count}"
@@ -151,7 +151,7 @@ fn read_document(
     let mut reader = Reader::new(input)?;
     read(&mut reader).and_then(|()| reader.expect_end()).map_err(|mut error| {
         error.hint.get_or_insert_with(|| format!("the input is the output of: {command}"));
-        error.line(reader.line())
+        error.line(reader.line)
     })
 }
 
@@ -168,7 +168,7 @@ fn add(
         let number = pair.get(field).map(Value::text).transpose()?;
         metadata.extend(number.filter(|number| *number != "0").map(|number| (*name, number)));
     }
-    let keys = conversion.summary().keys;
+    let keys = conversion.summary.keys;
     conversion.add(&Entry {
         key,
         origin: &[],
@@ -177,7 +177,7 @@ fn add(
         metadata: &metadata,
         deleted: false,
     })?;
-    if conversion.summary().keys == keys {
+    if conversion.summary.keys == keys {
         let key = shown(&String::from_utf8_lossy(key));
         return Err(Error::input(format!("an export has each key once, found {key} again"))
             .hint("if exports were joined, convert each with its own --prefix"));

@@ -75,13 +75,7 @@ impl Summary {
     /// # Errors
     /// A temporary file failed.
     pub fn is_older(&mut self, key: &[u8], time: &str) -> io::Result<bool> {
-        let last = self.seen.get(key)?.and_then(|[_, _, last @ ..]| Time::from_numbers(last));
-        let Some((last, time)) = last.zip(Time::parse(time)) else {
-            return Ok(false);
-        };
-        let possible = (0..2).filter(|reading| !self.impossible[*reading]);
-        Ok(possible.filter_map(|reading| last.compare(&time, reading)).max()
-            == Some(Ordering::Less))
+        Ok(self.compare_last(key, time)?.into_iter().flatten().max() == Some(Ordering::Less))
     }
 
     /// Whether the key's last record is newer than `time`, however a date is read.
@@ -89,13 +83,15 @@ impl Summary {
     /// # Errors
     /// A temporary file failed.
     pub fn is_newer(&mut self, key: &[u8], time: &str) -> io::Result<bool> {
+        Ok(self.compare_last(key, time)?.into_iter().min() == Some(Some(Ordering::Greater)))
+    }
+
+    /// How the key's last record compares with `time`, in each possible reading. Empty if either has no time.
+    fn compare_last(&mut self, key: &[u8], time: &str) -> io::Result<Vec<Option<Ordering>>> {
         let last = self.seen.get(key)?.and_then(|[_, _, last @ ..]| Time::from_numbers(last));
-        let Some((last, time)) = last.zip(Time::parse(time)) else {
-            return Ok(false);
-        };
+        let Some((last, time)) = last.zip(Time::parse(time)) else { return Ok(Vec::new()) };
         let possible = (0..2).filter(|reading| !self.impossible[*reading]);
-        Ok(possible.map(|reading| last.compare(&time, reading)).min()
-            == Some(Some(Ordering::Greater)))
+        Ok(possible.map(|reading| last.compare(&time, reading)).collect())
     }
 
     /// How many records the key has.

@@ -15,7 +15,7 @@ const OPERATORS: &[u8] = b"!#%&*+-./;<=>?@^`|~";
 
 pub(crate) struct Reader<'a> {
     input: Box<dyn BufRead + 'a>,
-    line: u64,
+    pub(crate) line: u64,
     /// The text of the current record.
     record: Vec<u8>,
     values: usize,
@@ -24,10 +24,6 @@ pub(crate) struct Reader<'a> {
 impl<'a> Reader<'a> {
     pub(crate) fn new(input: &'a mut dyn BufRead) -> Result<Reader<'a>> {
         Ok(Reader { input: Box::new(text::open(input)?), line: 1, record: Vec::new(), values: 0 })
-    }
-
-    pub(crate) fn line(&self) -> u64 {
-        self.line
     }
 
     /// Reads one value as a new record.

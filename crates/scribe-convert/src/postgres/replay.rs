@@ -226,7 +226,8 @@ impl<'a> Replay<'a> {
         match slot {
             None => self.tables.all[old.table].has_older_rows = true,
             Some(slot) if !slot.is_live() => {
-                self.contradiction(&old, format!("a row that line {} deleted", slot.line))?;
+                let found = format!("a row that line {} deleted", slot.line);
+                self.contradiction(old.table, &old.key, found)?;
             }
             Some(slot) => {
                 let (_, held) = self.stored(old.table, slot.row)?;
@@ -255,14 +256,9 @@ impl<'a> Replay<'a> {
                     .hint("export the table's events starting with its first row; if one row moved twice: --gaps"));
                 }
                 if let Some(column) = column {
-                    self.contradiction(
-                        &old,
-                        format!(
-                            "a row whose {} is not what line {} wrote",
-                            shown(column),
-                            slot.line
-                        ),
-                    )?;
+                    let (column, line) = (shown(column), slot.line);
+                    let found = format!("a row whose {column} is not what line {line} wrote");
+                    self.contradiction(old.table, &old.key, found)?;
                 }
             }
         }
@@ -320,20 +316,10 @@ impl<'a> Replay<'a> {
         let Some(Waiting { version, line, .. }) = self.waiting.get(identity) else {
             return Ok(());
         };
-        let (line, version) = (
-            *line,
-            Version {
-                key: version.key.clone(),
-                identity: String::new(),
-                value: String::new(),
-                ..*version
-            },
-        );
+        let (line, table, key) = (*line, version.table, version.key.clone());
         let first = self.slot(identity)?.unwrap_or_default().line;
-        self.contradiction(
-            &version,
-            format!("a second row in line {line}, besides that of line {first}"),
-        )?;
+        let found = format!("a second row in line {line}, besides that of line {first}");
+        self.contradiction(table, &key, found)?;
         self.admit(identity)
     }
 
@@ -346,14 +332,14 @@ impl<'a> Replay<'a> {
         waiting.iter().try_for_each(|(_, identity)| self.settle(identity))
     }
 
-    fn contradiction(&mut self, version: &Version, found: String) -> Result<()> {
+    fn contradiction(&mut self, table: usize, key: &str, found: String) -> Result<()> {
         self.contradictions += 1;
         if self.gaps {
             return Ok(());
         }
-        let key = shown(&(self.tables.all[version.table].name.full() + &version.key));
+        let key = shown(&(self.tables.all[table].name.full() + key));
         Err(Error::input(format!("the key {key} must stand for one row, found {found}"))
-            .hint(format!("{}; {GAPS_HINT}", self.tables.primary_key_hint(version.table))))
+            .hint(format!("{}; {GAPS_HINT}", self.tables.primary_key_hint(table))))
     }
 
     pub(super) fn finish(mut self) -> Result<()> {
