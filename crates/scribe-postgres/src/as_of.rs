@@ -13,8 +13,9 @@ use scribe_proof::readable::{line, show_key};
 use serde::Serialize;
 
 use crate::error::{Error, Result};
-use crate::ledger::{self, Keys, Value, Values, parse};
+use crate::ledger::{self, Keys, Value, parse};
 use crate::name::Name;
+use crate::pairs::Source;
 use crate::position::{POSITION, Position, SCHEMA};
 use crate::progress::{Say, counted};
 use crate::schema::{Schema, Table};
@@ -197,12 +198,8 @@ fn too_early(time: Timestamp) -> Error {
 /// The last schema that was recorded up to `time`, and the index and time of each later one, the oldest first. A
 /// follower that was down records today's schema before older commits, so a tree size does not find it.
 async fn schemas(client: &Client, key: &str, time: Timestamp) -> Result<(Schema, Vec<(u64, u64)>)> {
-    let (mut cursor, mut later) = (None::<String>, Vec::new());
+    let (mut request, mut later) = (client.history(key), Vec::new());
     loop {
-        let mut request = client.history(key);
-        if let Some(cursor) = &cursor {
-            request = request.cursor(cursor);
-        }
         let page = request.send().await?;
         for version in &page.versions {
             if version.timestamp_ms.cast_signed() <= time.as_millisecond() {
@@ -212,13 +209,13 @@ async fn schemas(client: &Client, key: &str, time: Timestamp) -> Result<(Schema,
             }
             later.push((version.index, version.timestamp_ms));
         }
-        cursor = Some(page.next.ok_or_else(|| too_early(time))?);
+        request = client.history(key).cursor(page.next.ok_or_else(|| too_early(time))?);
     }
 }
 
 /// The table that had this name.
 fn choose<'a>(schema: &'a Schema, table: &str, time: Timestamp) -> Result<&'a Table> {
-    let followed = || schema.tables.iter().filter(|one| one.is_published() && one.is_copied);
+    let followed = || schema.published().filter(|one| one.is_copied);
     let fits = |one: &&Table| one.catalog.name == table || one.catalog.full_name() == table;
     match followed().filter(fits).collect::<Vec<_>>()[..] {
         [one] if one.work.moves => Err(Error::input(format!(
@@ -278,7 +275,7 @@ pub async fn rows(
     let (size, mut newer) = (tail.start, BTreeMap::new());
     for index in tail.clone() {
         let entry = client.entry(index).with_erasures().send().await?;
-        let key = entry.version.key_bytes().map_err(|error| Error::other(error.to_string()))?;
+        let key = entry.version.key_bytes().map_err(Error::other)?;
         newer.insert(key, Value::of(entry)?);
     }
     if later.is_empty() && !positions.has_looked(time, positions.end).await? {
@@ -321,17 +318,14 @@ pub async fn rows(
     doubts::warn_of_differences(client, name, table, time, repaired, say).await?;
     let prefix = table.prefix(name);
     newer.retain(|key, _| key.starts_with(prefix.as_bytes()));
-    let (mut keys, mut values, mut count) = (Keys::at(&prefix, size), Values::new(), 0);
-    let (mut listed, is_whole) = (Vec::new(), newer.is_empty());
+    let mut source = Source::plain(client, Keys::at(&prefix, size));
+    let (mut count, is_whole) = (0, newer.is_empty());
     for (key, value) in doubts::deleted_by_erasures(client, &prefix, size, tail.end).await? {
         newer.entry(key).or_insert(value);
     }
     loop {
-        if listed.is_empty() {
-            listed = keys.next_page(client).await?;
-        }
-        let found = values.first(client, &listed, Some(size)).await?;
-        let mut page: BTreeMap<_, _> = listed.drain(..found.len()).zip(found).collect();
+        let stored = source.next_page().await?.into_iter();
+        let mut page: BTreeMap<_, _> = stored.map(|(key, value, _)| (key, value)).collect();
         let last = page.keys().next_back().cloned();
         while let Some(entry) =
             newer.first_entry().filter(|entry| last.as_ref().is_none_or(|last| entry.key() <= last))

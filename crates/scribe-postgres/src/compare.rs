@@ -24,7 +24,7 @@ use crate::position::{
 use crate::progress::{Progress, Say, counted};
 use crate::proved::{Asker, Cut};
 use crate::row::{Cell, Layout, ROW_LENGTH_MAX};
-use crate::schema::{Schema, Table, Unfollowed};
+use crate::schema::{Chosen, Schema, Table, Unfollowed};
 
 const POLL: Duration = Duration::from_millis(40);
 /// How often a long wait is said.
@@ -152,7 +152,7 @@ pub async fn compare(
 }
 
 async fn put(client: &Client, key: &str, value: &impl Serialize) -> Result<u64> {
-    let value = serde_json::to_vec(value).map_err(|error| Error::other(error.to_string()))?;
+    let value = serde_json::to_vec(value).map_err(Error::other)?;
     Ok(client.put(key, value).content_type("application/json").send().await?.index)
 }
 
@@ -163,25 +163,20 @@ impl<'a> Comparison<'a> {
 
     /// Asks the follower to give names up, and waits for that. Only a name that is reported can be given up.
     async fn give_up(&mut self) -> Result<()> {
-        let (client, name) = (self.verifying.client(), self.name);
+        let name = self.name;
         self.position().await?;
-        let schema = ledger::read::<Schema>(client, &name.key(SCHEMA)).await?;
-        let mut schema = schema.map(|found| found.0).unwrap_or_default();
+        let mut schema = self.schema().await?;
         schema.merge(&catalog::read(&mut self.sql, name, &schema.watched()).await?, name);
         let chosen = &schema.chosen;
         let strays = catalog::strays(&mut self.sql, name, &chosen.names, &chosen.schemas).await?;
         let is_held = |one: &String| {
-            schema.tables.iter().any(|table| {
-                table.is_published() && table.unfit().is_none() && table.catalog.full_name() == *one
-            })
+            schema
+                .published()
+                .any(|table| table.unfit().is_none() && table.catalog.full_name() == *one)
         };
         let names =
             schema.unfollowed(strays).into_iter().map(|one| one.name).filter(|one| !is_held(one));
-        let secrets = schema
-            .tables
-            .iter()
-            .filter(|table| table.is_published())
-            .flat_map(Table::awaited_secrets);
+        let secrets = schema.published().flat_map(Table::awaited_secrets);
         let dropped = Self::choose(schema.clone()).into_iter().filter(|table| table.is_dropped);
         let dropped = dropped.map(|table| table.catalog.full_name());
         let open: std::collections::BTreeSet<String> =
@@ -217,6 +212,11 @@ impl<'a> Comparison<'a> {
             Ok(position.repaired >= request)
         };
         self.wait("to repair", is_done).await.map(drop)
+    }
+
+    async fn schema(&self) -> Result<Schema> {
+        let stored = ledger::read(self.verifying.client(), &self.name.key(SCHEMA)).await?;
+        Ok(stored.map(|found| found.0).unwrap_or_default())
     }
 
     async fn position(&self) -> Result<(Position, u64)> {
@@ -288,19 +288,9 @@ impl<'a> Comparison<'a> {
         let mut end = Instant::now() + self.options.patience;
         loop {
             let (position, low) = self.position().await?;
-            let schema = ledger::read::<Schema>(client, &name.key(SCHEMA))
-                .await?
-                .map(|found| found.0)
-                .unwrap_or_default();
-            let mut snapshot = Snapshot::take(
-                self.address,
-                name,
-                "compare",
-                &schema.watched(),
-                self.options.patience,
-                self.say,
-            )
-            .await?;
+            let (watched, patience) = (self.schema().await?.watched(), self.options.patience);
+            let mut snapshot =
+                Snapshot::take(self.address, name, "compare", &watched, patience, self.say).await?;
             let lsn = snapshot.lsn;
             if position.database.is_same_database(&snapshot.database)
                 && position.database != snapshot.database
@@ -344,8 +334,9 @@ impl<'a> Comparison<'a> {
                 && cut.position.database == snapshot.database
                 && !schema.tables.iter().any(Table::wants_snapshot)
             {
+                let Chosen { names, schemas, .. } = &merged.chosen;
                 let strays =
-                    snapshot.strays(name, &merged.chosen.names, &merged.chosen.schemas).await?;
+                    catalog::strays(&mut snapshot.connection, name, names, schemas).await?;
                 let (unfollowed, tables) = (merged.unfollowed(strays), Self::choose(schema));
                 let oids: Vec<u32> = tables.iter().map(|table| table.catalog.oid).collect();
                 match snapshot.hold(&oids, &mut self.sql, name).await {

@@ -49,8 +49,8 @@ impl Error {
         Error::new(ErrorKind::Passing, message)
     }
 
-    pub(crate) fn other(message: impl Into<String>) -> Error {
-        Error::new(ErrorKind::Other, message)
+    pub(crate) fn other(message: impl fmt::Display) -> Error {
+        Error::new(ErrorKind::Other, message.to_string())
     }
 
     /// The server broke a rule of its protocol.

@@ -93,6 +93,18 @@ pub(crate) async fn recall<T: Spelled>(
     Ok(Some(Recalled { value, index: (!is_deleted).then_some(index) }))
 }
 
+/// The stored value, or else what is left of an erased one.
+pub(crate) async fn or_recalled<T: Spelled>(
+    stored: Option<(T, u64)>,
+    client: &Client,
+    name: &Name,
+) -> Result<Option<T>> {
+    match stored {
+        Some((value, _)) => Ok(Some(value)),
+        None => Ok(recall(client, name).await?.and_then(|recalled| recalled.value)),
+    }
+}
+
 /// What the ledger has for a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value<T = Vec<u8>> {
@@ -348,10 +360,7 @@ impl Keys {
             self.has_begun = true;
             (self.cursor, self.at) = (page.next, self.at.or(Some(page.tree_size)));
             if !page.keys.is_empty() {
-                let keys = page.keys.iter().map(|key| key.key_bytes());
-                return keys
-                    .map(|key| key.map_err(|error| Error::other(error.to_string())))
-                    .collect();
+                return page.keys.iter().map(|key| key.key_bytes().map_err(Error::other)).collect();
             }
         }
         Ok(Vec::new())

@@ -18,13 +18,8 @@ pub(crate) enum Source<'a> {
 }
 
 impl Source<'_> {
-    pub(crate) fn plain(client: &Client, prefix: &str) -> Source<'static> {
-        Source::Plain {
-            client: client.clone(),
-            keys: Keys::new(prefix),
-            listed: Vec::new(),
-            values: Values::new(),
-        }
+    pub(crate) fn plain(client: &Client, keys: Keys) -> Source<'static> {
+        Source::Plain { client: client.clone(), keys, listed: Vec::new(), values: Values::new() }
     }
 
     pub(crate) async fn next_page(&mut self) -> Result<Vec<Stored>> {

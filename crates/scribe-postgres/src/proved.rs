@@ -159,7 +159,7 @@ impl<'a> Cut<'a> {
         let (mut versions, mut values) = (Vec::new(), Vec::new());
         for index in before..before + earlier {
             let entry = client.entry(index).with_erasures().send().await?;
-            let key = entry.version.key_bytes().map_err(|error| Error::other(error.to_string()))?;
+            let key = entry.version.key_bytes().map_err(Error::other)?;
             let value = Value::of(entry)?;
             let kind = if value == Value::Absent { LeafKind::Delete } else { LeafKind::Put };
             versions.push(Version { key, index: LeafIndex::new(index), kind });
@@ -353,7 +353,7 @@ impl ProvedRows<'_> {
             else {
                 return Ok(std::mem::take(&mut self.earlier).into());
             };
-            let entries = entries.await.map_err(|error| Error::other(error.to_string()))??;
+            let entries = entries.await.map_err(Error::other)??;
             self.cut.verify(&versions, &entries, &mut values).await?;
             page = unread;
             page.extend(

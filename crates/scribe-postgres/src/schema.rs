@@ -214,6 +214,14 @@ impl Schema {
         self.tables.iter().find(|table| table.catalog.oid == oid)
     }
 
+    pub(crate) fn place_of(&self, oid: u32) -> Option<usize> {
+        self.tables.iter().position(|table| table.catalog.oid == oid)
+    }
+
+    pub(crate) fn published(&self) -> impl Iterator<Item = &Table> + Clone {
+        self.tables.iter().filter(|table| table.is_published())
+    }
+
     /// Whether a follower that has recorded `self` knows the tables as `merged` does.
     pub(crate) fn is_current(&self, merged: &Schema) -> bool {
         let mut merged = merged.clone();

@@ -157,40 +157,33 @@ fn refusal(relation: &Relation, why: &str) -> Error {
 /// Returns whether `REPLICA IDENTITY FULL` is safe for the table.
 fn check(relation: &Relation, found: &Found, version: u32, say: Say<'_>) -> Result<bool> {
     let facts = &found.facts;
+    let refused = |why| refusal(relation, why);
     let numbers = found.key_after(&[]);
     let key = || found.columns.iter().filter(|column| numbers.contains(&column.number));
     let has_virtual = version >= 18 && found.columns.iter().any(|column| column.generated == "v");
     // Without a primary key, UPDATE needs REPLICA IDENTITY FULL, which a new partition or a virtual column rules out.
     if facts.primary_key.is_empty() && (numbers.is_empty() || facts.is_partitioned || has_virtual) {
-        return Err(refusal(relation, "it has no primary key").hint(
+        return Err(refused("it has no primary key").hint(
             "add one, such as: ADD COLUMN id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY. Without partitions, a unique index of NOT NULL columns also serves",
         ));
     }
     if key().any(|column| !column.generated.is_empty()) {
-        return Err(refusal(
-            relation,
-            "its primary key has a generated column, which the stream lacks",
-        ));
+        return Err(refused("its primary key has a generated column, which the stream lacks"));
     }
     if facts.is_filtered {
-        return Err(refusal(relation, "the publication has a row filter or a column list for it")
-            .hint(
-                "drop the table from the publication; `follow --exclude-column` leaves columns out",
-            ));
+        return Err(refused("the publication has a row filter or a column list for it").hint(
+            "drop the table from the publication; `follow --exclude-column` leaves columns out",
+        ));
     }
     // PostgreSQL takes no deferrable key as a replica identity, and a new partition does not inherit FULL.
     if facts.is_deferrable && (facts.is_partitioned || has_virtual) {
-        return Err(refusal(
-            relation,
+        return Err(refused(
             "with a deferrable primary key, and partitions or a virtual column, UPDATE would fail",
         ));
     }
     if has_virtual && relation.is_full {
-        return Err(refusal(
-            relation,
-            "with REPLICA IDENTITY FULL and a virtual column, UPDATE would fail",
-        )
-        .hint("set REPLICA IDENTITY DEFAULT"));
+        return Err(refused("with REPLICA IDENTITY FULL and a virtual column, UPDATE would fail")
+            .hint("set REPLICA IDENTITY DEFAULT"));
     }
     if has_virtual {
         say(&format!(
@@ -284,9 +277,7 @@ async fn exclude_tables(
     wishes.table_patterns.extend(options.exclude_tables.iter().cloned());
     let is_published = |relation: &Relation| {
         let mut tables = before.tables.iter().map(|found| &found.facts);
-        tables.any(|one| {
-            one.oid == relation.oid || one.partitions.contains_key(&relation.oid.to_string())
-        })
+        tables.any(|one| one.oid == relation.oid || one.has_partition(relation.oid))
     };
     for pattern in &wishes.table_patterns {
         let (published, others): (Vec<_>, Vec<_>) =
@@ -444,8 +435,7 @@ async fn check_partitions(
     }
     for pattern in wishes.table_patterns.union(&wishes.excluded_tables) {
         for part in find_all(connection, name, pattern).await? {
-            let oid = part.oid.to_string();
-            let Some(root) = new().find(|root| root.partitions.contains_key(&oid)) else {
+            let Some(root) = new().find(|root| root.has_partition(part.oid)) else {
                 continue;
             };
             let message = format!(
@@ -586,8 +576,7 @@ pub async fn setup_with(
     }
     if wishes != catalog.wishes || catalog.has_moved() {
         wishes.stamp = None;
-        let comment =
-            serde_json::to_string(&wishes).map_err(|error| Error::other(error.to_string()))?;
+        let comment = serde_json::to_string(&wishes).map_err(Error::other)?;
         first.push(format!("COMMENT ON PUBLICATION {publication} IS {}", literal(&comment)));
         first.push(stamp_comment(&publication));
     }

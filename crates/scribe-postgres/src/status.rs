@@ -15,7 +15,6 @@ use crate::position::{COMPARED, Compared, Position, SCHEMA};
 use crate::progress::{Say, counted, grouped};
 use crate::schema::{Schema, Table, Unfollowed};
 use crate::setup::undo;
-use crate::spelled::Spelled;
 
 /// What the database and the ledger say about a follower. Nothing of it is proved.
 #[derive(Clone, Debug, Serialize)]
@@ -106,17 +105,6 @@ fn state(table: &Table) -> &'static str {
     }
 }
 
-async fn or_recalled<T: Spelled>(
-    stored: Option<(T, u64)>,
-    client: &Client,
-    name: &Name,
-) -> Result<Option<T>> {
-    match stored {
-        Some((value, _)) => Ok(Some(value)),
-        None => Ok(ledger::recall(client, name).await?.and_then(|recalled| recalled.value)),
-    }
-}
-
 /// Asks the database about the slot, and the ledger about the rest.
 ///
 /// # Errors
@@ -125,9 +113,10 @@ pub async fn status(address: &Address, client: &Client, name: &Name) -> Result<S
     let mut sql = Connection::open(address).await?;
     let slot = server::slot(&mut sql, name).await?;
     let position = ledger::position(client, name).await?;
-    let place = or_recalled::<Position>(position, client, name).await?.map(|found| found.place);
+    let place =
+        ledger::or_recalled::<Position>(position, client, name).await?.map(|found| found.place);
     let schema = ledger::read(client, &name.key(SCHEMA)).await?;
-    let schema = or_recalled::<Schema>(schema, client, name).await?.unwrap_or_default();
+    let schema = ledger::or_recalled::<Schema>(schema, client, name).await?.unwrap_or_default();
     let strays =
         catalog::strays(&mut sql, name, &schema.chosen.names, &schema.chosen.schemas).await?;
     let compared =

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::address::Address;
-use super::catalog::{self, Catalog, Facts, Stray, Watched};
+use super::catalog::{self, Catalog, Facts, Watched};
 use super::connection::Connection;
 use super::server::identify;
 use super::sql::{identifier, table};
@@ -20,7 +20,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 const WATCH: Duration = Duration::from_secs(1);
 
 pub(crate) struct Snapshot {
-    pub(super) connection: Connection,
+    pub connection: Connection,
     slot: String,
     money: Option<String>,
     /// The server's process.
@@ -73,20 +73,6 @@ impl Snapshot {
         let catalog = catalog::read(&mut connection, name, watched).await?;
         let (money, process) = (watched.money.clone(), process.parse().map_err(Error::protocol)?);
         Ok(Snapshot { connection, slot, money, process, database, lsn: lsn.parse()?, catalog })
-    }
-
-    /// See [`catalog::strays`].
-    pub(crate) async fn strays(
-        &mut self,
-        name: &Name,
-        names: &BTreeSet<String>,
-        schemas: &BTreeSet<String>,
-    ) -> Result<Vec<Stray>> {
-        catalog::strays(&mut self.connection, name, names, schemas).await
-    }
-
-    pub(crate) fn converts(&self) -> bool {
-        self.connection.converts()
     }
 
     /// Keeps these tables as they are, and drops the slot, which would hold WAL back. `now` is another connection.

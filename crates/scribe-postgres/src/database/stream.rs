@@ -8,6 +8,7 @@ use std::time::Duration;
 use postgres_protocol::message::frontend;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::charset::Charset;
 use super::connection::Connection;
@@ -27,9 +28,9 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) type Held = (Event, OwnedSemaphorePermit);
 
 pub(crate) struct Stream {
+    _task: AbortOnDropHandle<()>,
     events: mpsc::UnboundedReceiver<Result<Held>>,
     confirmed: watch::Sender<Lsn>,
-    task: tokio::task::JoinHandle<()>,
 }
 
 impl Stream {
@@ -64,7 +65,7 @@ impl Stream {
                 let _ = sender.send(Err(error));
             }
         });
-        Ok(Stream { events, confirmed, task })
+        Ok(Stream { _task: AbortOnDropHandle::new(task), events, confirmed })
     }
 
     /// Safe to cancel.
@@ -80,12 +81,6 @@ impl Stream {
     /// Lets PostgreSQL forget each transaction that committed before `lsn`.
     pub(crate) fn confirm(&self, lsn: Lsn) {
         self.confirmed.send_if_modified(|confirmed| std::mem::replace(confirmed, lsn) != lsn);
-    }
-}
-
-impl Drop for Stream {
-    fn drop(&mut self) {
-        self.task.abort();
     }
 }
 

@@ -71,6 +71,11 @@ pub(super) struct Origin {
 }
 
 impl Origin {
+    /// Says what has happened to a row before this transaction.
+    fn finding(&self, key: &str, what: &str) -> Finding {
+        Finding::new("row", key, format!("{what}, before {}", self.commit))
+    }
+
     pub(super) fn put(&self, key: impl Into<Vec<u8>>, json: String, operation: &str) -> Entry {
         let mut metadata = self.metadata.clone();
         metadata.insert(names::OPERATION.to_owned(), operation.to_owned());
@@ -319,8 +324,8 @@ impl<'a> RowChange<'a> {
         {
             return step;
         }
-        let mut unseen = |what: String| {
-            let finding = Finding::new("row", key, format!("{what}, before {}", origin.commit));
+        let mut unseen = |what: &str| {
+            let finding = origin.finding(key, what);
             // The stream does not say whether the row is in the new partition.
             step.findings.push(Finding { needs_decision: self.layout.may_be_swapped, ..finding });
             origin.row(key.as_str(), self.layout, old, "unseen")
@@ -329,14 +334,14 @@ impl<'a> RowChange<'a> {
             Some((hidden, all)) if hidden.is_empty() => {
                 origin.migrated(key.as_str(), self.layout, old, &all)
             }
-            Some((hidden, _)) => unseen(format!("changed unseen in {}", hidden.join(", "))),
+            Some((hidden, _)) => unseen(&format!("changed unseen in {}", hidden.join(", "))),
             None if self.layout.moves_keys() => {
                 origin.migrated(key.as_str(), self.layout, old, &self.layout.migrating())
             }
             None if self.layout.is_repartitioned => {
                 origin.row(key.as_str(), self.layout, old, "attach")
             }
-            None => unseen("inserted unseen".to_owned()),
+            None => unseen("inserted unseen"),
         };
         // Neither the time nor the author of that change is known.
         entry.metadata.retain(|name, _| !origin.metadata.contains_key(name));
@@ -364,19 +369,13 @@ impl<'a> RowChange<'a> {
                 last.metadata.retain(|name, _| !origin.metadata.contains_key(name));
                 step.entries.extend([last, Entry::tombstone(key.as_str())]);
             }
-            Some(_) if displaces => step.findings.push(Finding::new(
-                "row",
-                key,
-                format!("deleted unseen, before {}", origin.commit),
-            )),
+            Some(_) if displaces => step.findings.push(origin.finding(key, "deleted unseen")),
             None if is_erased(known, key) => {
                 aside.extend((displaces && self.layout.is_deferrable).then(|| self.erased_row(new)))
             }
-            None if !displaces && !self.may_lack_row() => step.findings.push(Finding::new(
-                "row",
-                key,
-                format!("inserted unseen, before {}", origin.commit),
-            )),
+            None if !displaces && !self.may_lack_row() => {
+                step.findings.push(origin.finding(key, "inserted unseen"))
+            }
             _ => {}
         }
         let filled = new.contains(&Cell::Unchanged).then(|| self.filled(new, known));
@@ -449,11 +448,7 @@ impl<'a> RowChange<'a> {
                     step.entries.push(origin.again(key.as_str(), self.layout, stored, DELETE))
                 }
                 (None, None) if self.may_lack_row() => {}
-                (None, None) => step.findings.push(Finding::new(
-                    "row",
-                    key,
-                    format!("inserted unseen, before {}", origin.commit),
-                )),
+                (None, None) => step.findings.push(origin.finding(key, "inserted unseen")),
             }
             if let Some(next) = &self.new_key
                 && let Some(last) = step.entries.pop()

@@ -17,7 +17,7 @@ use super::unlisted::Unlisted;
 use super::writer::Writer;
 use crate::database::snapshot::Snapshot;
 use crate::error::Result;
-use crate::ledger::{self, Value};
+use crate::ledger::{self, Keys, Value};
 use crate::pairs::{Pair, Pairs, Source};
 use crate::progress::{Progress, counted};
 use crate::row::{Cell, Layout};
@@ -98,7 +98,7 @@ pub(super) async fn copy_rows(
         commit: snapshot.lsn,
         metadata,
         row_length_max: options.row_length_max,
-        is_converted: snapshot.converts(),
+        is_converted: snapshot.connection.converts(),
     };
     let estimate = snapshot.rows_estimate(table.catalog.oid);
     let progress = |doing: &str| Progress::new(say, format!("{doing} {}", table.folder), estimate);
@@ -164,7 +164,7 @@ async fn write_differences(
     let (prefix, below) = (table.prefix(name), writer.tree_size());
     let (lsn, estimate) = (snapshot.lsn, snapshot.rows_estimate(table.catalog.oid));
     let rows = (!table.is_dropped).then_some((&table.catalog, layout));
-    let mut pairs = Pairs::new(snapshot, rows, Source::plain(client, &prefix)).await?;
+    let mut pairs = Pairs::new(snapshot, rows, Source::plain(client, Keys::new(&prefix))).await?;
     let is_whole = is_asked || table.wants_all_rows();
     let has_new_keys = !table.is_copied || table.moves_unchecked();
     // A repair that was asked for is marked as one, also in a ledger without rows.

@@ -273,11 +273,8 @@ impl<'a> Session<'a> {
                     return Err(diverged(lsn));
                 }
                 self.open = None;
-                self.writer.batch.move_to(Place {
-                    lsn: end.max(self.place().lsn),
-                    done: None,
-                    ..self.place()
-                });
+                let place = self.place();
+                self.writer.batch.move_to(Place { lsn: end.max(place.lsn), done: None, ..place });
                 self.reach(end).await?;
             }
             (Event::Relation(relation), open) => {
@@ -384,11 +381,7 @@ impl<'a> Session<'a> {
 
     /// Adds entries of the current step. With `ends`, the ledger then has the step.
     async fn add(&mut self, step: Step, ends: bool) -> Result<()> {
-        for entry in &step.entries {
-            if let Some(known) = self.known.get_mut(&entry.key) {
-                *known = entry.value.clone().into();
-            }
-        }
+        update_known(&mut self.known, &step.entries);
         let bad = step.entries.iter().filter(|entry| entry.metadata.contains_key(BAD_BYTES));
         for line in step.findings.iter().map(ToString::to_string).chain(bad.map(bad_bytes_warning))
         {
@@ -399,6 +392,10 @@ impl<'a> Session<'a> {
         }
         let done = self.place().done.map(|done| done + u64::from(ends));
         self.writer.add(step.entries, &step.findings, Place { done, ..self.place() }).await
+    }
+
+    async fn delete(&mut self, key: Vec<u8>) -> Result<()> {
+        self.add(Step { entries: vec![Entry::tombstone(key)], ..Step::default() }, false).await
     }
 
     /// Returns false if the change must be tried again, because the schema has changed.
@@ -508,11 +505,7 @@ impl<'a> Session<'a> {
             let values = values.into_iter().map(Value::into_text);
             self.known.extend(rest.iter().map(|key| key.clone().into_bytes()).zip(values));
         }
-        for entry in self.writer.batch.entries() {
-            if let Some(known) = self.known.get_mut(&entry.key) {
-                *known = entry.value.clone().into();
-            }
-        }
+        update_known(&mut self.known, self.writer.batch.entries());
         Ok(())
     }
 
@@ -543,20 +536,23 @@ impl<'a> Session<'a> {
             while !page.is_empty() {
                 for key in page.into_iter().filter(|key| !waiting.contains_key(key)) {
                     // Crash here: the step is not done, and the next follower deletes the keys that are left.
-                    self.add(
-                        Step { entries: vec![Entry::tombstone(key)], ..Step::default() },
-                        false,
-                    )
-                    .await?;
+                    self.delete(key).await?;
                 }
                 page = keys.next_page(client).await?;
             }
             for (key, _) in waiting.into_iter().filter(|(_, has_value)| *has_value) {
-                self.add(Step { entries: vec![Entry::tombstone(key)], ..Step::default() }, false)
-                    .await?;
+                self.delete(key).await?;
             }
         }
         self.add(Step::default(), true).await
+    }
+}
+
+fn update_known<'a>(known: &mut Known, entries: impl IntoIterator<Item = &'a Entry>) {
+    for entry in entries {
+        if let Some(known) = known.get_mut(&entry.key) {
+            *known = entry.value.clone().into();
+        }
     }
 }
 

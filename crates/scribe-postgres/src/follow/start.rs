@@ -73,11 +73,9 @@ impl Own {
             }
         }
         let key = name.key(SCHEMA);
-        let mut schema = ledger::read::<Schema>(client, &key).await?.map(|found| found.0);
-        let is_schema_stored = schema.is_some();
-        if schema.is_none() {
-            schema = ledger::recall(client, name).await?.and_then(|recalled| recalled.value);
-        }
+        let stored = ledger::read::<Schema>(client, &key).await?;
+        let is_schema_stored = stored.is_some();
+        let schema = ledger::or_recalled(stored, client, name).await?;
         if schema.is_none() && position.is_some() {
             erased =
                 Some(format!("`{key}` is erased, so each --exclude-column must be named again"));
@@ -277,7 +275,7 @@ fn resumption(
             .table(table.catalog.oid)
             .is_some_and(|found| found.facts.full_name() == table.catalog.full_name())
     };
-    let has_tables = schema.tables.iter().filter(|table| table.is_published()).all(is_there);
+    let has_tables = schema.published().all(is_there);
     (has_tables && confirmed >= position.place.lsn).then_some(confirmed)
 }
 
@@ -346,7 +344,7 @@ fn check_publication(follower: &Follower<'_>, catalog: &Catalog, schema: &Schema
     let publication = follower.name.slot();
     let mut schema = schema.clone();
     schema.merge(catalog, follower.name);
-    let mut published = schema.tables.iter().filter(|table| table.is_published()).peekable();
+    let mut published = schema.published().peekable();
     let wrong = if catalog.publication.stamp.is_none() {
         format!("the database has no publication {publication}")
     } else if !catalog.publication.is_complete {

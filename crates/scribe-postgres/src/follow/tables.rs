@@ -32,6 +32,15 @@ struct End {
     lsn: String,
 }
 
+fn table_finding(key: &str, message: impl Into<String>) -> Finding {
+    Finding::new("table", key, message).for_operator()
+}
+
+/// An edit of the tables that changes only those with this OID.
+fn with_oid(oid: u32, edit: impl FnMut(&mut Table)) -> impl FnOnce(&mut Vec<Table>) {
+    move |tables| tables.iter_mut().filter(|table| table.catalog.oid == oid).for_each(edit)
+}
+
 pub(super) struct Tables<'a> {
     follower: &'a Follower<'a>,
     pub sql: Connection,
@@ -97,7 +106,7 @@ impl<'a> Tables<'a> {
             transaction: commit.map(|commit| commit.transaction),
             is_ahead: commit.is_some_and(|commit| !self.seen.has(commit.transaction)),
         };
-        if let Some(at) = self.schema.tables.iter().position(|table| table.catalog.oid == oid) {
+        if let Some(at) = self.schema.place_of(oid) {
             let mut table = self.schema.tables[at].clone();
             let doubtful = table.meet(&sent, &types, &self.schema).join(", ");
             let is_news = self.relations.get(&oid).is_none_or(|(last, _)| last.names != sent.names);
@@ -107,11 +116,7 @@ impl<'a> Tables<'a> {
                     sent.commit,
                     scribe_proof::readable::line(&doubtful)
                 );
-                let finding =
-                    Finding::new("table", &self.follower.name.key(&table.folder), message)
-                        .for_operator();
-                (self.follower.say)(&finding.to_string());
-                writer.add(Vec::new(), &[finding], writer.batch.place).await?;
+                self.report(table_finding(&self.key(&table), message), writer).await?;
             }
             if table != self.schema.tables[at] {
                 self.edit(None, writer, |tables| tables[at] = table).await?;
@@ -170,13 +175,7 @@ impl<'a> Tables<'a> {
         numbers: &BTreeSet<i16>,
         writer: &mut Writer,
     ) -> Result<()> {
-        let edit = |tables: &mut Vec<Table>| {
-            tables
-                .iter_mut()
-                .filter(|table| table.catalog.oid == oid)
-                .for_each(|table| table.migrate(numbers));
-        };
-        self.edit(None, writer, edit).await
+        self.edit(None, writer, with_oid(oid, |table| table.migrate(numbers))).await
     }
 
     /// A change that lacks its old row takes a rewritten value for its own, and no comparison finds that afterwards. Only
@@ -193,8 +192,7 @@ impl<'a> Tables<'a> {
         let Some(at) = self.schema.tables.iter().position(may_cover) else { return Ok(()) };
         let message = "a column may have been rewritten while a partition sent no old rows, and a later change there can \
                        cover a changed value; run setup after each new partition";
-        let key = self.follower.name.key(&self.schema.tables[at].folder);
-        let finding = Finding::new("table", &key, message).for_operator();
+        let finding = table_finding(&self.key(&self.schema.tables[at]), message);
         self.edit(Some(finding), writer, |tables| tables[at].work.unchecked_before = None).await
     }
 
@@ -212,6 +210,15 @@ impl<'a> Tables<'a> {
         Ok(true)
     }
 
+    fn key(&self, table: &Table) -> String {
+        self.follower.name.key(&table.folder)
+    }
+
+    async fn report(&self, finding: Finding, writer: &mut Writer) -> Result<()> {
+        (self.follower.say)(&finding.to_string());
+        writer.add(Vec::new(), &[finding], writer.batch.place).await
+    }
+
     fn bind(&self, oid: u32, sent: &Sent) -> Option<Rc<Layout>> {
         let table = self.schema.table(oid).filter(|table| table.is_copied)?;
         table.layout_of(sent, &self.schema.exclude, self.follower.name).map(Rc::new)
@@ -227,7 +234,7 @@ impl<'a> Tables<'a> {
             if findings[at].message == DROPPED && self.is_gone(&findings[at].about, &schema) {
                 let key = findings.remove(at).about;
                 let has_rows = self.has_rows(&key).await?;
-                let is_it = |table: &&mut Table| self.follower.name.key(&table.folder) == key;
+                let is_it = |table: &&mut Table| self.key(table) == key;
                 if let Some(table) = schema.tables.iter_mut().find(is_it) {
                     table.work.checks_drop = has_rows;
                 }
@@ -256,16 +263,14 @@ impl<'a> Tables<'a> {
         self.seen = catalog.seen;
         // Crash between two of these: some findings are recorded twice, and none is lost.
         while findings.len() > 1 {
-            let finding = findings.remove(0);
-            (self.follower.say)(&finding.to_string());
-            writer.add(Vec::new(), &[finding], writer.batch.place).await?;
+            self.report(findings.remove(0), writer).await?;
         }
         self.record(schema, findings.pop(), writer).await
     }
 
     /// Whether the dropped table with this key was copied, and has no successor.
     fn is_gone(&self, key: &str, schema: &Schema) -> bool {
-        let is_it = |table: &&Table| self.follower.name.key(&table.folder) == key;
+        let is_it = |table: &&Table| self.key(table) == key;
         schema.tables.iter().filter(is_it).all(|table| table.is_dropped && table.is_copied)
     }
 
@@ -277,9 +282,9 @@ impl<'a> Tables<'a> {
     /// Reports the tables that were dropped with rows. The ledger must have their last changes.
     async fn check_drops(&mut self, writer: &mut Writer) -> Result<()> {
         while let Some(at) = self.schema.tables.iter().position(|table| table.work.checks_drop) {
-            let key = self.follower.name.key(&self.schema.tables[at].folder);
+            let key = self.key(&self.schema.tables[at]);
             let was_empty = self.is_gone(&key, &self.schema) && !self.has_rows(&key).await?;
-            let finding = (!was_empty).then(|| Finding::new("table", &key, DROPPED).for_operator());
+            let finding = (!was_empty).then(|| table_finding(&key, DROPPED));
             self.edit(finding, writer, |tables| tables[at].work.checks_drop = false).await?;
         }
         Ok(())
@@ -337,8 +342,7 @@ impl<'a> Tables<'a> {
         finding: Option<Finding>,
         writer: &mut Writer,
     ) -> Result<()> {
-        let uncopied =
-            schema.tables.iter().filter(|table| table.is_published() && !table.is_copied);
+        let uncopied = schema.published().filter(|table| !table.is_copied);
         self.follower.options.metrics.counts().uncopied_tables = uncopied.count() as u64;
         if schema == self.schema {
             return Ok(());
@@ -378,24 +382,10 @@ impl<'a> Tables<'a> {
 
     /// A change cannot be recorded. The slot must not stall for that: the table is copied again.
     pub(super) async fn give_up(&mut self, oid: u32, why: &str, writer: &mut Writer) -> Result<()> {
-        let about = self
-            .schema
-            .table(oid)
-            .map(|table| self.follower.name.key(&table.folder))
-            .unwrap_or_default();
-        let finding = Finding::new(
-            "table",
-            &about,
-            format!("{why}; changes are missing until the table is copied again"),
-        )
-        .for_operator();
-        let edit = |tables: &mut Vec<Table>| {
-            tables
-                .iter_mut()
-                .filter(|table| table.catalog.oid == oid)
-                .for_each(|table| table.is_copied = false);
-        };
-        self.edit(Some(finding), writer, edit).await
+        let key = self.schema.table(oid).map(|table| self.key(table)).unwrap_or_default();
+        let message = format!("{why}; changes are missing until the table is copied again");
+        let finding = table_finding(&key, message);
+        self.edit(Some(finding), writer, with_oid(oid, |table| table.is_copied = false)).await
     }
 
     fn is_asked(&self, table: &Table) -> bool {
@@ -482,7 +472,7 @@ impl<'a> Tables<'a> {
         for (at, table) in wanted.iter().enumerate() {
             // Crash here: the tables of this group still want their copy, or the request is still open. The next
             // follower takes a new snapshot, and writes only the rows that differ.
-            let key = self.follower.name.key(&table.folder);
+            let key = self.key(table);
             let is_unchecked = table.is_copied
                 && !table.is_dropped
                 && table.moves_unchecked()
@@ -493,9 +483,7 @@ impl<'a> Tables<'a> {
             copy_rows(self.follower, table, self.is_asked(table), snapshot, writer).await?;
             if is_unchecked {
                 let message = "the primary key was changed, and its rows could not be checked against their former keys";
-                let finding = Finding::new("table", &key, message).for_operator();
-                (self.follower.say)(&finding.to_string());
-                writer.add(Vec::new(), &[finding], writer.batch.place).await?;
+                self.report(table_finding(&key, message), writer).await?;
                 writer.flush_all().await?;
             }
             if at + 1 < wanted.len() && since.elapsed() < GROUP {

@@ -139,7 +139,7 @@ impl Writer {
         while self.copies.len() > left
             && let Some(sent) = self.copies.join_next().await
         {
-            sent.map_err(|error| Error::other(error.to_string()))??;
+            sent.map_err(Error::other)??;
         }
         Ok(())
     }

@@ -153,10 +153,8 @@ impl Table {
         if places.iter().all(is_sure) {
             return BTreeSet::new();
         }
-        let is_taken =
-            |name| self.columns.iter().any(|one| one.is_kept() && one.names.contains(name));
         let is_mixed =
-            names.iter().zip(places).any(|(name, place)| !place.is_named && is_taken(name));
+            names.iter().zip(places).any(|(name, place)| !place.is_named && self.keeps(name));
         let sure = places
             .iter()
             .filter(|place| is_sure(place))
@@ -214,17 +212,15 @@ impl Table {
     }
 
     fn lay_out(&self, names: &[String], places: &[Place<'_>], name: &Name) -> Option<Layout> {
-        let columns: Vec<_> = places.iter().map(|place| place.column).collect();
-        let may_be_secret: Vec<_> =
-            places.iter().map(|place| place.is_secret || place.is_doubtful).collect();
+        let may_be_secret = |place: &Place<'_>| place.is_secret || place.is_doubtful;
         let place = |number: &i16| {
-            let is_it = |column: &Option<&Column>| column.is_some_and(|one| one.number == *number);
-            columns.iter().position(is_it).filter(|at| !may_be_secret[*at])
+            let is_it = |place: &Place<'_>| place.column.is_some_and(|one| one.number == *number);
+            places.iter().position(is_it).filter(|at| !may_be_secret(&places[*at]))
         };
         let key_of = |numbers: &[i16]| numbers.iter().map(place).collect::<Option<Vec<_>>>();
         // Once the column of the old key is dropped, the new key serves until the rows have moved.
         let new_key = || key_of(&self.catalog.primary_key).filter(|_| self.unfit().is_none());
-        let field = |((name, column), may_be_secret): ((&String, &Option<&Column>), &bool)| Field {
+        let field = |(name, place @ Place { column, .. }): (&String, &Place<'_>)| Field {
             name: name.clone(),
             number: column.map(|column| column.number),
             aliases: column
@@ -234,7 +230,7 @@ impl Table {
                 .cloned()
                 .collect(),
             missing: column.map(|column| self.unstored_value(column)),
-            is_kept: !may_be_secret && column.is_none_or(Column::is_kept),
+            is_kept: !may_be_secret(place) && column.is_none_or(Column::is_kept),
             // The catalog no longer says what became of an unknown column, or of a dropped column or table.
             is_migrating: self.has_vanished()
                 || column
@@ -242,7 +238,7 @@ impl Table {
         };
         Some(Layout {
             prefix: self.prefix(name),
-            fields: names.iter().zip(&columns).zip(&may_be_secret).map(field).collect(),
+            fields: names.iter().zip(places).map(field).collect(),
             key: key_of(&self.key).or_else(new_key)?,
             is_deferrable: self.was_deferrable,
             is_partitioned: self.catalog.is_partitioned,

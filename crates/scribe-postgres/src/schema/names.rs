@@ -142,7 +142,7 @@ impl Schema {
             };
             all.push(Unfollowed { name, reason });
         }
-        for table in self.tables.iter().filter(|table| table.is_published()) {
+        for table in self.published() {
             let name = table.catalog.full_name();
             let unfit = table.unfit().filter(|_| !self.chosen.has_given_up(&name));
             let unlogged = "a partition is unlogged or foreign, so its changes are not in the WAL; set it LOGGED, or detach it";
@@ -177,8 +177,6 @@ impl Schema {
     /// Whether a column that is left out has taken the name of one that was recorded.
     fn hides_name(&self, table: &Table, column: &Column) -> bool {
         let name = &column.names[0];
-        !column.is_kept()
-            && !self.excludes(&table.catalog, name)
-            && table.columns.iter().any(|other| other.is_kept() && other.names.contains(name))
+        !column.is_kept() && !self.excludes(&table.catalog, name) && table.keeps(name)
     }
 }

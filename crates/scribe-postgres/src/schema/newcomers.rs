@@ -97,6 +97,6 @@ impl Schema {
                 )
             })
         };
-        self.tables.iter().filter(|table| table.is_published()).filter_map(warning).collect()
+        self.published().filter_map(warning).collect()
     }
 }

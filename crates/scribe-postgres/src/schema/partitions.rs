@@ -56,9 +56,7 @@ impl Schema {
     /// Lets each root know the folders of the followed tables that have become its partitions, so that erased rows stay out.
     pub(super) fn link_absorbed(&mut self, absorbed: &[u32], catalog: &Catalog) {
         for &oid in absorbed {
-            let Some(place) = self.tables.iter().position(|table| table.catalog.oid == oid) else {
-                continue;
-            };
+            let Some(place) = self.place_of(oid) else { continue };
             let partition = self.tables[place].clone();
             let folder = &partition.folder;
             let roots = self

@@ -242,8 +242,7 @@ impl Schema {
     pub(super) fn exclude_in_heirs(&mut self, known: usize, catalog: &Catalog) -> Vec<String> {
         let mut taken = Vec::new();
         for found in catalog.tables.iter().filter(|found| !found.ancestors.is_empty()) {
-            let is_it = |table: &Table| table.catalog.oid == found.facts.oid;
-            let Some(at) = self.tables.iter().position(is_it) else { continue };
+            let Some(at) = self.place_of(found.facts.oid) else { continue };
             for name in self.secrets_above(found) {
                 let table = &self.tables[at];
                 if table.is_secret_name(&self.exclude, &name) {
