@@ -28,6 +28,7 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) type Held = (Event, OwnedSemaphorePermit);
 
 pub(crate) struct Stream {
+    /// The first field, so that the task is aborted before its channels close.
     _task: AbortOnDropHandle<()>,
     events: mpsc::UnboundedReceiver<Result<Held>>,
     confirmed: watch::Sender<Lsn>,

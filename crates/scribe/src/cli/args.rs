@@ -379,7 +379,7 @@ pub(crate) fn expect_listener(url: &str) -> Result<(), Failure> {
 
 #[derive(Debug, Args)]
 pub(crate) struct KeyArgs {
-    /// The key, as plain text or in a form that `scribe list` prints: "in quotes" or base64:…
+    /// The key, such as invoices/7. If it contains special characters, pass it exactly as `scribe list` prints it
     key: OsString,
     /// Decode KEY from base64, for keys with bytes that cannot be passed on a command line
     #[arg(long)]

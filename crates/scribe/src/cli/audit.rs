@@ -354,9 +354,7 @@ fn text(report: &AuditReport) -> String {
         if !keys.is_empty() {
             let what = match name {
                 "signed by" => "",
-                "also by" => {
-                    " (for information only: known to the ledger, but not required by your key or policy)"
-                }
+                "also by" => " (an additional signature, by a key that the ledger lists)",
                 _ => " (not checked: these keys are not known here)",
             };
             line(name, format!("{}{what}", keys.join(", ")));

@@ -356,7 +356,7 @@ fn describe(restored: &Restored, carried: &Carried) -> String {
         time => show_time(time),
     };
     let mut text = format!(
-        "restored {} entries of {}, the newest written at {}\nroot hash {}\nthis directory belongs to a new node, which was assigned the ID {}; \
+        "restored {} entries of {}, the newest written at {}\nroot hash {}\na restore creates a new node, and this one has the ID {}; \
          it runs alone unless you turn it into a cluster with `scribe cluster init`\nif your clients use a trust policy (--policy), regenerate \
          it with `scribe policy show`, so that it lists the new node",
         restored.size, restored.origin, newest, restored.root, restored.node_id

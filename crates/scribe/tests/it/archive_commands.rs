@@ -94,7 +94,7 @@ async fn restore_changes_a_members_keys_only_to_go_on_with_them() {
     let (code, said) = run(home.path(), &wrong_file);
     assert!(code == 1 && said.contains("is no checkpoint") && !said.contains("new-keys"), "{said}");
     let (code, said) = run(home.path(), &restore);
-    assert!(code == 0 && said.contains("need a new one"), "{said}");
+    assert!(code == 0 && said.contains("regenerate it with `scribe policy show`"), "{said}");
     let (code, said) = run(home.path(), &go_on);
     assert!(code == 2 && said.contains("locked"), "{said}");
     assert!(keys.join("cluster.toml").exists());

@@ -61,7 +61,7 @@ pub(super) async fn write(
     let place = if is_stdout(path) { Path::new("stdout") } else { path }.display();
     let checked = match signers.is_by_node() {
         true => {
-            "This check used public keys that the node supplied. For an independent check, run `scribe verify` with --vkey or --policy"
+            "It was verified only with public keys that the node supplied; to verify it independently, run `scribe verify` with --vkey or --policy"
         }
         false => "It was verified against your key or policy",
     };
