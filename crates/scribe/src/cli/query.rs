@@ -70,7 +70,7 @@ Example: count the errors of the last 24 hours
 Example: verify each event about a large export, and write them as CSV
   $ scribe query audit/ 'rows>10000' --csv exports.csv --column actor.id --vkey ledger.vkey")]
 pub struct Arguments {
-    /// A single key such as a stream, a prefix ending in / for all keys under it, or '' for all keys
+    /// Key or stream to search. If it ends in /, all keys that start with it are searched. Use '' to search the whole ledger
     #[arg(value_name = "PREFIX")]
     prefix: OsString,
     /// Conditions that an event must match, as a single argument: FIELD:VALUE terms, where a space means AND, a leading - means NOT, and * is a wildcard [default: all events]
@@ -85,7 +85,7 @@ pub struct Arguments {
     more: Vec<String>,
     #[command(flatten)]
     scope: ScopeArgs,
-    /// Print at most this many results, or this many values with --count-by [default: all]
+    /// Print at most this many results (with --count-by, this many groups) [default: all]
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
     /// Print the oldest entry first

@@ -33,7 +33,7 @@ use super::output::{Failure, say, show_key, show_kind, show_time};
 Example: print every write so far and verify that none is missing
   $ scribe watch --until-now --vkey ledger.vkey --pin ledger.pin")]
 pub struct Arguments {
-    /// A single key, or a prefix ending in / to watch all keys under it [default: all keys]
+    /// Key to watch. If it ends in /, all keys that start with it are watched [default: all keys]
     #[arg(value_name = "PREFIX", conflicts_with = "prefix")]
     name: Option<OsString>,
     /// Start with the entry at this index; 0 is the first entry
