@@ -37,7 +37,7 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
         "FIND-4 stale": (PYTHON + "find.py", "if found.reach < known:", "if False:"),
         "ERASE-2 covers": (PYTHON + "entries.py", "check_covers(erasure, proof.leaf, proof.leaf_index)", "pass"),
         "ERASE-2 request": (PYTHON + "records.py", "and not self.requested and", "and"),
-        "ERASE-2 fork": (PYTHON + "core.py", "self.accept(proof.note, known)\n        self._erasure", "()\n        self._erasure"),
+        "ERASE-2 fork": (PYTHON + "core.py", "self.accept(proof.note, known)\n        self._e", "()\n        self._e"),
     },
     "js": {
         "PROOF-7 size": (JS + "client.js", "if (isEarlier) {", "if (false) {"),
@@ -101,7 +101,11 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
         "FIND-4 stale": ("go/find.go", "if found.Reach < known {", "if false {"),
         "ERASE-2 covers": ("go/erasure.go", "|| !erasure.Covers(v.Key, v.Index)", ""),
         "ERASE-2 request": ("go/erasure.go", "&& !e.Requested &&", "&&"),
-        "ERASE-2 fork": ("go/erasing.go", "l.accept(ctx, checkpoint, known, nil); err != nil", "error(nil); checkpoint == nil && known == 0"),
+        "ERASE-2 fork": (
+            "go/erasing.go",
+            "l.accept(ctx, checkpoint, known, nil); err != nil",
+            "error(nil); checkpoint == nil && known == 0",
+        ),
     },
     # The command line has no rules of its own: it calls this client.
     "rust": {
