@@ -587,3 +587,16 @@ async fn join_at_the_address_of_a_running_member_is_rejected_and_keeps_the_token
     }
     assert!(join("127.0.0.1:2".to_owned()).await.unwrap().node_id > 3);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn join_waits_for_an_election() {
+    let mut cluster = TestCluster::new(3).await;
+    let follower = cluster.follower().await;
+    for id in [1, 2, 3] {
+        cluster.stop(id).await;
+    }
+    for id in [1, 2, 3] {
+        cluster.start(id).await;
+    }
+    assert!(cluster.join(follower).await > 3);
+}

@@ -66,17 +66,11 @@ impl Members {
     /// The token is unknown, used or expired, or there is no leader.
     pub(crate) async fn answer_join(&self, request: JoinRequest) -> Result<JoinAnswer, AdminError> {
         let files = self.may_admit()?;
-        // Checked before the token is used up.
-        if self.base.consensus.current_leader().await.is_none() {
-            return Err(AdminError::Unavailable(
-                "a node cannot join without a leader; the token stays good, try again".to_owned(),
-            ));
-        }
         check_address(&PeerAddress {
             raft_addr: request.raft_addr.clone(),
             http_addr: request.http_addr.clone(),
         })?;
-        // A leader that lost its majority does not know it yet.
+        // The token must not be used up without a leader that has a majority. The barrier also waits out an election.
         if let Err(error) = self.base.barrier().await {
             return Err(AdminError::Unavailable(format!(
                 "a node cannot join now: {error}; the token stays good, try again"
