@@ -67,7 +67,7 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
         "FIND-4 stale": (JS + "client.js", "check(found.reach >= known,", "check(true,"),
         "ERASE-2 covers": (JS + "client.js", "erasure.covers(entry.key, entry.index)", "true"),
         "ERASE-2 request": (JS + "erasure.js", "&& !requested &&", "&&"),
-        "ERASE-2 fork": (JS + "client.js", "await this.#include(requests, found, receipt);", ""),
+        "ERASE-2 fork": (JS + "client.js", "await this.#include(requests, found, receipt, { known });", ""),
     },
     "go": {
         "PROOF-7 size": ("go/answer.go", "at != nil && found.at < *at {", "false {"),
