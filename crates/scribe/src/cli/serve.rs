@@ -115,27 +115,21 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         http_options.tls = Some(own_certificate(&config, &http_options.http_addr)?);
     }
     let certificates = Certificates::of(&options_of_node, &http_options);
-    // `scribe cluster up` prints the rest for all nodes.
-    match arguments.stop_with_stdin {
-        true => say(format_args!("node {} runs", node.health().node_id)),
-        false => {
-            // A client cannot connect to 0.0.0.0.
-            let reached = match address.ip().is_unspecified() {
-                true => http_options.http_addr.clone(),
-                false => address.to_string(),
-            };
-            // An open ledger serves only this machine, which it knows by the loopback address.
-            let local = match address.ip().is_unspecified() {
-                true => format!("127.0.0.1:{}", address.port()),
-                false => address.to_string(),
-            };
-            let urls = [reached, local].map(|address| format!("{scheme}://{address}"));
-            announce(&config, &node, &urls);
-        }
-    }
+    // A client cannot connect to 0.0.0.0. An open ledger serves only this machine, which it knows by the loopback address.
+    let reached_and_local = match address.ip().is_unspecified() {
+        true => [http_options.http_addr.clone(), format!("127.0.0.1:{}", address.port())],
+        false => [address.to_string(), address.to_string()],
+    };
+    let urls = reached_and_local.map(|address| format!("{scheme}://{address}"));
 
     let (stopping, stopped) = tokio::sync::oneshot::channel::<()>();
     let serving = http::serve(listener, node.clone(), http_options, async {
+        // The server starts this future after it has created the operator's socket, which a script may use at once.
+        match arguments.stop_with_stdin {
+            // `scribe cluster up` prints the rest for all nodes.
+            true => say(format_args!("node {} runs", node.health().node_id)),
+            false => announce(&config, &node, &urls),
+        }
         // A dropped sender means stop, too.
         let _ = stopped.await;
     });

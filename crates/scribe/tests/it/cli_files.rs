@@ -238,7 +238,7 @@ fn proofs_and_settings_are_read_however_they_were_saved() {
 #[test]
 fn an_empty_file_removes_no_principal() {
     let node = Served::start();
-    expect(&node, 0, "", "scribe access add shop --read-all >token; : >empty");
+    expect(&node, 0, "", "scribe access add shop --read-all >token && : >empty");
     expect(&node, 1, "--remove-all", "scribe access apply empty");
     expect(&node, 0, "", "scribe list --token-file token");
     expect(&node, 0, "remove p", "scribe access apply empty --remove-all");
