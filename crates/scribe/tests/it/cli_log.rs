@@ -1,4 +1,4 @@
-//! A node whose log has no reader, or a stalled one, must run on.
+//! Tests that read a node's log through a pipe. A node whose log has no reader, or a stalled one, must run on.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, ChildStderr, Stdio};
@@ -49,4 +49,15 @@ fn stalled_reader_of_the_log_does_not_block_the_node() {
     let mut lines = Vec::new();
     said.read_to_end(&mut lines).unwrap();
     assert!(lines.len() >= 32 * 1_024, "{}", lines.len());
+}
+
+// Polling a log file would be too slow to notice a late socket.
+#[test]
+fn operator_socket_exists_when_the_node_announces_itself() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut child, _, _said) = start(dir.path(), "info");
+    let has_socket = dir.path().join("scribe-keys/operator.sock").exists();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(has_socket);
 }

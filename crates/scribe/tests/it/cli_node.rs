@@ -328,19 +328,3 @@ fn node_stops_when_its_data_directory_is_gone() {
     fs::rename(node.path("scribe-data"), node.path("elsewhere")).unwrap();
     node.server.wait_for("the node stopped itself").unwrap();
 }
-
-#[test]
-fn operator_socket_exists_when_the_node_announces_itself() {
-    use std::io::BufRead as _;
-
-    let dir = tempfile::tempdir().unwrap();
-    let mut serve = command(dir.path(), &["serve", "--http-addr", "127.0.0.1:0"]);
-    let mut node = serve.stderr(std::process::Stdio::piped()).spawn().unwrap();
-    // A pipe, because polling a log file would be too slow to notice a late socket.
-    let mut lines = std::io::BufReader::new(node.stderr.take().unwrap()).lines();
-    let has_announced = lines.any(|line| line.unwrap().starts_with("  URL"));
-    let has_socket = dir.path().join("scribe-keys/operator.sock").exists();
-    node.kill().unwrap();
-    node.wait().unwrap();
-    assert!(has_announced && has_socket);
-}
