@@ -292,17 +292,16 @@ fn text(report: &AuditReport) -> String {
     if let Some(origin) = &report.origin {
         line("ledger", origin.clone());
     }
-    let (size, system) = (report.tree_size, report.system_entries);
-    let entries = match report.erased {
-        0 => {
-            format!("{} puts or deletes (hashes match) and {system} system entries", report.values)
-        }
-        erased => format!(
-            "{} puts or deletes and {system} system entries; every remaining value matches its hash",
-            report.values + erased
+    let removed =
+        (report.erased > 0).then(|| format!(", {} puts whose values are gone", report.erased));
+    let removed = removed.unwrap_or_default();
+    line(
+        "entries",
+        format!(
+            "{}, including {} puts or deletes (hashes match){removed} and {} system entries",
+            report.tree_size, report.values, report.system_entries
         ),
-    };
-    line("entries", format!("{size}, including {entries}"));
+    );
     if report.lost > 0 {
         let values = counted(report.lost, "value");
         line("lost", format!("{values}: the ledger records a loss, and no order to erase"));
