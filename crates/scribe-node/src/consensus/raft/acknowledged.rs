@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::type_config::alias::LogIdOf;
 use parking_lot::Mutex;
 use scribe_store::internal::Floors;
 
@@ -40,6 +41,13 @@ struct Progress {
 }
 
 impl Progress {
+    fn in_term(self, term: u64) -> Self {
+        match self.term == term {
+            true => self,
+            false => Self { term, end: 0, resyncs: false, logged: false, ..self },
+        }
+    }
+
     fn raise_floor(&mut self, floor: LogId) {
         if self.floor.is_none_or(|known| known.index < floor.index) {
             self.floor = Some(floor);
@@ -81,9 +89,7 @@ impl Acknowledged {
         let before = request.prev_log_id.map_or(0, |id| id.index + 1);
         let mut all = self.0.lock();
         let progress = all.entry(target).or_default();
-        if progress.term != term {
-            *progress = Progress { term, end: 0, resyncs: false, logged: false, ..*progress };
-        }
+        *progress = progress.in_term(term);
         let last = match response {
             AppendEntriesResponse::Success => {
                 request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id)
@@ -104,6 +110,19 @@ impl Acknowledged {
             }
         }
         Ok(())
+    }
+
+    /// The floor that `target` must show before it gets the entries after `previous`. Entries that follow the floor need
+    /// no check, because a log without the floor rejects them.
+    pub(crate) fn floor_before_sending(
+        &self,
+        target: NodeId,
+        term: u64,
+        previous: Option<LogIdOf<TypeConfig>>,
+    ) -> Option<LogId> {
+        let progress = self.0.lock().get(&target)?.in_term(term);
+        let is_in_doubt = !progress.resyncs && !progress.has_acknowledged_floor();
+        missed_floor(progress.floor, previous).filter(|_| is_in_doubt)
     }
 
     /// The floor that `target` must show before its answer to an append counts.
@@ -146,7 +165,7 @@ impl Acknowledged {
 /// The floor, if a log that ends with `last` lacks it.
 pub(crate) fn missed_floor(
     floor: Option<LogId>,
-    last: Option<openraft::type_config::alias::LogIdOf<TypeConfig>>,
+    last: Option<LogIdOf<TypeConfig>>,
 ) -> Option<LogId> {
     let last = last.as_ref().map(to_store_id);
     floor.filter(|floor| last.is_none_or(|last| last.term < floor.term || last.index < floor.index))

@@ -42,7 +42,7 @@ use crate::consensus::peers::messages::{self, AppendAbilities, kind};
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
 use crate::store::segment::format::SealedSegment;
-use crate::store::segment::frame::LogIndex;
+use crate::store::segment::frame::{LogId, LogIndex};
 
 /// The connections of this node to its peers.
 #[derive(Debug, Clone, Default)]
@@ -334,6 +334,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
             let text = "a snapshot without segments cannot be sent".to_owned();
             return Err(StreamingError::Unreachable(Unreachable::from_string(text)));
         }
+        let floor =
+            self.factory.acknowledged.floor_before_sending(self.target, vote.leader_id.term, None);
+        self.check_floor(vote, floor).await?;
         let call = self.offer_snapshot(&vote, &snapshot.snapshot.segments);
         let answer = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
@@ -400,7 +403,8 @@ impl Network {
 
     /// Sends one append, encoded as `parts`. It `overlaps` if earlier ones are unanswered.
     ///
-    /// A follower that lacks entries must show that it has its floor. Otherwise the core would fill its log up again.
+    /// A follower must show that it has its floor before it gets entries, and before the core hears of a conflict. Otherwise
+    /// the core would fill the log of an older copy up again.
     async fn append(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -409,27 +413,39 @@ impl Network {
         overlaps: bool,
     ) -> Result<Reply, RPCError<TypeConfig>> {
         let (vote, acknowledged) = (request.vote, &self.factory.acknowledged);
+        if !request.entries.is_empty() {
+            let floor = acknowledged.floor_before_sending(
+                self.target,
+                vote.leader_id.term,
+                request.prev_log_id,
+            );
+            self.check_floor(vote, floor).await?;
+        }
         let reply = self.send_append(request, parts, timeout, overlaps).await?;
         let is_conflict = reply.response == AppendEntriesResponse::Conflict;
-        if let Some(floor) = acknowledged.floor_to_check(self.target, is_conflict) {
-            let prev_log_id = Some(super::log_store::to_raft_id(floor));
-            let check = AppendEntriesRequest {
-                vote,
-                prev_log_id,
-                entries: Vec::new(),
-                leader_commit: None,
-            };
-            let (parts, control) =
-                (messages::encode_append(&check), Network { lane: Lane::Control, ..self.clone() });
-            let wait = self.factory.transport.timeouts().request();
-            if Box::pin(control.send_append(check, parts, wait, false)).await?.response
-                == AppendEntriesResponse::Conflict
-            {
-                let text = acknowledged.note_rollback(self.target, floor);
-                return Err(RPCError::Unreachable(Unreachable::from_string(text)));
-            }
-        }
+        self.check_floor(vote, acknowledged.floor_to_check(self.target, is_conflict)).await?;
         Ok(reply)
+    }
+
+    /// Fails if the follower lacks the entry `floor`. An empty append asks for it without changing the follower's log.
+    async fn check_floor(
+        &self,
+        vote: VoteOf<TypeConfig>,
+        floor: Option<LogId>,
+    ) -> Result<(), RPCError<TypeConfig>> {
+        let Some(floor) = floor else { return Ok(()) };
+        let prev_log_id = Some(super::log_store::to_raft_id(floor));
+        let check =
+            AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
+        let (parts, control) =
+            (messages::encode_append(&check), Network { lane: Lane::Control, ..self.clone() });
+        let wait = self.factory.transport.timeouts().request();
+        let reply = Box::pin(control.send_append(check, parts, wait, false)).await?;
+        if reply.response == AppendEntriesResponse::Conflict {
+            let text = self.factory.acknowledged.note_rollback(self.target, floor);
+            return Err(RPCError::Unreachable(Unreachable::from_string(text)));
+        }
+        Ok(())
     }
 
     async fn send_append(
