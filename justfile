@@ -90,7 +90,7 @@ sim *arguments="--seeds 1000":
 
 # The bugs put in on purpose, woken one by one in the simulated world: each must be found
 [group("faults")]
-planted *arguments="--seeds 60":
+planted *arguments:
     tests/sim/planted/run {{arguments}}
 
 # The real binary under kills, power cuts, partitions, full and failing disks, damage (root; tests/torture/README.md)
