@@ -115,6 +115,9 @@ fn fetch(life: &mut Life<'_>, n: usize, mut at: Option<u64>, trust: bool) -> Don
             return Ok(Way { advice: Some(hints), cut: true, ..way });
         } else if hints.contains("--new-archive URL") && !moves {
             moves = true;
+        } else if hints.contains("--new-archive names an empty place") {
+            life.tell("the objects of the earlier restore are deleted from the new archive");
+            life.store.empty_next_place()?;
         } else if hints.contains("new directory") {
             life.tell(format!("{}$ rm -rf data", life.nodes[n].name));
             fs::remove_dir_all(life.nodes[n].dir.join("data"))?;

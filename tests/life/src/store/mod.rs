@@ -98,6 +98,12 @@ impl Store {
         Ok(self.url_of(&place))
     }
 
+    /// Deletes what an abandoned restore has copied to [`Self::next_url`].
+    pub fn empty_next_place(&self) -> io::Result<()> {
+        let (objects, prefix) = (self.objects(), format!("{}-{}/", self.name, self.places + 1));
+        objects.list(&prefix)?.iter().try_for_each(|(name, _)| objects.delete(name))
+    }
+
     pub fn endpoint(&self) -> Option<String> {
         self.proxy.as_ref().map(|proxy| format!("http://{}", proxy.address))
     }
