@@ -3,6 +3,7 @@
 mod from_level_4;
 mod from_level_6;
 mod from_level_7;
+mod row_keys;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -33,6 +34,7 @@ use self::from_level_7::{
     floors, forwarder, moved_rows, paused_retention, scrub_copy_and_gaps, sign_in,
     signed_results_and_order, sources,
 };
+use self::row_keys::{keyed_sources, summaries};
 use crate::processes::{command, ok};
 use crate::support::{Connection, TestServer, request};
 use crate::test_cluster::{eventually, free_address};
@@ -70,11 +72,18 @@ releases! {
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
         packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories
     ],
-    r0a537a7f = "0a537a7f": [
-        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive,
+    r0a537a7f = "0a537a7f": [directory_and_proofs], large: [
+        export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
         packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows
+    ],
+    r687d9fce = "687d9fce": [
+        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive,
+        field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
+        packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
+        sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
+        keyed_sources, summaries
     ], large: [evicted],
 }
 

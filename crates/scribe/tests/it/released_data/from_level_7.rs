@@ -18,7 +18,7 @@ use crate::processes::{command, outcome};
 use crate::test_cluster::{eventually, free_address};
 use crate::test_ledger::start_again;
 
-fn count_versions(node: &Node, key: &str) -> usize {
+pub fn count_versions(node: &Node, key: &str) -> usize {
     node.history(key.as_bytes(), node.applied_size(), 1_000).unwrap().len()
 }
 

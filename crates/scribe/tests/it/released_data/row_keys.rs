@@ -1,0 +1,72 @@
+//! Released ledgers whose sources have row keys, and the summaries of their segments.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use super::from_level_4::Opened;
+use super::from_level_6::compare_outputs;
+use super::from_level_7::count_versions;
+use super::{compare_entries, options, unpack};
+use crate::erasure_support::files_with;
+use crate::files::files;
+
+/// Writes a file that is too old for a source to wait for more of it.
+fn write_export(path: &Path, content: &str) {
+    fs::write(path, content).unwrap();
+    let file = fs::File::options().write(true).open(path).unwrap();
+    file.set_modified(SystemTime::now() - Duration::from_secs(3_600)).unwrap();
+}
+
+/// The exports that the release sent are deleted first, so only its records can tell which rows are known.
+pub async fn keyed_sources(commit: &str) {
+    let top = unpack(commit, &["keyed"]);
+    let home = &top.path().join("keyed");
+    for field in ["row_key", "keys", "known", "unterminated", "waiting_key"] {
+        let wanted = format!("\"{field}\":").into_bytes();
+        assert!(!files_with(&home.join("data/log"), &[wanted]).is_empty(), "{field}");
+    }
+    let ledger = Opened::start(home, &options(home)).await;
+    compare_entries(&ledger.node, home).await;
+
+    // Row 30 is new to each source. Row 25 was erased from `overlapping`, and row 29 has not reached `waiting`.
+    let rows: String = (0..=30).rev().map(|number| format!("{number},u{number}\n")).collect();
+    let table = (&*format!("id,user\n{rows}"), "2.csv", "--csv --row-key id");
+    let list = r#"[{"day":"monday","user":{"id":2}},{"day":"friday","user":{"id":2}}]"#;
+    for (name, (content, file, flags), released, new) in [
+        ("overlapping", table, 30, 1),
+        ("adopted", table, 30, 1),
+        ("late", table, 0, 1),
+        ("unterminated", table, 30, 1),
+        ("waiting", table, 29, 2),
+        ("lists", (list, "1.json", "--events-in . --row-key day,user.id"), 3, 1),
+    ] {
+        let (stream, exports) = (format!("audit/{name}"), home.join("exports").join(name));
+        assert_eq!(count_versions(&ledger.node, &stream), released, "{name}");
+        fs::remove_dir_all(&exports).unwrap();
+        fs::create_dir(&exports).unwrap();
+        write_export(&exports.join(file), content);
+        ledger.run(&format!("append {stream} exports/{name}/ --source {name} {flags}"));
+        assert_eq!(count_versions(&ledger.node, &stream), released + new, "{name}");
+    }
+    ledger.stop().await;
+}
+
+/// A node replaces a summary that it cannot read, so files that remain untouched were understood.
+pub async fn summaries(commit: &str) {
+    let top = unpack(commit, &["summarized"]);
+    let home = &top.path().join("summarized");
+    let directory = home.join("data/summaries");
+    let written = || {
+        let modified = |name| fs::metadata(directory.join(name)).unwrap().modified().unwrap();
+        ["0000000000", "0000000001", "0000000002"].map(modified)
+    };
+    assert!(files(&directory).contains(&"checked".to_owned()));
+    let released = written();
+
+    let ledger = Opened::start(home, &options(home)).await;
+    compare_entries(&ledger.node, home).await;
+    compare_outputs(&ledger, home);
+    ledger.stop().await;
+    assert_eq!(written(), released);
+}
