@@ -23,3 +23,7 @@ mod r9840f157 {
 mod r0a537a7f {
     include!("../../../tests/releases/rust/0a537a7f.rs");
 }
+
+mod r687d9fce {
+    include!("../../../tests/releases/rust/687d9fce.rs");
+}

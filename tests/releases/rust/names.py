@@ -14,8 +14,10 @@ INNER_CRATES = ("scribe_store", "scribe_node", "scribe_audit", "scribe_http")
 # No program reaches these modules through a package.
 UNPROMISED = ("internal", "fuzzing")
 TYPES = ("struct", "enum", "trait", "type_alias")
-# Of the other traits, each type has what the compiler or a library gives to all.
-TRAITS = {"Clone", "Copy", "Debug", "Default", "Display", "Eq", "Error", "FromStr", "Hash", "Ord", "Send", "Serialize", "Sync"}
+# The traits that the compiler implements and that we promise. Any private field can take the others away.
+AUTO_TRAITS = {"Send", "Sync"}
+# Implementations that no program can name in a bound, or should.
+UNPROMISED_TRAITS = {"ComposeSchema", "Drop", "StructuralPartialEq", "TrivialClone"}
 
 
 class Names:
@@ -25,6 +27,8 @@ class Names:
         self.crates: list[Json] = [json.loads(file.read_text()) for file in files]
         # The place where an item is defined, which may be private, and its shortest public path.
         self.public: dict[tuple[str, ...], str] = {}
+        # The crates whose types and traits the signature behind each line names. `lines` fills it.
+        self.crates_named: dict[str, set[str]] = {}
         self.found = [list(self.walk(crate)) for crate in self.crates]
 
     def walk(self, crate: Json) -> Iterator[tuple[str, Json | None]]:
@@ -62,12 +66,15 @@ class Names:
             for path, item in found:
                 lines.add((path, f"use {path} as _;"))
                 if item:
-                    lines.update(Checks(crate, self.public, path, item).all())
+                    checks = Checks(crate, self.public, path, item)
+                    for member, line in checks.all():
+                        lines.add((member, line))
+                        self.crates_named[line], checks.spell.crates = checks.spell.crates, set()
         return sorted(lines)
 
 
 class Checks:
-    """The lines for one item: its members, its signatures, and the usual traits that it has."""
+    """The lines for one item: its members, its signatures, and the traits that it implements."""
 
     def __init__(self, crate: Json, public: dict[tuple[str, ...], str], path: str, item: Json) -> None:
         self.index: Json = crate["index"]
@@ -122,8 +129,9 @@ class Checks:
         if block["blanket_impl"] or block["is_negative"]:
             return
         if trait := block["trait"]:
-            if trait["path"].split("::")[-1] in TRAITS and not is_generic:
-                yield self.path, check([], "", f"fn has<T: {self.spell.path(trait)}>() {{}} has::<{self.path}>();")
+            name = trait["path"].split("::")[-1]
+            if not is_generic and (name in AUTO_TRAITS if block["is_synthetic"] else name not in UNPROMISED_TRAITS):
+                yield from self.implemented(block)
             return
         own = self.spell.own = self.spell.type(block["for"])
         for member in self.items(block["items"]):
@@ -133,6 +141,19 @@ class Checks:
             if "assoc_const" in inner:
                 body = f"let _: {self.typed(inner['assoc_const']['type'])} = {path};"
                 yield f"{self.path}::{member['name']}", check(self.spell.declared([block["generics"]]), "", body)
+
+    def implemented(self, block: Json) -> Iterator[tuple[str, str]]:
+        """A bound that only this implementation satisfies, unless it has type parameters or a program cannot name it."""
+        parameters = block["generics"]["params"]
+        if any("lifetime" not in parameter["kind"] for parameter in parameters):
+            return
+        try:
+            trait, own = self.spell.path(block["trait"]), self.spell.type(block["for"])
+        except Unnameable:
+            return
+        lifetimes = [parameter["name"] for parameter in parameters]
+        bound = f"for<{', '.join(lifetimes)}> {trait}" if lifetimes else trait
+        yield self.path, check([], "", f"fn has<T: {bound}>() {{}} has::<{own}>();")
 
     def call(self, path: str, function: Json, outer: list[Json], trait: str | None = None) -> str:
         """A function with the same parameters that calls this one."""

@@ -15,7 +15,8 @@ PUBLIC_PLACES = [
     (r"^std::sync::(Atomic\w+)$", r"std::sync::atomic::\1"),
     (r"^(bytes|http|toml|clap_builder|serde_core|object_store|reqwest|openraft|jiff|indicatif|axum)::.*::(\w+)$", r"\1::\2"),
     (r"^(base64|parking_lot|prost|rustls|serde_json)::.*::(\w+)$", r"\1::\2"),
-    (r"^rcgen::certificate::", "rcgen::"),
+    (r"^openraft::(Raft(LogReader|LogStorage|SnapshotBuilder|StateMachine))$", r"openraft::storage::\1"),
+    (r"^rcgen::(certificate|error)::", "rcgen::"),
     (r"^axum_core::", "axum::"),
     (r"^openraft::(\w+Of)$", r"openraft::type_config::alias::\1"),
     (r"^serde_core::", "serde::"),
@@ -42,6 +43,8 @@ class Spelling:
         self.paths, self.public = paths, public
         # What `Self` stands for.
         self.own = "Self"
+        # The crates of the paths that were spelled.
+        self.crates: set[str] = set()
 
     def type(self, found: Json) -> str:
         kind, inner = next(iter(found.items()))
@@ -77,6 +80,7 @@ class Spelling:
         name = self.public.get(tuple(defined), "::".join(defined))
         for place, public in PUBLIC_PLACES:
             name = re.sub(place, public, name)
+        self.crates.add(name.split("::")[0])
         return name + self.arguments(found["args"])
 
     def arguments(self, found: Json | None) -> str:
