@@ -204,7 +204,7 @@ pub mod query {
         Box::pin(async move {
             let (prefix, filter) = (wanted.prefix.clone(), wanted.query.filter.clone());
             let mut page = node.inner.reading.query(wanted, start, turn).await?;
-            page.note = node.inner.erasing.migration_note(&prefix, &filter, &page.tally).await?;
+            page.note = node.inner.reading.migration_note(&prefix, &filter, &page.tally).await?;
             Ok(page)
         })
     }
@@ -230,7 +230,7 @@ pub mod signed {
             let part = node.inner.proofs.signed_part(asked, position).await?;
             let SignedQuery { prefix, query, undecided, .. } = asked;
             let note =
-                node.inner.erasing.migration_note(prefix, &query.filter, &part.tally).await?;
+                node.inner.reading.migration_note(prefix, &query.filter, &part.tally).await?;
             note.filter(|_| !undecided).map_or(Ok(part), |note| {
                 Err(ReadError::Invalid(format!("the signed result could be incomplete. {note}")))
             })

@@ -3,9 +3,12 @@
 mod past_time;
 pub(crate) mod query;
 mod receipts;
+pub(crate) mod tables;
 
+use std::io;
 use std::sync::Arc;
 
+use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::VerifierKey;
 use scribe_proof::leaf::{Leaf, LeafKind};
@@ -19,6 +22,7 @@ use super::{Entry, ReadError};
 use crate::node::error::unavailable;
 use crate::publisher::announced;
 use crate::sequencer::check_key;
+use crate::store::{ScanRange, Store};
 use crate::world::blocking;
 
 /// Searches by time that run at once. Each may hold a long value.
@@ -204,4 +208,13 @@ impl Reading {
         let entry = self.base.store.read_latest(key, at, |_| true).await?;
         Ok(entry.map(Entry::with_value).transpose()?)
     }
+}
+
+/// Whether these keys have no version among the first `size` entries. Blocks.
+pub(crate) fn has_no_version(
+    store: &Store,
+    Keys { start, end, .. }: Keys,
+    size: TreeSize,
+) -> io::Result<bool> {
+    Ok(store.scan(&ScanRange { start, end }, size, 1)?.is_empty())
 }

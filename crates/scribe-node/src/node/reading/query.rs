@@ -15,12 +15,12 @@ use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyV
 use scribe_store::internal::{CompactErasures as _, Selected, Selection, Stretch, Visitor, select};
 use tokio::time::Instant;
 
-use super::Reading;
+use super::{Reading, has_no_version};
 use crate::ledger::batch::PrivateRecord;
 use crate::limits;
 use crate::node::error::unavailable;
 use crate::node::{Entry, ReadError};
-use crate::store::{ScanRange, Store};
+use crate::store::Store;
 
 /// The lengths of a chart's bars. Each divides the next, so a client can add pages with different ones.
 const STEPS_MS: [u64; 6] = [1_000, 10_000, 60_000, 600_000, 3_600_000, DAY_MS];
@@ -206,15 +206,6 @@ impl Reading {
 /// The number of entries that were appended before this time. Blocks.
 pub(crate) fn size_before(store: &Store, ms: u64) -> io::Result<u64> {
     ms.checked_sub(1).map_or(Ok(0), |last_ms| store.size_at_time(last_ms).map(TreeSize::get))
-}
-
-/// Whether these keys have no version among the first `size` entries. Blocks.
-pub(crate) fn has_no_version(
-    store: &Store,
-    Keys { start, end, .. }: Keys,
-    size: TreeSize,
-) -> io::Result<bool> {
-    Ok(store.scan(&ScanRange { start, end }, size, 1)?.is_empty())
 }
 
 /// Those of these leaves that can have a result, by the ledger's time. Blocks.

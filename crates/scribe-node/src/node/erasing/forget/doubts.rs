@@ -19,7 +19,7 @@ use crate::node::erasing::matching::{Found, Matches};
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::strictness::expect_names;
 use crate::node::erasing::survey::{Erased, Survey};
-use crate::node::reading::query::has_no_version;
+use crate::node::reading::has_no_version;
 use crate::store::Store;
 
 /// Checks the results of one search, and returns its notes. `is_rerun`: the order has erased versions there. Pure.

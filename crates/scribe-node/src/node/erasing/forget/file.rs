@@ -13,11 +13,11 @@ use scribe_store::internal::read_many;
 
 use super::caller::{OrderCaller, Visibility};
 use super::status::{OrderEntry, fold_values, order_entries};
-use super::tables::Connectors;
 use crate::ledger::erasures::State;
 use crate::node::erasing::Erasing;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::reading::Reading;
+use crate::node::reading::tables::Connectors;
 use crate::node::{Published, ReadError};
 use crate::store::Store;
 

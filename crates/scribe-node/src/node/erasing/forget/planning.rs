@@ -22,7 +22,6 @@ use super::rows::RowSearch;
 use super::selection::{Selection, overrides_filter, refused, whole_entry};
 use super::split_lines::{SOURCES, split_lines};
 use super::status::{order_entries, view_of};
-use super::tables::Connectors;
 use crate::limits;
 use crate::node::ReadError;
 use crate::node::erasing::Erasing;
@@ -34,6 +33,7 @@ use crate::node::erasing::strictness::matched_by_empty_string;
 use crate::node::erasing::view::{RequestedPuts, WithRequests};
 use crate::node::reading::Reading;
 use crate::node::reading::query::{ListedVersions, Page, PageWanted, QueryError, Start, page};
+use crate::node::reading::tables::Connectors;
 use crate::store::Store;
 
 /// Most results of a request's searches. Each takes 8 to 32 bytes of memory.

@@ -17,10 +17,10 @@ use serde_json::{Map, Value};
 use super::row_history::{FORMER_KEY, MIGRATION, NEXT_KEY, OPERATION, RowReader, Stay};
 use super::selection::Selection;
 use super::status::order_entries;
-use super::tables::Connectors;
 use crate::node::erasing::matching::Found;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::owners::{Owner, divide};
+use crate::node::reading::tables::Connectors;
 
 const KEYS_NAMED: usize = 5;
 

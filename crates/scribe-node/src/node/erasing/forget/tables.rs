@@ -1,179 +1,21 @@
-//! What an order and a query must know of the tables that `scribe postgres` follows: former names of columns, and former prefixes.
+//! Checks an erasure order against the migrations of the tables that `scribe postgres` follows.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 
-use scribe_client::internal::names;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Field, Filter};
 use scribe_proof::index::TreeSize;
 use scribe_proof::query::Tally;
 use scribe_proof::readable::line;
-use serde::Deserialize;
 
 use super::selection::Selection;
-use crate::node::ReadError;
-use crate::node::erasing::Erasing;
 use crate::node::erasing::order::{OrderError, invalid};
-use crate::node::reading::query::has_no_version;
+use crate::node::reading::has_no_version;
+use crate::node::reading::tables::{Column, Connectors, Table};
 use crate::store::Store;
-use crate::world::blocking;
-
-/// A part of the value of `NAME/schema`.
-#[derive(Default, Deserialize)]
-struct Schema {
-    tables: Vec<Table>,
-}
-
-#[derive(Deserialize)]
-struct Table {
-    folder: String,
-    columns: Vec<Column>,
-    catalog: CatalogFacts,
-    #[serde(default)]
-    work: Lineage,
-}
-
-#[derive(Deserialize)]
-struct CatalogFacts {
-    schema: String,
-    name: String,
-    is_partitioned: bool,
-}
-
-#[derive(Deserialize)]
-struct Column {
-    names: Vec<String>,
-    #[serde(default)]
-    is_dropped: bool,
-    /// The default of the rows that were stored before the column was added.
-    missing: Option<String>,
-}
-
-impl Column {
-    /// The advice for a filter that has only some of this column's names.
-    fn rename_note(&self, filter: &Filter) -> Option<String> {
-        let fields = self.names.iter().cloned().map(Field::Path);
-        let named = fields.clone().find(|field| filter.fields().contains(field))?;
-        let other = fields.clone().find(|field| !filter.fields().contains(field))?;
-        Some(format!(
-            "The column “{named}” was renamed, and some versions have it as “{other}”. Search for both: ({named}=VALUE OR {other}=VALUE)."
-        ))
-    }
-
-    /// The advice for a filter that tests for a default which older versions omit.
-    fn default_note(&self, filter: &Filter) -> Option<String> {
-        let mut fields = self.names.iter().cloned().map(Field::Path);
-        let named = fields.find(|field| filter.fields().contains(field))?;
-        filter.overlooks_default(&named, self.missing.as_deref()?).then(|| {
-            format!("The column “{named}” was added with a default that the filter tests, but older versions omit it. To cover them, write ({named}=VALUE OR -{named}:*).")
-        })
-    }
-}
-
-impl Erasing {
-    /// Says which migration of a followed table can make the page with this tally wrong.
-    pub(crate) async fn migration_note(
-        &self,
-        prefix: &str,
-        filter: &Filter,
-        tally: &Tally,
-    ) -> Result<Option<String>, ReadError> {
-        let (store, places) = (self.base.store.clone(), [Keys::of_name(prefix)]);
-        let read = blocking::io(move || {
-            let connectors = Connectors::of(&store, &places, store.applied_size())?;
-            Ok((connectors.omitted_prefix(&store, &places, store.applied_size())?, connectors))
-        });
-        let (omitted, connectors) = read.await?;
-        let rebuilt = omitted.filter(|_| !filter.fields().contains(&Field::Key)).map(|other| {
-            format!("The table was rebuilt, and also has rows under {other}. Search the connector's whole prefix, and select the tables with @key.")
-        });
-        let mut columns = connectors.sparse_columns(prefix, tally);
-        let note =
-            columns.find_map(|it| it.rename_note(filter).or_else(|| it.default_note(filter)));
-        Ok(rebuilt.or(note).map(|note| line(&note)))
-    }
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Lineage {
-    /// The folders of the tables whose rows it may have taken.
-    replaces: Vec<String>,
-    was_rekeyed: bool,
-}
-
-/// The connectors below which an order has places, by name.
-pub(super) struct Connectors(BTreeMap<String, Schema>);
 
 impl Connectors {
-    /// Blocks.
-    pub(super) fn of(store: &Store, places: &[Keys], size: TreeSize) -> io::Result<Connectors> {
-        let names = places
-            .iter()
-            .filter_map(|keys| Some(std::str::from_utf8(&keys.start).ok()?.split_once('/')?.0));
-        let mut schemas = BTreeMap::new();
-        for name in BTreeSet::from_iter(names) {
-            let latest = |key: &str| store.latest(format!("{name}/{key}").as_bytes(), size);
-            let Some((_, version)) = latest(names::POSITION)?.zip(latest(names::SCHEMA)?) else {
-                continue;
-            };
-            // Rows name their other keys themselves, so an erased schema still leaves that.
-            let value = store.entry_of(&version)?.value();
-            let schema = if value.is_empty() {
-                Some(Schema::default())
-            } else {
-                serde_json::from_slice(&value).ok()
-            };
-            schemas.extend(schema.map(|schema| (name.to_owned(), schema)));
-        }
-        Ok(Connectors(schemas))
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// `NAME/SCHEMA.TABLE/`, if the key begins so.
-    pub(super) fn table_prefix<'a>(&self, key: &'a [u8]) -> Option<&'a str> {
-        let key = std::str::from_utf8(key).ok()?;
-        let (name, rest) = key.split_once('/')?;
-        let (folder, id) = rest.split_once('/')?;
-        (self.0.contains_key(name) && folder.contains('.')).then(|| &key[..key.len() - id.len()])
-    }
-
-    /// Each table, with the name of its connector and its keys.
-    fn tables(&self) -> impl Iterator<Item = (&str, Keys, &Table)> {
-        self.0.iter().flat_map(|(name, schema)| {
-            schema.tables.iter().map(move |table| {
-                (name.as_str(), Keys::of_name(&format!("{name}/{}/", table.folder)), table)
-            })
-        })
-    }
-
-    fn tables_with(&self, key: &[u8]) -> impl Iterator<Item = &Table> {
-        let prefix = self.table_prefix(key).unwrap_or_default();
-        let (name, folder) = prefix.trim_end_matches('/').split_once('/').unwrap_or_default();
-        self.0
-            .get(name)
-            .into_iter()
-            .flat_map(|schema| &schema.tables)
-            .filter(move |table| table.folder == folder)
-    }
-
-    pub(super) fn was_rekeyed(&self, key: &[u8]) -> bool {
-        self.tables_with(key).any(|table| table.work.was_rekeyed)
-    }
-
-    pub(super) fn is_partitioned(&self, key: &[u8]) -> bool {
-        self.tables_with(key).any(|table| table.catalog.is_partitioned)
-    }
-
-    pub(super) fn has_column(&self, key: &[u8], name: &str) -> bool {
-        let mut columns = self.tables_with(key).flat_map(|table| &table.columns);
-        columns.any(|column| column.names.iter().any(|known| known == name))
-    }
-
     /// A stored row has the column names of its time. So a filter must have all names of a column, though the rows may lack
     /// some. Returns those names.
     pub(super) fn check_columns(&self, selection: &Selection) -> Result<Vec<String>, OrderError> {
@@ -204,17 +46,6 @@ impl Connectors {
             }
         }
         Ok(all)
-    }
-
-    /// The columns under this prefix that some of the counted versions do not have.
-    fn sparse_columns(&self, prefix: &str, tally: &Tally) -> impl Iterator<Item = &Column> {
-        let sparse = tally.fields.iter().filter(|field| field.events < tally.events);
-        let sparse = Vec::from_iter(sparse.filter_map(|field| Field::parse(&field.name).ok()));
-        let place = Keys::of_name(prefix);
-        let tables = self.tables().filter(move |(_, keys, _)| keys.overlaps(&place));
-        tables.flat_map(|(_, _, table)| &table.columns).filter(move |column| {
-            column.names.iter().any(|name| sparse.contains(&Field::Path(name.clone())))
-        })
     }
 
     /// Rejects a filter that would misread the versions from before a column was added with a default.
@@ -299,37 +130,5 @@ impl Connectors {
             );
             Err(invalid(rule, Some(&line(&hint))))
         }))
-    }
-
-    /// A rebuilt table has its rows under several prefixes. Returns one that these places omit, if they have another. Blocks.
-    fn omitted_prefix(
-        &self,
-        store: &Store,
-        places: &[Keys],
-        size: TreeSize,
-    ) -> io::Result<Option<String>> {
-        for (name, _, table) in
-            self.tables().filter(|(_, _, table)| !table.work.replaces.is_empty())
-        {
-            let prefixes = Vec::from_iter(
-                table
-                    .work
-                    .replaces
-                    .iter()
-                    .chain([&table.folder])
-                    .map(|folder| format!("{name}/{folder}/")),
-            );
-            let is_unnamed =
-                |prefix: &&String| !places.iter().any(|keys| keys.overlaps(&Keys::of_name(prefix)));
-            if prefixes.iter().all(|prefix| is_unnamed(&prefix)) {
-                continue;
-            }
-            for prefix in prefixes.iter().filter(is_unnamed) {
-                if !has_no_version(store, Keys::of_name(prefix), size)? {
-                    return Ok(Some(prefix.clone()));
-                }
-            }
-        }
-        Ok(None)
     }
 }

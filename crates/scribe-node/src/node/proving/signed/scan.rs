@@ -13,8 +13,9 @@ use crate::cluster::messages::ResultRequest;
 use crate::limits;
 use crate::node::error::unavailable;
 use crate::node::proving::Proofs;
+use crate::node::reading::has_no_version;
 use crate::node::reading::query::{
-    ListedVersions, PageWanted, QueryError, Start, has_no_version, page, size_before,
+    ListedVersions, PageWanted, QueryError, Start, page, size_before,
 };
 use crate::node::{At, Consistency, Entry, ReadError};
 use crate::store::Store;
