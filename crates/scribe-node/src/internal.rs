@@ -201,12 +201,7 @@ pub mod query {
         start: Start,
         turn: Box<dyn Send>,
     ) -> BoxFuture<'_, Result<Page, QueryError>> {
-        Box::pin(async move {
-            let (prefix, filter) = (wanted.prefix.clone(), wanted.query.filter.clone());
-            let mut page = node.inner.reading.query(wanted, start, turn).await?;
-            page.note = node.inner.reading.migration_note(&prefix, &filter, &page.tally).await?;
-            Ok(page)
-        })
+        Box::pin(node.inner.reading.query(wanted, start, turn))
     }
 }
 
@@ -226,15 +221,7 @@ pub mod signed {
         asked: &'a SignedQuery,
         position: Option<FilePosition>,
     ) -> BoxFuture<'a, Result<FilePart, ReadError>> {
-        Box::pin(async move {
-            let part = node.inner.proofs.signed_part(asked, position).await?;
-            let SignedQuery { prefix, query, undecided, .. } = asked;
-            let note =
-                node.inner.reading.migration_note(prefix, &query.filter, &part.tally).await?;
-            note.filter(|_| !undecided).map_or(Ok(part), |note| {
-                Err(ReadError::Invalid(format!("the signed result could be incomplete. {note}")))
-            })
-        })
+        Box::pin(node.inner.proofs.signed_part(asked, position))
     }
 }
 

@@ -31,6 +31,7 @@ mod http_streams;
 mod http_tiles;
 mod http_tls;
 mod http_watch;
+mod migrated_tables;
 mod retries;
 mod search;
 mod search_erasure;

@@ -49,7 +49,7 @@ pub struct FilePart {
     pub text: String,
     /// Where the next part begins, unless this is the last.
     pub next: Option<FilePosition>,
-    pub(crate) tally: Tally,
+    tally: Tally,
 }
 
 impl Proofs {
@@ -87,7 +87,7 @@ impl Proofs {
         for _ in 0..ATTEMPTS_MAX {
             let under = self.checkpoint_with_erasures(size).await?;
             match self.attempt_page(asked, &position, leaves.clone(), under).await {
-                Ok(part) => return Ok(part),
+                Ok(part) => return self.expect_complete(asked, &part).await.map(|()| part),
                 Err(Setback::Failed(error)) => return Err(error),
                 Err(Setback::Erased { by }) => size = size.max(by.tree_size()),
                 Err(Setback::Shorter(range)) => leaves = range,
@@ -96,6 +96,15 @@ impl Proofs {
         Err(unavailable(
             "the voters agree on no page: its values are being erased, or a voter reads too slowly",
         ))
+    }
+
+    /// Rejects a page whose filter misses a migrated column or table, because the file's format cannot say so.
+    async fn expect_complete(&self, asked: &SignedQuery, part: &FilePart) -> Result<(), ReadError> {
+        let SignedQuery { prefix, query, undecided, .. } = asked;
+        let note = self.reading.migration_note(prefix, &query.filter, &part.tally).await?;
+        note.filter(|_| !undecided).map_or(Ok(()), |note| {
+            Err(ReadError::Invalid(format!("the signed result could be incomplete. {note}")))
+        })
     }
 
     /// A checkpoint of at least `size` leaves that has each erase entry that this node knows.

@@ -177,7 +177,10 @@ impl Reading {
         start: Start,
         turn: Box<dyn Send>,
     ) -> Result<Page, QueryError> {
-        self.giving_way(turn, 1, move |store| page(store, &wanted, start)).await?
+        let (prefix, filter) = (wanted.prefix.clone(), wanted.query.filter.clone());
+        let mut page = self.giving_way(turn, 1, move |store| page(store, &wanted, start)).await??;
+        page.note = self.migration_note(&prefix, &filter, &page.tally).await?;
+        Ok(page)
     }
 
     /// Works with less priority than writers. A low priority alone leaves a scan most of a core, so it also rests
