@@ -1,6 +1,7 @@
 //! Definitions that the ledger's own crates share. No release promises these names.
 
 pub mod names;
+pub mod schema;
 
 use std::sync::Arc;
 

@@ -158,3 +158,26 @@ fn a_table_that_looks_like_one_with_a_secret_waits() {
     schema.give_up("s.shadow.secret");
     assert!(schema.table(2).unwrap().wants_copy());
 }
+
+/// Each value differs from its default, so a field that either side renames is missed here.
+#[test]
+fn nodes_and_commands_read_what_the_connector_writes() {
+    let mut schema = Schema::default();
+    merge(&mut schema, vec![found(1, "t", &["id", "customer", "note"])]);
+    merge(&mut schema, vec![found(1, "t", &["id", "buyer"])]);
+    let table = &mut schema.tables[0];
+    table.catalog.is_partitioned = true;
+    table.columns[1].missing = Some("17".to_owned());
+    (table.work.replaces, table.work.was_rekeyed) = (vec!["s.former".to_owned()], true);
+
+    let written = serde_json::to_vec(&schema).unwrap();
+    let read = scribe_client::internal::schema::Schema::parse(&written).unwrap();
+    let [table] = &read.tables[..] else { panic!("{read:?}") };
+    assert_eq!([&table.folder, &table.catalog.schema, &table.catalog.name], ["s.t", "s", "t"]);
+    assert!(table.catalog.is_partitioned && table.lineage.was_rekeyed);
+    assert_eq!(table.lineage.replaces, ["s.former"]);
+    let [_, renamed, dropped] = &table.columns[..] else { panic!("{table:?}") };
+    assert_eq!(renamed.names, ["buyer", "customer"]);
+    assert_eq!(renamed.missing.as_deref(), Some("17"));
+    assert!(dropped.is_dropped && !renamed.is_dropped);
+}

@@ -4,76 +4,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use scribe_client::internal::names;
+use scribe_client::internal::schema::{Column, Schema, Table};
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Field, Filter};
 use scribe_proof::index::TreeSize;
 use scribe_proof::query::Tally;
 use scribe_proof::readable::line;
-use serde::Deserialize;
 
 use super::{Reading, has_no_version};
 use crate::node::ReadError;
 use crate::store::Store;
 use crate::world::blocking;
 
-/// A part of the value of `NAME/schema`.
-#[derive(Default, Deserialize)]
-struct Schema {
-    tables: Vec<Table>,
+/// The advice for a filter that has only some of a column's names.
+fn rename_note(column: &Column, filter: &Filter) -> Option<String> {
+    let fields = column.names.iter().cloned().map(Field::Path);
+    let named = fields.clone().find(|field| filter.fields().contains(field))?;
+    let other = fields.clone().find(|field| !filter.fields().contains(field))?;
+    Some(format!(
+        "The column “{named}” was renamed, and some versions have it as “{other}”. Search for both: ({named}=VALUE OR {other}=VALUE)."
+    ))
 }
 
-#[derive(Deserialize)]
-pub(crate) struct Table {
-    folder: String,
-    pub(crate) columns: Vec<Column>,
-    pub(crate) catalog: CatalogFacts,
-    #[serde(default)]
-    work: Lineage,
-}
-
-#[derive(Deserialize)]
-pub(crate) struct CatalogFacts {
-    pub(crate) schema: String,
-    pub(crate) name: String,
-    is_partitioned: bool,
-}
-
-#[derive(Deserialize)]
-pub(crate) struct Column {
-    pub(crate) names: Vec<String>,
-    #[serde(default)]
-    pub(crate) is_dropped: bool,
-    /// The default of the rows that were stored before the column was added.
-    missing: Option<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Lineage {
-    /// The folders of the tables whose rows it may have taken.
-    replaces: Vec<String>,
-    was_rekeyed: bool,
-}
-
-impl Column {
-    /// The advice for a filter that has only some of this column's names.
-    fn rename_note(&self, filter: &Filter) -> Option<String> {
-        let fields = self.names.iter().cloned().map(Field::Path);
-        let named = fields.clone().find(|field| filter.fields().contains(field))?;
-        let other = fields.clone().find(|field| !filter.fields().contains(field))?;
-        Some(format!(
-            "The column “{named}” was renamed, and some versions have it as “{other}”. Search for both: ({named}=VALUE OR {other}=VALUE)."
-        ))
-    }
-
-    /// The advice for a filter that tests for a default which older versions omit.
-    pub(crate) fn default_note(&self, filter: &Filter) -> Option<String> {
-        let mut fields = self.names.iter().cloned().map(Field::Path);
-        let named = fields.find(|field| filter.fields().contains(field))?;
-        filter.overlooks_default(&named, self.missing.as_deref()?).then(|| {
+/// The advice for a filter that tests for a default which older versions omit.
+pub(crate) fn default_note(column: &Column, filter: &Filter) -> Option<String> {
+    let mut fields = column.names.iter().cloned().map(Field::Path);
+    let named = fields.find(|field| filter.fields().contains(field))?;
+    filter.overlooks_default(&named, column.missing.as_deref()?).then(|| {
             format!("The column “{named}” was added with a default that the filter tests, but older versions omit it. To cover them, write ({named}=VALUE OR -{named}:*).")
         })
-    }
 }
 
 impl Reading {
@@ -95,7 +54,7 @@ impl Reading {
         });
         let mut columns = connectors.sparse_columns(prefix, tally);
         let note =
-            columns.find_map(|it| it.rename_note(filter).or_else(|| it.default_note(filter)));
+            columns.find_map(|it| rename_note(it, filter).or_else(|| default_note(it, filter)));
         Ok(rebuilt.or(note).map(|note| line(&note)))
     }
 }
@@ -117,11 +76,8 @@ impl Connectors {
             };
             // Rows name their other keys themselves, so an erased schema still leaves that.
             let value = store.entry_of(&version)?.value();
-            let schema = if value.is_empty() {
-                Some(Schema::default())
-            } else {
-                serde_json::from_slice(&value).ok()
-            };
+            let schema =
+                if value.is_empty() { Some(Schema::default()) } else { Schema::parse(&value) };
             schemas.extend(schema.map(|schema| (name.to_owned(), schema)));
         }
         Ok(Connectors(schemas))
@@ -159,7 +115,7 @@ impl Connectors {
     }
 
     pub(crate) fn was_rekeyed(&self, key: &[u8]) -> bool {
-        self.tables_with(key).any(|table| table.work.was_rekeyed)
+        self.tables_with(key).any(|table| table.lineage.was_rekeyed)
     }
 
     pub(crate) fn is_partitioned(&self, key: &[u8]) -> bool {
@@ -194,11 +150,11 @@ impl Connectors {
         size: TreeSize,
     ) -> io::Result<Option<String>> {
         for (name, _, table) in
-            self.tables().filter(|(_, _, table)| !table.work.replaces.is_empty())
+            self.tables().filter(|(_, _, table)| !table.lineage.replaces.is_empty())
         {
             let prefixes = Vec::from_iter(
                 table
-                    .work
+                    .lineage
                     .replaces
                     .iter()
                     .chain([&table.folder])

@@ -2,50 +2,31 @@
 
 use std::collections::BTreeSet;
 
+use scribe_client::internal::names::SCHEMA;
+use scribe_client::internal::schema::{Schema, Table};
 use scribe_client::wire::ErasureRequest;
 use scribe_client::{Client, Keys};
-use serde::Deserialize;
 
 use crate::access::reach::keys_of;
 use crate::cli::common::erasure::covers::count;
 use crate::cli::output::{say, show_key};
-
-/// The part of `NAME/schema` that says where rows are.
-#[derive(Default, Deserialize)]
-struct Schema {
-    tables: Vec<Table>,
-}
-
-#[derive(Deserialize)]
-struct Table {
-    folder: String,
-    #[serde(default)]
-    work: Work,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Work {
-    replaces: Vec<String>,
-    was_rekeyed: bool,
-}
 
 /// The same key or prefix in each other table that may have had this table's name, and whether the schema says so. Warns
 /// of keys that cannot be named. `None` if the key is no follower's.
 async fn elsewhere(client: &Client, key: &[u8]) -> Option<Vec<(String, bool)>> {
     let (name, rest) = std::str::from_utf8(key).ok()?.split_once('/')?;
     let (folder, row) = rest.split_once('/').filter(|(folder, _)| folder.contains('.'))?;
-    let schema: Schema = match client.get(format!("{name}/schema")).send().await {
-        Ok(value) => serde_json::from_slice(&value?.bytes).ok()?,
+    let schema = match client.get(format!("{name}/{SCHEMA}")).send().await {
+        Ok(value) => Schema::parse(&value?.bytes)?,
         // The token may only erase. The numbered folders can still be asked.
         Err(_) => Schema::default(),
     };
     let (mut known, mut was_rekeyed) = (BTreeSet::new(), false);
-    for Table { folder: own, mut work } in schema.tables {
-        work.replaces.push(own);
-        if work.replaces.iter().any(|one| one == folder) {
-            known.extend(work.replaces);
-            was_rekeyed |= work.was_rekeyed;
+    for Table { folder: own, mut lineage, .. } in schema.tables {
+        lineage.replaces.push(own);
+        if lineage.replaces.iter().any(|one| one == folder) {
+            known.extend(lineage.replaces);
+            was_rekeyed |= lineage.was_rekeyed;
         }
     }
     if was_rekeyed && !row.is_empty() {

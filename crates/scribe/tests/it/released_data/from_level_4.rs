@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use scribe::node::Node;
 use scribe::node::options::NodeOptions;
+use scribe_client::internal::schema::Schema;
 use serde_json::{Value, json};
 
 use super::{bucket, compare_entries, magic, options, text, unpack, with_archive};
@@ -278,5 +279,9 @@ pub async fn followed_tables(commit: &str) {
     }
     assert_eq!(amounts.len(), 300);
     assert_eq!(amounts, stored(home, "amounts"), "the rows are those that the table had");
+    let schema = ledger.node.get("shop/schema").await.unwrap().unwrap().value();
+    let tables = Schema::parse(&schema).unwrap().tables;
+    let stock = tables.iter().find(|table| table.folder == "public.stock").unwrap();
+    assert_eq!(stock.columns[2].names, ["pieces", "count"]);
     ledger.stop().await;
 }

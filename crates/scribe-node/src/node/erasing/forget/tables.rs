@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use scribe_client::internal::schema::{Column, Table};
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Field, Filter};
 use scribe_proof::index::TreeSize;
@@ -12,7 +13,7 @@ use scribe_proof::readable::line;
 use super::selection::Selection;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::reading::has_no_version;
-use crate::node::reading::tables::{Column, Connectors, Table};
+use crate::node::reading::tables::{Connectors, default_note};
 use crate::store::Store;
 
 impl Connectors {
@@ -55,7 +56,7 @@ impl Connectors {
         filter: &Filter,
         tally: &Tally,
     ) -> Result<(), OrderError> {
-        let note = self.sparse_columns(prefix, tally).find_map(|it| it.default_note(filter));
+        let note = self.sparse_columns(prefix, tally).find_map(|it| default_note(it, filter));
         let rule = "nothing was erased: the filter misreads the versions from before a migration";
         note.map_or(Ok(()), |note| Err(invalid(rule, Some(&line(&note)))))
     }

@@ -1,0 +1,49 @@
+//! The part of a connector's `NAME/schema` that nodes and commands read. A test in `scribe-postgres` checks the field names.
+#![expect(missing_docs, reason = "`schema.rs` in scribe-postgres describes each field")]
+
+use serde::Deserialize;
+
+#[derive(Debug, Default, Deserialize)]
+pub struct Schema {
+    pub tables: Vec<Table>,
+}
+
+impl Schema {
+    /// `None` for a value that no connector has written. That is not an error: any program may own a key with this name.
+    pub fn parse(value: &[u8]) -> Option<Schema> {
+        serde_json::from_slice(value).ok()
+    }
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Table {
+    pub folder: String,
+    pub columns: Vec<Column>,
+    pub catalog: CatalogFacts,
+    #[serde(default, rename = "work")]
+    pub lineage: Lineage,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct CatalogFacts {
+    pub schema: String,
+    pub name: String,
+    pub is_partitioned: bool,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Column {
+    pub names: Vec<String>,
+    #[serde(default)]
+    pub is_dropped: bool,
+    /// The default of the rows that were stored before the column was added.
+    pub missing: Option<String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Lineage {
+    /// The folders of the tables whose rows this table may have taken.
+    pub replaces: Vec<String>,
+    pub was_rekeyed: bool,
+}
