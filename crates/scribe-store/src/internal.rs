@@ -18,6 +18,9 @@ pub use crate::ledger::erasures::compact::CompactErasures;
 pub use crate::pack::file::open_plain;
 #[cfg(feature = "fuzzing")]
 pub use crate::pack::fuzzing::{packed_bytes, seeds as packed_seeds};
+pub use crate::store::directory::{
+    RESTORE_UNFINISHED, is_directory_gone, is_unfinished_restore, probe_disk,
+};
 pub use crate::store::floors::{Floors, has_floors, load_floors, log_id_of, save_floors};
 pub use crate::store::log::packed::{plain_bytes_here, stored_length};
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};
@@ -43,15 +46,13 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::store::error::StoreError;
-use crate::store::lock::LOCK_NAME;
 use crate::store::log::Log;
 use crate::store::log::options::LogIdentity;
-use crate::store::paths::VOTE_NAME;
 use crate::store::segment::format::SealedSegment;
 use crate::store::view::options::{OpenReport, StoreOptions};
 use crate::store::view::types::{Entry, Version};
 use crate::store::{ProofTree, Store};
-use crate::world::disk::{Disk, Open};
+use crate::world::disk::Disk;
 
 /// An erasure clears only the shared idempotency keys of its own streams, and sweeps clear the rest.
 pub const SWEEPS: Feature<'static> = Feature::new("a sweep", FormatLevel::SWEEPS);
@@ -134,17 +135,6 @@ pub fn is_unused(store: &Store, key_hash: &[u8; 16]) -> bool {
     store.is_unused(key_hash)
 }
 
-/// Makes the disk of the log finish one write, and changes no content. Blocks.
-///
-/// # Errors
-/// What the disk refuses.
-pub fn probe_disk(store: &Store) -> io::Result<()> {
-    let lock = store.log().disk().open(&store.directory().join(LOCK_NAME), Open::READ_WRITE)?;
-    // The file is empty. This changes its time, so that the sync must reach the device.
-    lock.set_len(0)?;
-    lock.sync_all()
-}
-
 /// As [`Store::open`], but a new key index is compressed if the ledger has the level of [`PACKING`].
 ///
 /// # Errors
@@ -190,17 +180,4 @@ pub fn ensure_summary(store: &Store, segment: &SealedSegment) -> io::Result<()> 
 /// The store will get further erase entries. Until it has `size` entries, a mark without its erase entry is not damage.
 pub fn await_erasures(store: &Store, size: TreeSize) {
     store.0.mask.awaited.store(size.get(), std::sync::atomic::Ordering::Release);
-}
-
-/// The text of the file `RESTORED` while the restore is not finished.
-pub const RESTORE_UNFINISHED: &str = "unfinished\n";
-
-/// Whether a restore into this data directory has begun, and has not ended. Its log is then whole, but too short.
-pub fn is_unfinished_restore(data_dir: &std::path::Path) -> bool {
-    std::fs::read_to_string(data_dir.join("RESTORED")).is_ok_and(|text| text == RESTORE_UNFINISHED)
-}
-
-/// Whether the data directory was removed, emptied or moved. Open files would still take writes, which no restart finds.
-pub fn is_directory_gone(store: &crate::store::Store) -> bool {
-    matches!(store.log().disk().exists(&store.directory().join(VOTE_NAME)), Ok(false))
 }

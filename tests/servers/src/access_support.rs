@@ -2,7 +2,7 @@
 
 use scribe_client::Token;
 use scribe_client::wire::{AccessChange, AccessRequest, AccessToken, Principal};
-use scribe_node::internal::sign_in;
+use scribe_node::internal::rooms;
 use scribe_node::node::{AccessError, Node};
 use scribe_rig::jwt::Signer;
 use serde_json::{Value, json};
@@ -58,6 +58,7 @@ pub async fn try_apply(node: &Node, principals: Value, changes: Value) -> Result
     );
     let if_epoch = node.access().await.unwrap().epoch().get();
     let request = json!({ "if_epoch": if_epoch, "changes": added, "sign_in": changes });
-    let changed = sign_in::change(node, serde_json::from_value(request).unwrap(), 0).await?;
+    let changed =
+        rooms(node).access.change_sign_in(serde_json::from_value(request).unwrap(), 0).await?;
     Ok(*changed.indexes.last().unwrap())
 }

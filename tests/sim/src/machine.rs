@@ -10,6 +10,7 @@ use scribe_node::cluster::files::ClusterFiles;
 use scribe_node::cluster::join::join;
 use scribe_node::cluster::peer::{JoinToken, PeerTimeouts};
 use scribe_node::consensus::{ConsensusOptions, PeerAddress};
+use scribe_node::internal::rooms;
 use scribe_node::node::Node;
 use scribe_node::node::options::NodeOptions;
 use scribe_store::internal::with_packing;
@@ -260,7 +261,7 @@ impl Machine {
         };
         // A cluster can have both kinds of voters, for example during an upgrade.
         if !(self.id + life).is_multiple_of(3) {
-            scribe_node::internal::stand_when_lease_ends(&node);
+            rooms(&node).members.stand_when_lease_ends();
         }
         let health = node.health();
         self.trace.line(format_args!(

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use http::Request;
-use scribe_node::internal::sign_in::{self, ReadRequest, SignedIn};
+use scribe_node::internal::rooms;
+use scribe_node::internal::sign_in::{ReadRequest, SignedIn};
 use scribe_proof::readable::show_key;
 use serde_json::{Map, Value};
 
@@ -98,7 +99,7 @@ impl UnrecordedRead {
             let value = serde_json::from_slice(body).unwrap_or_else(|_| text());
             self.request.question.insert("body".to_owned(), value);
         }
-        sign_in::record_read(&app.node, &self.reader, &self.request).await.map_err(|error| {
+        rooms(&app.node).access.record_read(&self.reader, &self.request).await.map_err(|error| {
             match error {
                 AppendError::RateLimited { retry_after_ms, .. } => ApiError::rate_limited(
                     "this reader has caused as many records of reads as it may",

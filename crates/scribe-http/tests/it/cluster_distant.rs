@@ -133,7 +133,7 @@ async fn no_line_and_no_part_overtakes_a_refused_one_at_leader_or_follower() {
 async fn follower_tells_the_leader_with_a_write_that_it_needs_a_checkpoint() {
     let cluster = TestCluster::with(3, |options| options.publish_interval_ms = 3_600_000).await;
     let follower = cluster.node(cluster.follower().await);
-    let _wish = scribe_node::internal::wish_checkpoint(follower);
+    let _wish = rooms(follower).writing.wish_checkpoint();
     for key in ["a", "b", "c"] {
         let size = follower.append(put(key, "v")).await.unwrap().tree_size;
         eventually("it comes unasked", async || follower.checkpoint_covering(size).is_some()).await;

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use scribe_client::wire::{Principal, QueryPage};
+use scribe_node::internal::rooms;
 use scribe_node::node::Node;
 use scribe_proof::query::Tally;
 use scribe_store::archive::Bucket;
@@ -293,7 +294,7 @@ async fn another_node_continues_the_cursor_of_a_stopped_one_beside_writes_and_an
     append_all(cluster.node(first), (0..30).map(|n| put(&format!("e/{n}"), r#"{"a":1}"#))).await;
     let question = "prefix=e/&filter=a:1&from=1h&limit=20";
     let one = page(&TestServer::over(cluster.node(first)).await, question, None).await;
-    scribe_node::internal::raise_level(cluster.node(first), 5, false).await.unwrap();
+    rooms(cluster.node(first)).members.raise_level(5, false).await.unwrap();
     cluster.stop(first).await;
     let other = cluster.leader().await;
     let node = cluster.node(other);

@@ -176,7 +176,7 @@ async fn voters_agree_with_and_without_summaries_packing_and_eviction() {
     let mut cluster = TestCluster::with(3, |options| options.archive = archive(&shared)).await;
     let policy = all_announced(&cluster).await;
     let leader = cluster.node(cluster.leader().await).clone();
-    scribe_node::internal::raise_level(&leader, 6, false).await.unwrap();
+    rooms(&leader).members.raise_level(6, false).await.unwrap();
     fill(&leader, 100).await;
     archive_all(&leader).await;
     drop(leader);

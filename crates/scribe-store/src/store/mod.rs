@@ -24,6 +24,7 @@
 
 pub mod check;
 pub mod damage;
+pub(crate) mod directory;
 pub mod erasing;
 pub mod error;
 pub mod fields;

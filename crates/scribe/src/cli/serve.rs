@@ -2,6 +2,7 @@
 
 mod joining;
 
+use scribe_node::internal::rooms;
 use std::future::Future;
 use std::io::Read as _;
 use std::net::SocketAddr;
@@ -107,7 +108,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let archive_keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
     let node = start_node(options).await?;
     if config.has_default_timers() {
-        scribe_node::internal::stand_when_lease_ends(&node);
+        rooms(&node).members.stand_when_lease_ends();
     }
     node.scrub_archive(config.archive_scrub());
     if config.http_tls_auto {

@@ -1,7 +1,7 @@
 //! The sweep of format level 6, and its audit.
 
 use scribe::node::{Node, Write};
-use scribe_node::internal::raise_level;
+use scribe_node::internal::rooms;
 
 use crate::clocks::{move_clock, with_clock};
 use crate::erasure_support::*;
@@ -26,7 +26,7 @@ async fn sweep_removes_the_key_hash_that_level_5_has_left_and_only_once() {
     assert_eq!(ledger.node.format_level().get(), 5);
     assert!(!files_with(&data_dir, &hash).is_empty());
 
-    raise_level(&ledger.node, 6, false).await.unwrap();
+    rooms(&ledger.node).members.raise_level(6, false).await.unwrap();
     eventually("no file has the hash", async || files_with(&data_dir, &hash).is_empty()).await;
     let sweeps = |node: &Node| {
         node.with_erasures(|all| all.since(scribe_proof::LeafIndex::FIRST).len() - 4).unwrap()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use object_store::ObjectStore;
-use scribe_node::internal::{raise_level, rooms};
+use scribe_node::internal::rooms;
 use scribe_node::node::restore::{Until, restore_with_erasures};
 use scribe_proof::TreeSize;
 use scribe_store::archive::progress::ArchiveOptions;
@@ -41,7 +41,7 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     let ((stored, plain), before_level) = (bytes(&old).await, ledger.node.applied_size());
     assert_eq!(stored, plain);
 
-    raise_level(&ledger.node, 6, false).await.unwrap();
+    rooms(&ledger.node).members.raise_level(6, false).await.unwrap();
     fill(&ledger, 200..210).await;
     ledger.node.shutdown().await;
     let (from, to) = (Bucket::in_store(Arc::clone(&old)), Bucket::in_store(Arc::clone(&new)));

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use scribe_node::internal::budget::Budget;
-use scribe_node::internal::stream::{self, EventList, StreamRequest};
+use scribe_node::internal::rooms;
+use scribe_node::internal::stream::{EventList, StreamRequest};
 use scribe_node::node::options::FollowOptions;
 use scribe_node::node::restore::follow;
 use scribe_node::node::{
@@ -253,7 +254,7 @@ async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
         memory: memory.of(None),
         stopping: &Default::default(),
     };
-    let (appended, outcome) = stream::append(&ledger.node, &request).await;
+    let (appended, outcome) = rooms(&ledger.node).writing.append_stream(&request).await;
     outcome.unwrap();
     let written: Vec<_> = (appended.first_index.unwrap()..).take(6).map(LeafIndex::new).collect();
     let key = format!("stream {} at 0", "ab".repeat(32));

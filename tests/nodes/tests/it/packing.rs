@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use object_store::ObjectStoreExt as _;
-use scribe_node::internal::raise_level;
+use scribe_node::internal::rooms;
 use scribe_node::node::Node;
 use scribe_node::node::restore::{RestoreError, Until, restore};
 
@@ -27,7 +27,7 @@ fn sealed_bytes(node: &Node) -> [u64; 2] {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
     let mut alone = TestLedger::start().await;
-    raise_level(&alone.node, 6, false).await.unwrap();
+    rooms(&alone.node).members.raise_level(6, false).await.unwrap();
     let old = TestLedger::start_with(|options| options.pack_files = Some(true)).await;
     let unwilling = TestLedger::start_with(|options| {
         (options.archive, options.pack_files) = (archive(&store()), Some(false));
@@ -78,7 +78,8 @@ async fn erased_value_leaves_a_packed_file_and_the_file_shrinks() {
 async fn members_pack_and_a_node_joins_from_their_files() {
     let mut cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
-    let is_raised = async || raise_level(cluster.node(leader), 6, false).await.is_ok();
+    let is_raised =
+        async || rooms(cluster.node(leader)).members.raise_level(6, false).await.is_ok();
     eventually("the level rises", is_raised).await;
     fill(cluster.node(leader)).await;
     let mut firsts = Vec::new();
@@ -150,7 +151,8 @@ async fn node_with_a_small_disk_packs_while_it_joins() {
     fill(cluster.node(leader)).await;
     // The marks come before their erase entry, and the level's frame comes last.
     wait_done(cluster.node(leader), erase(cluster.node(leader), "ada/").await).await;
-    let is_raised = async || raise_level(cluster.node(leader), 6, false).await.is_ok();
+    let is_raised =
+        async || rooms(cluster.node(leader)).members.raise_level(6, false).await.is_ok();
     eventually("the level rises", is_raised).await;
     let sealed_level = || cluster.node(leader).sealed_list().last().unwrap().footer.level.get();
     eventually("a footer has the level", async || sealed_level() == 6).await;

@@ -18,6 +18,7 @@ use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{ErasedProblem, MEDIA_PROBLEM, NotReady, Problem};
 use scribe_node::internal::FirstWrite;
 use scribe_node::internal::budget::NoMemory;
+use scribe_node::internal::rooms;
 use scribe_node::internal::sign_in::{JwtRefusal, RefusalCause, SignInError};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafError;
@@ -292,7 +293,7 @@ impl ApiError {
     /// A failed read. Only the node knows whether a missing value is erased or lost.
     pub(crate) fn of_read(node: &Node, error: ReadError) -> ApiError {
         let ReadError::Erased { index, by } = error else { return error.into() };
-        let is_lost = scribe_node::internal::is_loss(node, by);
+        let is_lost = rooms(node).erasing.is_loss(by);
         is_lost.map_or_else(ApiError::from, |is_lost| ApiError::erased(index, by, is_lost))
     }
 

@@ -8,7 +8,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use scribe_node::internal::rooms;
-use scribe_node::internal::sign_in::{self, Jwt, RefusalCause, SignedIn};
+use scribe_node::internal::sign_in::{Jwt, RefusalCause, SignedIn};
 
 use super::pages;
 use crate::access::not_allowed::NotAllowed;
@@ -92,7 +92,7 @@ pub(super) async fn admit(
         Err(refusal) if refusal.cause == RefusalCause::Expired => return Err(refusal.into()),
         Err(_) => {
             app.count_wrong_token(peer)?;
-            let (rules, signed_in) = sign_in::verify_afresh(&app.node, &jwt, chosen).await?;
+            let (rules, signed_in) = rooms(&app.node).access.sign_in_afresh(&jwt, chosen).await?;
             (rules, true, signed_in)
         }
     };

@@ -10,7 +10,6 @@ use scribe_client::wire::{
     SignInProviders,
 };
 use scribe_node::internal::rooms;
-use scribe_node::internal::sign_in;
 use serde::de::DeserializeOwned;
 
 use super::transactions::read_json;
@@ -64,7 +63,10 @@ pub(crate) async fn change_issuers(
     request: Request,
 ) -> Reply {
     let (asked, uid) = read_change(&app, &caller, request).await?;
-    Ok(fresh(json_with_status(StatusCode::CREATED, &sign_in::change(&app.node, asked, uid).await?)))
+    Ok(fresh(json_with_status(
+        StatusCode::CREATED,
+        &rooms(&app.node).access.change_sign_in(asked, uid).await?,
+    )))
 }
 
 /// The body of a change, and the user id of its operator.

@@ -33,8 +33,8 @@ use scribe_client::code::ErrorCode;
 use scribe_client::wire::{
     BulkChange, BulkDone, BulkLine, BulkOperation, BulkReply, HEADER_IDEMPOTENCY_KEY, MEDIA_NDJSON,
 };
-use scribe_node::internal::append_in_order;
 use scribe_node::internal::budget::{Account, Permits};
+use scribe_node::internal::rooms;
 use scribe_node::internal::sign_in::SignedIn;
 use scribe_node::internal::spawn;
 use scribe_proof::leaf::Metadata;
@@ -473,7 +473,7 @@ async fn submit(
         Order::Each => app.node.append_many(writes).await,
         Order::Kept => {
             writes.truncate(lines.iter().take_while(|(_, refused)| refused.is_none()).count());
-            append_in_order(&app.node, writes).await
+            rooms(&app.node).writing.append_in_order(writes).await
         }
         Order::Stopped(_) => Vec::new(),
     };

@@ -12,7 +12,7 @@ use scribe_client::wire::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, HexHash, KeyRotated,
     Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat,
 };
-use scribe_node::internal::{http_addr, is_in_touch, removed, rooms};
+use scribe_node::internal::rooms;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -41,7 +41,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     let of_archive = app.node.archive_warnings(&statuses);
     let (mut members, waiting) = members_of(&app, statuses);
     let node = health::now(&app);
-    let removed = removed(&app.node).is_some();
+    let removed = rooms(&app.node).members.removed().is_some();
     if removed {
         // A removed node knows only old states of the others, and must not give advice.
         members.retain(|member| member.node_id == node.node_id);
@@ -49,7 +49,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     let voters = members.iter().filter(|member| member.role == VOTER).count();
     let cluster = Cluster {
         // A node that is cut off remembers a leader that may be gone.
-        leader: node.current_leader.filter(|_| removed || is_in_touch(&app.node)),
+        leader: node.current_leader.filter(|_| removed || rooms(&app.node).members.is_in_touch()),
         node,
         failures_tolerated: failures_tolerated(voters, in_step(&members, &dependable)),
         warning: match removed {
@@ -76,11 +76,11 @@ pub(crate) async fn members(State(app): State<App>) -> Reply {
 pub(crate) async fn leader(State(app): State<App>) -> Reply {
     let mut health = app.node.health();
     // A node that is cut off remembers a leader that the others may have replaced.
-    health.current_leader.take_if(|_| !is_in_touch(&app.node));
+    health.current_leader.take_if(|_| !rooms(&app.node).members.is_in_touch());
     let is_this_node = health.current_leader == Some(health.node_id);
     let http_addr = match health.current_leader {
         Some(_) if app.node.is_alone() => Some(app.options.http_addr.clone()),
-        Some(leader) => http_addr(&app.node, leader),
+        Some(leader) => rooms(&app.node).members.http_addr(leader),
         None => None,
     };
     Ok(fresh(json_reply(&Leader {
@@ -173,7 +173,7 @@ pub(crate) async fn raise_level(
 ) -> Reply {
     let LevelRequest { level, dry_run, .. } = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
-    scribe_node::internal::raise_level(&app.node, level, dry_run).await?;
+    rooms(&app.node).members.raise_level(level, dry_run).await?;
     Ok(fresh(json_reply(&WithFormat::new((), app.node.format_level().get(), Vec::new()).format)))
 }
 

@@ -6,6 +6,7 @@ use scribe_client::wire::{
     self, EntryView, HexHash, Kind, PrevView, TransactionEntry, TransactionPlace, Version,
     WithErasure,
 };
+use scribe_node::internal::rooms;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{Leaf, LeafKind, Metadata, Prev};
@@ -109,7 +110,7 @@ pub fn shown(node: &Node, found: &Entry, view: View) -> Result<WithErasure<Entry
 
 /// Whether the entry that covers a value records its loss.
 pub fn is_lost(node: &Node, entry: &Entry) -> Result<bool, ReadError> {
-    entry.erased_by.map_or(Ok(false), |by| scribe_node::internal::is_loss(node, by))
+    entry.erased_by.map_or(Ok(false), |by| rooms(node).erasing.is_loss(by))
 }
 
 pub fn erased_by(entry: &Entry) -> Option<u64> {

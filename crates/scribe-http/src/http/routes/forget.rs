@@ -7,7 +7,8 @@ use axum::extract::{Request, State};
 use http::HeaderMap;
 use scribe_client::ErrorCode;
 use scribe_client::wire::{ForgetRequest, OrderFileRequest, OrderRequest};
-use scribe_node::internal::forget::{self, OrderCaller, OrderFailure, Visibility};
+use scribe_node::internal::forget::{OrderCaller, OrderFailure, Visibility};
+use scribe_node::internal::rooms;
 use scribe_node::internal::sign_in;
 use scribe_proof::erasure::Erasure;
 use serde::Serialize;
@@ -126,8 +127,9 @@ pub(crate) async fn plan(
     let asked: ForgetRequest = exchange.read(operator, request, REQUEST_LENGTH_MAX).await?;
     exchange.expect_readable(&asked)?;
     let work = |it: Exchange| async move {
-        let mut plan =
-            it.if_still_allowed(forget::plan(&it.app.node, &asked, &it.of_order).await).await?;
+        let mut plan = it
+            .if_still_allowed(rooms(&it.app.node).erasing.plan_forget(&asked, &it.of_order).await)
+            .await?;
         plan.notes.extend(sign_in::notes_for_forgetting(&*it.app.node.access().await?, &asked));
         Ok(plan)
     };
@@ -145,7 +147,7 @@ pub(crate) async fn order(
     let asked: OrderRequest =
         exchange.read(operator, request, limits::JSON_BODY_LENGTH_MAX).await?;
     let work = |it: Exchange| async move {
-        forget::send(&it.app.node, asked, &it.of_order).await.map_err(failed)
+        rooms(&it.app.node).erasing.send_order(asked, &it.of_order).await.map_err(failed)
     };
     exchange.reply(work).await
 }
@@ -169,7 +171,10 @@ pub(crate) async fn status(
     let reference = request.uri().path().rsplit('/').next().unwrap_or_default().to_owned();
     let exchange = Exchange::new(app, caller, &request);
     let work = |it: Exchange| async move {
-        it.if_still_allowed(forget::status(&it.app.node, &reference, &it.of_order).await).await
+        it.if_still_allowed(
+            rooms(&it.app.node).erasing.order_status(&reference, &it.of_order).await,
+        )
+        .await
     };
     exchange.reply(work).await
 }
@@ -186,7 +191,7 @@ pub(crate) async fn file(
     exchange.expect_readable(&asked.request)?;
     let work = |it: Exchange| async move {
         let node = it.app.node.clone();
-        let draft = forget::draft_page(&node, &asked, &it.of_order).await?;
+        let draft = rooms(&node).erasing.draft_page(&asked, &it.of_order).await?;
         let size = draft.size();
         let published = match prove::witnessed(&it.app, &it.fields, size)
             .await?
@@ -198,7 +203,8 @@ pub(crate) async fn file(
                 .await
                 .map_err(|error| ApiError::not_published(error.to_string(), None))?,
         };
-        let page = it.app.read_tiles(move || forget::finish_page(&node, draft, &published)).await?;
+        let page =
+            it.app.read_tiles(move || rooms(&node).erasing.finish_page(draft, &published)).await?;
         it.if_still_allowed(page).await
     };
     exchange.reply(work).await

@@ -13,8 +13,9 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Status
 use hyper::body::Incoming;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{self, HEADER_META_PREFIX, ProofWanted};
+use scribe_node::internal::WrittenKey;
 use scribe_node::internal::budget::Portion;
-use scribe_node::internal::{WrittenKey, first_write};
+use scribe_node::internal::rooms;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
@@ -145,8 +146,11 @@ pub(super) async fn explain_mismatch(
         return refused;
     };
     let writer = caller.writer(app);
-    match tokio::time::timeout(FIRST_WRITE_WAIT, first_write(&app.node, &key, &writer, written))
-        .await
+    match tokio::time::timeout(
+        FIRST_WRITE_WAIT,
+        rooms(&app.node).writing.first_write(&key, &writer, written),
+    )
+    .await
     {
         Ok(Some(first)) => refused.about_first_request(first),
         _ => refused,

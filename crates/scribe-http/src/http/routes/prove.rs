@@ -12,7 +12,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, VARY};
 use http::{HeaderMap, HeaderValue, Response};
 use scribe_client::wire::{Proof, ProofConsistency, ProofWanted};
 use scribe_node::internal::budget::Portion;
-use scribe_node::internal::{rooms, wish_checkpoint};
+use scribe_node::internal::rooms;
 use scribe_proof::index::TreeSize;
 
 use super::convert::hexes;
@@ -62,7 +62,7 @@ pub(super) fn announce(
     wait: Wait,
     proof: Option<ProofWanted>,
 ) -> Option<impl Send + Sync + use<>> {
-    (wait == Wait::Published || proof.is_some()).then(|| wish_checkpoint(&app.node))
+    (wait == Wait::Published || proof.is_some()).then(|| rooms(&app.node).writing.wish_checkpoint())
 }
 
 /// Adds the member `proof` to the JSON object that acknowledges these entries. Returns its share of the memory.

@@ -9,7 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use scribe_client::wire::{QueryChart, QueryEntry, QueryPage};
-use scribe_node::internal::query::{self, ListedVersions, Page, PageWanted, QueryError, Start};
+use scribe_node::internal::query::{ListedVersions, Page, PageWanted, QueryError, Start};
+use scribe_node::internal::rooms;
 use scribe_proof::filter::{Field, Filter, parse_moment};
 use scribe_proof::hash::sha256;
 use scribe_proof::index::TreeSize;
@@ -183,7 +184,7 @@ pub(crate) async fn query(
         let busy = || ApiError::overloaded("too many queries wait for this node", 1_000);
         let turn = Arc::new(app.scans.take(caller.claimant()).await.ok_or_else(busy)?);
         let held = Box::new(Arc::clone(&turn));
-        match query::page(&app.node, wanted.clone(), start.clone(), held).await {
+        match rooms(&app.node).reading.query(wanted.clone(), start.clone(), held).await {
             Ok(found) => Ok((found, turn)),
             Err(QueryError::Read(error)) => Err(error.into()),
             Err(QueryError::TooManyValues(rule)) => {

@@ -3,7 +3,7 @@
 use http::HeaderMap;
 use scribe_node::internal::query::ListedVersions;
 use scribe_node::internal::rooms;
-use scribe_node::internal::signed::{self, FilePosition};
+use scribe_node::internal::signed::FilePosition;
 use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::index::TreeSize;
 
@@ -103,7 +103,7 @@ pub(super) async fn part(
     let _turn = app.signed_parts.take(caller.claimant()).await.ok_or_else(busy)?;
     let part = caught_up!(
         app,
-        signed::part(&app.node, &asked, position.clone()).await.map_err(ApiError::from)
+        rooms(&app.node).proofs.signed_part(&asked, position.clone()).await.map_err(ApiError::from)
     )?;
     Ok((part.text, part.next.map(|next| cursor_of(question, &asked, next))))
 }

@@ -19,7 +19,8 @@ use scribe_events::packing::Packing;
 use scribe_events::reader::{Doubt, Layout};
 use scribe_node::internal::budget::{BUDGET_UNIT, Portion, shrink};
 use scribe_node::internal::bulk_sha256_of;
-use scribe_node::internal::stream::{self, StreamError, StreamRequest};
+use scribe_node::internal::rooms;
+use scribe_node::internal::stream::{StreamError, StreamRequest};
 use scribe_proof::index::LeafIndex;
 
 use super::keys::{check_wait, wait_for};
@@ -91,7 +92,7 @@ pub(crate) async fn answer(
             memory: app.writes.of(caller.id()),
             stopping: &app.stopping,
         };
-        let (appended, outcome) = stream::append(&app.node, &request).await;
+        let (appended, outcome) = rooms(&app.node).writing.append_stream(&request).await;
         app.metrics.count_events(&appended);
         outcome.map_err(|error| interrupted(error, &appended, events.list.spans.len()))?;
         let unopened = events.unopened.as_ref();

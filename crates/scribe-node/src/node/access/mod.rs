@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use scribe_client::wire::{
     ACCESS_VERSION, AccessChange, AccessChanged, AccessLogEntry, AccessLogEntryWithSignIn,
-    AccessRecord, AccessRequest, SignInChange, SignInRecord,
+    AccessRecord, AccessRequest, SignInChange, SignInRecord, SignInRequest,
 };
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::sign_in::{
@@ -88,13 +89,27 @@ impl Access {
         Self { base, members, writing, archiving, state: Arc::new(state) }
     }
 
-    pub(crate) async fn record_read(
+    /// Returns when the ledger has a record of this read.
+    pub fn record_read<'a>(
+        &'a self,
+        reader: &'a SignedIn,
+        request: &'a ReadRequest,
+    ) -> BoxFuture<'a, Result<(), AppendError>> {
+        Box::pin(async move {
+            let author = Writer::Operator(self.base.consensus.node_id());
+            self.state.reads.record(&self.writing, author, reader, request).await
+        })
+    }
+
+    /// As [`crate::node::Node::change_access`], with changes of issuers and identities.
+    pub fn change_sign_in(
         &self,
-        reader: &SignedIn,
-        request: &ReadRequest,
-    ) -> Result<(), AppendError> {
-        let author = Writer::Operator(self.base.consensus.node_id());
-        self.state.reads.record(&self.writing, author, reader, request).await
+        request: SignInRequest,
+        uid: u32,
+    ) -> BoxFuture<'_, Result<AccessChanged, AccessError>> {
+        let SignInRequest { if_epoch, changes, sign_in, .. } = request;
+        let request = AccessRequest { if_epoch, changes, keep_open: false };
+        Box::pin(self.change_access(request, sign_in, uid))
     }
 
     pub(crate) async fn change_access(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use scribe_client::wire::{Issuer, SignInProvider, SignInRules};
 use scribe_store::internal::sign_in::{
     FEATURE, Jwt, JwtRefusal, RefusalCause, SignedIn, issuers_of, sign_in, sign_in_rules,
@@ -37,7 +37,7 @@ impl Access {
     /// Verifies a JWT by these rules, and with the keys that the node has. `chosen` names a principal.
     ///
     /// # Errors
-    /// Newer rules or keys may say otherwise: see [`crate::internal::sign_in::verify_afresh`].
+    /// Newer rules or keys may say otherwise: see [`Self::sign_in_afresh`].
     pub fn sign_in(
         &self,
         rules: &Rules,
@@ -62,28 +62,31 @@ impl Access {
         found.is_some_and(|found| found.keys.contains(key))
     }
 
-    pub(crate) async fn sign_in_afresh(
-        &self,
-        jwt: &Jwt,
-        chosen: Option<&str>,
-    ) -> Result<(Arc<Rules>, SignedIn), SignInError> {
-        let mut occasions = [Occasion::FirstUse, Occasion::UnknownKey].into_iter();
-        loop {
-            // Again after each fetch: an identity may have been removed meanwhile.
-            let rules = self.confirm_access().await?;
-            let refusal = match self.sign_in(&rules, jwt, chosen) {
-                Ok(signed_in) => return Ok((rules, signed_in)),
-                Err(refusal) => refusal,
-            };
-            let RefusalCause::UnknownKey(issuer) = &refusal.cause else {
-                return Err(refusal.into());
-            };
-            match occasions.next() {
-                Some(occasion) => self.state.keys.refresh(issuer, occasion).await,
-                None if self.state.keys.problem(issuer).is_none() => return Err(refusal.into()),
-                None => return Err(SignInError::NoKeys(issuer.name.clone())),
+    /// Verifies a JWT after asking the leader, and perhaps the issuer. Also returns the current rules.
+    pub fn sign_in_afresh<'a>(
+        &'a self,
+        jwt: &'a Jwt,
+        chosen: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(Arc<Rules>, SignedIn), SignInError>> {
+        Box::pin(async move {
+            let mut occasions = [Occasion::FirstUse, Occasion::UnknownKey].into_iter();
+            loop {
+                // Again after each fetch: an identity may have been removed meanwhile.
+                let rules = self.confirm_access().await?;
+                let refusal = match self.sign_in(&rules, jwt, chosen) {
+                    Ok(signed_in) => return Ok((rules, signed_in)),
+                    Err(refusal) => refusal,
+                };
+                let RefusalCause::UnknownKey(issuer) = &refusal.cause else {
+                    return Err(refusal.into());
+                };
+                match occasions.next() {
+                    Some(occasion) => self.state.keys.refresh(issuer, occasion).await,
+                    None if self.state.keys.problem(issuer).is_none() => return Err(refusal.into()),
+                    None => return Err(SignInError::NoKeys(issuer.name.clone())),
+                }
             }
-        }
+        })
     }
 
     /// Fetches the keys of these issuers side by side.

@@ -36,12 +36,14 @@ use super::base::Base;
 use super::members::Members;
 use super::packing::Packing;
 use super::proving::Proofs;
+use super::reading::Reading;
 use super::writing::Writing;
 
 #[derive(Debug, Clone)]
 pub struct Erasing {
     base: Arc<Base>,
     members: Members,
+    reading: Reading,
     writing: Writing,
     archiving: Archiving,
     proofs: Proofs,
@@ -69,12 +71,13 @@ impl Erasing {
     pub(crate) fn new(
         base: Arc<Base>,
         members: Members,
+        reading: Reading,
         writing: Writing,
         archiving: Archiving,
         proofs: Proofs,
         packing: Packing,
     ) -> Self {
-        Self { base, members, writing, archiving, proofs, packing, state: Arc::default() }
+        Self { base, members, reading, writing, archiving, proofs, packing, state: Arc::default() }
     }
 }
 

@@ -191,6 +191,16 @@ impl Erasing {
         Ok(judged.map_err(AppendError::from)?)
     }
 
+    /// Whether the erase entry `by` records a loss rather than an order to erase.
+    ///
+    /// # Errors
+    /// The key index is being rebuilt.
+    pub fn is_loss(&self, by: LeafIndex) -> Result<bool, ReadError> {
+        let action =
+            self.base.with_erasures(|all| all.entry(by).map(|entry| entry.erasure.action))?;
+        Ok(matches!(action, Some(Action::Erase { ground: Ground::Lost, .. })))
+    }
+
     /// The request at `index`, and the others of its transaction, as far as they wait.
     pub fn requests_with(&self, index: LeafIndex) -> Result<Vec<Logged>, ReadError> {
         self.base.with_erasures(|all| {

@@ -38,6 +38,20 @@ impl Gate {
 }
 
 impl Members {
+    /// Raises the ledger's format level for an operator. With `dry_run`, only checks that each member knows it.
+    ///
+    /// # Errors
+    /// A member does not know the level or is not responding, or there is no leader.
+    pub async fn raise_level(&self, level: u32, dry_run: bool) -> Result<(), AdminError> {
+        let feature = Feature::new("`raise-level`", FormatLevel::new(level));
+        self.base.barrier().await.map_err(AdminError::unavailable)?;
+        match dry_run {
+            _ if self.base.format_level() >= feature.level => Ok(()),
+            true => self.expect_all_know(feature).await,
+            false => self.require_level(feature).await,
+        }
+    }
+
     pub(crate) async fn require_level(&self, feature: Feature<'_>) -> Result<(), AdminError> {
         if self.base.format_level().is_recorded() && self.base.format_level() >= feature.level {
             return Ok(());

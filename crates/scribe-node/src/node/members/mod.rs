@@ -123,6 +123,26 @@ impl Members {
         self.state.own.upgrade().is_some_and(OwnMember::is_ready)
     }
 
+    /// Whether this node hears its leader, or as the leader a majority.
+    pub fn is_in_touch(&self) -> bool {
+        self.base.connected().is_ok()
+    }
+
+    /// Why this node is no longer a member, if so.
+    pub fn removed(&self) -> Option<String> {
+        self.base.consensus.removed()
+    }
+
+    /// The address at which a member accepts clients.
+    pub fn http_addr(&self, id: NodeId) -> Option<String> {
+        self.base.consensus.peer_address(id).map(|address| address.http_addr)
+    }
+
+    /// Lets this node stand for election as soon as the lease of a silent leader ends, and not `election_timeout_min` later.
+    pub fn stand_when_lease_ends(&self) {
+        self.base.consensus.stand_when_lease_ends();
+    }
+
     pub(crate) fn files(&self) -> Option<&ClusterFiles> {
         self.state.files.as_ref()
     }

@@ -13,6 +13,7 @@ mod voters;
 use std::ops::Range;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use scribe_proof::evidence::Line;
 use scribe_proof::evidence::signed::{SignedQuery, write_note, write_row};
 use scribe_proof::index::TreeSize;
@@ -68,34 +69,36 @@ impl Proofs {
         Ok((at.get(), as_of_ms))
     }
 
-    /// See [`crate::internal::signed::part`].
-    pub(crate) async fn signed_part(
-        &self,
-        asked: &SignedQuery,
+    /// The next page of a file, or without a position its first. Any node can write it.
+    pub fn signed_part<'a>(
+        &'a self,
+        asked: &'a SignedQuery,
         position: Option<FilePosition>,
-    ) -> Result<FilePart, ReadError> {
-        // A file begins under a checkpoint of today, which today's keys have signed.
-        let mut size = position
-            .as_ref()
-            .map_or_else(|| self.base.applied_size(), |position| position.tree_size);
-        let position = position.unwrap_or(FilePosition {
-            leaves: asked.leaves(),
-            rows: 0,
-            tree_size: TreeSize::EMPTY,
-        });
-        let mut leaves = position.leaves.clone();
-        for _ in 0..ATTEMPTS_MAX {
-            let under = self.checkpoint_with_erasures(size).await?;
-            match self.attempt_page(asked, &position, leaves.clone(), under).await {
-                Ok(part) => return self.expect_complete(asked, &part).await.map(|()| part),
-                Err(Setback::Failed(error)) => return Err(error),
-                Err(Setback::Erased { by }) => size = size.max(by.tree_size()),
-                Err(Setback::Shorter(range)) => leaves = range,
+    ) -> BoxFuture<'a, Result<FilePart, ReadError>> {
+        Box::pin(async move {
+            // A file begins under a checkpoint of today, which today's keys have signed.
+            let mut size = position
+                .as_ref()
+                .map_or_else(|| self.base.applied_size(), |position| position.tree_size);
+            let position = position.unwrap_or(FilePosition {
+                leaves: asked.leaves(),
+                rows: 0,
+                tree_size: TreeSize::EMPTY,
+            });
+            let mut leaves = position.leaves.clone();
+            for _ in 0..ATTEMPTS_MAX {
+                let under = self.checkpoint_with_erasures(size).await?;
+                match self.attempt_page(asked, &position, leaves.clone(), under).await {
+                    Ok(part) => return self.expect_complete(asked, &part).await.map(|()| part),
+                    Err(Setback::Failed(error)) => return Err(error),
+                    Err(Setback::Erased { by }) => size = size.max(by.tree_size()),
+                    Err(Setback::Shorter(range)) => leaves = range,
+                }
             }
-        }
-        Err(unavailable(
-            "the voters agree on no page: its values are being erased, or a voter reads too slowly",
-        ))
+            Err(unavailable(
+                "the voters agree on no page: its values are being erased, or a voter reads too slowly",
+            ))
+        })
     }
 
     /// Rejects a page whose filter misses a migrated column or table, because the file's format cannot say so.

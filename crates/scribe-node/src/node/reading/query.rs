@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
@@ -171,16 +172,21 @@ pub enum QueryError {
 }
 
 impl Reading {
-    pub(crate) async fn query(
+    /// Reads one page. `turn` is kept as long as the work lasts, even if the caller has gone. Damage is an error, never a
+    /// count.
+    pub fn query(
         &self,
         wanted: PageWanted,
         start: Start,
         turn: Box<dyn Send>,
-    ) -> Result<Page, QueryError> {
-        let (prefix, filter) = (wanted.prefix.clone(), wanted.query.filter.clone());
-        let mut page = self.giving_way(turn, 1, move |store| page(store, &wanted, start)).await??;
-        page.note = self.migration_note(&prefix, &filter, &page.tally).await?;
-        Ok(page)
+    ) -> BoxFuture<'_, Result<Page, QueryError>> {
+        Box::pin(async move {
+            let (prefix, filter) = (wanted.prefix.clone(), wanted.query.filter.clone());
+            let mut page =
+                self.giving_way(turn, 1, move |store| page(store, &wanted, start)).await??;
+            page.note = self.migration_note(&prefix, &filter, &page.tally).await?;
+            Ok(page)
+        })
     }
 
     /// Works with less priority than writers. A low priority alone leaves a scan most of a core, so it also rests

@@ -258,6 +258,7 @@ impl Node {
                 erasing: Erasing::new(
                     base(),
                     members.clone(),
+                    reading.clone(),
                     writing.clone(),
                     archiving.clone(),
                     proofs.clone(),

@@ -28,7 +28,7 @@ use crate::limits;
 use crate::sequencer::Unit;
 use crate::sequencer::derived::stream_tag;
 use crate::sequencer::error::AppendError;
-use crate::sequencer::forward::{CheckpointWish, Forwarder};
+use crate::sequencer::forward::Forwarder;
 use crate::sequencer::job::{Attempt, Job};
 use crate::sequencer::order::Order;
 use crate::sequencer::{Collector, Reply, UnitAppended, UnitOutcome};
@@ -42,7 +42,7 @@ const PAUSE_AFTER_CHANGE: Duration = Duration::from_millis(10);
 const READS_IN_FLIGHT: usize = 16;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Writing {
+pub struct Writing {
     base: Arc<Base>,
     members: Members,
     proofs: Proofs,
@@ -90,11 +90,17 @@ impl Writing {
         outcomes.into_iter().map(|outcome| first_entry(outcome?)).collect()
     }
 
+    /// As [`crate::node::Node::append_many`], but the leader appends no write after a rejected one.
+    pub async fn append_in_order(&self, writes: Vec<Write>) -> Vec<Result<Appended, AppendError>> {
+        self.append_writes(writes, Order::Lines).await
+    }
+
     pub(crate) fn failures_to_forward(&self, leader: NodeId) -> u32 {
         self.state.forwarder.failed_probes(leader)
     }
 
-    pub(crate) fn wish_checkpoint(&self) -> CheckpointWish {
+    /// Keep the result during a write that will need a checkpoint. At a follower, that saves a round trip.
+    pub fn wish_checkpoint(&self) -> impl Send + Sync + use<> {
         self.state.forwarder.wish_checkpoint()
     }
 

@@ -9,6 +9,7 @@ use std::io;
 use std::ops::Range;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use scribe_proof::hash::leaf_hash;
 use scribe_proof::leaf::LeafKind;
 
@@ -34,31 +35,36 @@ pub type WrittenKey = (Bytes, bool);
 impl Writing {
     /// What this writer's first request with this idempotency key has done, if this node can tell. The second request
     /// writes the keys in `second`.
-    pub(crate) async fn first_write(
-        &self,
-        key: &str,
-        writer: &Writer,
+    pub fn first_write<'a>(
+        &'a self,
+        key: &'a str,
+        writer: &'a Writer,
         mut second: Vec<WrittenKey>,
-    ) -> Option<FirstWrite> {
-        // The leader has applied the first request before it refuses another. This node may lag.
-        self.base.barrier().await.ok()?;
-        let hash = key_hash(key, writer).ok()?;
-        let store = self.base.store.clone();
-        let found = blocking::io(move || {
-            let Some(found) = store.idempotent(&hash)? else { return Ok(None) };
-            let mut first = Vec::new();
-            if usize::from(found.count) == second.len() {
-                for entry in store.entries(found.first, second.len(), usize::MAX)? {
-                    let leaf = entry.parsed()?;
-                    first.push((Bytes::copy_from_slice(leaf.key), leaf.kind == LeafKind::Delete));
+    ) -> BoxFuture<'a, Option<FirstWrite>> {
+        Box::pin(async move {
+            // The leader has applied the first request before it refuses another. This node may lag.
+            self.base.barrier().await.ok()?;
+            let hash = key_hash(key, writer).ok()?;
+            let store = self.base.store.clone();
+            let found = blocking::io(move || {
+                let Some(found) = store.idempotent(&hash)? else { return Ok(None) };
+                let mut first = Vec::new();
+                if usize::from(found.count) == second.len() {
+                    for entry in store.entries(found.first, second.len(), usize::MAX)? {
+                        let leaf = entry.parsed()?;
+                        first.push((
+                            Bytes::copy_from_slice(leaf.key),
+                            leaf.kind == LeafKind::Delete,
+                        ));
+                    }
                 }
-            }
-            first.sort_unstable();
-            second.sort_unstable();
-            let indexes = found.first.get()..found.first.get() + u64::from(found.count);
-            Ok(Some(FirstWrite { indexes, has_same_keys: first == second }))
-        });
-        found.await.ok()?
+                first.sort_unstable();
+                second.sort_unstable();
+                let indexes = found.first.get()..found.first.get() + u64::from(found.count);
+                Ok(Some(FirstWrite { indexes, has_same_keys: first == second }))
+            });
+            found.await.ok()?
+        })
     }
 
     /// How many versions the part with this idempotency key has appended, if this node can tell.

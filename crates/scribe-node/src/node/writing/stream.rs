@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 pub use scribe_client::internal::EventList;
 use scribe_client::internal::names::PIECE;
 use scribe_client::wire::{MEDIA_JSON, StreamAppended, event_content_type};
@@ -110,23 +111,25 @@ pub enum StreamError {
 }
 
 impl Writing {
-    /// Returns what is in the ledger, also beside an error.
-    pub(crate) async fn append_stream(
-        &self,
-        request: &StreamRequest<'_>,
-    ) -> (StreamAppended, Result<(), StreamError>) {
-        let piece_length = request.value_length_max.clamp(1, PIECE_LENGTH_MAX);
-        let too_long = request.events.lengths().zip(1..).find(|one| one.0 > piece_length);
-        let stream =
-            Stream { writing: self, request, piece_length, has_pieces: too_long.is_some() };
-        let mut told = StreamAppended::default();
-        let outcome = match too_long.filter(|_| request.whole) {
-            Some((found, number)) => {
-                Err(StreamError::TooLong { number, found, allowed: piece_length })
-            }
-            None => stream.append(&mut told).await,
-        };
-        (told, outcome)
+    /// Appends the events of a request, once and in order. Returns what is in the ledger, even with an error.
+    pub fn append_stream<'a>(
+        &'a self,
+        request: &'a StreamRequest<'a>,
+    ) -> BoxFuture<'a, (StreamAppended, Result<(), StreamError>)> {
+        Box::pin(async move {
+            let piece_length = request.value_length_max.clamp(1, PIECE_LENGTH_MAX);
+            let too_long = request.events.lengths().zip(1..).find(|one| one.0 > piece_length);
+            let stream =
+                Stream { writing: self, request, piece_length, has_pieces: too_long.is_some() };
+            let mut told = StreamAppended::default();
+            let outcome = match too_long.filter(|_| request.whole) {
+                Some((found, number)) => {
+                    Err(StreamError::TooLong { number, found, allowed: piece_length })
+                }
+                None => stream.append(&mut told).await,
+            };
+            (told, outcome)
+        })
     }
 }
 

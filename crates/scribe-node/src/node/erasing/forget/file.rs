@@ -2,6 +2,7 @@
 
 use std::io;
 
+use futures::future::BoxFuture;
 use scribe_client::order_file::add_place;
 use scribe_client::wire::{
     OrderFileEnd, OrderFilePage, OrderFileRequest, OrderLine, OrderNote, RemainingValues,
@@ -16,7 +17,6 @@ use super::status::{OrderEntry, fold_values, order_entries};
 use crate::ledger::erasures::State;
 use crate::node::erasing::Erasing;
 use crate::node::erasing::order::{OrderError, invalid};
-use crate::node::reading::Reading;
 use crate::node::reading::tables::Connectors;
 use crate::node::{Published, ReadError};
 use crate::store::Store;
@@ -183,24 +183,57 @@ impl PageDraft {
         }
         self.remains = Some(remains);
     }
+}
 
-    /// Blocks.
-    pub(crate) fn with_receipts(
-        self,
-        erasing: &Erasing,
-        reading: &Reading,
+impl Erasing {
+    /// Chooses the lines of the next page of an order's file. It needs the permissions of [`Self::plan_forget`].
+    pub fn draft_page<'a>(
+        &'a self,
+        asked: &'a OrderFileRequest,
+        caller: &'a OrderCaller,
+    ) -> BoxFuture<'a, Result<PageDraft, OrderError>> {
+        Box::pin(async move {
+            let places = self.allowed_selection(&asked.request, caller).await?.places();
+            let cursor =
+                asked.cursor.as_deref().map_or(Some(FileCursor::default()), FileCursor::parse);
+            let cursor =
+                cursor.ok_or_else(|| invalid("the cursor is not the `next` of a page", None))?;
+            let draft = PageDraft {
+                reference: asked.request.reference.clone(),
+                places,
+                cursor,
+                ..PageDraft::default()
+            };
+            let visibility = caller.visibility.clone();
+            let mut draft =
+                self.read_store(move |store| draft.with_erasures(store, &*visibility)).await??;
+            if !draft.has_next {
+                draft.end(self.remaining_values(&asked.request, asked.since, caller).await?);
+            }
+            Ok(draft)
+        })
+    }
+
+    /// Adds the receipts to a drafted page. Blocks.
+    ///
+    /// # Errors
+    /// An entry or the tree cannot be read.
+    pub fn finish_page(
+        &self,
+        draft: PageDraft,
         published: &Published,
     ) -> Result<OrderFilePage, ReadError> {
         let wanted =
-            self.lines.iter().flat_map(|line| line.versions.iter().copied().chain([line.entry]));
-        let mut entries = read_many(&erasing.base.store, wanted.collect());
+            draft.lines.iter().flat_map(|line| line.versions.iter().copied().chain([line.entry]));
+        let mut entries = read_many(&self.base.store, wanted.collect());
         let mut next_receipt = || {
             let missing =
                 || ReadError::Unavailable("an entry of the order is not applied here".to_owned());
-            reading.receipt(&entries.next().transpose()?.flatten().ok_or_else(missing)?, published)
+            self.reading
+                .receipt(&entries.next().transpose()?.flatten().ok_or_else(missing)?, published)
         };
         let mut page = OrderFilePage::default();
-        for LineDraft { versions, note, .. } in self.lines {
+        for LineDraft { versions, note, .. } in draft.lines {
             let mut line = OrderLine::default();
             line.order = note;
             line.partial = true;
@@ -213,35 +246,8 @@ impl PageDraft {
             page.text += &serde_json::to_string(&line).map_err(io::Error::other)?;
             page.text.push('\n');
         }
-        page.next = self.has_next.then(|| self.cursor.to_text());
-        page.remains = self.remains;
+        page.next = draft.has_next.then(|| draft.cursor.to_text());
+        page.remains = draft.remains;
         Ok(page)
-    }
-}
-
-impl Erasing {
-    pub(crate) async fn draft_page(
-        &self,
-        reading: &Reading,
-        asked: &OrderFileRequest,
-        caller: &OrderCaller,
-    ) -> Result<PageDraft, OrderError> {
-        let places = self.allowed_selection(&asked.request, caller).await?.places();
-        let cursor = asked.cursor.as_deref().map_or(Some(FileCursor::default()), FileCursor::parse);
-        let cursor =
-            cursor.ok_or_else(|| invalid("the cursor is not the `next` of a page", None))?;
-        let draft = PageDraft {
-            reference: asked.request.reference.clone(),
-            places,
-            cursor,
-            ..PageDraft::default()
-        };
-        let visibility = caller.visibility.clone();
-        let mut draft =
-            self.read_store(move |store| draft.with_erasures(store, &*visibility)).await??;
-        if !draft.has_next {
-            draft.end(self.remaining_values(reading, &asked.request, asked.since, caller).await?);
-        }
-        Ok(draft)
     }
 }

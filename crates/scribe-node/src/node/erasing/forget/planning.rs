@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use futures::future::BoxFuture;
 use scribe_client::wire::{
     ERASURE_INDEXES_MAX, ForgetPlan, ForgetRequest, HeldPart, ORDER_ENTRIES_MAX, OrderPart,
     RemainingValues,
@@ -72,77 +73,80 @@ fn too_many(what: &str, allowed: u64) -> OrderError {
 }
 
 impl Erasing {
-    pub(crate) async fn plan_forget(
-        &self,
-        reading: &Reading,
-        request: &ForgetRequest,
-        caller: &OrderCaller,
-    ) -> Result<ForgetPlan, OrderError> {
-        let mut shown = ForgetPlan::default();
-        let selection = self.allowed_selection(request, caller).await?;
-        shown.earlier = self.order_status(&request.reference, caller).await?;
-        shown.tree_size = shown.earlier.tree_size;
-        let size = TreeSize::new(shown.tree_size);
-        let (own, visibility) = (selection.clone(), caller.visibility.clone());
-        shown.notes =
-            self.read_store(move |store| check_names(store, &own, size, &*visibility)).await??;
-        let searched = self
-            .search(reading, &request.reference, &selection, (SearchPurpose::Plan, size), caller)
-            .await?;
-        let (own, reference) = (selection.clone(), request.reference.clone());
-        let author = caller.writer.author();
-        let checked = self.read_store(move |store| {
-            Ok(check_requests(store, (&reference, &author), &own, &searched.found)?
-                .map(|warning| (searched, warning)))
-        });
-        let (searched, warning) = checked.await??;
-        shown.notes.extend(warning);
-        // A request may be cancelled, so the file's search must meet its versions again.
-        let requested =
-            searched.found.values().filter_map(|indexes| indexes.first().copied()).min();
-        let requested = requested.filter(|_| !shown.earlier.waiting.is_empty());
-        let places = selection.places();
-        let (plan, oldest_held) = self
-            .plan_around_holds(Some(request.reference.clone()), selection, searched.found, size)
-            .await?;
-        if plan.entry_count() > ORDER_ENTRIES_MAX {
-            return Err(too_many("single versions", ORDER_ENTRIES_MAX as u64));
-        }
-        let staying = [oldest_held, searched.undecided.first().copied(), requested];
-        shown.since = staying.into_iter().flatten().fold(size.get(), u64::min);
-        shown.held = self.held_parts(&plan).await?;
-        shown.notes.extend(searched.notes);
-        if plan.found.values == 0 {
-            shown.notes.extend(
-                self.base.with_erasures(|all| note_pending(all, &places, shown.earlier.newest))?,
-            );
-        }
-        shown.notes.extend(shown.held.iter().filter(|held| is_stop(&held.reference)).map(|held| {
+    /// Finds what an order would erase and what would remain. The caller must be allowed to read each search's prefix.
+    pub fn plan_forget<'a>(
+        &'a self,
+        request: &'a ForgetRequest,
+        caller: &'a OrderCaller,
+    ) -> BoxFuture<'a, Result<ForgetPlan, OrderError>> {
+        Box::pin(async move {
+            let mut shown = ForgetPlan::default();
+            let selection = self.allowed_selection(request, caller).await?;
+            shown.earlier = self.order_status(&request.reference, caller).await?;
+            shown.tree_size = shown.earlier.tree_size;
+            let size = TreeSize::new(shown.tree_size);
+            let (own, visibility) = (selection.clone(), caller.visibility.clone());
+            shown.notes = self
+                .read_store(move |store| check_names(store, &own, size, &*visibility))
+                .await??;
+            let searched = self
+                .search(&request.reference, &selection, (SearchPurpose::Plan, size), caller)
+                .await?;
+            let (own, reference) = (selection.clone(), request.reference.clone());
+            let author = caller.writer.author();
+            let checked = self.read_store(move |store| {
+                Ok(check_requests(store, (&reference, &author), &own, &searched.found)?
+                    .map(|warning| (searched, warning)))
+            });
+            let (searched, warning) = checked.await??;
+            shown.notes.extend(warning);
+            // A request may be cancelled, so the file's search must meet its versions again.
+            let requested =
+                searched.found.values().filter_map(|indexes| indexes.first().copied()).min();
+            let requested = requested.filter(|_| !shown.earlier.waiting.is_empty());
+            let places = selection.places();
+            let (plan, oldest_held) = self
+                .plan_around_holds(Some(request.reference.clone()), selection, searched.found, size)
+                .await?;
+            if plan.entry_count() > ORDER_ENTRIES_MAX {
+                return Err(too_many("single versions", ORDER_ENTRIES_MAX as u64));
+            }
+            let staying = [oldest_held, searched.undecided.first().copied(), requested];
+            shown.since = staying.into_iter().flatten().fold(size.get(), u64::min);
+            shown.held = self.held_parts(&plan).await?;
+            shown.notes.extend(searched.notes);
+            if plan.found.values == 0 {
+                shown.notes.extend(
+                    self.base
+                        .with_erasures(|all| note_pending(all, &places, shown.earlier.newest))?,
+                );
+            }
+            shown.notes.extend(shown.held.iter().filter(|held| is_stop(&held.reference)).map(|held| {
             format!("warning: hold {} only pauses retention since a recovery, so the order is not complete until an operator ends it with `scribe hold end`", held.hold)
         }));
-        let positions = Keys::prefix(SOURCES);
-        if plan.ranges.iter().any(|part| part.keys.overlaps(&positions))
-            || plan.versions.keys().any(|key| positions.has(key))
-        {
-            shown.notes.push("warning: `scribe append --source` keeps its positions below sources/; a source stops when one is erased".to_owned());
-        }
-        let counts = plan.found.shown();
-        shown.values = counts.values;
-        shown.keys = counts.keys;
-        shown.would_delete = plan.found.deletable;
-        let named = counts.first_keys.iter().filter(|key| caller.visibility.sees_key(key));
-        shown.first_keys = named.map(|key| show_key(key)).collect();
-        shown.undecided = searched.undecided.len() as u64;
-        shown.first_undecided = searched.undecided.into_iter().take(UNDECIDED_NAMED).collect();
-        shown.guarded = self.base.with_erasures(|all| all.guard().is_some())?;
-        shown.parts = self.read_store(move |_| Ok(parts_of(plan))).await?;
-        Ok(shown)
+            let positions = Keys::prefix(SOURCES);
+            if plan.ranges.iter().any(|part| part.keys.overlaps(&positions))
+                || plan.versions.keys().any(|key| positions.has(key))
+            {
+                shown.notes.push("warning: `scribe append --source` keeps its positions below sources/; a source stops when one is erased".to_owned());
+            }
+            let counts = plan.found.shown();
+            shown.values = counts.values;
+            shown.keys = counts.keys;
+            shown.would_delete = plan.found.deletable;
+            let named = counts.first_keys.iter().filter(|key| caller.visibility.sees_key(key));
+            shown.first_keys = named.map(|key| show_key(key)).collect();
+            shown.undecided = searched.undecided.len() as u64;
+            shown.first_undecided = searched.undecided.into_iter().take(UNDECIDED_NAMED).collect();
+            shown.guarded = self.base.with_erasures(|all| all.guard().is_some())?;
+            shown.parts = self.read_store(move |_| Ok(parts_of(plan))).await?;
+            Ok(shown)
+        })
     }
 
     /// What the places of a request have now. Its searches begin at the leaf `since`.
     pub(super) async fn remaining_values(
         &self,
-        reading: &Reading,
         request: &ForgetRequest,
         since: u64,
         caller: &OrderCaller,
@@ -150,13 +154,7 @@ impl Erasing {
         let selection = self.allowed_selection(request, caller).await?;
         let size = self.base.applied_size();
         let searched = self
-            .search(
-                reading,
-                &request.reference,
-                &selection,
-                (SearchPurpose::Count { since }, size),
-                caller,
-            )
+            .search(&request.reference, &selection, (SearchPurpose::Count { since }, size), caller)
             .await?;
         let (plan, _) = self.plan_around_holds(None, selection, searched.found, size).await?;
         let mut remains = RemainingValues::default();
@@ -229,7 +227,6 @@ impl Erasing {
 
     async fn search(
         &self,
-        reading: &Reading,
         reference: &str,
         selection: &Selection,
         (purpose, size): (SearchPurpose, TreeSize),
@@ -256,7 +253,8 @@ impl Erasing {
                 caller.report(number * length - left, selection.searches.len() as u64 * length)
             };
             let (mut matches, report) =
-                scan(reading, reference, prefix, query, since..size.get(), &all, &progress).await?;
+                scan(&self.reading, reference, prefix, query, since..size.get(), &all, &progress)
+                    .await?;
             all.results += report.tally.results;
             if let SearchPurpose::Plan = purpose {
                 connectors.check_replaced_columns(prefix, &report.tally, &selection.may_lack)?;
@@ -270,8 +268,7 @@ impl Erasing {
                 {
                     return Err(refused(matched_by_empty_string(*index)));
                 }
-                self.check_named_parts(reading, selection, &connectors, query, &matches, size)
-                    .await?;
+                self.check_named_parts(selection, &connectors, query, &matches, size).await?;
                 let is_plain = |key: &&Vec<u8>| {
                     prefix.ends_with('/')
                         && connectors.table_prefix(key).is_none()
@@ -326,7 +323,6 @@ impl Erasing {
     /// A row is exempt, because its key is the way to erase its versions with former values.
     async fn check_named_parts(
         &self,
-        reading: &Reading,
         selection: &Selection,
         connectors: &Connectors,
         query: &Query,
@@ -343,7 +339,7 @@ impl Erasing {
             }
             let none = SearchResults::default();
             let (_, Report { tally, .. }) =
-                scan(reading, "", name, query, 0..size.get(), &none, &|_| {}).await?;
+                scan(&self.reading, "", name, query, 0..size.get(), &none, &|_| {}).await?;
             // An event without the filter's fields does not belong to another person.
             let fields = tally.fields.iter().map(|field| field.events);
             if fields.max().unwrap_or(tally.events) > tally.results {

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use futures::future::BoxFuture;
 use scribe_client::order_file::add_place;
 use scribe_client::wire::{OrderStatus, WaitingRequests};
 use scribe_proof::erasure::{Action, Ground};
@@ -178,14 +179,17 @@ fn requests_of<'a>(all: &'a mut Vec<WaitingRequests>, request: &Logged) -> &'a m
 }
 
 impl Erasing {
-    pub(crate) async fn order_status(
-        &self,
-        reference: &str,
-        caller: &OrderCaller,
-    ) -> Result<OrderStatus, OrderError> {
-        let size = self.begin(reference).await?;
-        let (reference, visibility) = (reference.to_owned(), caller.visibility.clone());
-        self.read_store(move |store| status_of(store, &reference, size, &*visibility)).await
+    /// What the ledger has under a reference.
+    pub fn order_status<'a>(
+        &'a self,
+        reference: &'a str,
+        caller: &'a OrderCaller,
+    ) -> BoxFuture<'a, Result<OrderStatus, OrderError>> {
+        Box::pin(async move {
+            let size = self.begin(reference).await?;
+            let (reference, visibility) = (reference.to_owned(), caller.visibility.clone());
+            self.read_store(move |store| status_of(store, &reference, size, &*visibility)).await
+        })
     }
 
     /// Checks a reference, and waits until this node has all that the ledger has acknowledged.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use futures::future::BoxFuture;
 use scribe_client::wire::{
     ERASURE_INDEXES_MAX, ORDER_ENTRIES_MAX, OrderPart, OrderRequest, OrderStatus,
 };
@@ -43,28 +44,31 @@ struct OrderRun {
 }
 
 impl Erasing {
-    pub(crate) async fn send_order(
-        &self,
+    /// Erases the parts of a plan, or confirms or cancels an order's requests.
+    pub fn send_order<'a>(
+        &'a self,
         request: OrderRequest,
-        caller: &OrderCaller,
-    ) -> Result<OrderStatus, OrderFailure> {
-        let OrderRequest { action, reference, parts, below, dry_run, .. } = request;
-        let mut run = OrderRun {
-            erasing: self.clone(),
-            caller: caller.clone(),
-            reference,
-            dry_run,
-            has_written: false,
-        };
-        // A task of its own continues if the caller stops waiting.
-        let running = spawn(async move {
-            let status = run.act(&action, parts, below.map(TreeSize::new)).await;
-            status.map_err(|cause| OrderFailure { cause, has_written: run.has_written })
-        });
-        running.await.unwrap_or_else(|error| {
-            Err(OrderFailure {
-                cause: AppendError::Unavailable(error.to_string()).into(),
-                has_written: true,
+        caller: &'a OrderCaller,
+    ) -> BoxFuture<'a, Result<OrderStatus, OrderFailure>> {
+        Box::pin(async move {
+            let OrderRequest { action, reference, parts, below, dry_run, .. } = request;
+            let mut run = OrderRun {
+                erasing: self.clone(),
+                caller: caller.clone(),
+                reference,
+                dry_run,
+                has_written: false,
+            };
+            // A task of its own continues if the caller stops waiting.
+            let running = spawn(async move {
+                let status = run.act(&action, parts, below.map(TreeSize::new)).await;
+                status.map_err(|cause| OrderFailure { cause, has_written: run.has_written })
+            });
+            running.await.unwrap_or_else(|error| {
+                Err(OrderFailure {
+                    cause: AppendError::Unavailable(error.to_string()).into(),
+                    has_written: true,
+                })
             })
         })
     }

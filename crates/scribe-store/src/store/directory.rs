@@ -1,0 +1,33 @@
+//! Checks the data directory itself: whether its disk responds, whether it still exists, and whether a restore has finished it.
+
+use std::io;
+use std::path::Path;
+
+use super::lock::LOCK_NAME;
+use super::paths::VOTE_NAME;
+use super::view::Store;
+use crate::world::disk::Open;
+
+/// Makes the disk of the log finish one write, and changes no content. Blocks.
+///
+/// # Errors
+/// What the disk refuses.
+pub fn probe_disk(store: &Store) -> io::Result<()> {
+    let lock = store.log().disk().open(&store.directory().join(LOCK_NAME), Open::READ_WRITE)?;
+    // The file is empty. This changes its time, so that the sync must reach the device.
+    lock.set_len(0)?;
+    lock.sync_all()
+}
+
+/// The text of the file `RESTORED` while the restore is not finished.
+pub const RESTORE_UNFINISHED: &str = "unfinished\n";
+
+/// Whether a restore into this data directory has begun, and has not ended. Its log is then whole, but too short.
+pub fn is_unfinished_restore(data_dir: &Path) -> bool {
+    std::fs::read_to_string(data_dir.join("RESTORED")).is_ok_and(|text| text == RESTORE_UNFINISHED)
+}
+
+/// Whether the data directory was removed, emptied or moved. Open files would still take writes, which no restart finds.
+pub fn is_directory_gone(store: &Store) -> bool {
+    matches!(store.log().disk().exists(&store.directory().join(VOTE_NAME)), Ok(false))
+}
