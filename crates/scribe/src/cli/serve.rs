@@ -285,7 +285,7 @@ Try it:
     ));
     if cfg!(debug_assertions) {
         say(
-            "note: this is a slow debug build; for production use `cargo run --release` or `cargo install`",
+            "note: this is a slow debug build; for production use `cargo install --locked --path crates/scribe`",
         );
     }
 }
