@@ -22,7 +22,7 @@ use crate::test_cluster::eventually;
 
 /// Limit for the first write through every survivor after a kill.
 const FAILOVER_MAX: Duration = Duration::from_secs(5);
-/// Sealed segments to compare after the kills, in a full run. Filling them costs more than the kills.
+/// Sealed segments to compare after the kills. Filling real ones costs more than the kills, so only a full run does.
 const SEALED_MIN: u64 = 2;
 
 /// Time from `since` until a write through this node is acknowledged.
@@ -43,7 +43,11 @@ async fn acknowledged_after(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_leader_is_replaced_soon_and_no_write_is_lost() {
     let rounds = number("SCRIBE_FAILOVER_ROUNDS", scaled(1, 3));
-    let mut cluster = Processes::start().await;
+    let has_small_segments = scaled(true, false);
+    let mut cluster = match has_small_segments {
+        true => Processes::start_with_small_segments().await,
+        false => Processes::start().await,
+    };
     let record = Arc::new(Record::default());
     let load = Load::through_each(&cluster, 24, &record);
     let (mut first, mut every, mut back) = (Vec::new(), Vec::new(), Vec::new());
@@ -91,8 +95,9 @@ async fn killed_leader_is_replaced_soon_and_no_write_is_lost() {
     .await;
     cluster.stop_and_check().await;
     let of_first = cluster.segments(1, sealed as usize);
+    assert!(sealed >= SEALED_MIN, "{sealed}");
     assert_eq!(of_first.len() as u64, sealed);
-    for id in [2, 3] {
+    for id in cluster.all_but(1) {
         assert_eq!(of_first, cluster.segments(id, sealed as usize), "node {id}");
     }
     println!(
@@ -114,7 +119,7 @@ async fn fill_segments(cluster: &Processes, record: &Arc<Record>) {
     for batch in 0.. {
         let sealed = cluster.nodes.values();
         let sealed = sealed.map(|node| node.metric("scribe_sealed_segments")).min();
-        if sealed >= Some(scaled(0, SEALED_MIN)) {
+        if sealed >= Some(SEALED_MIN) {
             return;
         }
         let puts = (0..8).map(|n| {

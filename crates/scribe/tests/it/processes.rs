@@ -238,6 +238,37 @@ impl Processes {
         cluster
     }
 
+    /// A cluster of three whose segments hold 1 MiB. Only a cluster that grows from one node can have that size.
+    pub async fn start_with_small_segments() -> Self {
+        let mut directory = tempfile::tempdir().unwrap();
+        directory.disable_cleanup(true);
+        let mut cluster = Self { nodes: BTreeMap::new(), directory };
+        let mut first = cluster.new_node("node-1");
+        let init = ["cluster", "init", "--data-dir", "data", "--key-dir", "keys"];
+        ok(command(&first.home, &init).env("SCRIBE_TEST_SEGMENT_BYTES", "1MiB"));
+        first.start(&[]);
+        cluster.nodes.insert(1, first);
+        cluster.all_ready().await;
+        for name in ["second", "third"] {
+            let token = cluster.ok(&["cluster", "token", "--server", &cluster.node(1).url()]);
+            let mut node = cluster.new_node(name);
+            std::fs::write(node.home.join("token"), token).unwrap();
+            node.start(&["--join", "token"]);
+            let files = || scribe::cluster::files::ClusterFiles::load(&node.key_dir()).unwrap();
+            eventually("the node has joined", async || files().is_some()).await;
+            cluster.nodes.insert(files().unwrap().node_id, node);
+            cluster.all_ready().await;
+        }
+        let client = cluster.client(1);
+        eventually("every node votes, and has announced its key", async || {
+            let (members, ledger) = (client.members().await, client.ledger().await);
+            members.is_ok_and(|members| members.iter().all(|member| member.role == "voter"))
+                && ledger.is_ok_and(|ledger| ledger.verifier_keys.len() == 4)
+        })
+        .await;
+        cluster
+    }
+
     pub fn node(&self, id: u64) -> &NodeProcess {
         &self.nodes[&id]
     }
