@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tracing::Instrument as _;
 
 use crate::node::base::duty::{Duty, Wake};
 use crate::node::base::tasks::resume_panic;
@@ -12,8 +13,13 @@ use crate::node::{Inner, Node};
 /// A step that has run for so long before it failed was no failure "in a row".
 const LONG_STEP: Duration = Duration::from_secs(60);
 
-/// Runs a duty until the node stops.
-pub(crate) async fn run<R, D: Duty<R>>(inner: Weak<Inner>, room: fn(&Node) -> &R, mut duty: D) {
+/// Runs a duty until the node stops. Its log lines carry its name.
+pub(crate) async fn run<R, D: Duty<R>>(inner: Weak<Inner>, room: fn(&Node) -> &R, duty: D) {
+    // The span has the highest level, so that a log of warnings still shows it.
+    repeat(inner, room, duty).instrument(tracing::error_span!("background", duty = D::NAME)).await;
+}
+
+async fn repeat<R, D: Duty<R>>(inner: Weak<Inner>, room: fn(&Node) -> &R, mut duty: D) {
     let mut backoff = D::BACKOFF;
     let mut wake = match Node::of(&inner) {
         Some(node) => {
