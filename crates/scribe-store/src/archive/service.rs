@@ -159,8 +159,8 @@ impl Lock {
 
 /// Seconds since 1970 of an HTTP date.
 fn seconds(date: &str) -> Option<i64> {
-    let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_zoned(date).ok()?;
-    Some(date.timestamp().as_second())
+    let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(date).ok()?;
+    Some(date.as_second())
 }
 
 fn refused(error: reqwest::Error) -> HttpError {
