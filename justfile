@@ -106,7 +106,7 @@ life *arguments="--lives=100":
     cargo build --release --workspace --bin scribe --bin scribe-life
     target/release/scribe-life "$@"
 
-# Documentation of the three crates, opened in a browser
+# Documentation of the twelve crates and the test crates, opened in a browser
 [group("develop")]
 docs:
     cargo doc --workspace --no-deps --open
