@@ -47,3 +47,16 @@ jobs:
         with:
           name: fuzz-artifacts
           path: tests/fuzz/artifacts
+
+  # All other jobs use stable Rust, so they cannot show that `rust-version` in Cargo.toml is still true.
+  minimum-rust:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - name: install the minimum Rust version
+        run: |
+          version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
+          rustup toolchain install "${version:?Cargo.toml has no rust-version}" --profile minimal
+          rustup default "$version"
+      - run: cargo check --locked --workspace --all-targets
