@@ -245,7 +245,7 @@ class Scribe(System):
         raise Failure("scribe does not say which node leads")
 
     def vkey(self) -> str:
-        return re.search(r"public key +(\S+)", self.said()).group(1)
+        return wait_for("scribe has a key", self.processes, lambda: ask("GET", f"{self.urls[0]}/v1/ledger"))["verifier_keys"][0]
 
     def fill(self, count: int, length: int) -> None:
         entries.upload(self.leader(), count, length)
