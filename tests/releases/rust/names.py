@@ -152,6 +152,8 @@ class Checks:
         except Unnameable:
             return
         lifetimes = [parameter["name"] for parameter in parameters]
+        if "& " in trait:
+            trait, lifetimes = trait.replace("& ", "&'any "), [*lifetimes, "'any"]
         bound = f"for<{', '.join(lifetimes)}> {trait}" if lifetimes else trait
         yield self.path, check([], "", f"fn has<T: {bound}>() {{}} has::<{own}>();")
 
