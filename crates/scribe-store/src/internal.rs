@@ -10,6 +10,7 @@ pub use crate::archive::local_reads::without_archive;
 pub use crate::archive::note_text::ErasedNote;
 pub use crate::archive::notes::{mark_moved, moved_to};
 pub use crate::archive::past_gaps::{IntactEntries, last_archived};
+pub use crate::archive::restored::{RESTORE_UNFINISHED, is_unfinished_restore};
 pub use crate::archive::scrub::{
     check_archived, check_objects, save_scrub_position, scrub_position,
 };
@@ -18,9 +19,7 @@ pub use crate::ledger::erasures::compact::CompactErasures;
 pub use crate::pack::file::open_plain;
 #[cfg(feature = "fuzzing")]
 pub use crate::pack::fuzzing::{packed_bytes, seeds as packed_seeds};
-pub use crate::store::directory::{
-    RESTORE_UNFINISHED, is_directory_gone, is_unfinished_restore, probe_disk,
-};
+pub use crate::store::directory::{is_directory_gone, probe_disk};
 pub use crate::store::floors::{Floors, has_floors, load_floors, log_id_of, save_floors};
 pub use crate::store::log::packed::{plain_bytes_here, stored_length};
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};

@@ -28,6 +28,7 @@
 //! | `scrub` | checks one segment against a node's own record |
 //! | [`copy`], `copy_note` | copies them, or erases in them, without a node |
 //! | [`progress`] | how far the archive is |
+//! | `restored` | the mark of an unfinished restore |
 //! | [`remote`] | files whose reads go to the archive: evicted segments |
 
 pub(crate) mod ahead;
@@ -51,6 +52,7 @@ mod objects;
 pub(crate) mod past_gaps;
 pub mod progress;
 pub mod remote;
+pub(crate) mod restored;
 pub(crate) mod scrub;
 mod service;
 pub mod settings;

@@ -1,7 +1,6 @@
-//! Checks the data directory itself: whether its disk responds, whether it still exists, and whether a restore has finished it.
+//! Checks the data directory itself: whether its disk responds, and whether it still exists.
 
 use std::io;
-use std::path::Path;
 
 use super::lock::LOCK_NAME;
 use super::paths::VOTE_NAME;
@@ -17,14 +16,6 @@ pub fn probe_disk(store: &Store) -> io::Result<()> {
     // The file is empty. This changes its time, so that the sync must reach the device.
     lock.set_len(0)?;
     lock.sync_all()
-}
-
-/// The text of the file `RESTORED` while the restore is not finished.
-pub const RESTORE_UNFINISHED: &str = "unfinished\n";
-
-/// Whether a restore into this data directory has begun, and has not ended. Its log is then whole, but too short.
-pub fn is_unfinished_restore(data_dir: &Path) -> bool {
-    std::fs::read_to_string(data_dir.join("RESTORED")).is_ok_and(|text| text == RESTORE_UNFINISHED)
 }
 
 /// Whether the data directory was removed, emptied or moved. Open files would still take writes, which no restart finds.
