@@ -185,9 +185,14 @@ fn with_archive(home: &Path) -> NodeOptions {
 
 /// Compares every leaf, every value and every key's history with what the release served.
 async fn compare_entries(node: &Node, home: &Path) {
+    compare_more_entries_than(300, node, home).await;
+}
+
+/// As [`compare_entries`], for a smaller ledger. The bound shows that the list of entries is not empty by mistake.
+async fn compare_more_entries_than(bound: u64, node: &Node, home: &Path) {
     let (node, expected) = (node.clone(), text(home, "entries"));
     let size = TreeSize::new(expected.lines().count() as u64);
-    assert!(size.get() > 300);
+    assert!(size.get() > bound);
     eventually("all entries are applied", async || node.applied_size() >= size).await;
     let compare = move || {
         let mut histories: BTreeMap<Vec<u8>, Vec<LeafIndex>> = BTreeMap::new();

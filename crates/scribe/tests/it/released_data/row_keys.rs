@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use super::from_level_4::Opened;
 use super::from_level_6::compare_outputs;
 use super::from_level_7::count_versions;
-use super::{compare_entries, options, unpack};
+use super::{compare_more_entries_than, options, unpack};
 use crate::erasure_support::files_with;
 use crate::files::files;
 
@@ -27,7 +27,7 @@ pub async fn keyed_sources(commit: &str) {
         assert!(!files_with(&home.join("data/log"), &[wanted]).is_empty(), "{field}");
     }
     let ledger = Opened::start(home, &options(home)).await;
-    compare_entries(&ledger.node, home).await;
+    compare_more_entries_than(60, &ledger.node, home).await;
 
     // Row 30 is new to each source. Row 25 was erased from `overlapping`, and row 29 has not reached `waiting`.
     let rows: String = (0..=30).rev().map(|number| format!("{number},u{number}\n")).collect();
@@ -65,7 +65,7 @@ pub async fn summaries(commit: &str) {
     let released = written();
 
     let ledger = Opened::start(home, &options(home)).await;
-    compare_entries(&ledger.node, home).await;
+    compare_more_entries_than(60, &ledger.node, home).await;
     compare_outputs(&ledger, home);
     ledger.stop().await;
     assert_eq!(written(), released);
