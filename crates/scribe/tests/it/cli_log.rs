@@ -61,3 +61,24 @@ fn operator_socket_exists_when_the_node_announces_itself() {
     child.wait().unwrap();
     assert!(has_socket);
 }
+
+#[test]
+fn json_log_lines_of_a_duty_name_it_and_keep_their_fields() {
+    let dir = tempfile::tempdir().unwrap();
+    // The archive's place is a file, so each upload fails.
+    std::fs::write(dir.path().join("archive"), "").unwrap();
+    let archive = format!("file://{}/archive", dir.path().display());
+    let flags = ["serve", "--http-addr", "127.0.0.1:0", "--log", "warn", "--log-format", "json"];
+    let mut serve = command(dir.path(), &flags);
+    let mut child = serve.args(["--archive", &archive]).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let line = lines.find(|line| line.contains("the archive does not go on")).unwrap();
+    child.kill().unwrap();
+    child.wait().unwrap();
+
+    let event: serde_json::Value = serde_json::from_str(&line).unwrap();
+    assert_eq!(event["span"]["duty"], "archive", "{line}");
+    assert_eq!(event["level"], "ERROR", "{line}");
+    assert_eq!(event["target"], "scribe::archive::progress", "{line}");
+    assert!(event["timestamp"].is_string() && event["message"].is_string(), "{line}");
+}
