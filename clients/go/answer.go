@@ -53,7 +53,7 @@ func (l *Ledger) Latest(ctx context.Context, key string, options ...ReadOption) 
 	switch {
 	case found.latest == nil:
 	case found.latest.Kind == KindPut:
-		value, err := l.value(ctx, found.latest)
+		value, err := l.value(ctx, found.latest, false)
 		if err != nil {
 			return nil, err
 		}

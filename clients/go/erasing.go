@@ -236,10 +236,15 @@ func (l *Ledger) checkKept(ctx context.Context, version *Version, by uint64) err
 	if by != 0 {
 		return l.proveErased(ctx, version, by)
 	}
+	return l.checkUnredacted(ctx, version, false)
+}
+
+// checkUnredacted is checkKept for a version whose erasure the node has not named.
+func (l *Ledger) checkUnredacted(ctx context.Context, version *Version, inBase64 bool) error {
 	if version.opening != nil || version.Kind != KindPut {
 		return nil
 	}
-	_, err := l.value(ctx, version)
+	_, err := l.value(ctx, version, inBase64)
 	if errors.As(err, new(*Refused)) {
 		return nil
 	}
@@ -247,8 +252,8 @@ func (l *Ledger) checkKept(ctx context.Context, version *Version, by uint64) err
 }
 
 // value fetches the value of a proved put. It is the node's word.
-func (l *Ledger) value(ctx context.Context, version *Version) ([]byte, error) {
-	found, err := l.client.get(ctx, version.Key, &reading{index: strconv.FormatUint(version.Index, 10), proved: true})
+func (l *Ledger) value(ctx context.Context, version *Version, inBase64 bool) ([]byte, error) {
+	found, err := l.client.get(ctx, version.Key, &reading{index: strconv.FormatUint(version.Index, 10), proved: true, inBase64: inBase64})
 	if refused := saidErased(err); refused != nil {
 		return nil, l.proveErased(ctx, version, refused.ErasedBy)
 	} else if err != nil {

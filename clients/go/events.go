@@ -60,10 +60,11 @@ func (l *Ledger) Append(ctx context.Context, key string, events []any, options .
 		}
 		if err != nil {
 			whole := WriteOutcome{Outcome: Unknown, IdempotencyKey: shared.IdempotencyKey}
-			if done == 0 && OutcomeOf(err).Outcome == NotWritten {
+			isPartial := done > 0 || writes[0].mayBeAppended
+			if !isPartial && OutcomeOf(err).Outcome == NotWritten {
 				whole.Outcome = NotWritten
 			}
-			return entries, attach(endedAt(err, done, shared.IdempotencyKey), whole)
+			return entries, attach(endedAt(err, done, isPartial, shared.IdempotencyKey), whole)
 		}
 		if done, last = done+1, version.Index; erased == nil {
 			entries = append(entries, entry)
@@ -84,11 +85,13 @@ func (l *Ledger) sendEvents(ctx context.Context, writes []Write) iter.Seq2[*Entr
 	write := writes[0]
 	write.Value = bytes.Clone(write.Value)
 	entry, err := l.write(ctx, &write)
-	if refused := new(Refused); errors.As(err, &refused) && !errors.As(err, new(*OutcomeUnknown)) {
+	isUnknown := errors.As(err, new(*OutcomeUnknown))
+	if write.needsUpload {
+		writes[0].known, writes[0].mayBeAppended = write.known, isUnknown
+		return l.PutMany(ctx, slices.Values(writes))
+	}
+	if refused := new(Refused); errors.As(err, &refused) && !isUnknown {
 		switch {
-		// A put carries metadata in headers, which a proxy may drop or limit.
-		case refused.Code == "metadata_invalid" || refused.Status == http.StatusRequestHeaderFieldsTooLarge:
-			return l.PutMany(ctx, slices.Values(writes))
 		case refused.Code == "not_published":
 			err = &OutcomeUnknown{write.IdempotencyKey, refused}
 		// Append does not report the first request's outcome as its own.
@@ -99,8 +102,21 @@ func (l *Ledger) sendEvents(ctx context.Context, writes []Write) iter.Seq2[*Entr
 	return func(yield func(*Entry, error) bool) { yield(entry, err) }
 }
 
-// endedAt is the error of Append after `done` events were verified. It must not say that nothing was written.
-func endedAt(err error, done int, idempotencyKey string) error {
+// needsUpload reports whether a put failed for a reason that need not apply to an upload. A put carries metadata in headers,
+// which a proxy may drop or limit. A gateway may also reject its method, path or content type.
+func needsUpload(err error) bool {
+	if unknown := new(OutcomeUnknown); errors.As(err, &unknown) {
+		err = unknown.Last
+	}
+	_, isByGateway := attached[gatewayRejection](err)
+	var refused *Refused
+	return errors.As(err, &refused) &&
+		(isByGateway || refused.Code == "metadata_invalid" || refused.Status == http.StatusRequestHeaderFieldsTooLarge)
+}
+
+// endedAt is the error of Append after `done` events were verified. If an event is appended or may be, it must not say that
+// nothing was written.
+func endedAt(err error, done int, isPartial bool, idempotencyKey string) error {
 	var refused *Refused
 	var unknown *OutcomeUnknown
 	switch {
@@ -111,7 +127,7 @@ func endedAt(err error, done int, idempotencyKey string) error {
 		named.Operation = &done
 		named.Detail = fmt.Sprintf("event %d was refused; those before it are appended: %s", done, refused.Detail)
 		return &named
-	case done > 0 && !errors.As(err, new(*VerificationFailed)):
+	case isPartial && !errors.As(err, new(*VerificationFailed)):
 		return &OutcomeUnknown{idempotencyKey, err}
 	}
 	return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -86,13 +87,13 @@ func newCall(method, path string) *call {
 		doubted: []string{"unauthorized", "forbidden"}}
 }
 
-func keyCall(method, key, suffix string) (*call, error) {
+func keyCall(method, key, suffix string, inBase64 bool) (*call, error) {
 	if len(key) == 0 || len(key) > 1024 {
 		return nil, invalid("a key has 1 to 1024 bytes, found %d", len(key))
 	}
-	if key == "." || key == ".." {
-		// Clients and proxies drop such parts of a path, also encoded ones.
-		call := newCall(method, "/v1/keys/"+map[string]string{".": "Lg", "..": "Li4"}[key]+suffix)
+	// Clients and proxies drop the parts . and .. of a path, also encoded ones.
+	if inBase64 || key == "." || key == ".." {
+		call := newCall(method, "/v1/keys/"+base64.RawURLEncoding.EncodeToString([]byte(key))+suffix)
 		call.query.Set("key_encoding", "base64url")
 		return call, nil
 	}

@@ -238,6 +238,8 @@ type reading struct {
 	holds func(*Version) bool
 	// A proof names this version, so the node must have it.
 	proved bool
+	// The path has the key in base64url.
+	inBase64 bool
 	// The header that asks for the proof, and the proof that came.
 	prove string
 	came  *along

@@ -126,7 +126,10 @@ func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ..
 // sendPart uploads a part, before which the ledger has `known` entries at least. It returns false if it had to give up.
 func (l *Ledger) sendPart(ctx context.Context, part []*line, known uint64) bool {
 	for _, line := range part {
-		line.write.known = known
+		// Other calls may have seen entries after that of a put which the upload replays.
+		if !line.write.mayBeAppended {
+			line.write.known = known
+		}
 	}
 	return l.upload(ctx, part) && (!reopenOvertaken(part) || l.upload(ctx, part))
 }

@@ -43,6 +43,9 @@ type failure struct {
 // A passingFailure is attached to the error of a read whose attempts only the deadline has ended.
 type passingFailure struct{}
 
+// A gatewayRejection is attached to a 4xx response that no node sent. Its code may equal one of a node's.
+type gatewayRejection struct{}
+
 // A problem is the body of a refusal.
 type problem struct {
 	Type         string
@@ -80,6 +83,9 @@ func (p *problem) failure() *failure {
 		found.effect = effectNone
 	}
 	if !isFromNode {
+		if p.Status/100 == 4 {
+			found.err = attach(found.err, gatewayRejection{})
+		}
 		return found
 	}
 	if p.Status < 500 || p.Status == http.StatusServiceUnavailable {

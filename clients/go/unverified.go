@@ -141,7 +141,7 @@ func (e *Listed) UnmarshalJSON(text []byte) error {
 
 // get reads one version with its value.
 func (c *client) get(ctx context.Context, key string, wanted *reading) (*Listed, error) {
-	call, err := keyCall(http.MethodGet, key, "")
+	call, err := keyCall(http.MethodGet, key, "", wanted.inBase64)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +184,7 @@ func (c *client) get(ctx context.Context, key string, wanted *reading) (*Listed,
 // history returns pages of versions. A key without any has none.
 func (c *client) history(ctx context.Context, key string) iter.Seq2[[]*Listed, error] {
 	return func(yield func([]*Listed, error) bool) {
-		call, err := keyCall(http.MethodGet, key, "/history")
+		call, err := keyCall(http.MethodGet, key, "/history", false)
 		if err != nil {
 			yield(nil, err)
 			return

@@ -211,7 +211,7 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 func (l *Ledger) openListed(ctx context.Context, version *Version, listed *Listed) (*Entry, error) {
 	value, err := listed.Value, l.checkKept(ctx, version, listed.ErasedBy)
 	if err == nil && value == nil && version.Kind == KindPut {
-		value, err = l.value(ctx, version)
+		value, err = l.value(ctx, version, false)
 	}
 	if err != nil {
 		return nil, err

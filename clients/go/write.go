@@ -42,7 +42,12 @@ type Write struct {
 	// The client made the idempotency key, so no earlier call can have appended the write.
 	isNew bool
 	// An event is never appended a second time. The client may have made the idempotency key that it has from the start.
+	// In a path, its key is in base64url, which no proxy decodes or normalizes.
 	isEvent, hasMadeKey bool
+	// The put failed for a reason that need not apply to an upload.
+	needsUpload bool
+	// A put of this event has an unknown outcome, so its upload may replay that put.
+	mayBeAppended bool
 	// How many entries the client knew of before the first attempt.
 	known    uint64
 	replayed bool
@@ -222,7 +227,7 @@ func (l *Ledger) compare(ctx context.Context, w *Write, version *Version) (*Entr
 	case w.isNew && version.Index < w.known:
 		return nil, version.failed("sent", fmt.Errorf("the node names entry %d as the write, and the ledger had %d entries before it", version.Index, w.known))
 	}
-	if err := l.checkKept(ctx, version, 0); err != nil {
+	if err := l.checkUnredacted(ctx, version, w.isEvent); err != nil {
 		return nil, err
 	}
 	entry, err := version.open(w.Value)
@@ -295,7 +300,7 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (_ *Appe
 	if write.Delete {
 		method = http.MethodDelete
 	}
-	call, err := keyCall(method, write.Key, "")
+	call, err := keyCall(method, write.Key, "", write.isEvent)
 	if err != nil {
 		return nil, err
 	}
@@ -322,6 +327,7 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (_ *Appe
 	write.known = l.client.known.Load()
 	text, _, err := l.client.send(ctx, call, write.IdempotencyKey, acknowledgementLengthMax)
 	if err != nil {
+		write.needsUpload = needsUpload(err)
 		return nil, err
 	}
 	var answer struct {

@@ -68,10 +68,14 @@ export function target(path, parameters = {}) {
   return texts.length ? `${path}?${texts.join('&')}` : path;
 }
 
-/** A path below a key. URLs drop the segments `.` and `..`, even percent-encoded, so these keys travel as base64url. */
+/**
+ * A path below a key. The key travels as base64url if `parameters` say so, and if it is `.` or `..`: URLs drop these segments,
+ * even percent-encoded.
+ */
 export function keyTarget(key, suffix, parameters) {
-  if (/^\.\.?$/.test(readable(key))) {
-    return target(`/v1/keys/${toBase64(key).replace(/=+$/, '')}${suffix}`, { ...parameters, key_encoding: 'base64url' });
+  if (parameters?.key_encoding === 'base64url' || /^\.\.?$/.test(readable(key))) {
+    const name = toBase64(key).replace(/=+$/, '').replaceAll('+', '-').replaceAll('/', '_');
+    return target(`/v1/keys/${name}${suffix}`, { ...parameters, key_encoding: 'base64url' });
   }
   return target(`/v1/keys/${percent(key)}${suffix}`, parameters);
 }

@@ -5,7 +5,7 @@ import { fromMember, keyTarget, readable, target, toBytes, toFields, toHeader, t
 import { order, toErasure, toIndex, waitDone } from './erasing.js';
 import { provedErasure } from './erasure.js';
 import { Erased, exact, InvalidArgument, listOf, OutcomeUnknown, parse, Refused, show, UnexpectedAnswer, Unreachable, VerificationFailed } from './errors.js';
-import { endedAt, EVENT, needsUpload, toValues } from './events.js';
+import { endedAt, EVENT, keyEncodingOf, KNOWN_AT_PUT, needsUpload, toValues } from './events.js';
 import { covers, summaryOf, verifyEvidence } from './evidence.js';
 import { parsePath, readField, TIME_END } from './field.js';
 import { builtin } from './files.js';
@@ -146,7 +146,7 @@ function toLine(write) {
   if (value?.length > VALUE_LENGTH_MAX) {
     throw new InvalidArgument(`the value of ${showKey(key)} has ${value.length} bytes, a ledger takes ${VALUE_LENGTH_MAX} at most`);
   }
-  const sent = { isDelete, contentType, metadata, isNew: write[EVENT] ?? !mayBeRepeat, isEvent: EVENT in write };
+  const sent = { isDelete, contentType, metadata, isNew: write[EVENT] ?? !mayBeRepeat, isEvent: EVENT in write, knownAtPut: write[KNOWN_AT_PUT] };
   return keyed({ key, value, sent, fields: { ...toFields(key, value, contentType, metadata), ...isDelete && { delete: true } } }, idempotencyKey);
 }
 
@@ -438,8 +438,10 @@ export class Ledger {
       await this.#meet(requests);
       Object.assign(headers, this.#askProof());
     }
-    const sent = { isDelete: !value, contentType, metadata, ifAbsent, ifIndex, isNew: !mayBeRepeat, known: this.#known() };
-    const told = await requests.call(keyTarget(key, '', { wait: wait === 'archived' ? wait : null }), { method, headers, body: value, idempotencyKey });
+    const sent = { isDelete: !value, contentType, metadata, ifAbsent, ifIndex, isNew: !mayBeRepeat, isEvent: EVENT in options, known: this.#known() };
+    const path = keyTarget(key, '', { wait: wait === 'archived' ? wait : null, ...keyEncodingOf(sent) });
+    progress.known = sent.known;
+    const told = await requests.call(path, { method, headers, body: value, idempotencyKey });
     Object.assign(progress, Number.isSafeInteger(told.index) ? { index: told.index } : { isPartial: true });
     const verify = async (signal) => withValues(await this.#prove(this.#requests.until(signal), [{ key, value, told, index: exact(told.index), sent }], told.proof))[0];
     if (wait !== 'appended') return settle(verify(signal), idempotencyKey, told.index);
@@ -611,7 +613,8 @@ export class Ledger {
         results.push(found.error ?? found);
       }
     } catch (error) {
-      throw label(endedAt(error, results.length, idempotencyKey), { idempotencyKey, isPartial: results.length > 0 || error.outcome !== 'not_written' });
+      const isPartial = results.length > 0 || writes.some((write) => KNOWN_AT_PUT in write);
+      throw label(endedAt(error, results.length, idempotencyKey, isPartial), { idempotencyKey, isPartial: isPartial || error.outcome !== 'not_written' });
     }
     const erased = results.find((result) => result instanceof Erased);
     if (erased) throw label(erased, { idempotencyKey, index: erased.entry.index });
@@ -624,7 +627,12 @@ export class Ledger {
     try {
       return [await this.#sendWrite('PUT', write.key, { ...write, signal }, progress)];
     } catch (error) {
-      if (needsUpload(error)) return this.putMany([write], { signal });
+      const isUnacknowledged = progress.known !== undefined && progress.index === undefined && !progress.isPartial;
+      // `InvalidArgument` is for metadata that headers cannot carry, since HTTP trims their values.
+      if (error instanceof InvalidArgument || (isUnacknowledged && needsUpload(error))) {
+        if (error instanceof OutcomeUnknown) write[KNOWN_AT_PUT] = progress.known;
+        return this.putMany([write], { signal });
+      }
       // `append` does not report the outcome of an earlier request with other content as its own.
       progress.isPartial ||= progress.index !== undefined || error.code === 'idempotency_mismatch';
       return [{ error: label(error, progress) }];
@@ -636,6 +644,8 @@ export class Ledger {
    * up to the newest entry by the node's word, if each line was appended.
    */
   async #upload(requests, part, known) {
+    // The upload may replay a put, and other calls may have seen entries after the put's.
+    known = part[0].sent.knownAtPut ?? known;
     let open = part, error, attempts = 0;
     const body = () => {
       attempts++;
@@ -788,9 +798,9 @@ export class Ledger {
   }
 
   /** A receipt that must open a value may be redacted because the value was erased since. Returns the erasure that the node names. */
-  async #erasedSince(requests, receipt, key, index) {
+  async #erasedSince(requests, receipt, key, query) {
     if (parseReceipt(receipt).opening) return undefined;
-    return fetchVersion(requests, key, { index }).then(() => undefined, (error) => error instanceof Refused && error.code !== 'erased' ? undefined : erasureIn(error));
+    return fetchVersion(requests, key, query).then(() => undefined, (error) => error instanceof Refused && error.code !== 'erased' ? undefined : erasureIn(error));
   }
 
   /** The newest checkpoint, verified. */
@@ -846,7 +856,7 @@ export class Ledger {
       let erasedBy = named;
       const found = await verifyReceipt(String(receipt), this.#trust, { key, value: named === undefined ? value : undefined }).catch(async (error) => {
         if (error instanceof NeedsNewerVersion) checkIndex(error.index ?? index);
-        if (error.step === 'value') erasedBy = await this.#erasedSince(requests, receipt, key, index);
+        if (error.step === 'value') erasedBy = await this.#erasedSince(requests, receipt, key, { index, ...keyEncodingOf(sent) });
         if (error.step !== 'value' || erasedBy === undefined) throw error;
         return verifyReceipt(receipt, this.#trust, { key });
       });

@@ -5,6 +5,15 @@ import { checkItems, encodeEvent } from './values.js';
 /** Marks a write that is never appended a second time. Its value says whether the client made its idempotency key. */
 export const EVENT = Symbol('event');
 
+/** Marks an event whose put has an unknown outcome. Its value is the number of entries that the client knew of before that put. */
+export const KNOWN_AT_PUT = Symbol('known at put');
+
+/**
+ * The parameter that puts an event's key into a path as base64url, which no proxy decodes or normalizes.
+ * @param {{ isEvent?: boolean } | undefined} sent
+ */
+export const keyEncodingOf = (sent) => sent?.isEvent ? { key_encoding: 'base64url' } : {};
+
 /**
  * Reads all events, so that a wrong one is found before any is sent.
  * @param {any} events
@@ -24,25 +33,29 @@ export async function toValues(events, contentType, lengthMax) {
 }
 
 /**
- * Whether a put failed, without writing, for a reason that an upload does not have. A put carries metadata in headers: HTTP trims
- * their values, and a proxy may drop or limit them.
+ * Whether a put was rejected for a reason that need not apply to an upload. A put carries metadata in headers, which a proxy may drop
+ * or limit. A gateway may also reject its method, path or content type: the code is then made from the status.
  * @param {any} error
  */
-export const needsUpload = (error) => error instanceof InvalidArgument || error.code === 'metadata_invalid' || error.status === 431;
+export function needsUpload(error) {
+  const { code, status } = error instanceof OutcomeUnknown ? /** @type {any} */ (error.cause) : error;
+  return code === 'metadata_invalid' || status === 431 || (code === `status_${status}` && status >= 400 && status < 500);
+}
 
 /**
  * The error of the call, after `done` events were verified. It must not say that nothing was written.
  * @param {any} error
  * @param {number} done
  * @param {string} idempotencyKey
+ * @param {boolean} isPartial an event is appended, or may be
  */
-export function endedAt(error, done, idempotencyKey) {
+export function endedAt(error, done, idempotencyKey, isPartial) {
   if (error instanceof Refused) {
     const message = `event ${done} was refused; those before it are appended: ${error.message}`;
     return new Refused(message, { ...error, operation: done });
   }
   const isUnknown = error instanceof OutcomeUnknown;
-  if (error instanceof VerificationFailed || !(done || isUnknown)) return error;
+  if (error instanceof VerificationFailed || !(isPartial || isUnknown)) return error;
   const message = `${done} events are appended, and more may be; send all again with this idempotencyKey: ${error.message}`;
   return new OutcomeUnknown(message, { idempotencyKey, cause: isUnknown ? error.cause : error });
 }

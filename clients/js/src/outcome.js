@@ -5,6 +5,7 @@ import { OutcomeUnknown, VerificationFailed } from './errors.js';
  * @typedef {object} WriteProgress How far a write has come.
  * @property {string} [idempotencyKey]
  * @property {boolean} [mayBeRepeat] the caller chose the idempotency key, so an earlier call may have written under it
+ * @property {number} [known] set once a put or delete is sent: how many entries the client knew of before
  * @property {number} [index] set once the node has acknowledged the write
  * @property {boolean} [isPartial] a part may be written, and only the same call finishes the rest
  */

@@ -196,7 +196,9 @@ class Liar(ThreadingHTTPServer):
         if "key" in query:
             choices.append(replace(request, query=query | {"key": other}))
         if request.path.startswith("/v1/keys/"):
-            choices.append(replace(request, path=re.sub("(?<=/v1/keys/)[^/]+", quote(other, safe=""), request.path)))
+            path = re.sub("(?<=/v1/keys/)[^/]+", quote(other, safe=""), request.path)
+            plain = {name: text for name, text in query.items() if name != "key_encoding"}
+            choices.append(replace(request, path=path, query=plain))
         if request.path == "/v1/transactions":
             choices.append(replace(request, body=re.sub(rb', ?"if_index": ?\d+', b"", request.body)))
         if request.path == "/v1/entries":

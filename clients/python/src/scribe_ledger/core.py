@@ -238,10 +238,12 @@ class Core:
         if self._current == server:
             self._current = (server + 1) % len(self.addresses)
 
-    def _for_key(self, method: str, key: bytes, suffix: str = "", query: Json | None = None, **more: Any) -> Call:
+    def _for_key(
+        self, method: str, key: bytes, suffix: str = "", query: Json | None = None, in_base64: bool = False, **more: Any
+    ) -> Call:
         query = dict(query or {})
         name = quote(key, safe="")
-        if key in (b".", b".."):  # URLs drop these segments, even percent-encoded
+        if in_base64 or key in (b".", b".."):  # URLs drop these segments, even percent-encoded
             name = urlsafe_b64encode(key).rstrip(b"=").decode()
             query["key_encoding"] = "base64url"
         return get(f"/v1/keys/{name}{suffix}", query, method=method, **more)
@@ -417,13 +419,13 @@ class Core:
             raise VerificationFailed("erasure", f"the node names no erasure of entry {proof.leaf_index}", proof.text)
         return erased(proof, (yield from self.erasure(by)))
 
-    def erased(self, proof: Proof, by: int | None = None) -> Steps[Erased | None]:
+    def erased(self, proof: Proof, by: int | None = None, in_base64: bool = False) -> Steps[Erased | None]:
         """Proves that a version is erased, if the node has said so, or if it redacts a receipt that must open a value."""
         if by is not None:
             return (yield from self._prove_erased(proof, by))
         if proof.metadata is None and proof.leaf.kind == 1:  # it may have been erased since the node sent the value
             try:
-                yield from self.fetch(proof.leaf.key, proof.leaf_index, None)
+                yield from self._fetch(proof.leaf.key, proof.leaf_index, None, {}, in_base64)
             except Refused as error:
                 if error.code == "erased":
                     return (yield from self._prove_erased(proof, error.erased_by))
@@ -448,10 +450,11 @@ class Core:
         return (yield from self._fetch(key, index, at, {}))[0]
 
     def _fetch(
-        self, key: Key, index: int | None, at: At | None, headers: dict[str, str]
+        self, key: Key, index: int | None, at: At | None, headers: dict[str, str], in_base64: bool = False
     ) -> Steps[tuple[Unverified | None, Along | None]]:
         name = key_bytes(key)
-        call = self._for_key("GET", name, query={"index": index, "at": _at(at)}, headers=headers, missing="possible")
+        query = {"index": index, "at": _at(at)}
+        call = self._for_key("GET", name, query=query, in_base64=in_base64, headers=headers, missing="possible")
         try:
             answer = yield from self.send(call, lambda answer: answer)
         except Refused as error:
@@ -738,7 +741,7 @@ class Core:
             headers["if-match"] = f'"{sent.if_index}"'
         method, query = "DELETE" if sent.delete else "PUT", {} if wait == "appended" else {"wait": wait}
         body = None if sent.delete else sent.value
-        call = self._for_key(method, sent.key, query=query, headers=headers, body=body)
+        call = self._for_key(method, sent.key, query=query, in_base64=sent.is_event, headers=headers, body=body)
         sent.known = self.known()
         with sent.progress():
             yield from self.send(call, lambda answer: sent.acknowledged(json_object(answer)), sent.idempotency_key)
@@ -799,7 +802,7 @@ class Core:
             results: list[IncludedValue | Erased] = []
             for write, proof in zip(sent, proofs, strict=True):
                 write.check_leaf(proof)
-                results.append((yield from self.erased(proof)) or write.check(proof))
+                results.append((yield from self.erased(proof, in_base64=write.is_event)) or write.check(proof))
             return results
         except VerificationFailed as error:
             if error.lacks_cosignature and self.wants_witnesses:

@@ -63,21 +63,35 @@ def _with_outcome(steps: Steps[list[IncludedValue]], writes: list[Sent], idempot
         WriteProgress(idempotency_key, index=error.entry.index).label(error)
         raise
     except Exception as error:
-        is_partial = getattr(error, "outcome", None) != "not_written" or any(sent.index >= 0 for sent in writes)
+        is_partial = getattr(error, "outcome", None) != "not_written"
+        is_partial |= any(sent.index >= 0 or sent.may_be_appended for sent in writes)
         WriteProgress(idempotency_key, is_partial=is_partial).label(error)
         raise
 
 
+def _needs_upload(error: BaseException) -> bool:
+    """Whether a put failed for a reason that need not apply to an upload.
+
+    A put carries metadata in headers: HTTP trims their values, and a proxy may drop or limit them. A gateway may also reject
+    the put's method, path or content type.
+    """
+    if isinstance(error, Refused):
+        return error.code == "metadata_invalid" or error.status == 431 or (not error.from_node and 400 <= error.status < 500)
+    return isinstance(error, InvalidArgument)
+
+
 def _put_event(core: Core, sent: Sent) -> Steps[None]:
     """Sends a single event as a put, which takes one round trip. Its result and errors are those of `put_many`."""
+    with sent.progress():
+        yield from core.meet()
     try:
-        with sent.progress():
-            yield from core.meet()
         yield from core.append(sent, "published")
-    except (InvalidArgument, Refused) as error:
-        # A put carries metadata in headers. HTTP trims their values, and a proxy may drop or limit them.
-        if isinstance(error, InvalidArgument) or error.code == "metadata_invalid" or error.status == 431:
+    except ScribeError as error:
+        if _needs_upload(error.last if isinstance(error, OutcomeUnknown) else error):
+            sent.may_be_appended = isinstance(error, OutcomeUnknown)
             return (yield from core.put_many(None, None))
+        if not isinstance(error, Refused):
+            raise
         if error.code == "not_published":
             raise OutcomeUnknown(sent.idempotency_key, error, error.current_index) from error
         if error.code == "idempotency_mismatch":  # `append` does not report the first request's outcome as its own
@@ -119,7 +133,7 @@ def _append(core: Core, writes: list[Sent], idempotency_key: str) -> Steps[list[
     except OutcomeUnknown as error:
         raise OutcomeUnknown(idempotency_key, error.last, error.index) from error
     except ScribeError as error:
-        if isinstance(error, VerificationFailed) or not results:
+        if isinstance(error, VerificationFailed) or not (results or writes[0].may_be_appended):
             raise
         raise OutcomeUnknown(idempotency_key, error) from error
     finally:

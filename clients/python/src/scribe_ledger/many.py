@@ -133,7 +133,8 @@ def _collect(waiting: Line | None) -> Steps[tuple[list[Line], Line | None]]:
 def _send(core: Uploader, part: list[Line], known: int) -> Steps[ScribeError | None]:
     """Returns why some lines have no result."""
     for sent, _ in part:
-        sent.known = known
+        if not sent.may_be_appended:  # other calls may have seen entries after the put's
+            sent.known = known
     failed = yield from core._upload(part)
     if not failed and any(sent.attempts > 1 for sent, _ in part):
         failed = yield from core._upload(reopen_overtaken([sent for sent, _ in part]))

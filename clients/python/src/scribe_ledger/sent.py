@@ -56,7 +56,9 @@ class Sent:
     is_new: bool = True
     """The client made the idempotency key, so no earlier call can have appended the write."""
     is_event: bool = False
-    """It is never appended a second time, not even to stay the latest version."""
+    """It is never appended a second time, not even to stay the latest version. In a path, its key is in base64url."""
+    may_be_appended: bool = False
+    """A put of this event has an unknown outcome, so its upload may replay that put."""
     known: int = 0
     """How many entries the client knew of before the first attempt."""
     replayed: bool = False
