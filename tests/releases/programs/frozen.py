@@ -55,25 +55,27 @@ def open_ledger(binary: Binary, work: Path) -> dict[str, str]:
     return {"INDEXED_URL": node.url, "INDEXED_VKEY": node.ask(binary, "checkpoint", "--print", "vkey").strip()}
 
 
-def failures(release: Path, whose: str, clients: Path, binary: Binary) -> Iterator[str]:
+def new_ledgers(release: Path, binary: Binary, work: Path) -> dict[str, str]:
     """Each program gets a new closed ledger with an archive. One that can erase also gets an open ledger."""
+    (work / "archive").mkdir()
+    node = Node(work / "node", "--archive", f"file://{work}/archive").start(binary)
+    node.publish()
+    variables = {
+        "LEDGER_URL": node.url,
+        "LEDGER_VKEY": node.ask(binary, "checkpoint", "--print", "vkey").strip(),
+        "LEDGER_POLICY": node.ask(binary, "policy", "show"),
+        "LEDGER_TOKEN": node.ask(binary, "access", "add", "program", "--read-all", "--write-all").strip(),
+    }
+    return variables | open_ledger(binary, work) if knows_erasure(release) else variables
+
+
+def failures(release: Path, whose: str, clients: Path, binary: Binary) -> Iterator[str]:
     for language, program in PROGRAMS.items():
         what = f"the {language} program of {release.name}, with {whose} client"
         try:
             with workplace() as work:
-                (work / "archive").mkdir()
                 (work / "program").mkdir()
-                node = Node(work / "node", "--archive", f"file://{work}/archive").start(binary)
-                node.publish()
-                variables = {
-                    "LEDGER_URL": node.url,
-                    "LEDGER_VKEY": node.ask(binary, "checkpoint", "--print", "vkey").strip(),
-                    "LEDGER_POLICY": node.ask(binary, "policy", "show"),
-                    "LEDGER_TOKEN": node.ask(binary, "access", "add", "program", "--read-all", "--write-all").strip(),
-                }
-                if knows_erasure(release):
-                    variables |= open_ledger(binary, work)
-                run(language, release / program, clients, work / "program", variables)
+                run(language, release / program, clients, work / "program", new_ledgers(release, binary, work))
         except Failed as error:
             yield f"{what}: {error}"
         else:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import crossing
 import frozen
+import proxied
 from names import command_line, javascript, served
 from rig import Binary, Failed, workplace
 
@@ -60,6 +61,7 @@ def check(binary: Binary, work: Path) -> Iterator[str]:
     releases = [path for path in sorted(HERE.iterdir()) if re.fullmatch("[0-9a-f]{7,40}", path.name)]
     if not releases:
         yield f"{HERE} has no release"
+    released: dict[str, Path] = {}
     for release in releases:
         count = 0
         for kind, found in today.items():
@@ -71,11 +73,15 @@ def check(binary: Binary, work: Path) -> Iterator[str]:
                     yield f"release {release.name} has this, and today's tree lacks it: {kind}: {line}"
         print(f"{release.name}: {count} names compared", flush=True)
         if own := clients_of(release.name, work):
+            released[release.name] = own
             yield from frozen.uncalled(release)
             for whose, clients in (("today's", ROOT / "clients"), ("its own", own)):
                 yield from frozen.failures(release, whose, clients, binary)
             if not frozen.knows_erasure(release):
                 yield from crossing.failures(release, own, binary)
+    if released:
+        newest = max(released, key=lambda commit: int(git("rev-list", "--count", commit)))
+        yield from proxied.failures(HERE / newest, released, ROOT / "clients", binary)
 
 
 def freeze(binary: Binary, commit: str, work: Path) -> Iterator[str]:
