@@ -223,6 +223,7 @@ pub fn trust_checkpoint(
             .map_err(|error| refused(error.to_string())),
         Trusted::Nothing => Ok(LastSigned { origin, size: TreeSize::EMPTY, root: empty_root() }),
     };
+    let missing_keys = describe_missing_keys(options, &store, &keys);
     store.shutdown();
     let (restored, head) = (restored?, compared?);
     if trusted == Trusted::Nothing && size > TreeSize::EMPTY {
@@ -265,7 +266,28 @@ pub fn trust_checkpoint(
         // Crash here: the record is stored, and the operator repeats the command.
         Restriction::lift(&options.data_dir)?;
     }
+    summary += &missing_keys;
     Ok(RepairOutcome { summary, damage: Vec::new() })
+}
+
+/// A warning for each key that signs for the ledger and is missing, as from a backup that predates a rotation.
+fn describe_missing_keys(options: &NodeOptions, store: &Store, keys: &Keys) -> String {
+    let named = announced::ledger_keys(store, &keys.origin).unwrap_or_default();
+    // Under new keys, the keys that the entries name sign no more.
+    let Some(named) = named.filter(|named| named.names(keys.ledger.first())) else {
+        return String::new();
+    };
+    let signing = named.signing(store.applied().last_timestamp_ms);
+    let missing = signing.into_iter().filter(|key| keys.ledger.find(key).is_none());
+    let warnings = missing.map(|key| {
+        format!(
+            "\nwarning: the ledger's key was rotated, and ledger-{:08x}.key is missing from `{}`, so the node cannot sign\n\
+             hint: copy that file from a newer backup or another member. If it is lost, run `scribe repair --new-keys`",
+            key.key_id(),
+            options.key_dir.display()
+        )
+    });
+    warnings.collect()
 }
 
 /// Whether the data were restored and wait for a trusted checkpoint. Fails if they are known to lack signed entries.

@@ -4,16 +4,15 @@ use std::path::{Path, PathBuf};
 
 use scribe_node::internal::later::keep_for_start;
 use scribe_node::internal::take_new_keys;
-use scribe_proof::{SigningKey, TreeSize};
+use scribe_proof::TreeSize;
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, expect_no_member};
 use super::common::erasure::later;
-use super::common::files::{SMALL_FILE_LENGTH_MAX, read_checkpoint, read_text};
+use super::common::files::{read_checkpoint, read_first_key};
 use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say, show_in};
-use crate::keys::names::LEDGER_KEY_FILE;
 use crate::node::options::StartError;
 use crate::node::repair::{Repair, RepairOutcome, TrustError, Trusted, repair, trust_checkpoint};
 use crate::store::error::StoreError;
@@ -125,10 +124,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         return show(&arguments, RepairOutcome { summary, damage: Vec::new() });
     }
     if arguments.new_keys {
+        // The data does not record the ledger's name, so only a name that is generated now is known to be new.
+        let may_keep_name = config.origin.is_some() || config.expect_keys().is_ok();
         let done = blocking::run(move || take_new_keys(&options));
         let (outcome, size, has_rules) =
             done.await.map_err(stopped)?.map_err(|error| refused(&error))?;
         later::warn_of_missing(size.get());
+        if may_keep_name {
+            later::warn_of_kept_name(read_first_key(&config.key_dir)?.name());
+        }
         if has_rules {
             say(later::STOPPED_RULES);
         }
@@ -173,11 +177,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 
 /// The data do not have the ledger's name: only its key does.
 fn origin_of(key_dir: &Path) -> Result<String, Failure> {
-    let path = key_dir.join(LEDGER_KEY_FILE);
-    let text = read_text(&path, SMALL_FILE_LENGTH_MAX).map_err(|it| it.hint(later::NAME_IT))?;
-    let key = SigningKey::parse(text.trim())
-        .map_err(|error| Failure::user(format!("`{}`: {error}", path.display())))?;
-    Ok(key.verifier_key().name().to_owned())
+    let key = read_first_key(key_dir).map_err(|it| it.hint(later::NAME_IT))?;
+    Ok(key.name().to_owned())
 }
 
 fn refused(error: &StartError) -> Failure {

@@ -119,19 +119,29 @@ const NAMED_MAX: usize = 20;
 
 const NEW_KEYS: &str = "clients may have checkpoints of entries that were not restored: the ledger can continue under new keys, which verifiers see as a different ledger: scribe repair --new-keys, with an empty --key-dir";
 
-/// The largest checkpoint that the archive itself or a configured witness knows. A client may have a larger one.
+/// The sizes of the checkpoints that the archive itself and the configured witnesses know. A client may have a larger one.
+struct KnownOutside {
+    in_archive: TreeSize,
+    largest: TreeSize,
+    /// Who knows the largest.
+    by: String,
+}
+
+const ARCHIVE_CHECKPOINT: &str = "the archive's `checkpoint`";
+
 async fn known_outside(
     config: &Config,
     bucket: &Bucket,
     trusted: Option<&str>,
-) -> Result<(TreeSize, String), RestoreError> {
+) -> Result<KnownOutside, RestoreError> {
     // A store that does not answer is not a store without a checkpoint.
     let shown = bucket.checkpoint().await?.transpose().unwrap_or_else(|_| {
         say("warning: the archive's `checkpoint` is damaged: the entries are not compared with it");
         None
     });
     let size = shown.as_ref().map_or(TreeSize::EMPTY, |shown| shown.checkpoint().size);
-    let mut largest = (size, "the archive's `checkpoint`".to_owned());
+    let mut known =
+        KnownOutside { in_archive: size, largest: size, by: ARCHIVE_CHECKPOINT.to_owned() };
     // A witness answers only to a signed checkpoint. The archive of a closed ledger may have none.
     let Some(signed) = shown.or_else(|| SignedCheckpoint::parse(trusted?).ok()) else {
         if !config.witnesses.is_empty() {
@@ -139,7 +149,7 @@ async fn known_outside(
                 "warning: no witness was asked, because the archive has no checkpoint: --trust-checkpoint FILE names one",
             );
         }
-        return Ok(largest);
+        return Ok(known);
     };
     for address in &config.witnesses {
         let name = address.key.name().to_owned();
@@ -151,14 +161,14 @@ async fn known_outside(
         let request = AddCheckpoint { old: TreeSize::EMPTY, proof: Vec::new(), checkpoint };
         // A proof from size 0 is refused with the size that the witness has.
         match witness.add_checkpoint(&request, World::real().now_ms() / 1_000).await {
-            Err(NoCosignature::Conflict { size }) if size > largest.0 => {
-                largest = (size, format!("the witness `{name}`"));
+            Err(NoCosignature::Conflict { size }) if size > known.largest => {
+                (known.largest, known.by) = (size, format!("the witness `{name}`"));
             }
             Err(NoCosignature::Conflict { .. }) | Ok(_) => {}
             Err(error) => say(format_args!("warning: {name}: {error}")),
         }
     }
-    Ok(largest)
+    Ok(known)
 }
 
 fn until(at: Option<&At>) -> Result<Until, Failure> {
@@ -201,7 +211,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     // Before the first change: the keys may be those of a node that runs.
     let key_lock = signs.then(|| DirLock::take(&RealDisk, &config.key_dir)).transpose()?;
     // Before the entries are listed: the ledger may be alive, and sign more meanwhile.
-    let (signed, by) = known_outside(&config, &bucket, note.as_deref()).await?;
+    let known = known_outside(&config, &bucket, note.as_deref()).await?;
     let pieces_before = places(&bucket, LOG_PREFIX, None).await?.len();
     let bar = long_progress(0, ProgressUnit::Bytes);
     let mut kept_bytes = None;
@@ -210,7 +220,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         &bucket,
         new_archive.as_ref(),
         until,
-        signed,
+        known.largest,
         |done, total| {
             kept_bytes.get_or_insert(done);
             bar.set_length(total);
@@ -233,18 +243,31 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             .hint("restore from the new place, or give --trust-checkpoint the file of the last checkpoint"));
     }
 
-    let needs_new_keys = restored.cut || signed > restored.size;
+    let needs_new_keys = restored.cut || known.largest > restored.size;
     if needs_new_keys && !restored.cut {
-        let found = format!(
-            "{by} knows a checkpoint of {signed} entries, the archive held {}",
-            restored.size
-        );
-        if places(&bucket, LOG_PREFIX, None).await?.len() <= pieces_before {
+        let ahead = |by: &str, size: TreeSize| {
+            format!("{by} knows a checkpoint of {size} entries, the archive held {}", restored.size)
+        };
+        let found = ahead(&known.by, known.largest);
+        // A witness of a running ledger is usually ahead of the archive, so it fails only a restore that is meant to sign.
+        // The archive's own checkpoint is uploaded after its entries.
+        let lost = match trust {
+            Some(_) => Some(found.clone()),
+            None => (known.in_archive > restored.size)
+                .then(|| ahead(ARCHIVE_CHECKPOINT, known.in_archive)),
+        };
+        if places(&bucket, LOG_PREFIX, None).await?.len() > pieces_before {
+            say(format_args!("{found}; the archive has grown since, so the ledger is alive"));
+        } else if let Some(found) = lost {
             return Err(Failure::verification(format!("entries are lost: {found}"))
                 .hint("if the ledger runs, its archive is only lagging: rerun this command after archive_interval")
                 .hint(NEW_KEYS));
+        } else {
+            say(format_args!(
+                "warning: {found}\nhint: if the ledger is running, its archive is only lagging. Otherwise those entries are \
+                 lost, and this copy can continue only under new keys"
+            ));
         }
-        say(format_args!("{found}; the archive has grown since, so the ledger is alive"));
     }
     drop(key_lock);
     if signs {
@@ -270,7 +293,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 restored.size
             ));
         }
-        // The first line is about the checkpoint. Others name files that were moved.
+        // The first line is about the checkpoint. Others name files that were moved or are missing.
         outcome.summary.lines().skip(1).for_each(say);
     }
     let [data, keys] = [&config.data_dir, &config.key_dir].map(|path| shell_word(path.display()));

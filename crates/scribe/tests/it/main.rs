@@ -67,6 +67,7 @@ mod processes;
 mod recovery;
 mod released_data;
 mod restore;
+mod restore_advice;
 mod retries;
 mod search_erasure;
 mod secrets;

@@ -5,9 +5,12 @@ use std::fmt::Display;
 use std::path::Path;
 
 use scribe_convert::input::Document;
-use scribe_proof::{Answer, SignedCheckpoint, readable, restore_proof_text};
+use scribe_proof::{
+    Answer, SignedCheckpoint, SigningKey, VerifierKey, readable, restore_proof_text,
+};
 
 use crate::cli::output::{Failure, say};
+use crate::keys::names::LEDGER_KEY_FILE;
 use crate::world::files;
 
 pub(crate) const POLICY_LENGTH_MAX: u64 = 256 * 1024;
@@ -132,4 +135,12 @@ pub(crate) fn changed_on_its_way<T, E>(
 ) -> Option<(T, &'static str)> {
     let (mended, found) = readable::without_edits(text)?;
     Some((parse(&mended).ok()?, found))
+}
+
+/// The public half of the first ledger key in a key directory. Creates no file.
+pub(crate) fn read_first_key(key_dir: &Path) -> Result<VerifierKey, Failure> {
+    let path = key_dir.join(LEDGER_KEY_FILE);
+    let key = SigningKey::parse(read_text(&path, SMALL_FILE_LENGTH_MAX)?.trim())
+        .map_err(|error| Failure::user(format!("`{}`: {error}", path.display())))?;
+    Ok(key.verifier_key().clone())
 }

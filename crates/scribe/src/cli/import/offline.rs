@@ -55,6 +55,8 @@ struct Summary {
     size: TreeSize,
     root: Hash,
     announced: Option<u64>,
+    /// The name of the exported ledger; `None` if the file has no header.
+    origin: Option<String>,
     end: Option<End>,
     /// Entries without a value that an erasure covers.
     erased: u64,
@@ -83,6 +85,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     // The file has the ledger's first entry: the node must not make one.
     let options = NodeOptions { importing: true, ..node_options(&config)? };
     let marker = options.data_dir.join(IMPORTING_FILE);
+    let had_keys = config.expect_keys().is_ok();
     let node = start_node(options).await?;
     let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
     let of = List { origin: list.as_ref().and_then(|list| list.origin.clone()), ..List::default() };
@@ -109,7 +112,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         outcome => outcome.map(|read| (read, None)),
     };
     let paused = pause_import(&node).await;
-    let public_key = node.key_after_import().to_text();
+    let public_key = node.key_after_import();
     node.shutdown().await;
     let ((skipped, summary), owed) = outcome?;
     paused.map_err(Failure::caused("cannot pause retention"))?;
@@ -122,6 +125,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         imported.root_hash
     ));
     say_gone(summary.erased, summary.lost.recorded);
+    if summary.origin.as_deref() == Some(public_key.name()) && !had_keys {
+        later::warn_of_kept_name(public_key.name());
+    }
     if !summary.again.is_empty() {
         say(format_args!(
             "{} erasures came during the export, and are appended again",
@@ -244,7 +250,7 @@ fn read_all(
     let (mut line, mut number) = (Vec::new(), 0);
     let mut checked = Checked::default();
     let mut batch = Batch::at(LeafIndex::FIRST, FormatLevel::BASE);
-    let (mut announced, mut end) = (None, None);
+    let (mut announced, mut origin, mut end) = (None, None, None);
     while end.is_none() && read_line(&mut input, &mut line, number + 1)? {
         number += 1;
         if line.trim_ascii().is_empty() {
@@ -256,6 +262,7 @@ fn read_all(
                 let hint = "if the ledger was renamed, import without --erasures, then run `scribe repair --erasures`";
                 later::expect_of(list, &header.origin, hint)?;
                 announced = Some(header.tree_size);
+                origin = Some(header.origin);
                 batch.level = batch.level.max(FormatLevel::new(header.scribe_export));
             }
             ExportLine::End(found) => end = Some(found),
@@ -313,7 +320,7 @@ fn read_all(
     let lost = lost.map_err(copy_failed)?;
     let (erased, again) =
         (checked.missing.count - lost.count, erased::again(&checked.erasures, size));
-    Ok(Summary { size, root, announced, end, erased, lost, again, accepted })
+    Ok(Summary { size, root, announced, origin, end, erased, lost, again, accepted })
 }
 
 impl Batch {

@@ -151,6 +151,15 @@ pub(crate) fn warn_of_missing(size: u64) {
     ));
 }
 
+/// A witness remembers a ledger by its name, so new keys alone do not make it forget the entries that were lost.
+pub(crate) fn warn_of_kept_name(origin: &str) {
+    say(format_args!(
+        "warning: if the ledger was already named {origin}, a witness that has cosigned entries missing from this copy will \
+         reject it permanently\nhint: in that case, do not start the node, but repeat this step with a new `origin` and an \
+         empty --key-dir"
+    ));
+}
+
 /// Names the later entries that an operator must repeat by hand.
 pub(crate) fn warn_of_left(left: &[Numbered]) {
     for (index, entry) in left.iter().take(NAMED_MAX) {
