@@ -15,8 +15,11 @@ groups:
           summary: A witness has cosigned a divergent history.
           description: "Witness {{ $labels.witness }} cosigned entries that {{ $labels.instance }} does not have."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeledgerforked
+      # If only the leader's scrape fails, a follower that can commit shows that there is a leader.
       - alert: ScribeNoLeader
-        expr: count by (job) (scribe:up) unless on (job) (scribe_raft_is_leader == 1 and scribe_ready == 1)
+        expr: >-
+          count by (job) (scribe:up) unless on (job) (scribe_raft_is_leader == 1 and scribe_ready == 1)
+          unless on (job) (scribe_can{what="commit"} == 1 unless on (job) scribe_raft_is_leader == 1)
         for: 1m
         labels: { severity: critical }
         annotations:

@@ -16,6 +16,36 @@ tests:
       - { series: 'scribe_ready{job="scribe",instance="a"}', values: 1 0 1 0x6 }
     alert_rule_test: [{ alertname: ScribeNoLeader, eval_time: 3m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeNoLeader",alertstate="firing"})', eval_time: 4m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeNoLeader, not if only the leader's scrape fails, until the follower cannot commit
+    interval: 1m
+    input_series:
+      - { series: 'up{job="scribe",instance="a"}', values: 0x9 }
+      - { series: 'up{job="scribe",instance="b"}', values: 1x9 }
+      - { series: 'scribe_raft_is_leader{job="scribe",instance="b"}', values: 0x9 }
+      - { series: 'scribe_can{job="scribe",instance="b",what="commit"}', values: 1x4 0x4 }
+    alert_rule_test: [{ alertname: ScribeNoLeader, eval_time: 4m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeNoLeader",alertstate="firing"})', eval_time: 6m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeNoLeader, for a leader that is not ready, whatever its followers report
+    interval: 1m
+    input_series:
+      - { series: 'up{job="scribe",instance="a"}', values: 1x9 }
+      - { series: 'scribe_raft_is_leader{job="scribe",instance="a"}', values: 1x9 }
+      - { series: 'scribe_ready{job="scribe",instance="a"}', values: 0x9 }
+      - { series: 'scribe_raft_is_leader{job="scribe",instance="b"}', values: 0x9 }
+      - { series: 'scribe_ready{job="scribe",instance="b"}', values: 1x9 }
+      - { series: 'scribe_can{job="scribe",instance="b",what="commit"}', values: 1x9 }
+    alert_rule_test: [{ alertname: ScribeNoLeader, eval_time: 0m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeNoLeader",alertstate="firing"})', eval_time: 1m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeNoLeader, if only a read replica is ready
+    interval: 1m
+    input_series:
+      - { series: 'up{job="scribe",instance="a"}', values: 0x9 }
+      - { series: 'up{job="scribe",instance="replica"}', values: 1x9 }
+      - { series: 'scribe_raft_is_leader{job="scribe",instance="replica"}', values: 0x9 }
+      - { series: 'scribe_ready{job="scribe",instance="replica"}', values: 1x9 }
+      - { series: 'scribe_can{job="scribe",instance="replica",what="serve"}', values: 1x9 }
+    alert_rule_test: [{ alertname: ScribeNoLeader, eval_time: 0m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeNoLeader",alertstate="firing"})', eval_time: 1m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeResultsDiffer, at once
     interval: 1m
     input_series:

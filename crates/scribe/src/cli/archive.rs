@@ -268,6 +268,12 @@ async fn status(arguments: &ClientArgs) -> Result<(), Failure> {
         text += &format!("; the next ones wait since {} s", state.behind_ms / 1_000);
     }
     arguments.output().print(text, &report)?;
+    // A node starts counting at 0. Only a leader that has listed the archive knows that 0 is its real size.
+    if state.size == 0 && report.stored_bytes.is_none() {
+        say(
+            "note: this node does not know the archive's size yet, so it may hold more than 0 entries",
+        );
+    }
     if !arguments.output().is_json() {
         // Not on stdout: scripts read its last line.
         say(match report.stored_bytes.zip(report.plain_bytes) {
@@ -284,7 +290,9 @@ async fn status(arguments: &ClientArgs) -> Result<(), Failure> {
     match &state.problem {
         None => Ok(()),
         Some(problem) => Err(Failure::verification(format!("archiving is stalled: {problem}"))
-            .hint("the node's log says what to do; the ledger itself works")),
+            .hint(
+                "the log of this node or of the leader says what to do; the ledger itself works",
+            )),
     }
 }
 

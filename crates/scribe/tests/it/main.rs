@@ -6,6 +6,7 @@ mod archive_commands;
 mod archive_doubts;
 mod archive_encryption;
 mod archive_facts;
+mod archive_outage;
 mod audit;
 mod audit_erasures;
 mod audit_flips;

@@ -53,7 +53,11 @@ impl Archiving {
             problem: differs
                 .or_else(|| archive.problem())
                 .or_else(|| self.damage_in_archive())
-                .or_else(|| self.state.scrub.problem()),
+                .or_else(|| self.state.scrub.problem())
+                .or_else(|| {
+                    (self.failures_to_reach() > 0)
+                        .then(|| "this node cannot reach the object store".to_owned())
+                }),
             taken: archive.is_taken(),
             incomplete: archive.has_gap(),
         })
