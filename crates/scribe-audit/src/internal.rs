@@ -2,3 +2,4 @@
 
 pub use crate::observers::audit::signed::{SignedFile, compare_signed};
 pub use crate::observers::audit::since::{SinceReport, audit_since};
+pub use crate::observers::replaced_key::replaced_key_warning;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use scribe_proof::key::{KeyType, VerifierKey};
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
-use scribe_proof::{Rotation, SignedCheckpoint};
+use scribe_proof::{LeafIndex, Rotation, SignedCheckpoint};
 
 use crate::ledger::system::parse_node_key;
 
@@ -15,6 +15,9 @@ pub(crate) struct Announced {
     nodes: BTreeMap<u64, Vec<[u8; 32]>>,
     /// When the ledger went on from a copy, with new keys.
     pub(crate) restores_ms: Vec<u64>,
+    pub(crate) rotations: Vec<Rotation>,
+    /// The time of each rotation's entry, by the leaf index that the rotation names.
+    pub(crate) rotations_ms: BTreeMap<LeafIndex, u64>,
 }
 
 impl Announced {
@@ -28,7 +31,13 @@ impl Announced {
                 self.nodes.entry(node_id).or_default().push(key);
             }
         } else if leaf.subtype == SystemKind::LedgerKey as u16 {
-            self.ledger.extend(ledger_key(leaf.body));
+            if let Some(rotation) = rotation(leaf.body) {
+                self.ledger.push(rotation.new_key().public_key());
+                self.rotations_ms.insert(rotation.index(), leaf.timestamp_ms);
+                self.rotations.push(rotation);
+            } else {
+                self.ledger.extend(first_key(leaf.body));
+            }
         } else if leaf.subtype == SystemKind::Restore as u16 {
             self.restores_ms.push(leaf.timestamp_ms);
         }
@@ -37,6 +46,8 @@ impl Announced {
     pub(crate) fn append(&mut self, later: Announced) {
         self.ledger.extend(later.ledger);
         self.restores_ms.extend(later.restores_ms);
+        self.rotations.extend(later.rotations);
+        self.rotations_ms.extend(later.rotations_ms);
         for (node_id, keys) in later.nodes {
             self.nodes.entry(node_id).or_default().extend(keys);
         }
@@ -59,10 +70,14 @@ impl Announced {
     }
 }
 
-/// The key in the body of an entry: a first key, or the new key of a rotation.
-fn ledger_key(body: &[u8]) -> Option<[u8; 32]> {
+fn rotation(body: &[u8]) -> Option<Rotation> {
+    Rotation::parse(str::from_utf8(body).ok()?).ok()
+}
+
+/// The key in the body of an entry that is not a rotation.
+fn first_key(body: &[u8]) -> Option<[u8; 32]> {
     match body {
         [key_type, key @ ..] if *key_type == KeyType::Ed25519 as u8 => key.try_into().ok(),
-        _ => Some(Rotation::parse(str::from_utf8(body).ok()?).ok()?.new_key().public_key()),
+        _ => None,
     }
 }

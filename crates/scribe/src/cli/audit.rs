@@ -12,7 +12,9 @@ use self::evidence::Audited;
 use super::args::{OutputArgs, SOCKET_SCHEME, TrustArgs, expect_listener};
 use super::common::files::read_signed;
 use super::common::searching::search::counted;
-use super::common::verifying::trust::{nothing_trusted, or_variables, trusted_policy};
+use super::common::verifying::trust::{
+    nothing_trusted, or_variables, trusted_policy, warn_of_replaced_key,
+};
 use super::output::{Exit, Failure, Output, ProgressUnit, long_progress, no_json, say};
 use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Finding};
 use crate::world::blocking;
@@ -112,6 +114,10 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         skip_index: arguments.skip_index,
     };
     let audited = locate(&arguments).map_err(failure)?;
+    let warned = match (&audited, &options.policy) {
+        (Audited::Live(client), Some(policy)) => warn_of_replaced_key(client, policy).await,
+        _ => None,
+    };
     if let Some(path) = &arguments.since {
         return since::run(&arguments, path, audited, options.policy.as_ref()).await;
     }
@@ -139,7 +145,8 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     }
     let has_policy = options.policy.is_some();
     let report = show(&arguments, audit(audited, options).await, text)?;
-    for note in &report.notes {
+    // A full audit also finds a replaced key in the entries, which is the only way for a mirror or a directory.
+    for note in report.notes.iter().filter(|note| Some(*note) != warned.as_ref()) {
         say(format_args!("note: {note}"));
     }
     if !report.signatures.trusted && has_policy {

@@ -1,6 +1,5 @@
 //! `scribe monitor`: follows a ledger and raises an alarm.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -107,16 +106,16 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         stale_after: arguments.stale_after,
     };
     let mut monitor = Monitor::new(options, store).map_err(failure)?;
-    // An alert that still holds is printed once.
-    let mut known: BTreeSet<(Kind, String)> = BTreeSet::new();
+    // An alert that still holds is printed once. A warning must not hide a later alert of the same kind.
+    let mut known: Vec<(Kind, Severity, String)> = Vec::new();
     loop {
         let events = monitor.round().await.map_err(failure)?;
-        let (mut now, mut is_delivered) = (BTreeSet::new(), true);
+        let (mut now, mut is_delivered) = (Vec::new(), true);
         for event in &events {
-            let about = (event.kind, event.node.clone());
+            let about = (event.kind, event.severity, event.node.clone());
             let is_news = event.severity == Severity::Info || event.kind == Kind::Erasure;
             let is_new = is_news || !known.contains(&about);
-            now.insert(about);
+            now.push(about);
             if is_new {
                 is_delivered &= tell(event, output, arguments.exec.as_deref()).await?;
             }

@@ -67,6 +67,7 @@ mod process_load;
 mod processes;
 mod recovery;
 mod released_data;
+mod replaced_key;
 mod restore;
 mod restore_advice;
 mod retries;

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::{AuditOptions, AuditReport, Expected, Finding};
 use crate::export::announced::Announced;
-use crate::observers::unmet;
+use crate::observers::{replaced_key, unmet};
 
 const KEPT: &str = "the checkpoint given";
 
@@ -85,7 +85,8 @@ pub(crate) fn expect_kept(
     Ok(())
 }
 
-/// After all entries: notes each restore, and checks who signed the kept checkpoint. Returns these signatures.
+/// After all entries: notes each restore and a replaced key, and checks who signed the kept checkpoint. Returns these
+/// signatures.
 pub(crate) fn conclude(
     options: &AuditOptions,
     announced: &Announced,
@@ -98,6 +99,12 @@ pub(crate) fn conclude(
             show_time(*ms)
         )
     }));
+    if let Some(policy) = &options.policy
+        && let Some(rotation) = replaced_key::find(policy, &announced.rotations)
+    {
+        let timestamp_ms = announced.rotations_ms.get(&rotation.index()).copied();
+        report.notes.push(replaced_key::describe(rotation, timestamp_ms));
+    }
     let Some(kept) = &options.pinned else { return Ok(None) };
     let found = sorted(kept, options.policy.as_ref(), announced, KEPT)?;
     if let Some(Err(error)) = options.policy.as_ref().map(|policy| policy.evaluate(kept)) {

@@ -16,7 +16,7 @@ pub enum Kind {
     Fork,
     /// A signature is invalid.
     Signature,
-    /// The policy needs more signatures.
+    /// The policy needs more signatures. With [`Severity::Warning`]: its ledger key is replaced, and will stop signing.
     Policy,
     /// A checkpoint is of another ledger.
     OtherLedger,

@@ -27,6 +27,7 @@ use scribe_store::internal::spawn;
 use self::entries::{Followed, Refused};
 pub use self::event::{Event, Kind, Severity};
 use self::proof::{Consistency, consistent};
+use super::replaced_key::{may_have_successor, replaced_key_warning};
 
 /// What to follow, and how.
 #[derive(Debug)]
@@ -83,6 +84,8 @@ pub struct Monitor {
     /// Set from the first entry of a later format on. Larger checkpoints are then accepted in memory only: forks are
     /// still found, and a newer version goes on with the entries where this one stopped.
     needs_newer: Option<Event>,
+    /// Set once a node has shown that the policy's key is replaced. Every later round repeats it.
+    replaced_key: Option<Event>,
     stale_after: Duration,
 }
 
@@ -119,6 +122,7 @@ impl Monitor {
             followed: Followed::default(),
             entries: options.entries,
             needs_newer: None,
+            replaced_key: None,
             stale_after: options.stale_after,
         })
     }
@@ -165,9 +169,11 @@ impl Monitor {
             }
             // A forged size must not count as one that the node showed.
             self.check_growth(at, &signed, &mut events);
+            self.check_key(at, &signed).await;
             self.compare(at, signed, &mut events).await?;
         }
         events.extend(self.needs_newer.clone());
+        events.extend(self.replaced_key.clone());
         for at in 0..self.nodes.len() {
             if let Some(stale) = self.staleness(at).await {
                 events.push(stale);
@@ -187,6 +193,19 @@ impl Monitor {
             events.push(Event::new(Kind::WentBack, node.client.url(), message).of(signed));
         }
         node.last = Some(size);
+    }
+
+    /// Finds out whether the policy's key is replaced, while it still signs.
+    async fn check_key(&mut self, at: usize, signed: &SignedCheckpoint) {
+        let client = &self.nodes[at].client;
+        if let Some(policy) = &self.policy
+            && self.replaced_key.is_none()
+            && may_have_successor(policy, signed)
+            && let Some(warning) = replaced_key_warning(client, policy).await
+        {
+            let event = Event::new(Kind::Policy, client.url(), warning).of(signed);
+            self.replaced_key = Some(Event { severity: Severity::Warning, ..event });
+        }
     }
 
     /// Checks a checkpoint against the policy, and its origin.

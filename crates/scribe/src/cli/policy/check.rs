@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::cli::args::ClientArgs;
 use crate::cli::common::files::read_checkpoint;
-use crate::cli::common::verifying::trust::read_policy;
+use crate::cli::common::verifying::trust::{read_policy, warn_of_replaced_key};
 use crate::cli::output::{Failure, show_time};
 
 /// Check whether a checkpoint satisfies a policy, and show who signed it
@@ -54,7 +54,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (_, policy) = read_policy(&arguments.policy)?;
     let signed = match &arguments.checkpoint {
         Some(path) => read_checkpoint(path)?.0,
-        None => arguments.client.connect()?.checkpoint_for(&policy).await?,
+        None => {
+            let client = arguments.client.connect()?;
+            let signed = client.checkpoint_for(&policy).await?;
+            warn_of_replaced_key(&client, &policy).await;
+            signed
+        }
     };
     let evaluated = policy.evaluate(&signed);
     // Cosigners are shown also if they are too few.

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use scribe_audit::internal::replaced_key_warning;
 use scribe_client::Client;
 use scribe_client::wire::LedgerInfo;
 use scribe_proof::policy::Trust;
@@ -63,6 +64,12 @@ pub(crate) fn trusted_policy(
 pub(crate) fn nothing_trusted(what: &str) -> Failure {
     Failure::user(format!("cannot check {what} without a trusted key: pass --vkey or --policy"))
         .hint("`scribe vkey > ledger.vkey` saves the ledger's public key. SCRIBE_VKEY or SCRIBE_POLICY can be used instead of the flag")
+}
+
+/// Warns if the node shows that the policy's ledger key is replaced. Returns the warning.
+pub(crate) async fn warn_of_replaced_key(client: &Client, policy: &Policy) -> Option<String> {
+    let warning = replaced_key_warning(client, policy).await;
+    warning.inspect(|warning| say(format_args!("warning: {warning}")))
 }
 
 /// A policy, and the text from which it was parsed.
