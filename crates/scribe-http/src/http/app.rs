@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::budget::Budget;
+use super::log_limit::LogLimit;
 use super::options::HttpOptions;
 use super::rates::{Places, Rates, Turns};
 use super::reply::error::ApiError;
@@ -52,10 +53,7 @@ pub(crate) struct AppInner {
     pub(crate) requests: Rates<(u64, Option<u64>)>,
     /// Wrong tokens from each address.
     pub(crate) wrong_tokens: Rates<IpAddr>,
-    /// Failed requests that were logged.
-    pub(crate) failures: Rates<()>,
-    /// Refusals of streams that were logged, by status: a flood of one hides no other.
-    pub(crate) refused_batches: Rates<u16>,
+    pub(crate) log_limit: LogLimit,
     pub(crate) stopping: CancellationToken,
     pub(crate) metrics: HttpMetrics,
 }

@@ -15,6 +15,7 @@ pub mod app;
 pub mod budget;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+mod log_limit;
 pub mod options;
 pub mod patience;
 mod rates;
@@ -42,6 +43,7 @@ use tower::ServiceExt as _;
 
 use self::app::{App, AppInner};
 use self::budget::Budget;
+use self::log_limit::{LogLimit, LogLine};
 pub use self::options::HttpOptions;
 use self::patience::Watch;
 use self::rates::{Places, Rates};
@@ -153,13 +155,11 @@ impl Site for Server {
         let purpose = table::purpose_of(spec, request.method(), request.uri());
         let otlp_encoding = routes::streams::otlp_encoding(&request);
         let (brings_events, mut principal) = (routes::streams::brings_events(&request), None);
+        let label = spec
+            .map_or_else(|| Route::of(request.method(), request.uri().path()), |spec| spec.label);
         let (route, answer) = match self.caller(&request, watch, purpose).await {
             Ok(caller) => {
-                principal = caller.id();
-                let label = spec.map_or_else(
-                    || Route::of(request.method(), request.uri().path()),
-                    |spec| spec.label,
-                );
+                principal = caller.principal().map(|(id, _)| id);
                 (label, self.answer_to(&caller, request, watch, spec, purpose).await)
             }
             Err(error) => (Route::Other, Err(error.leaving_request_unread())),
@@ -174,7 +174,7 @@ impl Site for Server {
             reply = routes::streams::refuse_as_otlp(reply, problem, encoding);
         }
         // Never the path, and no detail of a client's mistake: both may name a key.
-        let (route, elapsed_us) = (route.name(), elapsed.as_micros() as u64);
+        let (route, elapsed_us) = (label.name(), elapsed.as_micros() as u64);
         let (code, detail) = problem.map(|problem| (problem.code, problem.detail)).unzip();
         let failed = status >= 500 && code.is_some();
         // A shipper repeats only these two.
@@ -182,11 +182,15 @@ impl Site for Server {
         if drops_events {
             self.app.metrics.count_refused_batch(status);
         }
-        if drops_events
-            && self.app.refused_batches.take(status, limits::FAILURES_LOGGED_PER_SECOND).is_ok()
-        {
-            tracing::warn!(target: REQUESTS, request_id, trace_id, status, code, principal, "a stream refused a batch, and its sender may drop the events");
-        } else if failed && self.app.failures.take((), limits::FAILURES_LOGGED_PER_SECOND).is_ok() {
+        // The connection's address, because any client can send a header that claims another.
+        let (address, limit) = (watch.peer(), &self.app.log_limit);
+        let is_rejected = matches!(status, 401 | 403) && !drops_events;
+        if drops_events && limit.admits(LogLine::RejectedBatch, status) {
+            tracing::warn!(target: REQUESTS, request_id, trace_id, %address, route, status, code, principal, "a stream refused a batch, and its sender may drop the events");
+        } else if is_rejected && limit.admits(LogLine::Rejected, status) {
+            let operation = spec.map(|spec| spec.id);
+            tracing::info!(target: REQUESTS, request_id, trace_id, %address, route, operation, status, code, principal, "request rejected");
+        } else if failed && limit.admits(LogLine::Failed, status) {
             tracing::warn!(target: REQUESTS, request_id, trace_id, route, status, code, elapsed_us, detail, "request failed");
         } else {
             tracing::debug!(target: REQUESTS, request_id, trace_id, route, status, code, elapsed_us, "request answered");
@@ -231,8 +235,7 @@ impl Server {
             signed_parts: rates::Turns::new(rates::SCANS_MAX, rates::SCAN_WAIT_MS),
             requests: Rates::new(),
             wrong_tokens: Rates::new(),
-            failures: Rates::new(),
-            refused_batches: Rates::new(),
+            log_limit: LogLimit::new(),
             stopping: CancellationToken::new(),
             metrics: HttpMetrics::default(),
         }));

@@ -77,6 +77,15 @@ pub(crate) enum Peer {
     Operator { uid: u32 },
 }
 
+impl std::fmt::Display for Peer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Peer::Address(address) => write!(f, "{address}"),
+            Peer::Operator { uid } => write!(f, "uid:{uid}"),
+        }
+    }
+}
+
 /// An `Authorization` header, and the hash of the token in it.
 pub(crate) struct KnownToken {
     pub(crate) header: Vec<u8>,

@@ -66,6 +66,7 @@ mod paused_node;
 mod process_load;
 mod processes;
 mod recovery;
+mod rejected_requests;
 mod released_data;
 mod replaced_key;
 mod restore;

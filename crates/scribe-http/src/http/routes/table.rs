@@ -26,7 +26,7 @@ use crate::node::Purpose;
 pub(crate) struct RouteSpec {
     method: HttpMethod,
     pub(crate) path: &'static str,
-    id: &'static str,
+    pub(crate) id: &'static str,
     summary: &'static str,
     /// The right that a request needs on a closed ledger.
     pub(crate) needs: Needs,

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::metrics::metrics_reply;
 use crate::http::budget::Budget;
+use crate::http::log_limit::{LogLimit, LogLine};
 use crate::http::patience::Watch;
 use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply};
@@ -25,7 +26,7 @@ use crate::http::reply::headers;
 use crate::http::request::body::read_body;
 use crate::http::server::connection::{self, Site};
 use crate::http::server::counters::HttpMetrics;
-use crate::http::{HttpTls, Listener, check_head};
+use crate::http::{HttpTls, Listener, REQUESTS, check_head};
 use crate::limits;
 use crate::node::metrics::{family, label, metric};
 use crate::observers::witness::{Outcome, Refused, Witness};
@@ -48,6 +49,7 @@ pub async fn serve_witness(
         room: Semaphore::new(limits::WITNESS_REQUESTS_MAX),
         stopping: CancellationToken::new(),
         metrics: HttpMetrics::default(),
+        log_limit: LogLimit::new(),
     }));
     connection::serve(listener.inner, None, site, shutdown).await
 }
@@ -63,6 +65,7 @@ struct Inner {
     room: Semaphore,
     pub(crate) stopping: CancellationToken,
     metrics: HttpMetrics,
+    log_limit: LogLimit,
 }
 
 impl Site for WitnessSite {
@@ -139,7 +142,12 @@ impl Inner {
                 reply
             }
             Outcome::Refused(refused) => {
-                let status = StatusCode::from_u16(refused.status());
+                let status = refused.status();
+                if status == 403 && self.log_limit.admits(LogLine::Rejected, status) {
+                    let (address, route) = (watch.peer(), "add_checkpoint");
+                    tracing::info!(target: REQUESTS, %address, route, status, "request rejected");
+                }
+                let status = StatusCode::from_u16(status);
                 text(status.unwrap_or(StatusCode::BAD_REQUEST), format!("{refused}\n"))
             }
             Outcome::Busy => {
