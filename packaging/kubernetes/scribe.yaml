@@ -16,6 +16,21 @@ spec:
   selector: { app.kubernetes.io/name: scribe }
   ports: [{ name: https, port: 8001 }, { name: raft, port: 9001 }]
 ---
+# Only the ledger's pods may reach the Raft port. The cluster's network plugin must enforce network policies.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: { name: scribe }
+spec:
+  podSelector:
+    matchLabels: { app.kubernetes.io/name: scribe }
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 8001 }]
+    - ports: [{ port: 9001 }]
+      from:
+        - podSelector:
+            matchLabels: { app.kubernetes.io/name: scribe }
+---
 # Bind your cloud's role for the archive to it. The pods do not use Kubernetes' own API.
 apiVersion: v1
 kind: ServiceAccount

@@ -56,6 +56,14 @@ def test():
     assert "process_start_time_seconds" in metrics and "process_open_fds" in metrics, metrics
     print("  started as the user scribe, write acknowledged")
 
+    # The manual makes the node's user the owner of its settings, so only the unit's mounts protect them.
+    sh("chown scribe /etc/scribe/scribe.toml; setpriv --reuid scribe touch /etc/scribe/scribe.toml")
+    as_node = f"nsenter --mount --target {first} setpriv --reuid scribe touch"
+    sh(f"{as_node} /var/lib/scribe")
+    refused = attempt(*inside(f"{as_node} /etc/scribe/scribe.toml"))
+    assert refused.returncode and "Read-only file system" in refused.stderr, refused
+    print("  the service cannot change its settings")
+
     sh("systemctl reload scribe")
     poll("the node reloads", lambda: "certificates were read again" in sh("journalctl -u scribe"))
     assert node_pid() == first

@@ -28,6 +28,14 @@ assert not unknown, f"the program has no such metrics: {unknown}"
 
 unit = (PACKAGING / "systemd/scribe.service").read_text()
 assert re.search(r"^ExecReload=.*kill -HUP", unit, re.M) and "\nStartLimitIntervalSec=0\n" in unit
+assert "\nReadOnlyPaths=/etc/scribe\n" in unit
+
+manifests = {item["kind"]: item.get("spec") for item in yaml.safe_load_all((PACKAGING / "kubernetes/scribe.yaml").read_text())}
+network, pod = manifests["NetworkPolicy"], manifests["StatefulSet"]["template"]
+own_pods = {"podSelector": {"matchLabels": pod["metadata"]["labels"]}}
+ports = {port["name"]: port["containerPort"] for port in pod["spec"]["containers"][0]["ports"]}
+sources = {port["port"]: rule.get("from") for rule in network["ingress"] for port in rule["ports"]}
+assert network["podSelector"] == own_pods["podSelector"] and sources == {ports["https"]: None, ports["raft"]: [own_pods]}, sources
 
 settings = os.environ | {"SCRIBE_CONFIG": str(PACKAGING / "kubernetes/scribe.toml")}
 run(scribe, "check-config", cwd=work, env=settings)

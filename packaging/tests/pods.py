@@ -100,7 +100,8 @@ def operator(*words):
 
 def passed(what):
     """Writes through the Service's name, and reads all earlier writes from each pod."""
-    operator("cluster", "status", "--wait=1m")
+    run("scribe", "cluster", "status", "--wait=1m", "--server=https://scribe.ledger.svc:8001", "--cacert=tls-scribe-0/ca.crt",
+        "--token-file=health.token")
     client = ["--cacert=tls-scribe-0/ca.crt", "--token-file=token"]
     written.append(f"orders/{len(written)}")
     run("scribe", "put", written[-1], "paid", "--wait=published", "--server=https://scribe.ledger.svc:8001", *client)
@@ -126,6 +127,8 @@ start(*ALL)
 ready(*ALL)
 Path("token").touch(0o600)
 Path("token").write_text(operator("access", "add", "shop", "--read", "orders/", "--write", "orders/"))
+Path("health.token").touch(0o600)
+Path("health.token").write_text(operator("access", "add", "health", "--status"))
 passed("three pods begin from the seed")
 assert "encryption" in Path("archive/ledger").read_text()
 seed = secrets.pop("scribe-seed")

@@ -35,7 +35,19 @@ fn printed_start_command_works_in_a_moved_directory() {
     // Only a member of a cluster gives out tokens.
     let token = served.json(&["cluster", "token"]);
     assert!(token["token"].is_string(), "{token}");
+    let vkey = served.json(&["vkey"]);
+    assert!(stderr.contains(vkey["vkey"].as_str().unwrap()), "{vkey}: {stderr}");
     served.stop();
+}
+
+#[test]
+fn first_member_of_a_new_ledger_prints_its_public_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let (code, stdout, stderr) =
+        run(dir.path(), &["cluster", "init", "--data-dir", "data", "--key-dir", "keys"]);
+    let text = std::fs::read_to_string(dir.path().join("keys/ledger.key")).unwrap();
+    let vkey = scribe_proof::SigningKey::parse(text.trim()).unwrap().verifier_key().to_text();
+    assert!(code == 0 && stderr.contains(&vkey) && !stdout.contains(&vkey), "{stdout}{stderr}");
 }
 
 #[test]

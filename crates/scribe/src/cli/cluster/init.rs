@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use scribe_proof::VerifierKey;
 use serde::Serialize;
 
 use super::seeds::{self, NodeSpec};
 use crate::cli::args::{DirectoryArgs, OutputArgs};
+use crate::cli::common::files::read_first_key;
 use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::cli::output::{Failure, Output, say};
 use crate::cluster::files::{self, ClusterFiles};
@@ -115,7 +117,15 @@ fn seed(arguments: &Arguments, out: &Path) -> Result<(), Failure> {
              certificate for them; keys/http-ca.pem vouches for it",
         );
     }
+    if let Some(id) = members.keys().next() {
+        say_public_key(&read_first_key(&key_dir(*id))?);
+    }
     Ok(())
+}
+
+/// `scribe vkey` needs a running node, but a witness needs the key before the nodes can be configured with that witness.
+fn say_public_key(key: &VerifierKey) {
+    say(format_args!("the ledger's public key, for verifiers and witnesses: {key}"));
 }
 
 fn first_member(arguments: &Arguments) -> Result<(), Failure> {
@@ -148,7 +158,7 @@ fn first_member(arguments: &Arguments) -> Result<(), Failure> {
     });
     // Makes missing keys now, so that the directory is complete. Existing keys stay.
     let origin = arguments.origin.as_deref().or(config.origin.as_deref());
-    KeyDir::open_or_create(key_dir, origin, identity.node_id)?;
+    let keys = KeyDir::open_or_create(key_dir, origin, identity.node_id)?;
     let files = files::create_for_one(key_dir, identity.cluster_id, identity.node_id, &world)?;
     if found.is_some() {
         files.mark_started()?;
@@ -176,5 +186,9 @@ fn first_member(arguments: &Arguments) -> Result<(), Failure> {
          them with `scribe cluster token`",
         made.node_id
     ));
+    // An existing ledger may have rotated its first key.
+    if found.is_none() {
+        say_public_key(keys.ledger.first());
+    }
     Output::new(arguments.output.output).print(&made.start, &made)
 }
