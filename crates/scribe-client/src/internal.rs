@@ -2,6 +2,7 @@
 
 pub mod names;
 pub mod schema;
+pub mod witnessed;
 
 use std::sync::Arc;
 

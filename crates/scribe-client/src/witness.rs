@@ -13,7 +13,7 @@ use scribe_proof::witness::{
     ANSWER_LENGTH_MAX, AddCheckpoint, Answer, Cosignature, NotCosigned, Refusal, WitnessError,
     cosignature_by,
 };
-use scribe_proof::{SignedCheckpoint, TreeSize};
+use scribe_proof::{SignedCheckpoint, TreeSize, sha256};
 
 use crate::address::{Address, is_local};
 use crate::client::{Trust, http_client, timed_out, transport};
@@ -110,6 +110,9 @@ fn said(text: &str) -> String {
     format!(", saying {text:?}")
 }
 
+/// The status, content type and body of a response.
+type Response = (u16, Option<String>, Vec<u8>);
+
 /// A client of one witness, cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Witness {
@@ -161,9 +164,12 @@ impl Witness {
         request: &AddCheckpoint,
         now_s: u64,
     ) -> Result<Cosignature, NoCosignature> {
-        let body = request.to_text()?;
-        let asked = tokio::time::timeout(self.timeout, self.ask(body));
-        let (status, content_type, body) = asked.await.map_err(|_| timed_out(self.timeout))??;
+        let post = self
+            .http
+            .post(format!("{}/add-checkpoint", self.address.url))
+            .header(CONTENT_TYPE, "text/plain; charset=utf-8")
+            .body(request.to_text()?);
+        let (status, content_type, body) = self.ask(post).await?;
         match Answer::parse(status, content_type.as_deref(), &body)? {
             Answer::Cosigned(signatures) => {
                 let text = &request.checkpoint.note().text;
@@ -179,12 +185,20 @@ impl Witness {
         }
     }
 
-    async fn ask(&self, body: String) -> Result<(u16, Option<String>, Vec<u8>), NoCosignature> {
-        let request = self
-            .http
-            .post(format!("{}/add-checkpoint", self.address.url))
-            .header(CONTENT_TYPE, "text/plain; charset=utf-8")
-            .body(body);
+    /// See [`crate::internal::witnessed::last_checkpoint`].
+    pub(crate) async fn checkpoint(&self, origin: &str) -> Option<SignedCheckpoint> {
+        let log_id = sha256(origin.as_bytes()).to_hex();
+        let request = self.http.get(format!("{}/{log_id}/checkpoint", self.address.url));
+        let (status, _, body) = self.ask(request).await.ok()?;
+        SignedCheckpoint::parse(str::from_utf8(&body).ok()?).ok().filter(|_| status == 200)
+    }
+
+    async fn ask(&self, request: reqwest::RequestBuilder) -> Result<Response, NoCosignature> {
+        let asked = tokio::time::timeout(self.timeout, Self::send(request));
+        asked.await.map_err(|_| timed_out(self.timeout))?
+    }
+
+    async fn send(request: reqwest::RequestBuilder) -> Result<Response, NoCosignature> {
         let mut response = request.send().await.map_err(|error| transport(&error))?;
         let status = response.status().as_u16();
         let content_type = response

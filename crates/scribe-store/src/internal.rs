@@ -9,7 +9,7 @@ pub use crate::archive::inner::{
 pub use crate::archive::local_reads::without_archive;
 pub use crate::archive::note_text::ErasedNote;
 pub use crate::archive::notes::{mark_moved, moved_to};
-pub use crate::archive::past_gaps::{IntactEntries, last_archived};
+pub use crate::archive::past_gaps::{ArchiveEnd, IntactEntries, archive_end, last_archived};
 pub use crate::archive::restored::{RESTORE_UNFINISHED, is_unfinished_restore};
 pub use crate::archive::scrub::{
     check_archived, check_objects, save_scrub_position, scrub_position,
@@ -21,6 +21,10 @@ pub use crate::pack::file::open_plain;
 pub use crate::pack::fuzzing::{packed_bytes, seeds as packed_seeds};
 pub use crate::store::directory::{is_directory_gone, probe_disk};
 pub use crate::store::floors::{Floors, has_floors, load_floors, log_id_of, save_floors};
+pub use crate::store::log::history::{
+    DivergentSegment, FrameMatch, awaits_install, can_share_log, chain_of, compare_frame,
+    forget_commit, has_new_leaves,
+};
 pub use crate::store::log::packed::{plain_bytes_here, stored_length};
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};
 pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};

@@ -10,10 +10,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use scribe_node::internal::spawn;
 
-use super::REQUESTS;
 use super::rates::Rates;
 use crate::limits;
 
+/// The log target of requests. Operators name it in the setting `log`.
+pub(crate) const REQUESTS: &str = "scribe::requests";
 const REPORT_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -43,7 +43,7 @@ use tower::ServiceExt as _;
 
 use self::app::{App, AppInner};
 use self::budget::Budget;
-use self::log_limit::{LogLimit, LogLine};
+use self::log_limit::{LogLimit, LogLine, REQUESTS};
 pub use self::options::HttpOptions;
 use self::patience::Watch;
 use self::rates::{Places, Rates};
@@ -67,9 +67,6 @@ pub use self::server::tls::{HttpTls, HttpTlsError, TlsTarget, certificate_expire
 
 /// Connections that wait in the kernel until the server accepts them.
 const LISTEN_BACKLOG: u32 = 4_096;
-
-/// The log target of requests. Operators name it in the setting `log`.
-const REQUESTS: &str = "scribe::requests";
 
 /// A bound socket that does not answer yet.
 #[derive(Debug)]

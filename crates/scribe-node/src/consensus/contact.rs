@@ -39,6 +39,10 @@ impl Contact {
         }
     }
 
+    pub(super) fn is_silent_since(&self, moment: Instant) -> bool {
+        *self.heard.lock() <= moment
+    }
+
     pub(super) fn heard(&self) {
         *self.heard.lock() = Instant::now();
     }

@@ -100,7 +100,8 @@ struct Many {
 
 pub fn raft_append(data: &[u8]) {
     let decode = |body: &[u8]| messages::decode_append(Bytes::copy_from_slice(body));
-    let Some(request) = again(data, decode, messages::encode_append) else {
+    let encode = |(request, chain): &_| messages::encode_append(request, *chain);
+    let Some((request, _)) = again(data, decode, encode) else {
         return;
     };
     assert!(request.entries.len() <= limits::APPEND_FRAMES_MAX);
@@ -266,7 +267,7 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
             entries: entries.map(|frame| entry_of(frame).expect("an entry")).collect(),
             leader_commit: id(5, 9),
         };
-        add("raft_append", name, messages::encode_append(&request).concat());
+        add("raft_append", name, messages::encode_append(&request, None).concat());
     }
 
     let summary = |number: u32| {

@@ -4,24 +4,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref as _;
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::raft::Precondition;
 use openraft::type_config::alias::LogIdOf;
 use openraft::{ChangeMembers, Instant as _, RaftMetrics, ServerState};
-use scribe_store::internal::spawn;
+use scribe_store::internal::{has_new_leaves, spawn};
 
+use super::raft::network::is_confirmed_leader;
 use super::raft::type_config::leader_of;
+use super::standing::{FirstLook, Standing};
 use super::{ConsensusError, ConsensusNode, NodeId, PeerAddress, TypeConfig, stopped, write_error};
+use crate::cluster::peer::FloorExchange;
 use crate::limits;
 use crate::store::segment::frame::LogIndex;
 
 /// Why the leader does not make the only learner of a one-voter cluster a voter.
 const WAITS_FOR_SECOND: &str = "a second voter is never added automatically: this node becomes a voter together with the next \
                                 node that joins";
-
-/// A leader that a majority acknowledged within this time counts as the newest one.
-const CONFIRMED_WITHIN: Duration = Duration::from_millis(500);
 
 /// How long a change of the membership waits for a new leader to commit the first entry of its term.
 const FIRST_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,6 +56,28 @@ impl ConsensusNode {
     /// Why this node is not a member any more, once a leader has said so.
     pub fn removed(&self) -> Option<String> {
         self.transport.removed().filter(|_| !self.is_leader())
+    }
+
+    pub(crate) fn standing(&self) -> &Standing {
+        &self.transport.standing
+    }
+
+    /// Why this node takes no part in its cluster, if so: it stands aside, was removed, or rejects the only leader.
+    pub(crate) fn apart(&self) -> Option<String> {
+        self.standing().aside().or_else(|| self.removed()).or_else(|| self.divergence())
+    }
+
+    /// See [`Standing`]. A node that has received new leaves need not wait: their leader has waited already.
+    pub(crate) fn first_look(&self) -> FirstLook {
+        match self.standing().first_look() {
+            FirstLook::Ended => FirstLook::Ended,
+            _ if has_new_leaves(self.store.log()) => FirstLook::Ended,
+            progress => progress,
+        }
+    }
+
+    pub(crate) fn floor_exchange(&self) -> Option<Arc<dyn FloorExchange>> {
+        self.transport.pool.as_ref()?.floors()
     }
 
     /// Ends the pause before the next attempt to connect to a peer.
@@ -94,11 +117,7 @@ impl ConsensusNode {
             return false;
         }
         let metrics = self.metrics();
-        let confirmed = metrics
-            .last_quorum_acked
-            .is_some_and(|acked| acked.deref().elapsed() < CONFIRMED_WITHIN);
-        metrics.state != ServerState::Leader
-            || !confirmed
+        !is_confirmed_leader(&metrics)
             || metrics.membership_config.get_node(&id).is_some()
             // A removal that is not committed may still be lost.
             || *metrics.membership_config.log_id() > metrics.local_committed

@@ -18,6 +18,7 @@ pub mod raft;
 pub mod remembered;
 #[cfg(feature = "simulation")]
 mod simulated;
+pub(crate) mod standing;
 #[cfg(test)]
 mod tests;
 
@@ -41,6 +42,7 @@ use openraft::type_config::alias::WriteResponderOf;
 use openraft::{ChangeMembers, Config, Raft, RaftMetrics, ReadPolicy, ServerState, SnapshotPolicy};
 use tokio::sync::{Mutex, oneshot, watch};
 
+use self::peers::floors::HelloFloors;
 use self::raft::acknowledged::Acknowledged;
 use self::raft::pipeline::WaitingReads;
 
@@ -57,6 +59,7 @@ pub use self::raft::state_machine::{SnapshotManifest, StateMachine, replay};
 use self::raft::type_config::leader_of;
 pub use self::raft::type_config::{AppliedOutcome, Proposal, TypeConfig};
 use self::remembered::{Doubts, Resync};
+use self::standing::Standing;
 pub use crate::cluster::address::PeerAddress;
 pub use crate::ledger::system::NodeId;
 use contact::Contact;
@@ -282,11 +285,21 @@ impl ConsensusNode {
         for (id, floor) in floors.unwrap_or_default() {
             acknowledged.raise_floor(id, floor);
         }
+        let resync = Resync::new(restoring);
+        if let Some(pool) = &transport.pool {
+            pool.exchange_floors(Arc::new(HelloFloors {
+                log: store.log().clone(),
+                acknowledged: acknowledged.clone(),
+                resync: resync.clone(),
+                standing: transport.standing.clone(),
+            }));
+        }
         let raft = Raft::new(node_id, Arc::new(config), network, log_store, state_machine)
             .await
             .map_err(stopped)?;
         addresses.follow(raft.metrics());
-        let leadership = follow_leadership(&raft, transport.pool.is_some());
+        transport.follow(raft.metrics());
+        let leadership = follow_leadership(&raft, transport.pool.is_some(), &transport.standing);
         let node = Self {
             raft,
             node_id,
@@ -304,7 +317,7 @@ impl ConsensusNode {
             hand_over: HandOver::default(),
             departed: Departed::default(),
             doubts: Doubts::default(),
-            resync: Resync::new(restoring),
+            resync,
             votes_withheld: Arc::default(),
             acknowledged,
             reads,
@@ -424,7 +437,7 @@ impl ConsensusNode {
 
     /// Whether this node believes it leads. May be stale: never decide a write or a read by it.
     pub fn is_leader(&self) -> bool {
-        self.raft.is_leader()
+        self.raft.is_leader() && self.standing().aside().is_none()
     }
 
     /// The leader, as far as this node knows. May be stale.
@@ -434,7 +447,11 @@ impl ConsensusNode {
 
     /// The state of this node, as it sees itself.
     pub fn health_check(&self) -> HealthStatus {
-        let metrics = self.metrics();
+        let mut metrics = self.metrics();
+        if self.standing().aside().is_some() && metrics.state != ServerState::Shutdown {
+            // The Raft core of a sole voter still believes that it leads.
+            (metrics.state, metrics.current_leader) = (ServerState::Learner, None);
+        }
         HealthStatus {
             node_id: self.node_id,
             is_leader: metrics.state == ServerState::Leader,
@@ -470,6 +487,9 @@ impl ConsensusNode {
     /// Queues a proposal that only the leader of `term` may append. Returns at once. Calls made one after another
     /// enter the log in that order, or not at all.
     pub async fn propose(&self, proposal: Proposal, term: u64) -> PendingProposal {
+        if let Some(reason) = self.standing().halted() {
+            return PendingProposal { receiver: None, failed: Some(reason) };
+        }
         let (responder, receiver) = OneshotResponder::new_pair();
         let responder: WriteResponderOf<TypeConfig> = responder;
         match self.raft.write(proposal).with_leader(leader_of(term)).responder(responder).await {
@@ -507,6 +527,9 @@ impl ConsensusNode {
 
     /// As leader: the log id that a read that begins now must wait for.
     async fn read_index(&self) -> Result<LogId, ConsensusError> {
+        if let Some(reason) = self.standing().aside() {
+            return Err(ConsensusError::Refused(reason));
+        }
         let _waiting = self.reads.begin();
         match self.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
             Ok((read, _)) => Ok(raft::log_store::to_store_id(read.log_id())),
@@ -660,7 +683,12 @@ impl PendingProposal {
 
 /// Follows only leadership in the core's metrics. Most metrics change with every entry, so they are watched only
 /// until a new leader has applied the first entry of its term.
-fn follow_leadership(raft: &RaftHandle, is_member: bool) -> watch::Receiver<Leadership> {
+fn follow_leadership(
+    raft: &RaftHandle,
+    is_member: bool,
+    standing: &Standing,
+) -> watch::Receiver<Leadership> {
+    let mut aside = standing.watch_aside();
     let mut metrics = raft.metrics();
     let mut server = raft.server_metrics();
     let (sender, receiver) = watch::channel(leadership_of(&metrics.borrow_watched()));
@@ -681,6 +709,10 @@ fn follow_leadership(raft: &RaftHandle, is_member: bool) -> watch::Receiver<Lead
             let now = {
                 let metrics = metrics.borrow_and_update();
                 match leadership_of(&metrics) {
+                    Leadership::Stopped => Leadership::Stopped,
+                    _ if aside.borrow_and_update().is_some() => {
+                        Leadership::Waiting { leader: None }
+                    }
                     Leadership::Leading { term: led }
                         if state != ServerState::Leader || led != term =>
                     {
@@ -694,11 +726,13 @@ fn follow_leadership(raft: &RaftHandle, is_member: bool) -> watch::Receiver<Lead
                 Leadership::Stopped => return,
                 Leadership::Leading { .. } => tokio::select! {
                     changed = server.changed() => changed.is_ok(),
+                    Ok(()) = aside.changed() => true,
                     () = sender.closed() => return,
                 },
                 Leadership::Waiting { .. } => tokio::select! {
                     changed = metrics.changed() => changed.is_ok(),
                     changed = server.changed() => changed.is_ok(),
+                    Ok(()) = aside.changed() => true,
                     () = sender.closed() => return,
                 },
             };

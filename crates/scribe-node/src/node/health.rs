@@ -69,6 +69,9 @@ pub(crate) struct Facts {
     /// A task has panicked, the Raft core has stopped, or a sync has failed.
     pub(crate) failure: Option<String>,
     pub(crate) keys_withheld: Option<String>,
+    /// It has proof that it is an older copy. That is no fault to step down for: every voter has the same log, and the next
+    /// leader might not reach the source of the proof.
+    pub(crate) halted: Option<String>,
     pub(crate) unsure_of_time: Option<String>,
     pub(crate) is_disk_stalled: bool,
     pub(crate) is_disk_full: bool,
@@ -174,7 +177,7 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
     let stops_traffic = [
         (Serve, reason_if(facts.is_leaving, "the node is stopping")),
         (Serve, facts.failure.clone()),
-        (Commit, facts.keys_withheld.clone()),
+        (Commit, facts.halted.clone().or(facts.keys_withheld.clone())),
         (Commit, facts.unsure_of_time.clone()),
         (Commit, reason_if(facts.is_disk_stalled, "the disk finishes no write")),
         (Serve, facts.removed.clone()),
@@ -197,7 +200,7 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
     let keeps_traffic = [
         (Commit, facts.failure.clone().or(facts.removed.clone()).or(facts.cut_off.clone())),
         (Commit, reason_if(facts.leads && facts.is_disk_full, "its disk is nearly full")),
-        (Sign, facts.keys_withheld.clone()),
+        (Sign, facts.halted.clone().or(facts.keys_withheld.clone())),
         (Sign, reason_if(facts.failures_to_sign > 0, unrecorded)),
         (Sign, reason_if(lacks_cosigners, "no majority of the voters cosigns")),
         (Archive, facts.archive_problem.clone()),

@@ -88,8 +88,8 @@ impl KeyRotation {
                 "the ledger's key is being rotated already".to_owned(),
             ));
         };
-        if let Some(reason) = base.keys.withheld() {
-            return Err(ConsensusError::Refused(reason.to_owned()));
+        if let Some(reason) = base.publisher.withheld() {
+            return Err(ConsensusError::Refused(reason));
         }
         // First, all voters must answer: a key that only some of them store uses up one of the few places for keys.
         self.deliver(Vec::new()).await?;

@@ -16,6 +16,11 @@ impl Node {
         index(flushed).min(index(applied))
     }
 
+    /// A message with which this process has reported an older copy, if any. For the simulation.
+    pub fn copy_alarm(&self) -> Option<String> {
+        self.base().consensus.standing().any_alarm()
+    }
+
     /// Term of the vote on this node's disk: it may never vote in an earlier one. For the simulation.
     pub fn kept_term(&self) -> u64 {
         self.base().store.log().vote().map_or(0, |vote| vote.term)

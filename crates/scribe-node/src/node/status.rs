@@ -105,6 +105,7 @@ impl Node {
         Facts {
             failure: reading.failure.clone().or(health.fatal).or(base.store.log().poisoned()),
             keys_withheld: base.keys.withheld().map(str::to_owned),
+            halted: base.consensus.standing().halted(),
             unsure_of_time: base.time.unsure().map(|reason| reason.to_string()),
             is_disk_stalled: self.disk_stalled(),
             is_disk_full: self.disk_full(),
@@ -126,12 +127,7 @@ impl Node {
             failures_to_upload: archiving.failures_to_upload().max(archiving.failures_to_reach()),
             has_other_archive: archiving.has_other_archive(),
             lacks_archive_key: archiving.is_archive_key_missing(&self.archive_key_ids()),
-            archive_problem: archiving.archive_status().and_then(|status| status.problem).or_else(
-                || {
-                    (archiving.failures_to_reach() > 0)
-                        .then(|| "it does not reach the store".to_owned())
-                },
-            ),
+            archive_problem: archiving.archive_status().and_then(|status| status.problem),
             ..reading
         }
     }
@@ -141,7 +137,7 @@ impl Node {
         let health = self.health();
         Facts {
             leads: health.current_leader == Some(health.node_id),
-            removed: self.base().consensus.removed(),
+            removed: self.base().consensus.apart(),
             cut_off: self.base().connected().err(),
             stalled_for: *self.inner.stalled_for.lock(),
             ..Facts::default()

@@ -61,6 +61,7 @@ use self::archive_rule::ArchiveRule;
 use self::error::PublishError;
 use crate::cluster::messages::{CheckpointMessage, PublishRequest, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
+use crate::consensus::standing::FirstLook;
 use crate::consensus::{
     AppliedOutcome, ConsensusNode, Leadership, NodeId, Proposal, ProposalResult,
 };
@@ -156,8 +157,8 @@ enum SignError {
     #[error("the tree can no longer be read: {0}")]
     Read(#[from] std::io::Error),
     #[error(
-        "the root hash at tree size {size} is {found}, but {signed} was signed for it: this data directory is not the \
-         one the keys signed for"
+        "the root hash at tree size {size} is {found}, but {signed} was signed for it; hint: restart the node once, which \
+         rebuilds a damaged tree. If the error returns, this data directory is not the one the keys signed for"
     )]
     Contradiction { size: TreeSize, found: Hash, signed: Hash },
     #[error(
@@ -312,8 +313,8 @@ impl Publisher {
                 {
                     return Ok(Arc::clone(published));
                 }
-                if let Some(reason) = self.shared.keys.withheld() {
-                    return Err(PublishError::Unavailable(reason.to_owned()));
+                if let Some(reason) = self.withheld() {
+                    return Err(PublishError::Unavailable(reason));
                 }
                 self.want(size);
                 tokio::select! {
@@ -388,8 +389,8 @@ impl Publisher {
     /// # Errors
     /// Entries are missing here, the tree cannot be read, or an earlier signed tree head is contradicted.
     pub async fn cosign(&self, size: TreeSize) -> Result<(Hash, Signature), String> {
-        if let Some(reason) = self.shared.keys.withheld() {
-            return Err(reason.to_owned());
+        if let Some(reason) = self.withheld() {
+            return Err(reason);
         }
         self.shared.wait_applied(size).await?;
         if self.shared.ending(size).await? == Ending::OtherState {
@@ -717,6 +718,10 @@ impl Task {
                 && !shared.ends_with_state(applied.tree_size).await);
         let hurry = has_news || shared.is_wanted();
         let mut size = shared.archive.may_sign(&applied, hurry);
+        if shared.consensus.first_look() != FirstLook::Ended {
+            // The log of an older copy may end with frames that its ledger never committed.
+            size = size.min(applied.published.0);
+        }
         let newest = shared.newest.borrow().as_ref().map(|shown| shown.size);
         let exact = shared.store.system_size();
         let is_state = shared.state_behind.lock().is_some_and(|(behind, _)| behind < exact);
@@ -741,7 +746,7 @@ impl Task {
                 return Ok(());
             }
         }
-        if shared.keys.withheld().is_some() || shared.signers()?.is_none() {
+        if shared.withheld().is_some() || shared.signers()?.is_none() {
             return Ok(());
         }
         let known = shared.node_keys()?;

@@ -21,9 +21,14 @@ pub(super) const NOT_ANNOUNCED: &str =
     "a majority of the voters has not announced its cosigning keys yet: nothing can be published";
 
 impl Publisher {
+    /// Why this node may neither sign nor write, if so.
+    pub(crate) fn withheld(&self) -> Option<String> {
+        self.shared.withheld()
+    }
+
     /// This node's signature of a page that it has scanned. A note is no tree head, so it needs no record.
     pub(crate) fn cosign_result(&self, note: &ResultNote) -> io::Result<Signature> {
-        if let Some(reason) = self.shared.keys.withheld().or(self.shared.consensus.restoring()) {
+        if let Some(reason) = self.withheld().as_deref().or(self.shared.consensus.restoring()) {
             return Err(io::Error::other(reason));
         }
         self.shared.cosignature(&note.to_text()).map_err(io::Error::other)
@@ -48,6 +53,10 @@ impl Publisher {
 }
 
 impl Shared {
+    pub(super) fn withheld(&self) -> Option<String> {
+        self.keys.withheld().map(str::to_owned).or_else(|| self.consensus.standing().halted())
+    }
+
     /// Whether this node could publish as the leader. Entries that cannot be read do not count against it.
     pub(super) fn can_sign(&self) -> Result<(), &'static str> {
         if matches!(self.signers(), Ok(None)) {

@@ -13,8 +13,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use scribe_client::internal::witnessed::last_checkpoint;
 use scribe_client::witness::{NoCosignature, Witness, WitnessAddress, for_witnesses};
-use scribe_proof::checkpoint::SignedCheckpoint;
+use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
 use scribe_proof::consistency;
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::VerifierKey;
@@ -162,6 +163,19 @@ impl Outside {
 impl Publisher {
     pub(crate) fn has_witnesses(&self) -> bool {
         !self.shared.outside.is_empty()
+    }
+
+    /// The last checkpoint that the witness with this position has cosigned, if it verifies under the ledger's newest key.
+    /// A checkpoint under a former key proves nothing: an operator may have gone back deliberately, with new keys.
+    pub(crate) async fn witnessed_checkpoint(&self, position: usize) -> Option<Checkpoint> {
+        let Shared { outside, keys, .. } = &*self.shared;
+        let signed = last_checkpoint(&outside.get(position)?.client, &keys.origin).await?;
+        let named = self.shared.ledger_keys().ok()?;
+        // New keys are the newest even before the entry that announces them.
+        let newest =
+            if named.names(keys.ledger.first()) { named.newest() } else { keys.ledger.first() };
+        signed.verify(newest).ok()?;
+        Some(signed.checkpoint().clone()).filter(|checkpoint| checkpoint.origin == keys.origin)
     }
 
     /// Whether a witness that is not away may still cosign the checkpoint of this size.

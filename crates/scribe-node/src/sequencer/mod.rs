@@ -16,6 +16,8 @@
 //! - **The leader judges who may write**, by the access entries before the write. Behind a change of the access rules,
 //!   no frame is built until the change is applied. So no entry of a principal follows its removal. The same holds
 //!   behind erasure entries, so no erasure overtakes a hold.
+//! - **An older copy writes nothing.** The first new leaf after a start waits until the node has compared its log with
+//!   its peers, its archive and its witnesses (`consensus/standing.rs`).
 //! - **Back-pressure happens here.** Above a limit of bytes and writes, a write is refused at once. No write waits
 //!   for sealing.
 
@@ -80,6 +82,7 @@ use self::erasure::judge_erasures;
 use self::error::AppendError;
 use self::rights::{Written, judge_writer};
 use crate::access::rules::Rules;
+use crate::consensus::standing::FirstLook;
 use crate::consensus::{
     AppliedOutcome, ConsensusNode, Leadership, PendingProposal, Proposal, ProposalResult,
 };
@@ -338,6 +341,15 @@ impl Task {
         let frames_max = if is_alone { limits::FRAMES_IN_FLIGHT_MAX } else { DISTANT_FRAMES_MAX };
         let (mut gap, mut is_due) = (pin!(tokio::time::sleep(FRAME_GAP)), false);
         loop {
+            if self.consensus.first_look() == FirstLook::Running {
+                tokio::select! {
+                    () = self.consensus.standing().first_look_ended() => {}
+                    changed = self.leadership.changed() => {
+                        self.rewind(&mut overlay).await;
+                        return if changed.is_ok() { Ended::Rewind { pause: false } } else { Ended::Closed };
+                    }
+                }
+            }
             while std::mem::take(&mut is_due) || (!gathers && self.is_worth_a_frame(&overlay)) {
                 is_busy = self.pending.len() > 1 || !overlay.frames.is_empty();
                 self.propose_frame(term, &mut overlay).await;
@@ -412,6 +424,12 @@ impl Task {
 
     /// Proposes a frame of waiting units. The others are answered, or wait for a frame in flight.
     async fn propose_frame(&mut self, term: u64, overlay: &mut Overlay) {
+        if let Some(reason) = self.consensus.standing().halted() {
+            self.pending
+                .drain(..)
+                .for_each(|unit| decline(unit, AppendError::Unavailable(reason.clone())));
+            return;
+        }
         // The ledger and its operators write also when an access entry is damaged.
         let rules = self.rules.get().await.map_err(|error| {
             AppendError::Unavailable(format!("the access rules cannot be read: {error}"))

@@ -110,7 +110,11 @@ impl TimeMarks {
                 self.committed_ms.fetch_max(marked_ms, Ordering::AcqRel);
                 Ok(())
             }
-            _ => Err("the leader has no majority".to_owned()),
+            _ => Err(self
+                .consensus
+                .standing()
+                .halted()
+                .unwrap_or_else(|| "the leader has no majority".to_owned())),
         }
     }
 

@@ -4,11 +4,12 @@
 use std::io;
 
 use bytes::Bytes;
+use futures::future::try_join;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::ahead::ReadAhead;
 use super::bucket::{Bucket, BucketError, Owner};
-use super::cursor::{Misfit, Place};
+use super::cursor::{LOG_PREFIX, Misfit, Place};
 use super::fetch::{FetchError, Part, Pieces};
 use super::walk::stopped;
 use crate::limits;
@@ -16,7 +17,7 @@ use crate::store::damage::corrupt;
 use crate::store::segment::format::{
     SEGMENT_HEADER_LENGTH, SealedSegment, SegmentHeader, is_footer,
 };
-use crate::store::segment::frame::{self, Frame, LogId, LogIndex};
+use crate::store::segment::frame::{self, LogId, LogIndex, ParsedFrame};
 use crate::store::view::reading::entry::entry_from;
 use crate::store::view::types::Entry;
 use crate::world::blocking;
@@ -43,16 +44,9 @@ impl IntactEntries {
             let bucket = bucket.clone();
             (length, async move { (place, bucket.read(&place.name()).await) })
         });
-        let walk = Walk {
-            cluster_id: owner.cluster_id,
-            size: TreeSize::EMPTY,
-            next: Some(LogIndex(0)),
-            is_size_known: true,
-            last: None,
-        };
         Self {
             pieces: ReadAhead::new(limits::ARCHIVE_READ_AHEAD_BYTES, read),
-            walk,
+            walk: Walk::new(owner),
             without_key: Vec::new(),
         }
     }
@@ -107,6 +101,53 @@ pub async fn last_archived(bucket: &Bucket, owner: &Owner) -> Result<Option<LogI
     Ok(None)
 }
 
+/// How far an archive reaches, according to intact frames or a footer.
+#[derive(Debug, Clone, Copy)]
+pub struct ArchiveEnd {
+    /// Its last intact frame.
+    pub last: LogId,
+    /// The chain CRC of that frame.
+    pub chain: u32,
+    /// The leaves up to that frame; empty if none of the objects that were read names a leaf.
+    pub size: TreeSize,
+}
+
+/// Reads the archive's newest objects, but none before the segment `first`. Returns `None` if they have no intact frame, or
+/// if the archive belongs to another ledger.
+///
+/// # Errors
+/// The store is not responding, or an object's encryption key is missing.
+pub async fn archive_end(
+    bucket: &Bucket,
+    owner: &Owner,
+    first: u32,
+) -> Result<Option<ArchiveEnd>, FetchError> {
+    let (found, places) =
+        try_join(bucket.owner(), bucket.places(LOG_PREFIX, Place::before(first))).await?;
+    if found.is_none_or(|found| found.cluster_id != owner.cluster_id) {
+        return Ok(None);
+    }
+    let mut end: Option<ArchiveEnd> = None;
+    for place in places.into_iter().rev() {
+        let bytes = match bucket.read(&place.name()).await {
+            Err(error) if error.is_damage() => continue,
+            read => read?.unwrap_or_default(),
+        };
+        let mut walk = Walk::new(owner);
+        let walked = blocking::run(move || walk.piece(place, bytes).map(|_| walk));
+        let Ok(Walk { last: Some(last), chain, size, .. }) =
+            walked.await.map_err(|error| stopped(&error))?
+        else {
+            continue;
+        };
+        end.get_or_insert(ArchiveEnd { last, chain, size }).size = size;
+        if !size.is_empty() {
+            break;
+        }
+    }
+    Ok(end)
+}
+
 #[derive(Debug, Clone, Copy)]
 struct Walk {
     cluster_id: [u8; 16],
@@ -116,9 +157,22 @@ struct Walk {
     /// After a gap, `size` is only a lower bound, until a frame with leaves or a footer names it.
     is_size_known: bool,
     last: Option<LogId>,
+    /// The chain CRC of `last`.
+    chain: u32,
 }
 
 impl Walk {
+    fn new(owner: &Owner) -> Walk {
+        Walk {
+            cluster_id: owner.cluster_id,
+            size: TreeSize::EMPTY,
+            next: Some(LogIndex(0)),
+            is_size_known: true,
+            last: None,
+            chain: 0,
+        }
+    }
+
     /// Damage ends a piece: the length of a damaged frame says nothing.
     fn piece(&mut self, place: Place, mut bytes: Bytes) -> io::Result<Vec<Entry>> {
         if place.offset == 0 {
@@ -139,19 +193,21 @@ impl Walk {
                 self.next = None;
                 break;
             };
-            self.frame(&found.frame, &mut entries)?;
+            self.frame(&found, &mut entries)?;
             bytes = bytes.slice(found.length..);
         }
         Ok(entries)
     }
 
-    fn frame(&mut self, frame: &Frame, entries: &mut Vec<Entry>) -> io::Result<()> {
+    fn frame(&mut self, found: &ParsedFrame, entries: &mut Vec<Entry>) -> io::Result<()> {
+        let frame = &found.frame;
         // An overlapping piece repeats frames.
         if self.last.is_some_and(|last| frame.log_id.index <= last.index) {
             return Ok(());
         }
         self.is_size_known &= self.next == Some(frame.log_id.index);
         (self.next, self.last) = (Some(frame.log_id.index.next()), Some(frame.log_id));
+        self.chain = found.chain;
         let named = TreeSize::new(frame.first_leaf.get());
         let size = if self.is_size_known { self.size } else { self.size.max(named) };
         if frame.count == 0 || !frame.takes_leaves(size) {
@@ -174,7 +230,7 @@ impl Walk {
             )));
         }
         (self.size, self.next, self.is_size_known) = (size, next, true);
-        self.last = Some(footer.last_log_id);
+        (self.last, self.chain) = (Some(footer.last_log_id), footer.last_chain);
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Several uploaders, two histories of one ledger, and a store that loses answers: what was called archived is there, and
 //! the archive is one history.
 
+mod end;
 mod many;
 mod overlaps;
 mod packed;
@@ -53,6 +54,8 @@ struct Faulty {
     ignores_conditions: AtomicBool,
     /// How it sorts a list, if not by name.
     list_order: Mutex<Option<ListOrder>>,
+    /// An object that it lists, but does not find.
+    only_listed: Mutex<Option<Path>>,
 }
 
 type ListOrder = fn(&Path, &Path) -> std::cmp::Ordering;
@@ -82,6 +85,7 @@ impl Faulty {
             faults: AtomicU64::new(15),
             ignores_conditions: AtomicBool::new(false),
             list_order: Mutex::default(),
+            only_listed: Mutex::default(),
         }
     }
 
@@ -120,6 +124,9 @@ impl ObjectStore for Faulty {
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         self.fails()?;
+        if self.only_listed.lock().as_ref() == Some(location) {
+            return Err(Error::NotFound { path: location.to_string(), source: "404".into() });
+        }
         self.inner.get_opts(location, options).await
     }
 

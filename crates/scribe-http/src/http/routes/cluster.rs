@@ -52,9 +52,11 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
         leader: node.current_leader.filter(|_| removed || rooms(&app.node).members.is_in_touch()),
         node,
         failures_tolerated: failures_tolerated(voters, in_step(&members, &dependable)),
-        warning: match removed {
-            true => Some(REMOVED.to_owned()),
-            false => {
+        warning: match rooms(&app.node).members.stands_aside() {
+            // The other warnings assume that this node's membership is current.
+            Some(reason) => Some(reason),
+            None if removed => Some(REMOVED.to_owned()),
+            None => {
                 let all = warning(voters, &members, &waiting).into_iter().chain(of_archive);
                 all.reduce(|text, next| format!("{text}; {next}"))
             }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::metrics::metrics_reply;
 use crate::http::budget::Budget;
-use crate::http::log_limit::{LogLimit, LogLine};
+use crate::http::log_limit::{LogLimit, LogLine, REQUESTS};
 use crate::http::patience::Watch;
 use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply};
@@ -26,7 +26,7 @@ use crate::http::reply::headers;
 use crate::http::request::body::read_body;
 use crate::http::server::connection::{self, Site};
 use crate::http::server::counters::HttpMetrics;
-use crate::http::{HttpTls, Listener, REQUESTS, check_head};
+use crate::http::{HttpTls, Listener, check_head};
 use crate::limits;
 use crate::node::metrics::{family, label, metric};
 use crate::observers::witness::{Outcome, Refused, Witness};

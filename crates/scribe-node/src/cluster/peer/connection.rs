@@ -24,7 +24,7 @@ use super::frame::{
     Activity, ERROR_BODY_MAX, FrameError, FrameReader, Header, PROTOCOL, PROTOCOL_MIN, Role,
     Totals, handshake_frame, parse_error,
 };
-use super::hello::{HELLO_LENGTH_MAX, Hello};
+use super::hello::{FloorExchange, HELLO_LENGTH_MAX, Hello};
 use super::outbox::{self, CallState, Outbox, Outgoing};
 use super::{CallError, Lane, NodeId, PeerTimeouts, RefusalCode, remote_code, socket, tls};
 use crate::limits;
@@ -43,6 +43,7 @@ pub(crate) struct Dial {
     /// `None` when joining: any node may answer.
     pub target: Option<NodeId>,
     pub timeouts: PeerTimeouts,
+    pub floors: Option<Arc<dyn FloorExchange>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -460,6 +461,7 @@ async fn handshake(
                 (Box::new(receiving), Box::new(sending), certified)
             }
         };
+    let exchange = dial.floors.as_ref().zip(dial.target);
     let hello = Hello {
         protocol_min: PROTOCOL_MIN,
         protocol_max: PROTOCOL,
@@ -467,6 +469,7 @@ async fn handshake(
         cluster_id: dial.cluster_id,
         sender: dial.sender,
         target: dial.target.unwrap_or(0),
+        floor: exchange.and_then(|(floors, target)| floors.floor_for(target)),
     };
     let out = handshake_frame(Role::Hello, &hello.encode());
     sending.write_all(&out).await.map_err(broken)?;
@@ -484,6 +487,9 @@ async fn handshake(
             let body = reader.body(&header, HELLO_LENGTH_MAX, || ()).await.map_err(broken_frame)?;
             let answer = Hello::parse(&body).map_err(|(code, text)| refused(code, text))?;
             check(&answer, &hello, dial, certified)?;
+            if let Some(((floors, target), floor)) = exchange.zip(answer.floor) {
+                floors.check(target, floor).map_err(|(code, text)| refused(code, text))?;
+            }
             Ok((reader, sending))
         }
         Role::Refusal => {

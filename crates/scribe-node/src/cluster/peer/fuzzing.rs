@@ -193,6 +193,7 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         cluster_id: [7; 16],
         sender: 2,
         target: 1,
+        floor: None,
     };
     let greeting = frame(Role::Hello, 0, 0, &hello.encode());
     let request = frame(Role::Request, 2, 7, b"a request");
@@ -219,6 +220,9 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     ] {
         add("hello", name, &Hello { lane, ..hello }.encode());
     }
+    let floor =
+        super::Floor { id: crate::store::segment::frame::LogId::new(3, 17), chain: Some(9) };
+    add("hello", "floor", &Hello { floor: Some(floor), ..hello }.encode());
     add("hello", "later", &[&hello.encode()[..], b"what a later version adds"].concat());
     add("hello", "short", &hello.encode()[..40]);
 

@@ -123,6 +123,11 @@ pub(crate) async fn greet(
         cluster_id: options.cluster_id,
         sender: options.node_id,
         target: hello.sender,
+        floor: shared
+            .floors
+            .as_ref()
+            .zip(sender)
+            .and_then(|(floors, sender)| floors.floor_for(sender)),
     };
     let mut writer = sending;
     let sent = async {
@@ -199,6 +204,10 @@ fn judge(
         ));
     }
     if let Some(sender) = sender {
+        // The floor comes first: an older copy does not know the later members, and would call them removed.
+        if let Some((floors, floor)) = shared.floors.as_ref().zip(hello.floor) {
+            floors.check(sender, floor)?;
+        }
         shared.handler.admit(sender)?;
     }
     Ok(sender)

@@ -54,6 +54,7 @@ async fn call(
         sender: 0,
         target: None,
         timeouts: timeouts.clone(),
+        floors: None,
     };
     let open = Arc::new(AtomicU64::new(0));
     let connection = Connection::dial(&dial, &Arc::new(Totals::default()), open).await?;

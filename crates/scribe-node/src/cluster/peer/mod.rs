@@ -42,6 +42,7 @@ use crate::limits;
 
 pub use self::certificates::{ClusterCa, NodeKey, PkiError};
 pub use self::frame::{PROTOCOL, PROTOCOL_MIN};
+pub(crate) use self::hello::{Floor, FloorExchange};
 pub use self::join::{join_call, join_call_plain};
 pub(crate) use self::pool::LONG_FORWARD_LENGTH;
 pub use self::pool::{PeerStats, Pool};

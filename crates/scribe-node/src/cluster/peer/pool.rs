@@ -2,9 +2,9 @@
 //! with growing pauses after failures. A call is never repeated: only the caller knows whether that is safe.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::certificates::PeerName;
 use super::connection::{Connection, Dial, Patience};
 use super::slot::{Slot, Target};
-use super::{CallError, Lane, NodeId, PeerOptions, PeerTimeouts, Security, Wait};
+use super::{CallError, FloorExchange, Lane, NodeId, PeerOptions, PeerTimeouts, Security, Wait};
 
 /// Forwarded messages of this length share a further connection, so that short ones do not wait behind them.
 pub(crate) const LONG_FORWARD_LENGTH: usize = 256 * 1_024;
@@ -30,6 +30,7 @@ struct Inner {
     options: PeerOptions,
     targets: Mutex<BTreeMap<NodeId, Arc<Target>>>,
     next_forward: AtomicUsize,
+    floors: OnceLock<Arc<dyn FloorExchange>>,
 }
 
 /// Counters of one node, since the pool was made or the node was forgotten.
@@ -61,8 +62,18 @@ impl Pool {
                 options,
                 targets: Mutex::default(),
                 next_forward: AtomicUsize::new(0),
+                floors: OnceLock::new(),
             }),
         }
+    }
+
+    /// Has each later connection exchange floors in its hellos.
+    pub(crate) fn exchange_floors(&self, floors: Arc<dyn FloorExchange>) {
+        self.inner.floors.get_or_init(|| floors);
+    }
+
+    pub(crate) fn floors(&self) -> Option<Arc<dyn FloorExchange>> {
+        self.inner.floors.get().cloned()
     }
 
     /// The timeouts of its calls.
@@ -201,6 +212,7 @@ impl Pool {
             sender: options.node_id,
             target: Some(target),
             timeouts: options.timeouts.clone(),
+            floors: self.floors(),
         }
     }
 }

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::frame::Totals;
-use super::{Handler, NodeId, PeerOptions, RefusalCode};
+use super::{FloorExchange, Handler, NodeId, PeerOptions, RefusalCode};
 use crate::limits;
 use crate::world::descriptors::Descriptors;
 
@@ -45,6 +45,7 @@ impl ServerStats {
 pub(crate) struct Shared {
     pub options: PeerOptions,
     pub handler: Arc<dyn Handler>,
+    pub floors: Option<Arc<dyn FloorExchange>>,
     /// Closes every connection at once.
     pub(crate) closed: CancellationToken,
     /// Takes no more connections and requests.

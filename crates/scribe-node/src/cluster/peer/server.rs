@@ -17,7 +17,7 @@ use super::frame::Activity;
 use super::greeting::{Greeted, Refused, greet};
 use super::registry::{Ends, ServerStats, Shared};
 use super::session::{Ended, Session};
-use super::{Handler, NodeId, PeerOptions, RefusalCode, socket};
+use super::{FloorExchange, Handler, NodeId, PeerOptions, RefusalCode, socket};
 use crate::limits;
 use crate::world::net::{TcpListener, TcpStream};
 
@@ -38,10 +38,21 @@ impl Server {
         options: PeerOptions,
         handler: Arc<dyn Handler>,
     ) -> io::Result<Server> {
+        Self::start_with_floors(listener, options, handler, None)
+    }
+
+    /// As [`Self::start`]. Each connection of a known node exchanges floors in its hellos.
+    pub(crate) fn start_with_floors(
+        listener: TcpListener,
+        options: PeerOptions,
+        handler: Arc<dyn Handler>,
+        floors: Option<Arc<dyn FloorExchange>>,
+    ) -> io::Result<Server> {
         let local_address = listener.local_addr()?;
         let shared = Arc::new(Shared {
             options,
             handler,
+            floors,
             closed: CancellationToken::new(),
             stopping: CancellationToken::new(),
             tasks: TaskTracker::new(),

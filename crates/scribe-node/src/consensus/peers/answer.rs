@@ -16,6 +16,7 @@ use super::resync::Appended;
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{CallError, Lane, ProgressHandle, Wait};
 use crate::consensus::raft::acknowledged::missed_floor;
+use crate::consensus::raft::log_store::to_store_id;
 use crate::consensus::{ConsensusError, ConsensusNode, NodeId, TypeConfig};
 use crate::limits;
 use crate::store::segment::frame::LogId;
@@ -65,8 +66,9 @@ impl ConsensusNode {
         }
         match kind {
             kind::APPEND => {
-                let request = messages::decode_append(body)?;
+                let (request, prev_chain) = messages::decode_append(body)?;
                 judge.append(&request)?;
+                self.expect_append_of_same_history(sender, &request, prev_chain)?;
                 if request.vote.leader_id.term >= judge.term {
                     self.note_leader_message(sender);
                 }
@@ -95,6 +97,16 @@ impl ConsensusNode {
                 {
                     return Err(failed(format_args!(
                         "the candidate lacks log entry {floor}, which it has had"
+                    )));
+                }
+                if let Some((last, committed)) =
+                    request.last_log_id.as_ref().map(to_store_id).zip(self.last_committed())
+                    && last.term > committed.term
+                    && last.index <= committed.index
+                {
+                    // Its later term would win the vote, although its log is too short to have that entry.
+                    return Err(failed(format_args!(
+                        "the candidate lacks log entry {committed}, which is committed"
                     )));
                 }
                 request.leadership_transfer &= self.may_skip_lease(&judge, &request);
@@ -208,6 +220,9 @@ impl ConsensusNode {
         let Some(address) = self.peer_address(target) else {
             return Err(unreachable(format!("no address of node {target} is known")));
         };
+        if let Some(reason) = self.transport.abstention(kind) {
+            return Err(unreachable(reason));
+        }
         pool.call(target, &address.raft_addr, lane, kind, parts, wait)
             .await
             .map_err(|error| self.transport.note_removal(error))

@@ -14,6 +14,7 @@ use futures::{StreamExt as _, stream};
 use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::VoteOf;
 use prost::Message as _;
+use scribe_store::internal::DivergentSegment;
 use tokio::time::Instant;
 
 use super::judge::{AnswerError, Judge, failed};
@@ -52,6 +53,7 @@ pub(crate) trait DiskBound: Send + Sync {
 /// The fetch of one snapshot.
 struct Fetching<'a> {
     leader: NodeId,
+    term: u64,
     address: String,
     progress: &'a ProgressHandle,
     started: Instant,
@@ -62,9 +64,18 @@ struct Fetching<'a> {
 }
 
 impl<'a> Fetching<'a> {
-    fn new(leader: NodeId, address: String, progress: &'a ProgressHandle) -> Self {
+    fn new(leader: NodeId, term: u64, address: String, progress: &'a ProgressHandle) -> Self {
         let log = ProgressLog::begin();
-        Self { leader, address, progress, started: Instant::now(), log, total: 0, from_leader: 0 }
+        Self {
+            leader,
+            term,
+            address,
+            progress,
+            started: Instant::now(),
+            log,
+            total: 0,
+            from_leader: 0,
+        }
     }
 }
 
@@ -94,7 +105,9 @@ impl ConsensusNode {
     ) -> Result<Vec<Bytes>, AnswerError> {
         let sender = judge.sender;
         let (vote, address, segments) = messages::decode_snapshot_offer(body)?;
-        let metrics = self.metrics();
+        let (metrics, term) = (self.metrics(), vote.leader_id.term);
+        judge.leader(&vote)?;
+        self.expect_same_history(sender, term, segments.iter().map(|segment| segment.last_log_id))?;
         judge.snapshot(&vote, &segments, metrics.local_committed)?;
         let own = metrics.vote;
         if own > vote {
@@ -104,7 +117,7 @@ impl ConsensusNode {
         // One at a time: a leader that timed out and offers again waits here for its first offer.
         let _receiving = self.receiving.lock().await;
         let _known = self.addresses.receive_from(sender, address.clone());
-        let mut fetching = Fetching::new(sender, address, progress);
+        let mut fetching = Fetching::new(sender, term, address, progress);
         let segments = self.with_earlier_pages(&fetching, segments).await?;
         // Also compares the list with this node's own segments, so it is called even if nothing is missing.
         let missing = self.missing(&segments).await?;
@@ -316,12 +329,16 @@ impl ConsensusNode {
         }
         drop(pieces);
         let (progress, segment) = (fetching.progress.clone(), wanted.segment);
-        let finished = blocking(move || staging.finish(&segment, |_, _| progress.tick())).await;
-        if finished.is_err() {
-            // The leader may not know that its copy is damaged, and would offer it for ever.
-            self.report_damaged(leader, number).await;
+        let finish = move || staging.finish(&segment, |_, _| progress.tick());
+        let Err(error) = crate::world::blocking::io(finish).await else { return Ok(()) };
+        if let Some(DivergentSegment(committed)) =
+            error.get_ref().and_then(|cause| cause.downcast_ref())
+        {
+            return Err(self.reject_leader(leader, fetching.term, *committed));
         }
-        finished
+        // The leader may not know that its copy is damaged, and would offer it for ever.
+        self.report_damaged(leader, number).await;
+        Err(failed(error))
     }
 
     fn note_fetched(&self, fetching: &mut Fetching<'_>, bytes: u64) {

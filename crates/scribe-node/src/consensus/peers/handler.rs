@@ -10,7 +10,8 @@ use crate::limits;
 
 impl Handler for ConsensusNode {
     fn admit(&self, sender: NodeId) -> Result<(), (RefusalCode, String)> {
-        if self.may_connect(sender) {
+        // A node that stands aside knows only an old membership.
+        if self.standing().aside().is_some() || self.may_connect(sender) {
             // The peer is up, so calls to it need not wait for the end of a pause.
             self.retry_now(sender);
             return Ok(());
@@ -47,6 +48,10 @@ impl ConsensusNode {
     /// A connection may outlive a removal, so the sender is checked each time. Raft itself checks its own messages,
     /// because a node that lags may not know the newest member yet.
     pub(crate) fn expect_known(&self, sender: NodeId, kind: u8) -> Result<(), RemoteError> {
+        if self.standing().aside().is_some() {
+            let unavailable = |text| RemoteError { code: code::UNAVAILABLE, text };
+            return self.transport.abstention(kind).map(unavailable).map_or(Ok(()), Err);
+        }
         if Self::is_for_non_members(kind) || self.knows(sender) {
             return Ok(());
         }

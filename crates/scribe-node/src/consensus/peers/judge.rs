@@ -177,7 +177,7 @@ impl Judge {
         Ok(())
     }
 
-    fn leader(&self, vote: &VoteOf<TypeConfig>) -> Judged {
+    pub(super) fn leader(&self, vote: &VoteOf<TypeConfig>) -> Judged {
         self.vote(vote)?;
         if !vote.committed {
             return refuse("its sender was not elected".to_owned());

@@ -121,6 +121,8 @@ struct AppendHead {
     commit: Option<LogIdMessage>,
     #[prost(message, repeated, tag = "4")]
     frames: Vec<FrameHead>,
+    #[prost(fixed32, optional, tag = "5")]
+    prev_chain: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -356,7 +358,12 @@ pub(crate) fn decode_transfer_response(
 }
 
 /// Encodes `u32 head length ‖ head ‖ for each frame its public and private part`. The parts share the frames' memory.
-pub(crate) fn encode_append(request: &AppendEntriesRequest<TypeConfig>) -> Vec<Bytes> {
+///
+/// `prev_chain` is the chain CRC of the previous frame, if the leader has it in memory.
+pub(crate) fn encode_append(
+    request: &AppendEntriesRequest<TypeConfig>,
+    prev_chain: Option<u32>,
+) -> Vec<Bytes> {
     let frames: Vec<Frame> = request.entries.iter().map(frame_of).collect();
     let head = AppendHead {
         vote: vote_message(&request.vote),
@@ -375,6 +382,7 @@ pub(crate) fn encode_append(request: &AppendEntriesRequest<TypeConfig>) -> Vec<B
                 private_length: frame.private.len() as u32,
             })
             .collect(),
+        prev_chain,
     };
     let length = head.encoded_len();
     let mut first = BytesMut::with_capacity(4 + length);
@@ -388,10 +396,10 @@ pub(crate) fn encode_append(request: &AppendEntriesRequest<TypeConfig>) -> Vec<B
     parts
 }
 
-/// Decodes an append. The frames share the body's memory.
+/// Decodes an append, and the chain CRC of its previous frame. The frames share the body's memory.
 pub(crate) fn decode_append(
     mut body: Bytes,
-) -> Result<AppendEntriesRequest<TypeConfig>, MalformedMessage> {
+) -> Result<(AppendEntriesRequest<TypeConfig>, Option<u32>), MalformedMessage> {
     if body.len() < 4 {
         return Err(malformed("an append has no head"));
     }
@@ -443,12 +451,13 @@ pub(crate) fn decode_append(
     if !body.is_empty() {
         return Err(malformed(format!("{} bytes follow the last frame of an append", body.len())));
     }
-    Ok(AppendEntriesRequest {
+    let request = AppendEntriesRequest {
         vote: to_vote(&head.vote),
         prev_log_id: head.prev_log_id.map(to_log_id),
         entries,
         leader_commit: head.commit.map(to_log_id),
-    })
+    };
+    Ok((request, head.prev_chain))
 }
 
 pub(crate) fn encode_append_response(response: &AppendEntriesResponse<TypeConfig>) -> Vec<Bytes> {

@@ -2,7 +2,9 @@
 
 mod answer;
 mod committed;
+mod divergence;
 pub(crate) mod fetch;
+pub(super) mod floors;
 mod handler;
 pub(crate) mod judge;
 pub mod messages;

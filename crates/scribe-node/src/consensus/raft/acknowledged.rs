@@ -67,10 +67,14 @@ impl Progress {
     }
 }
 
+/// How an operator ends the state of a member that is an older copy.
+pub(crate) const WAYS_OUT: &str = "if the other voters have a leader, put a new node in its place (`scribe cluster replace`); \
+                                   otherwise a majority is lost; see docs/cluster.md#restored-snapshots";
+
 /// What is wrong with a member that lacks this log entry, after its name.
 pub(crate) fn lost_entry(index: u64) -> String {
     format!(
-        "has lost log entry {index}, which it had acknowledged: its directories are an older copy; put a new node in its place"
+        "has lost log entry {index}, which it had acknowledged: its directories are an older copy; {WAYS_OUT}"
     )
 }
 

@@ -10,13 +10,13 @@
 
 use std::future::Future;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{BoxStream, Stream, StreamExt as _};
-use openraft::OptionalSend;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::error::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
@@ -25,9 +25,11 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::type_config::alias::{SnapshotOf, VoteOf};
+use openraft::type_config::alias::{SnapshotOf, VoteOf, WatchReceiverOf};
+use openraft::{Instant as _, OptionalSend, RaftMetrics, ServerState};
 use parking_lot::Mutex;
 use prost::Message as _;
+use scribe_store::internal::chain_of;
 
 use super::acknowledged::{Acknowledged, missed_floor};
 use super::pipeline::{Outcome, Pipeline, Reply, WaitingReads};
@@ -39,10 +41,22 @@ use crate::cluster::peer::{CallError, Lane, PeerTimeouts, Pool, RefusalCode, Wai
 use crate::consensus::addresses::Addresses;
 use crate::consensus::peers::judge;
 use crate::consensus::peers::messages::{self, AppendAbilities, kind};
+use crate::consensus::standing::Standing;
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::{LogId, LogIndex};
+
+type MetricsWatch = WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
+
+#[derive(Clone, Default)]
+struct CoreMetrics(Arc<OnceLock<MetricsWatch>>);
+
+impl std::fmt::Debug for CoreMetrics {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("CoreMetrics")
+    }
+}
 
 /// The connections of this node to its peers.
 #[derive(Debug, Clone, Default)]
@@ -53,12 +67,33 @@ pub struct Transport {
     pub own_raft_addr: String,
     /// Why this node was removed, as a leader said.
     removed: Arc<Mutex<Option<String>>>,
+    /// The Raft core's metrics, once it runs.
+    metrics: CoreMetrics,
+    pub(crate) standing: Standing,
+}
+
+/// A leader that a majority acknowledged within this time counts as the newest one.
+const CONFIRMED_WITHIN: Duration = Duration::from_millis(500);
+
+/// Whether this node leads, and a majority has just confirmed that.
+pub(crate) fn is_confirmed_leader(metrics: &RaftMetrics<TypeConfig>) -> bool {
+    metrics.state == ServerState::Leader
+        && metrics.last_quorum_acked.is_some_and(|acked| acked.elapsed() < CONFIRMED_WITHIN)
 }
 
 impl Transport {
     /// With connections, and the address of this node.
     pub fn new(pool: Option<Pool>, own_raft_addr: String) -> Self {
-        Self { pool, own_raft_addr, removed: Arc::default() }
+        Self { pool, own_raft_addr, ..Self::default() }
+    }
+
+    pub(crate) fn follow(&self, metrics: MetricsWatch) {
+        self.metrics.0.get_or_init(|| metrics);
+    }
+
+    /// Why this node exchanges no message of this kind, if so. A node that stands aside only asks for and reports a status.
+    pub(crate) fn abstention(&self, kind: u8) -> Option<String> {
+        self.standing.aside().filter(|_| kind != crate::cluster::messages::kind::STATUS)
     }
 
     /// Longest pause in a call that moves many bytes.
@@ -86,9 +121,15 @@ impl Transport {
         *self.removed.lock() = None;
     }
 
-    /// Notes whether an error says that this node was removed, and logs it once.
+    /// Notes whether an error says that this node was removed, and logs it once. A confirmed leader knows better: the peer
+    /// is then an older copy that does not know this node.
     pub(crate) fn note_removal(&self, error: CallError) -> CallError {
         if let CallError::Refused { code: RefusalCode::Removed, text } = &error
+            && !self
+                .metrics
+                .0
+                .get()
+                .is_some_and(|metrics| is_confirmed_leader(&metrics.borrow_watched()))
             && self.removed.lock().replace(text.clone()).is_none()
         {
             tracing::error!(reason = text, "this node was removed from the cluster");
@@ -190,6 +231,9 @@ impl Network {
                 text: "this node runs alone".to_owned(),
             }));
         };
+        if let Some(text) = self.factory.transport.abstention(kind) {
+            return Err(Failure::Call(CallError::Unreachable { text }));
+        }
         // openraft keeps the address that the peer had when this `Network` was made.
         let known = self.factory.addresses.get(self.target);
         let address = known.map_or_else(|| self.address.raft_addr.clone(), |known| known.raft_addr);
@@ -277,7 +321,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let parts = messages::encode_append(&request);
+        let parts = self.encode(&request);
         Ok(self.append(request, parts, option.hard_ttl(), false).await?.response)
     }
 
@@ -292,7 +336,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let (this, timeout): (&'s Self, _) = (self, option.hard_ttl());
         let mut is_first = true;
         let results = Pipeline::new(input, this.factory.reads(), move |request, overlaps| {
-            let parts = messages::encode_append(&request);
+            let parts = this.encode(&request);
             let bytes = parts.iter().map(Bytes::len).sum();
             match std::mem::take(&mut is_first) && bytes > PROBE_BYTES_MAX {
                 true => (bytes, this.probe(request, parts, timeout).boxed()),
@@ -391,7 +435,7 @@ impl Network {
                 entries: request.entries[earlier..].to_vec(),
                 ..request
             };
-            let parts = messages::encode_append(&short);
+            let parts = self.encode(&short);
             // As if it overlapped, so that a conflict is an error, and says nothing about the follower's log.
             match self.append(short, parts, timeout, true).await {
                 Err(RPCError::Network(_) | RPCError::Unreachable(_)) => {}
@@ -399,6 +443,11 @@ impl Network {
             }
         }
         self.append(request, parts, timeout, false).await
+    }
+
+    fn encode(&self, request: &AppendEntriesRequest<TypeConfig>) -> Vec<Bytes> {
+        let previous = request.prev_log_id.as_ref().map(super::log_store::to_store_id);
+        messages::encode_append(request, previous.and_then(|id| chain_of(&self.factory.log, id)))
     }
 
     /// Sends one append, encoded as `parts`. It `overlaps` if earlier ones are unanswered.
@@ -438,7 +487,7 @@ impl Network {
         let check =
             AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
         let (parts, control) =
-            (messages::encode_append(&check), Network { lane: Lane::Control, ..self.clone() });
+            (self.encode(&check), Network { lane: Lane::Control, ..self.clone() });
         let wait = self.factory.transport.timeouts().request();
         let reply = Box::pin(control.send_append(check, parts, wait, false)).await?;
         if reply.response == AppendEntriesResponse::Conflict {

@@ -159,7 +159,8 @@ impl Follower {
         leader_commit: Option<LogIdOf<TypeConfig>>,
     ) -> Result<(), CallError> {
         let vote = Vote::new_committed(term, 2);
-        let parts = messages::encode_append(&Append { vote, prev_log_id, entries, leader_commit });
+        let parts =
+            messages::encode_append(&Append { vote, prev_log_id, entries, leader_commit }, None);
         let body = self.call(Lane::Replication, kind::APPEND, parts).await?;
         assert!(messages::decode_append_response(&body).unwrap().is_success());
         Ok(())
@@ -214,7 +215,7 @@ async fn commit_of_a_later_term_is_sent_on_no_path() {
     let commits = Arc::new(Mutex::new(Vec::new()));
     let received = Arc::clone(&commits);
     let respond = move |request: Request| {
-        received.lock().push(messages::decode_append(request.body).unwrap().leader_commit);
+        received.lock().push(messages::decode_append(request.body).unwrap().0.leader_commit);
         Some(success())
     };
     let (_server, address) = serve(2, MockPeer { delay: Duration::ZERO, respond }).await;
@@ -257,7 +258,7 @@ async fn membership_stays_until_the_leader_has_committed_in_its_term() {
             let vote = messages::decode_vote_request(&request.body).unwrap().vote;
             return Some(vote_response(vote, true));
         }
-        messages::decode_append(request.body).unwrap().entries.is_empty().then(success)
+        messages::decode_append(request.body).unwrap().0.entries.is_empty().then(success)
     };
     let (_server, address) = serve(2, MockPeer { delay: Duration::ZERO, respond }).await;
     let directory = tempfile::tempdir().unwrap();

@@ -10,7 +10,7 @@ use super::Archiving;
 use crate::node::base::duty::{Duty, Step, Wake};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(in crate::node) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A leader that reaches the store has another problem, and looks again after so long.
 const REACHED_INTERVAL: Duration = Duration::from_secs(30);
 /// So many probes take longer than the leader needs to notice the end of an outage.

@@ -123,7 +123,7 @@ impl Base {
         if self.follows_archive() {
             return self.follow_problem().map_or(Ok(()), Err);
         }
-        match self.consensus.removed() {
+        match self.consensus.apart() {
             Some(removed) => Err(removed),
             None => self.consensus.in_touch(),
         }

@@ -18,12 +18,14 @@ impl Duty<Node> for KeepFloors {
     const NAME: &'static str = "keep floors";
 
     async fn step(&mut self, node: &Node) -> Step {
+        // A leader that has just gone may return as an older copy, and its floor must be ready for the first hello.
+        let new_leadership = node.base().new_leadership();
         let floors = node.floors().await;
         if floors != self.0 {
             node.save_floors(floors.clone(), false).await?;
             self.0 = floors;
         }
-        Ok(Wake::after(SAVE_INTERVAL))
+        Ok(new_leadership.or(Wake::after(SAVE_INTERVAL)))
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod background;
 pub(crate) mod floors;
+mod newer_copies;
 pub(crate) mod repair;
 pub(crate) mod run;
 pub(crate) mod upkeep;

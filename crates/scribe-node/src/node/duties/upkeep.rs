@@ -86,7 +86,7 @@ pub(crate) async fn lead(node: &Node) -> Result<(), StartError> {
     if inner.base.consensus.peer_address(node_id).is_some_and(|known| known != own) {
         inner.base.consensus.set_address(node_id, own).await?;
     }
-    if inner.base.keys.withheld().is_some() {
+    if inner.base.publisher.withheld().is_some() {
         return Ok(());
     }
     // Conditions and idempotency keys need the key index.
@@ -173,7 +173,7 @@ impl Duty<Node> for TellAddresses {
                 self.next_search = Instant::now() + SEARCH_INTERVAL;
             }
         }
-        if consensus.removed().is_some() || moved.is_empty() {
+        if consensus.apart().is_some() || moved.is_empty() {
             return Ok(Wake::after(POLL_INTERVAL));
         }
         let others = node.inner.members.other_members();

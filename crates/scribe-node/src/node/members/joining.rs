@@ -19,8 +19,8 @@ impl Members {
     /// This member's files, if it may admit nodes. A member without a record of what was signed must not hand out the
     /// ledger's key: the new node could sign a second history.
     fn may_admit(&self) -> Result<&ClusterFiles, AdminError> {
-        if let Some(reason) = self.base.keys.withheld() {
-            return Err(AdminError::Unavailable(reason.to_owned()));
+        if let Some(reason) = self.base.publisher.withheld() {
+            return Err(AdminError::Unavailable(reason));
         }
         self.state.files.as_ref().ok_or_else(alone)
     }

@@ -133,6 +133,11 @@ impl Members {
         self.base.consensus.removed()
     }
 
+    /// Why this node, as an older copy, takes no part in the cluster, if so.
+    pub fn stands_aside(&self) -> Option<String> {
+        self.base.consensus.standing().aside()
+    }
+
     /// The address at which a member accepts clients.
     pub fn http_addr(&self, id: NodeId) -> Option<String> {
         self.base.consensus.peer_address(id).map(|address| address.http_addr)
@@ -203,6 +208,12 @@ impl Members {
         let deadline = Instant::now() + ADMIN_TIMEOUT;
         let mut asking = Asking::default();
         while Instant::now() < deadline {
+            if let Some(rule) = self.stands_aside() {
+                return Err(AdminError::Refused {
+                    rule,
+                    hint: Some("run this command on another member".to_owned()),
+                });
+            }
             let leadership = *self.base.leadership.borrow();
             let answer = match leadership {
                 Leadership::Leading { .. } => {

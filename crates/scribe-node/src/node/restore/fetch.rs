@@ -267,6 +267,7 @@ async fn cut_open(log: &Log) -> io::Result<()> {
     if log.last() == sealed {
         return Ok(());
     }
+    scribe_store::internal::forget_commit(log);
     let (sender, receiver) = tokio::sync::oneshot::channel();
     log.truncate_after(sealed, Flushed::new(move |outcome| drop(sender.send(outcome))))?;
     receiver.await.map_err(io::Error::other)?

@@ -311,16 +311,20 @@ pub(crate) fn identity(
 }
 
 /// Checks that a member's log reaches the tree that this node signed for. An older copy of its data lacks
-/// acknowledged entries and votes. Counts every frame's leaves, so that a good log never fails.
+/// acknowledged entries and votes.
+///
+/// The signed frames are committed, which the watermark may not say after a kill. This raises it, so that no leader can
+/// cut them.
 pub(crate) fn check_not_older(store: &Store, last: &LastSigned) -> Result<(), StartError> {
     let failed = |error| StoreError::io("read the log in", store.directory(), error);
     if store.signed_before_loss().map_err(failed)? == Some(last.size) {
         // The check was made before the damaged end was cut. This node resyncs before it votes.
         return Ok(());
     }
-    let mut reach = store.applied().tree_size.get();
+    let mut reach = store.applied().tree_size;
     let mut next = store.applied().last_log_id.map_or(0, |id| id.index.0 + 1);
-    while reach < last.size.get() {
+    let mut signed_frame = None;
+    while reach < last.size {
         let frames =
             store.log().read(next..u64::MAX, limits::REPLICATION_BYTES_MAX).map_err(failed)?;
         let Some(newest) = frames.last() else {
@@ -336,8 +340,14 @@ pub(crate) fn check_not_older(store: &Store, last: &LastSigned) -> Result<(), St
             });
         };
         next = newest.log_id.index.0 + 1;
-        reach += frames.iter().map(|frame| u64::from(frame.count)).sum::<u64>();
+        for frame in &frames {
+            if reach < last.size && frame.takes_leaves(reach) {
+                reach = reach.grown_by(frame.count.into());
+                signed_frame = Some(frame.log_id);
+            }
+        }
     }
+    store.log().save_committed(signed_frame);
     Ok(())
 }
 

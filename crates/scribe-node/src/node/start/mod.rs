@@ -41,6 +41,7 @@ use crate::archive::remote::Remote;
 use crate::cluster::files::ClusterFiles;
 use crate::cluster::peer::{PeerOptions, Pool, Security, Server};
 use crate::consensus::barrier::ReadBarrier;
+use crate::consensus::standing::FirstLook;
 use crate::consensus::{
     ConsensusError, ConsensusNode, NodeId, PeerAddress, Transport, others_can_lead,
 };
@@ -203,6 +204,11 @@ impl Node {
         let followed = follow.as_ref().and_then(|follow| options.archive_at(&follow.bucket));
         let followed = followed.cloned().map(new_archive);
         followed.iter().for_each(|archive| archive.reached(TreeSize::new(u64::MAX)));
+        let has_sources = !alone || archive.is_some() || !options.witnesses.is_empty();
+        let takes_first_look = has_sources && !options.importing && follow.is_none();
+        if takes_first_look {
+            consensus.standing().set_first_look(FirstLook::Expected);
+        }
         let (publisher, publisher_task) = Publisher::start(
             consensus.clone(),
             store.clone(),
@@ -319,8 +325,8 @@ impl Node {
         *node.inner.scrubber.lock() = start_scrubber(&node.base().store, rate, Arc::clone(stats));
         if let Some(port) = port {
             let service = Arc::new(Service::new(&node));
-            let server = Server::start(port.listener, port.options, service)
-                .await
+            let floors = node.base().consensus.floor_exchange();
+            let server = Server::start_with_floors(port.listener, port.options, service, floors)
                 .map_err(|error| listen_error(&node.base().options.raft_addr, &error))?;
             *node.inner.raft_server.lock() = Some(server);
             node.believe_told_addresses().await?;
@@ -340,6 +346,9 @@ impl Node {
             clock::update(&node.inner.clock).await;
             upkeep::lead(&node).await?;
             node.inner.archiving.keep_archive_facts().await;
+        }
+        if takes_first_look {
+            node.start_first_look();
         }
         match follow {
             Some(options) => {

@@ -111,7 +111,7 @@ impl Writing {
                 .append_once(jobs.into_iter().map(Attempt::from).collect(), order, deadline)
                 .await;
         }
-        if let Some(removed) = self.base.consensus.removed() {
+        if let Some(removed) = self.base.consensus.apart() {
             return vec![Err(AppendError::Unavailable(removed)); jobs.len()];
         }
         let mut results: Vec<UnitOutcome> = Vec::with_capacity(jobs.len());
@@ -193,7 +193,7 @@ impl Writing {
     }
 
     async fn append_in_cluster(&self, job: Job) -> UnitOutcome {
-        if let Some(removed) = self.base.consensus.removed() {
+        if let Some(removed) = self.base.consensus.apart() {
             return Err(AppendError::Unavailable(removed));
         }
         let deadline = Instant::now() + REQUEST_TIMEOUT;

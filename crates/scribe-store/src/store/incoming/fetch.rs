@@ -18,6 +18,7 @@ use scribe_proof::tree::TreeBuilder;
 
 use super::list::not_sealed;
 use crate::store::damage::{CheckError, corrupt, invalid, is_damage};
+use crate::store::log::history::DivergentSegment;
 use crate::store::paths::{INCOMING_DIR, file_name, file_path};
 use crate::store::segment::check::check_footer;
 use crate::store::segment::footer::read_footer;
@@ -274,10 +275,34 @@ impl View {
                 return Err(error.into());
             }
         };
+        self.expect_own_commit(&file, &segment, &name)?;
         self.take_in(&segment, &loaded)?;
         // Crash here: the old name may be back. The segment is checked again.
         disk.rename(&path, &file_path(&directory, segment.first_log_index))?;
         disk.sync_dir(&directory)
+    }
+
+    /// Rejects an intact segment that would replace a committed frame of this log by another frame.
+    fn expect_own_commit(
+        &self,
+        file: &Arc<dyn DiskFile>,
+        segment: &SealedSegment,
+        name: &Path,
+    ) -> io::Result<()> {
+        let own = self.log.committed_mark(segment.last_log_id.index);
+        let Some((own, chain)) = own.filter(|(own, _)| segment.contains(own.index)) else {
+            return Ok(());
+        };
+        let mut frames = Frames::of(file, segment, name);
+        while let Some((_, header)) = frames.next_header()? {
+            if header.log_id.index == own.index {
+                return match (header.log_id, header.chain) == (own, chain) {
+                    true => Ok(()),
+                    false => Err(io::Error::other(DivergentSegment(own))),
+                };
+            }
+        }
+        Err(corrupt(format!("segment {} does not have log index {}", segment.number, own.index)))
     }
 
     /// The right edge of the tree before a segment, which is in the tree files.

@@ -55,6 +55,7 @@ impl Log {
     /// Sets the end of the checked segments in `incoming/`; `None` while some are missing.
     pub(crate) fn set_staged(&self, last: Option<LogId>) {
         self.inner.order.lock().staged = last;
+        self.inner.state.lock().awaits_install = last.is_some();
     }
 
     /// Replaces every unsealed frame by checked segments, durably. Blocks, and appends, cuts and votes wait.

@@ -10,6 +10,7 @@
 mod evict;
 pub mod evicted;
 pub mod files;
+pub(crate) mod history;
 mod install;
 mod local_files;
 pub mod lost_end;
@@ -267,7 +268,7 @@ impl Log {
             .zip(private)
             .map(|(frame, crc)| cursor.place(frame, crc, &inner.options, cluster_id))
             .collect();
-        inner.state.lock().commit(&placed, &cursor);
+        inner.state.lock().commit(&placed, &cursor, order.vote_term);
         let pushed = inner.queue.push(Item::Append(placed.into(), done));
         drop(order);
         pushed
@@ -282,7 +283,7 @@ impl Log {
     /// log is as before the cut, like that of a node that never received the cut.
     ///
     /// # Errors
-    /// [`io::ErrorKind::InvalidInput`] if the log does not have `keep`, or frames behind it are sealed.
+    /// [`io::ErrorKind::InvalidInput`] if the log does not have `keep`, or frames behind it are sealed or committed.
     pub fn truncate_after(&self, keep: Option<LogId>, done: Flushed) -> io::Result<()> {
         let inner = &self.inner;
         if let Err(error) = inner.queue.check() {

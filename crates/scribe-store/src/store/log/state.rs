@@ -243,6 +243,10 @@ pub(crate) struct LogState {
     /// End of the newest sealed segment with an unreadable log entry.
     pub(crate) unreadable: Option<LogId>,
     pub(crate) cache: FrameCache,
+    /// See [`super::history::awaits_install`].
+    pub(crate) awaits_install: bool,
+    /// See [`super::history::has_new_leaves`].
+    pub(crate) has_new_leaves: bool,
     /// The last log id that each queued cut keeps: appends before the cut must not raise `flushed` beyond it.
     pending_cuts: VecDeque<Option<LogId>>,
     cuts: u64,
@@ -267,6 +271,8 @@ impl LogState {
             vote: None,
             unreadable: None,
             cache: FrameCache::default(),
+            awaits_install: false,
+            has_new_leaves: false,
             pending_cuts: VecDeque::new(),
             cuts: 0,
         }
@@ -282,9 +288,10 @@ impl LogState {
         }
     }
 
-    /// Adds placed frames. They can be read from now on.
-    pub(crate) fn commit(&mut self, placed: &[Placed], cursor: &Cursor) {
+    /// Adds frames that were placed during the term `term`. They can be read from now on.
+    pub(crate) fn commit(&mut self, placed: &[Placed], cursor: &Cursor, term: u64) {
         for item in placed {
+            self.has_new_leaves |= item.frame.count > 0 && item.frame.log_id.term == term;
             if let Some(header) = &item.starts {
                 self.open.push_back(OpenSegment::new(header));
             }
@@ -340,27 +347,18 @@ impl LogState {
                 show(sealed_last)
             )));
         }
-        let chain = match keep {
+        if keep.map(|keep| keep.index) < self.committed.map(|committed| committed.index) {
+            return Err(invalid(format!(
+                "log is cut behind {}, allowed {} and later, which is committed",
+                show(keep),
+                show(self.committed)
+            )));
+        }
+        let chain = match keep.map(|keep| (keep, self.frame_mark(keep.index))) {
             None => 0,
-            Some(keep) => {
-                let kept = match self.sealed.last() {
-                    Some(last) if last.last_log_id.index == keep.index => {
-                        Some((last.last_log_id.term, last.last_chain))
-                    }
-                    _ => {
-                        let meta =
-                            self.open_segment_of(keep.index).and_then(|o| o.meta(keep.index));
-                        meta.map(|meta| (meta.term, meta.chain))
-                    }
-                };
-                match kept {
-                    Some((term, chain)) if term == keep.term => chain,
-                    _ => {
-                        return Err(invalid(format!(
-                            "log is cut behind {keep}, which it does not have"
-                        )));
-                    }
-                }
+            Some((keep, Some((own, chain)))) if own == keep => chain,
+            Some((keep, _)) => {
+                return Err(invalid(format!("log is cut behind {keep}, which it does not have")));
             }
         };
         let mut cut = Cut::default();
@@ -385,7 +383,6 @@ impl LogState {
         self.last = keep;
         self.chain = chain;
         self.flushed = at_most(self.flushed, keep);
-        self.committed = at_most(self.committed, keep);
         self.pending_cuts.push_back(keep);
         self.cuts += 1;
         Ok(cut)
@@ -409,6 +406,7 @@ impl LogState {
         self.chain = chain;
         self.flushed = Some(last);
         self.committed = Some(last);
+        self.awaits_install = false;
         // Cuts queued before the install are done or superseded, and none was queued since.
         self.pending_cuts.clear();
         self.cuts += 1;
@@ -416,13 +414,18 @@ impl LogState {
 
     /// The log id of an unsealed frame, or of the last sealed frame.
     pub(crate) fn id_at(&self, index: LogIndex) -> Option<LogId> {
+        self.frame_mark(index).map(|(id, _)| id)
+    }
+
+    /// As [`Self::id_at`], with the frame's chain CRC.
+    pub(crate) fn frame_mark(&self, index: LogIndex) -> Option<(LogId, u32)> {
         if let Some(last) = self.sealed.last()
             && last.last_log_id.index == index
         {
-            return Some(last.last_log_id);
+            return Some((last.last_log_id, last.last_chain));
         }
-        let term = self.open_segment_of(index)?.meta(index)?.term;
-        Some(LogId { term, index })
+        let meta = self.open_segment_of(index)?.meta(index)?;
+        Some((LogId { term: meta.term, index }, meta.chain))
     }
 
     pub(crate) fn first_of(&self, number: u32) -> Option<LogIndex> {

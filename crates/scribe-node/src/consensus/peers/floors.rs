@@ -1,0 +1,55 @@
+//! The floors in the hellos. Each node tells its peer the last committed frame that the peer has had, and the peer checks its
+//! own log for that frame. A node thus stands aside only because of a fact about itself.
+
+use scribe_store::internal::{FrameMatch, awaits_install, chain_of, compare_frame, has_new_leaves};
+
+use crate::cluster::peer::{Floor, FloorExchange, RefusalCode};
+use crate::consensus::raft::acknowledged::{Acknowledged, WAYS_OUT};
+use crate::consensus::remembered::Resync;
+use crate::consensus::standing::{MANUAL, Standing};
+use crate::ledger::system::NodeId;
+use crate::store::log::Log;
+
+#[derive(Debug)]
+pub(crate) struct HelloFloors {
+    pub(crate) log: Log,
+    pub(crate) acknowledged: Acknowledged,
+    pub(crate) resync: Resync,
+    pub(crate) standing: Standing,
+}
+
+impl FloorExchange for HelloFloors {
+    fn floor_for(&self, peer: NodeId) -> Option<Floor> {
+        let id = self.acknowledged.floor(peer).filter(|_| self.standing.aside().is_none())?;
+        Some(Floor { id, chain: chain_of(&self.log, id) })
+    }
+
+    fn check(&self, peer: NodeId, floor: Floor) -> Result<(), (RefusalCode, String)> {
+        // Both states are read before and after the log, because either may begin or end meanwhile.
+        let is_refilling = || self.resync.blocks() || awaits_install(&self.log);
+        let was_refilling = is_refilling();
+        let found = compare_frame(&self.log, floor.id, floor.chain);
+        if found == FrameMatch::Same
+            || was_refilling
+            || is_refilling()
+            || self.standing.aside().is_some()
+        {
+            return Ok(());
+        }
+        let (own, index) = (self.log.identity().node_id, floor.id.index);
+        if found == FrameMatch::Different && has_new_leaves(&self.log) {
+            let text = format!(
+                "nodes {own} and {peer} have divergent histories: node {own} has replaced log entry {index}, which it had \
+                 acknowledged, so one of them was started from an older copy of its directories; see {MANUAL}"
+            );
+            self.standing.alarm(&format!("node {peer}"), &text);
+            return Err((RefusalCode::NotAllowed, text));
+        }
+        self.standing.stand_aside(format!(
+            "this node was started from an older copy of its directories, and appends and signs nothing: according to node \
+             {peer}, it has lost log entry {index}; {WAYS_OUT}"
+        ));
+        // The connection remains, so that the peer can ask for this node's status.
+        Ok(())
+    }
+}

@@ -1,0 +1,132 @@
+//! Whether this node may extend the ledger's history, or has learned that it was started from an older copy.
+//!
+//! Raft assumes that no node forgets a vote or an entry, and a restored snapshot breaks that assumption. A copy cannot see
+//! the loss in its own files, so it needs proof from outside (decision 23). Silence proves nothing.
+//!
+//! | Proof | The node then | Until |
+//! |---|---|---|
+//! | a peer names a committed frame that this node has had, and now lacks | *stands aside*: it takes no part in Raft | it restarts |
+//! | the archive or a witness has more leaves than this leader | is *behind*: it only serves reads | that source agrees |
+//!
+//! In both states the node is *halted*: it appends and signs nothing. A client that retries is faster than either proof, so
+//! the first new leaf after a start is held until each source has been asked once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::watch;
+
+use crate::ledger::system::NodeId;
+
+/// The section of the manual that each message about a copy names.
+pub(crate) const MANUAL: &str = "docs/cluster.md#restored-snapshots";
+
+/// The progress of the first comparison with the members, the archive and the witnesses.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum FirstLook {
+    /// The node is still starting. The entries that a start appends must not wait, but no new tree head is signed.
+    Expected,
+    /// New leaves and new tree heads wait.
+    Running,
+    #[default]
+    Ended,
+}
+
+/// A leader whose history contradicts this node's.
+#[derive(Debug, Clone)]
+pub(super) struct RejectedLeader {
+    pub(super) leader: NodeId,
+    pub(super) term: u64,
+    pub(super) reason: String,
+    /// When its last message arrived.
+    pub(super) heard: Instant,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Standing(Arc<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// Why the node stands aside.
+    aside: watch::Sender<Option<String>>,
+    /// Why the node is behind, by the name of each source that proves it.
+    behind: Mutex<BTreeMap<String, String>>,
+    /// Whether either of the two above has ever had a reason. It spares each write their locks.
+    was_halted: AtomicBool,
+    first_look: watch::Sender<FirstLook>,
+    rejected_leader: Mutex<Option<RejectedLeader>>,
+    /// The last alarm about each subject, so that a retry logs nothing.
+    alarms: Mutex<BTreeMap<String, String>>,
+}
+
+impl Standing {
+    /// Logs an error about a peer or a source, unless that was the last one about it.
+    pub(crate) fn alarm(&self, subject: &str, text: &str) {
+        let before = self.0.alarms.lock().insert(subject.to_owned(), text.to_owned());
+        if before.as_deref() != Some(text) {
+            tracing::error!("{text}");
+        }
+    }
+
+    #[cfg(feature = "simulation")]
+    pub(crate) fn any_alarm(&self) -> Option<String> {
+        self.0.alarms.lock().values().next().cloned()
+    }
+
+    /// The first reason counts.
+    pub(crate) fn stand_aside(&self, reason: String) {
+        self.0.was_halted.store(true, Ordering::Release);
+        let is_first =
+            |aside: &mut Option<String>| aside.is_none() && aside.replace(reason.clone()).is_none();
+        if self.0.aside.send_if_modified(is_first) {
+            self.alarm("this node", &reason);
+        }
+    }
+
+    pub(crate) fn aside(&self) -> Option<String> {
+        self.0.was_halted.load(Ordering::Acquire).then(|| self.0.aside.borrow().clone())?
+    }
+
+    pub(super) fn watch_aside(&self) -> watch::Receiver<Option<String>> {
+        self.0.aside.subscribe()
+    }
+
+    pub(crate) fn fall_behind(&self, source: &str, reason: String) {
+        self.0.was_halted.store(true, Ordering::Release);
+        self.alarm(source, &reason);
+        self.0.behind.lock().insert(source.to_owned(), reason);
+    }
+
+    pub(crate) fn note_agreement(&self, source: &str) {
+        if self.0.behind.lock().remove(source).is_some() {
+            tracing::warn!("{source} now agrees with this node's log");
+        }
+    }
+
+    /// Why this node appends and signs nothing, if so.
+    pub(crate) fn halted(&self) -> Option<String> {
+        let behind = || self.0.behind.lock().values().next().cloned();
+        self.0.was_halted.load(Ordering::Acquire).then(|| self.aside().or_else(behind))?
+    }
+
+    /// The last leader that this node has rejected.
+    pub(super) fn rejected_leader(&self) -> MutexGuard<'_, Option<RejectedLeader>> {
+        self.0.rejected_leader.lock()
+    }
+
+    pub(crate) fn first_look(&self) -> FirstLook {
+        *self.0.first_look.borrow()
+    }
+
+    pub(crate) fn set_first_look(&self, progress: FirstLook) {
+        self.0.first_look.send_replace(progress);
+    }
+
+    pub(crate) async fn first_look_ended(&self) {
+        // `self` holds the sender.
+        let _ = self.0.first_look.subscribe().wait_for(|now| *now == FirstLook::Ended).await;
+    }
+}

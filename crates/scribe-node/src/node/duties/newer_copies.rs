@@ -1,0 +1,225 @@
+//! Asks the members, the archive and the witnesses whether the ledger has grown beyond this node's log. If it has, this node
+//! was started from an older copy: see [`crate::consensus::standing`].
+//!
+//! A source that has agreed once since the start is never asked again. If it runs ahead later, another node is the copy.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::join_all;
+use scribe_proof::index::TreeSize;
+use scribe_store::internal::{FrameMatch, archive_end, compare_frame};
+use tokio_util::sync::CancellationToken;
+
+use crate::archive::bucket::Owner;
+use crate::cluster::messages::kind;
+use crate::cluster::peer::{Lane, Wait};
+use crate::consensus::standing::{FirstLook, MANUAL};
+use crate::node::Node;
+use crate::node::archiving::reach::PROBE_TIMEOUT;
+use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::world::blocking;
+
+/// How often the node looks whether a source has begun to agree or to disagree.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The pauses between attempts at a source that disagrees. An attempt may read 16 MiB.
+const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Archive,
+    /// By its position in the settings.
+    Witness(usize),
+}
+
+/// What one attempt has learned from a source.
+enum Finding {
+    /// The source ends within this node's log.
+    Agreement,
+    /// The source has a history of this many leaves, which this node's log does not contain.
+    OtherEnd(TreeSize),
+}
+
+impl Source {
+    fn name(self, node: &Node) -> String {
+        match self {
+            Source::Archive => "the archive".to_owned(),
+            Source::Witness(position) => {
+                let key = node.outside_witnesses().nth(position).map(|(key, _)| key.name());
+                format!("the witness {}", key.unwrap_or_default())
+            }
+        }
+    }
+
+    /// What the uploads or the submissions have shown: `Some(true)` after one has succeeded, on this node or on its leader,
+    /// and `Some(false)` while they fail in a way that a newer copy would cause.
+    fn has_agreed(self, node: &Node) -> Option<bool> {
+        let (agrees, disagrees) = match self {
+            Source::Archive => {
+                let archive = node.inner.archiving.archive()?;
+                (!archive.size().is_empty(), archive.is_taken())
+            }
+            Source::Witness(position) => {
+                let (_, stats) = node.outside_witnesses().nth(position)?;
+                (
+                    stats.cosigned_size.load(Ordering::Acquire) > 0,
+                    stats.failing.load(Ordering::Relaxed),
+                )
+            }
+        };
+        (agrees || disagrees).then_some(agrees)
+    }
+
+    /// `None` if the source is not responding, is empty, or has nothing that can be trusted.
+    async fn read(self, node: &Node) -> Option<Finding> {
+        let (base, store) = (node.base(), node.base().store.clone());
+        let (size, agrees) = match self {
+            Source::Archive => {
+                let bucket = &node.inner.archiving.archive()?.options.bucket;
+                let cluster_id = store.log().identity().cluster_id;
+                let owner = Owner { origin: base.keys.origin.clone(), cluster_id };
+                let open_segment = store.log().sealed_records().len() as u32;
+                let end = archive_end(bucket, &owner, open_segment).await.ok()??;
+                (
+                    end.size,
+                    compare_frame(store.log(), end.last, Some(end.chain)) == FrameMatch::Same,
+                )
+            }
+            Source::Witness(position) => {
+                let checkpoint = base.publisher.witnessed_checkpoint(position).await?;
+                let size = checkpoint.size;
+                let own = blocking::run(move || {
+                    (size <= store.applied_size()).then(|| store.root_at(size).ok())?
+                });
+                (size, own.await.ok()? == Some(checkpoint.root))
+            }
+        };
+        Some(if agrees { Finding::Agreement } else { Finding::OtherEnd(size) })
+    }
+}
+
+pub(crate) struct CompareWithSources {
+    /// The sources that have not agreed yet.
+    sources: Vec<Source>,
+    /// Cancelled when the first attempt at each member has ended.
+    members_greeted: CancellationToken,
+    pauses: Backoff,
+}
+
+impl Node {
+    /// Holds the first new leaf, and begins the comparisons that release it.
+    pub(in crate::node) fn start_first_look(&self) {
+        let archive = self.inner.archiving.archive().map(|_| Source::Archive);
+        let witnesses = (0..self.outside_witnesses().count()).map(Source::Witness);
+        let members_greeted = CancellationToken::new();
+        let (greeted, consensus) = (members_greeted.clone(), self.base().consensus.clone());
+        let members = self.inner.members.other_members();
+        consensus.standing().set_first_look(FirstLook::Running);
+        // Only the hellos matter. They are exchanged at the start, so that a silent member does not delay a later election.
+        self.spawn("greet members", |_| async move {
+            let greet = |id| {
+                consensus.call(
+                    id,
+                    Lane::Control,
+                    kind::STATUS,
+                    Vec::new(),
+                    Wait::Deadline(PROBE_TIMEOUT),
+                )
+            };
+            join_all(members.into_iter().map(greet)).await;
+            greeted.cancel();
+        });
+        let sources = archive.into_iter().chain(witnesses).collect();
+        self.start_duty(CompareWithSources { sources, members_greeted, pauses: RETRY_PAUSES });
+    }
+
+    /// As the leader of `term`, compares the log with one source. Returns whether that source agrees.
+    async fn compare_with(&self, source: Source, term: u64) -> bool {
+        let size = match source.read(self).await {
+            Some(Finding::Agreement) => return true,
+            Some(Finding::OtherEnd(size)) => size,
+            None => return false,
+        };
+        // A deposed leader is behind, too, and no majority confirms it. A confirmed one has applied all that its cluster had
+        // committed before the source was read.
+        let (base, name) = (self.base(), source.name(self));
+        while base.consensus.leader_barrier(term).await.is_err() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let own = base.applied_size();
+        if size > own && source.has_agreed(self) != Some(true) {
+            let way_out = match self.inner.archiving.has_archive() {
+                true => "stop every node, and recover the entries with `scribe restore`",
+                false => {
+                    "start from the newest copy instead, or give up the missing entries with `scribe repair --new-keys`"
+                }
+            };
+            let reason = format!(
+                "this node was started from an older copy of its directories, and appends and signs nothing: it has {own} \
+                 entries, but {name} has {size}; {way_out}; see {MANUAL}"
+            );
+            base.consensus.standing().fall_behind(&name, reason);
+        }
+        false
+    }
+
+    fn end_first_look(&self) {
+        let base = self.base();
+        if base.consensus.standing().first_look() != FirstLook::Ended {
+            base.consensus.standing().set_first_look(FirstLook::Ended);
+            // Entries from before the start may wait for their checkpoint.
+            base.publisher.want(TreeSize::EMPTY);
+        }
+    }
+}
+
+impl Duty<Node> for CompareWithSources {
+    const NAME: &'static str = "compare with sources";
+
+    async fn step(&mut self, node: &Node) -> Step {
+        let (base, standing) = (node.base(), node.base().consensus.standing());
+        let keeps = |source: &Source, agrees: bool| {
+            if agrees {
+                standing.note_agreement(&source.name(node));
+            }
+            !agrees
+        };
+        self.sources.retain(|source| keeps(source, source.has_agreed(node) == Some(true)));
+        let is_first = standing.first_look() != FirstLook::Ended;
+        if self.sources.is_empty() && !is_first {
+            return Ok(Wake::never());
+        }
+        let new_leadership = base.new_leadership();
+        let is_due = |source: &Source| {
+            is_first || standing.halted().is_some() || source.has_agreed(node).is_some()
+        };
+        let due = Vec::from_iter(self.sources.iter().copied().filter(is_due));
+        let Some(term) = base.leading_term().filter(|_| is_first || !due.is_empty()) else {
+            return Ok(new_leadership.or(Wake::after(POLL_INTERVAL)));
+        };
+        let attempts = async {
+            let agreements =
+                join_all(due.iter().map(|source| node.compare_with(*source, term))).await;
+            self.members_greeted.cancelled().await;
+            agreements
+        };
+        let impatience = async {
+            tokio::time::sleep(PROBE_TIMEOUT).await;
+            node.end_first_look();
+            std::future::pending().await
+        };
+        let agreements = tokio::select! {
+            biased;
+            // A first look that a new leadership interrupts begins again when this node next leads.
+            () = new_leadership.0 => return Ok(Wake::now()),
+            agreements = attempts => agreements,
+            never = impatience => never,
+        };
+        node.end_first_look();
+        let has_agreed = |source: &Source| {
+            due.iter().zip(&agreements).any(|(asked, agrees)| asked == source && *agrees)
+        };
+        self.sources.retain(|source| keeps(source, has_agreed(source)));
+        Ok(base.new_leadership().or(Wake::after(self.pauses.next_pause())))
+    }
+}

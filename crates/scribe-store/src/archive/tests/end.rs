@@ -1,0 +1,33 @@
+//! What counts as the end of an archive, when a node asks whether it is an older copy.
+
+use super::*;
+use crate::archive::bucket::Owner;
+use crate::archive::past_gaps::archive_end;
+
+#[tokio::test]
+async fn only_frames_that_were_read_count() {
+    let store = Arc::new(Faulty::new(1));
+    store.faults.store(0, Ordering::Relaxed);
+    let bucket = Bucket::in_store(Arc::clone(&store) as _);
+    let owner = Owner { origin: "example.com/ledger".to_owned(), cluster_id: CLUSTER };
+    bucket.claim(&owner).await.unwrap();
+    let mut history = History::new();
+    history.append(1, b"first");
+    let cut = history.bytes().len();
+    history.append(1, b"second");
+    let (bytes, name) = (history.bytes(), |offset| Place { segment: 0, offset }.name());
+    let newest = Path::from(name(cut as u64));
+    store.put(&Path::from(name(0)), bytes[..cut].to_vec().into()).await.unwrap();
+    store.put(&newest, bytes[cut..].to_vec().into()).await.unwrap();
+    let size = async || archive_end(&bucket, &owner, 0).await.unwrap().unwrap().size.get();
+    assert_eq!(size().await, 2);
+
+    *store.only_listed.lock() = Some(newest.clone());
+    assert_eq!(size().await, 1);
+
+    *store.only_listed.lock() = None;
+    let mut damaged = bytes[cut..].to_vec();
+    damaged[20] ^= 1;
+    store.put(&newest, damaged.into()).await.unwrap();
+    assert_eq!(size().await, 1);
+}

@@ -1,0 +1,88 @@
+//! Compares this log with a frame of another log, to tell whether both have the same history. Reads only memory.
+//!
+//! In one history, a log id identifies a frame. A node that starts from an older copy has forgotten its votes, so it can use
+//! a term a second time, for other frames. The chain CRC tells those apart, because it covers every earlier frame.
+
+use super::Log;
+use crate::store::segment::frame::{LogId, LogIndex};
+
+/// What a log has at the index of a given frame.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FrameMatch {
+    /// That frame, as far as memory can tell.
+    Same,
+    /// Another frame.
+    Different,
+    /// Nothing: the log ends earlier.
+    Missing,
+}
+
+/// The cause of an error about a fetched segment that has another frame in the place of this committed one.
+#[derive(Debug, thiserror::Error)]
+#[error("a fetched segment has another frame in the place of {0}, which is committed")]
+pub struct DivergentSegment(pub LogId);
+
+/// Whether one log can contain both frames. Terms never fall along a log.
+pub fn can_share_log(one: LogId, other: LogId) -> bool {
+    match one.index.cmp(&other.index) {
+        std::cmp::Ordering::Less => one.term <= other.term,
+        std::cmp::Ordering::Equal => one.term == other.term,
+        std::cmp::Ordering::Greater => one.term >= other.term,
+    }
+}
+
+/// Compares the log with the frame `id`, and with its chain CRC if that is known. Within a sealed segment, memory has only
+/// the last frame.
+pub fn compare_frame(log: &Log, id: LogId, chain: Option<u32>) -> FrameMatch {
+    let state = log.inner.state.lock();
+    let is_same = match (state.frame_mark(id.index), state.sealed_segment_of(id.index)) {
+        (Some((own, own_chain)), _) => own == id && chain.is_none_or(|chain| chain == own_chain),
+        (None, Some(sealed)) => can_share_log(id, sealed.last_log_id),
+        (None, None) => return FrameMatch::Missing,
+    };
+    if is_same { FrameMatch::Same } else { FrameMatch::Different }
+}
+
+/// The chain CRC of the frame `id`, if the log has that frame unsealed or as its last sealed one.
+pub fn chain_of(log: &Log, id: LogId) -> Option<u32> {
+    let (own, chain) = log.inner.state.lock().frame_mark(id.index)?;
+    (own == id).then_some(chain)
+}
+
+/// Whether checked segments wait to replace the unsealed frames. The log may be cut in memory meanwhile.
+pub fn awaits_install(log: &Log) -> bool {
+    log.inner.state.lock().awaits_install
+}
+
+/// Whether the log has received leaves since it was opened, from the leader that sequenced them. Leaves that it only caught
+/// up on do not count, because an older copy can supply those.
+pub fn has_new_leaves(log: &Log) -> bool {
+    log.inner.state.lock().has_new_leaves
+}
+
+/// Lets the caller cut unsealed frames even though they are committed. A restore does so before it fetches them again.
+pub fn forget_commit(log: &Log) {
+    let mut state = log.inner.state.lock();
+    let sealed = state.sealed.last().map(|sealed| sealed.last_log_id);
+    state.committed = super::state::at_most(state.committed, sealed);
+}
+
+impl Log {
+    /// The log id and chain CRC of the last committed frame at or before `limit`, if memory has them.
+    pub(crate) fn committed_mark(&self, limit: LogIndex) -> Option<(LogId, u32)> {
+        let state = self.inner.state.lock();
+        state.frame_mark(state.committed?.index.min(limit))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_share_a_log_unless_a_term_would_fall_or_differ() {
+        let shares = |term, index| can_share_log(LogId::new(term, index), LogId::new(5, 9));
+        assert!(shares(5, 9) && shares(5, 8) && shares(4, 8) && shares(5, 10) && shares(6, 10));
+        assert!(!shares(4, 9) && !shares(6, 9) && !shares(6, 8) && !shares(4, 10));
+    }
+}
