@@ -25,6 +25,7 @@ struct Inner {
     /// Counts events. The simulated clock stands still while many things happen.
     moment: u64,
     violation: Option<String>,
+    is_judge_dismissed: bool,
     /// Least tree size with all acknowledged entries.
     reached: u64,
     trace: Trace,
@@ -37,6 +38,7 @@ impl Court {
                 judge: Judge::new(),
                 moment: 0,
                 violation: None,
+                is_judge_dismissed: false,
                 reached: 0,
                 trace,
             })),
@@ -59,13 +61,18 @@ impl Court {
         inner.reached = inner.reached.max(size.get());
     }
 
+    /// From now on the judge is told nothing. It still gives its verdict on what it has heard.
+    pub fn dismiss_judge(&self) {
+        self.0.lock().is_judge_dismissed = true;
+    }
+
     /// Tells the judge something. Does nothing after a violation.
     pub fn tell<T>(
         &self,
         what: impl FnOnce(&mut Judge, Moment) -> Result<T, Violation>,
     ) -> Option<T> {
         let mut inner = self.0.lock();
-        if inner.violation.is_some() {
+        if inner.violation.is_some() || inner.is_judge_dismissed {
             return None;
         }
         inner.moment += 1;

@@ -384,7 +384,7 @@ impl Faults {
     }
 
     fn partition_one_way(&mut self, sim: &mut Sim<'_>, cluster: &mut Cluster) {
-        if self.partitioned {
+        if self.partitioned || cluster.ids().len() < 2 {
             return;
         }
         self.partitioned = true;

@@ -155,7 +155,7 @@ pub struct Feature {
 /// Seeds with a feature from which on its floors apply.
 const FEATURE_SEEDS_MIN: u64 = 4;
 
-pub const FEATURES: [Feature; 3] = [
+pub const FEATURES: [Feature; 4] = [
     Feature {
         seeds: ("archives", "seeds with an archive"),
         floors: &[
@@ -193,6 +193,14 @@ pub const FEATURES: [Feature; 3] = [
             ("erasures_done", "erasures done", 10),
             ("values_erased", "values served as erased", 200),
             ("marks_checked", "marks checked in files", 1_000),
+        ],
+        under_faults: &[],
+    },
+    Feature {
+        seeds: ("older_copy_seeds", "seeds with older copies"),
+        floors: &[
+            ("older_copies", "starts from an older copy", 10),
+            ("copies_aside", "copies that stood aside", 1),
         ],
         under_faults: &[],
     },

@@ -24,6 +24,7 @@ use tokio::sync::mpsc;
 
 use crate::archive::store::Store;
 use crate::chance::Chance;
+use crate::image::Image;
 use crate::kept::Kept;
 use crate::options::Options;
 use crate::packing::{CopyCuts, CuttingDisk};
@@ -134,6 +135,8 @@ pub struct Machine {
     kept: Mutex<Kept>,
     /// The first loss that was found after a start.
     forgot: Mutex<Option<String>>,
+    /// Whether some machine was started from an older copy. Until then, no node may report one.
+    may_report_copies: AtomicBool,
     /// Number of processes so far.
     lives: AtomicU64,
     started_ms: AtomicU64,
@@ -220,6 +223,7 @@ impl Machine {
             token: Mutex::default(),
             kept: Mutex::default(),
             forgot: Mutex::default(),
+            may_report_copies: AtomicBool::new(false),
             lives: AtomicU64::new(0),
             started_ms: AtomicU64::new(0),
             options,
@@ -342,8 +346,32 @@ impl Machine {
                 let text = format!("disk: {} {forgot}", self.name);
                 self.forgot.lock().get_or_insert(text);
             }
+            // A misdirected sync does turn the node into an older copy.
+            let may_report = self.may_report_copies.load(Ordering::Relaxed) || misdirected;
+            if let Some(alarm) = node.copy_alarm().filter(|_| !may_report) {
+                let text = format!("there is no older copy, but {} says: {alarm}", self.name);
+                self.forgot.lock().get_or_insert(text);
+            }
         }
         self.forgot.lock().clone()
+    }
+
+    pub fn allow_copy_alarms(&self) {
+        self.may_report_copies.store(true, Ordering::Relaxed);
+    }
+
+    pub fn image(&self) -> std::io::Result<Image> {
+        Image::of(&self.disk.lock(), &[&self.options.key_dir, &self.options.data_dir])
+    }
+
+    /// Replaces the files of a machine that is down.
+    pub fn put_back(&self, image: &Image) -> std::io::Result<()> {
+        *self.disk.lock() = image.put_back(&[&self.options.key_dir, &self.options.data_dir])?;
+        *self.kept.lock() = Kept::default();
+        if self.store.is_some() {
+            MemoryIndex::keep_for(&self.options.data_dir);
+        }
+        Ok(())
     }
 
     /// When its last process started, milliseconds.

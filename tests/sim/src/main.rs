@@ -17,6 +17,7 @@ mod faults;
 mod floor;
 mod health;
 mod http;
+mod image;
 mod kept;
 mod links;
 mod machine;
@@ -105,6 +106,12 @@ struct Shape {
     /// Erases values in every seed. Without this flag, two seeds in five erase.
     #[arg(long)]
     erase: bool,
+    /// Starts machines from older copies in every seed. Without this flag, one seed in four does.
+    #[arg(long)]
+    older_copies: bool,
+    /// Starts no machine from an older copy.
+    #[arg(long, conflicts_with = "older_copies")]
+    no_older_copies: bool,
 }
 
 #[derive(Args)]
@@ -190,7 +197,8 @@ impl Shape {
         let only = self.kinds()?;
         let none = self.faults.iter().any(|name| name == "none");
         let archive = (self.archive || self.no_archive).then_some(self.archive);
-        let mut options = Options::draw(seed, self.seconds, self.nodes, &only, archive);
+        let copies = (self.older_copies || self.no_older_copies).then_some(self.older_copies);
+        let mut options = Options::draw(seed, self.seconds, self.nodes, &only, archive, copies);
         options.closed |= self.closed;
         options.erases |= self.erase;
         if none {
@@ -211,6 +219,8 @@ impl Shape {
         arguments.extend(self.no_archive.then(|| "--no-archive".to_owned()));
         arguments.extend(self.closed.then(|| "--closed".to_owned()));
         arguments.extend(self.erase.then(|| "--erase".to_owned()));
+        arguments.extend(self.older_copies.then(|| "--older-copies".to_owned()));
+        arguments.extend(self.no_older_copies.then(|| "--no-older-copies".to_owned()));
         arguments
     }
 }

@@ -204,6 +204,8 @@ pub struct Options {
     pub closed: bool,
     /// Whether an operator erases values.
     pub erases: bool,
+    /// Whether machines are started from older copies in the end.
+    pub older_copies: bool,
 }
 
 /// What a seed with an archive draws.
@@ -241,13 +243,14 @@ impl ArchiveShape {
 }
 
 impl Options {
-    /// `nodes`, `only` and `archive` replace what the seed draws.
+    /// `nodes`, `only`, `archive` and `older_copies` replace what the seed draws.
     pub fn draw(
         seed: u64,
         seconds: u64,
         nodes: Option<u64>,
         only: &[Fault],
         archive: Option<bool>,
+        older_copies: Option<bool>,
     ) -> Self {
         let mut chance = Chance::new(seed, "options");
         let drawn_nodes = *chance.pick(&[3, 3, 3, 3, 5, 5, 5, 7]);
@@ -261,10 +264,17 @@ impl Options {
             archive.unwrap_or(drawn_archive).then(|| ArchiveShape::draw(&mut for_archive));
         faults
             .extend(of_store.into_iter().filter(|_| archive.is_some() && for_archive.percent(50)));
+        let mut for_copies = Chance::new(seed, "older copies");
+        let older_copies = older_copies.unwrap_or(for_copies.percent(25));
+        // The copy of a sole voter needs nobody's vote, and may not know the members that have joined since.
+        let is_sole_voter = older_copies && for_copies.percent(20);
+        if is_sole_voter {
+            faults.extend([Fault::Membership; 4]);
+        }
         Self {
             seed,
             seconds,
-            nodes: nodes.unwrap_or(drawn_nodes),
+            nodes: nodes.unwrap_or(if is_sole_voter { 1 } else { drawn_nodes }),
             spares: SPARES,
             tick_ms: *chance.pick(&[1, 2, 2, 4]),
             random_order: chance.percent(50),
@@ -283,6 +293,7 @@ impl Options {
             archive,
             closed: Chance::new(seed, "closed").percent(50),
             erases: Chance::new(seed, "erases").percent(40),
+            older_copies,
         }
     }
 

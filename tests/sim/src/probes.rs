@@ -31,7 +31,7 @@ pub enum Then {
 
 enum Stage {
     Unwritten,
-    Writing(OperationId, Receiver<Result<Appended, AppendError>>),
+    Writing(Option<OperationId>, Receiver<Result<Appended, AppendError>>),
     Written(LeafIndex),
     Proving(LeafIndex, Receiver<Result<AsOf<Found>, ReadError>>),
     Publishing(LeafIndex, Receiver<Result<(), String>>),
@@ -112,7 +112,9 @@ impl Probes {
                     Ok(appended) => (Stage::Written(appended.index), None),
                     Err(error) => (Stage::Unwritten, Some(error.to_string())),
                 };
-                court.returned(*operation, clients::outcome(said));
+                if let Some(operation) = operation {
+                    court.returned(*operation, clients::outcome(said));
+                }
                 next
             }
             Stage::Proving(index, receiver) => match receiver.try_recv() {
@@ -144,8 +146,7 @@ impl Probes {
         let value = format!("{:.<1$}", format!("probe {} {}", self.round, self.tried), self.length);
         let asked = Asked::Write(AskedWrite::put(key.clone(), value.as_bytes()));
         let node = Some(NodeId(machine.id));
-        let operation =
-            court.tell(|judge, at| Ok(judge.invoked(at, ClientId(PROBE), node, asked)))?;
+        let operation = court.tell(|judge, at| Ok(judge.invoked(at, ClientId(PROBE), node, asked)));
         let (sender, receiver) = oneshot::channel();
         drop(inbox.send(Request::Write(put(key, value, self.writer), sender)));
         Some(Stage::Writing(operation, receiver))

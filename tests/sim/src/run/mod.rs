@@ -1,6 +1,8 @@
 //! One run of one seed: a phase with faults, a phase without faults in which everything must work again, one lasting fault,
 //! and the comparison with what clients were told. With an archive, the store is away for a while before the comparison, and the
-//! ledger is restored after it.
+//! ledger is restored after it. Some seeds start machines from older copies before that restore.
+
+mod older_copies;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -20,6 +22,7 @@ use scribe_store::keys::LastSigned;
 use serde::{Deserialize, Serialize};
 use turmoil::Sim;
 
+use self::older_copies::Images;
 use crate::archive::Archive;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Counts};
@@ -81,6 +84,9 @@ pub fn run(
     while trace.now_ms() < end_ms && world.court.violation().is_none() {
         world.step(&mut sim)?;
         faults.tick(&mut sim, &mut world.cluster);
+        if options.older_copies {
+            world.images.tick(&world.cluster, trace.now_ms())?;
+        }
         if let Some(archive) = &mut world.archive {
             archive.practise(&mut sim);
         }
@@ -94,6 +100,7 @@ pub fn run(
     world.outlast_fault(&mut sim)?;
     world.lose_store(&mut sim)?;
     world.compare();
+    world.start_older_copies(&mut sim)?;
     world.lose_machines(&mut sim)?;
     world.judge(|erasing, _| erasing.finish());
     world.cluster.count_files();
@@ -119,6 +126,7 @@ struct World {
     published: BTreeSet<TreeSize>,
     /// By machine: bytes that its process has fetched in sealed segments to catch up.
     fetched: BTreeMap<u64, u64>,
+    images: Images,
 }
 
 impl World {
@@ -159,6 +167,7 @@ impl World {
             sealed: BTreeMap::new(),
             published: BTreeSet::new(),
             fetched: BTreeMap::new(),
+            images: Images::default(),
         })
     }
 
@@ -171,13 +180,19 @@ impl World {
         }
     }
 
-    fn step(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
+    /// One step of the network and the clocks. Returns the new time, milliseconds.
+    fn advance(&self, sim: &mut Sim<'_>) -> Result<u64, Box<dyn std::error::Error>> {
         let stepped = sim.step();
         crate::panics::pass_on();
         stepped?;
         let now = sim.elapsed().as_millis() as u64;
         self.now.store(now, Relaxed);
         self.trace.set_now(now);
+        Ok(now)
+    }
+
+    fn step(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
+        let now = self.advance(sim)?;
         if self.clients.options.erases {
             self.court.erasing().observe(&self.cluster);
         }
