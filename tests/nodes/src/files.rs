@@ -111,3 +111,17 @@ pub fn recreate(path: &Path) {
         }
     }
 }
+
+/// Copies both directories of a stopped node, as a snapshot of its machine would.
+pub fn take_snapshot(directories: [&Path; 2]) {
+    directories.iter().for_each(|directory| copy_dir(directory, &directory.with_extension("copy")));
+}
+
+/// Replaces both directories of a stopped node with the copies of [`take_snapshot`].
+pub fn restore_snapshot(directories: [&Path; 2]) {
+    for directory in directories {
+        wait_for_closed_index(&directory.join("index"));
+        fs::remove_dir_all(directory).unwrap();
+        copy_dir(&directory.with_extension("copy"), directory);
+    }
+}

@@ -19,7 +19,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use crate::files::wait_for_closed_index;
+use crate::files::{restore_snapshot, take_snapshot, wait_for_closed_index};
 use crate::test_ledger;
 
 /// How long a condition may take to become true.
@@ -164,6 +164,26 @@ impl TestCluster {
     pub async fn stop_and_release(&mut self, id: u64) {
         self.stop(id).await;
         wait_for_closed_index(&self.data_dir(id).join("index"));
+    }
+
+    /// Stops a node, and copies its directories.
+    pub async fn take_snapshot(&mut self, id: u64) {
+        self.stop(id).await;
+        take_snapshot([&self.data_dir(id), &self.key_dir(id)]);
+    }
+
+    /// Stops a node, and replaces its directories with those copies.
+    pub async fn restore_snapshot(&mut self, id: u64) {
+        self.stop(id).await;
+        restore_snapshot([&self.data_dir(id), &self.key_dir(id)]);
+    }
+
+    /// The log index of each floor in this node's file, by member.
+    pub fn saved_floors(&self, id: u64) -> BTreeMap<u64, u64> {
+        let file = std::fs::read(self.data_dir(id).join("floors")).unwrap_or_default();
+        let rows = file.get(16..).unwrap_or_default().as_chunks::<24>().0.iter();
+        let number = |bytes: Option<&[u8; 8]>| u64::from_be_bytes(*bytes.unwrap());
+        rows.map(|row| (number(row.first_chunk()), number(row.last_chunk()))).collect()
     }
 
     pub fn node(&self, id: u64) -> &Node {

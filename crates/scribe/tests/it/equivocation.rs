@@ -244,9 +244,9 @@ async fn leader_with_a_damaged_tree_publishes_nothing() {
     assert_eq!(compared.foreign, 0);
 }
 
-/// Both directories are old, so the node cannot notice by itself. It stops when the newest checkpoint has its own
-/// cosignature for a tree that it does not remember. The leader stays leader.
-async fn stops_with_old_data_and_keys(change_leader: bool) {
+/// Both directories are old, so the node cannot notice by itself. It stands aside at a hello that names a later entry of its
+/// own, or stops at a checkpoint with a cosignature that it does not remember, whichever comes first. The leader stays leader.
+async fn signs_nothing_with_old_data_and_keys(change_leader: bool) {
     let (mut cluster, seen) = watched().await;
     let leader = cluster.leader().await;
     let followers = cluster.all_but(leader);
@@ -282,26 +282,23 @@ async fn stops_with_old_data_and_keys(change_leader: bool) {
     let before = cluster.node(id).said().len();
     let node = cluster.node_mut(id);
     node.start(&["--member"]);
-    let mut status = None;
-    eventually("the node stops by itself", async || {
-        status = node.ended();
-        status.is_some()
+    eventually("the node knows that it is a copy", async || {
+        let said = &node.said()[before..];
+        said.contains("started from an older copy") || said.contains("and remembers none larger")
     })
     .await;
-    let said = node.said()[before..].to_owned();
-    assert_eq!(status.unwrap().code(), Some(2), "{said}");
-    assert!(said.contains("and remembers none larger"), "{said}");
     // The leader may or may not have seen the older log. It stays leader in both cases.
     publish_some(&others, &seen, "without", 3).await;
+    assert_eq!(record(&home.join("keys")), old);
     compare(&seen, &others, 9).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_with_old_data_and_keys_stops() {
-    stops_with_old_data_and_keys(false).await;
+async fn node_with_old_data_and_keys_signs_nothing() {
+    signs_nothing_with_old_data_and_keys(false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_with_old_data_and_keys_stops_under_another_leader() {
-    stops_with_old_data_and_keys(true).await;
+async fn node_with_old_data_and_keys_signs_nothing_under_another_leader() {
+    signs_nothing_with_old_data_and_keys(true).await;
 }

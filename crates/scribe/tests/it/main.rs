@@ -62,6 +62,7 @@ mod missing_value;
 mod monitor;
 mod next_year;
 mod old_ledger;
+mod older_copies;
 mod packing;
 mod paused_node;
 mod process_load;

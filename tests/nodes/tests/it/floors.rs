@@ -3,7 +3,6 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::files::copy_dir;
 use crate::publishing::on_demand;
 use crate::test_cluster::TestCluster;
 use crate::test_ledger::{publish, put};
@@ -31,9 +30,7 @@ fn follower_that_stops_while_it_reads_a_floor_still_saves_it() {
             tokio::time::sleep(PAUSE).await;
             released.set(()).unwrap();
         });
-        let file = std::fs::read(cluster.data_dir(follower).join("floors")).unwrap();
-        let rows = file[16..].as_chunks::<24>().0.iter();
-        let highest = rows.map(|row| u64::from_be_bytes(*row.last_chunk().unwrap())).max();
+        let highest = cluster.saved_floors(follower).into_values().max();
         assert!(highest > Some(before), "{highest:?} after {before}");
     });
 }
@@ -46,22 +43,14 @@ async fn roll_back_a_follower(cluster: &mut TestCluster) -> u64 {
         cluster.node(leader).append(put("before the copy", &number.to_string())).await.unwrap();
     }
     cluster.same_everywhere().await;
-    cluster.stop_and_release(follower).await;
-    let directories = [cluster.data_dir(follower), cluster.key_dir(follower)];
-    for directory in &directories {
-        copy_dir(directory, &directory.with_extension("copy"));
-    }
+    cluster.take_snapshot(follower).await;
     cluster.start(follower).await;
     // The follower acknowledges the later writes together with the commit of the earlier ones, which raises its floor.
     for number in 0..5 {
         cluster.node(leader).append(put("after the copy", &number.to_string())).await.unwrap();
         cluster.same_everywhere().await;
     }
-    cluster.stop_and_release(follower).await;
-    for directory in &directories {
-        std::fs::remove_dir_all(directory).unwrap();
-        std::fs::rename(directory.with_extension("copy"), directory).unwrap();
-    }
+    cluster.restore_snapshot(follower).await;
     cluster.make_leader(cluster.all_but(leader)[0]).await;
     cluster.make_leader(leader).await;
     follower
@@ -69,7 +58,6 @@ async fn roll_back_a_follower(cluster: &mut TestCluster) -> u64 {
 
 async fn assert_is_not_refilled(cluster: &mut TestCluster, follower: u64) {
     cluster.start(follower).await;
-    cluster.leader().await;
     // No event marks a refill that does not happen, so the leader gets the time for several retries.
     tokio::time::sleep(Duration::from_secs(2)).await;
     let node = cluster.node(follower);

@@ -28,6 +28,7 @@ mod erasure;
 mod erasure_lasting;
 mod floors;
 mod old_ledger;
+mod older_copies;
 mod packing;
 mod peer_calls;
 mod peer_hostile;

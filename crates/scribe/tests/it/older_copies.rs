@@ -1,0 +1,272 @@
+//! A node that is started from an older copy, and has only its archive or a witness to tell it so. Also what must not be
+//! taken for such proof.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
+use scribe::node::Node;
+use scribe::node::repair::new_keys;
+use scribe_store::keys::LastSigned;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+
+use crate::archive_support::{archive, in_folder, url_of};
+use crate::files::{copy_dir, files, restore_snapshot, take_snapshot};
+use crate::processes::{Processes, command, ok};
+use crate::test_cluster::eventually;
+use crate::test_ledger::{TestLedger, options, publish, put, start_again};
+use crate::test_witness::{ForkingLog, TestWitness};
+
+const OLDER_COPY: &str = "started from an older copy";
+
+async fn archive_all(node: &Node) {
+    if node.archived_size().is_some() {
+        node.wait_archived(node.applied_size()).await.unwrap();
+    }
+}
+
+async fn wait_for_cosignature(node: &Node, witness: &TestWitness) {
+    let has_all = |(_, size)| size >= node.applied_size();
+    eventually("the witness has cosigned", async || {
+        witness.witness().sizes().into_iter().any(has_all)
+    })
+    .await;
+}
+
+/// Takes a snapshot, writes `paid` and lets every source have it, then stops the node and restores the snapshot.
+async fn go_back(ledger: &mut TestLedger, witness: Option<&TestWitness>) {
+    let options = ledger.options.clone();
+    publish(&ledger.node, "before").await;
+    archive_all(&ledger.node).await;
+    ledger.node.shutdown().await;
+    take_snapshot([&options.data_dir, &options.key_dir]);
+    ledger.restart().await;
+    for _ in 0..5 {
+        publish(&ledger.node, "paid").await;
+    }
+    archive_all(&ledger.node).await;
+    if let Some(witness) = witness {
+        wait_for_cosignature(&ledger.node, witness).await;
+    }
+    ledger.node.shutdown().await;
+    restore_snapshot([&options.data_dir, &options.key_dir]);
+}
+
+/// Starts the node and writes at once, as a client that has been retrying does.
+async fn assert_is_halted(ledger: &mut TestLedger, words: &[&str]) {
+    let signed = LastSigned::load(&ledger.options.key_dir).unwrap();
+    ledger.restart().await;
+    let size = ledger.node.applied_size();
+    let refusal = ledger.node.append(put("other", "value")).await.unwrap_err().to_string();
+    for said in [refusal, ledger.node.ready().unwrap_err()] {
+        assert!(words.iter().chain([&OLDER_COPY]).all(|word| said.contains(word)), "{said}");
+    }
+    assert!(ledger.value("before").is_some() && ledger.value("paid").is_none());
+    assert_eq!(ledger.node.applied_size(), size);
+    assert_eq!(LastSigned::load(&ledger.options.key_dir).unwrap(), signed);
+}
+
+/// The second write comes after the node has had time to judge a source that disagrees.
+async fn assert_takes_writes(node: &Node) {
+    publish(node, "other").await;
+    // No event marks a halt that does not happen.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    publish(node, "later").await;
+    assert_eq!(node.ready(), Ok(()));
+}
+
+async fn with_folder(folder: &Path) -> TestLedger {
+    TestLedger::start_with(|options| options.archive = in_folder(folder, false)).await
+}
+
+async fn with_witness() -> (TestLedger, TestWitness) {
+    let mut witness = TestWitness::prepare("witness.example/w").await;
+    let ledger = TestLedger::start_with(|options| {
+        options.witnesses = vec![witness.address.clone()];
+        options.origin = Some("example.com/ledger".to_owned());
+    })
+    .await;
+    witness.start(&ledger.node.ledger().verifier_keys[..1]).await;
+    (ledger, witness)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_behind_its_archive_is_halted_until_the_archive_is_restored() {
+    let home = tempfile::tempdir().unwrap();
+    let (folder, away) = (home.path().join("archive"), home.path().join("away"));
+    fs::create_dir(&folder).unwrap();
+    let mut ledger = with_folder(&folder).await;
+    go_back(&mut ledger, None).await;
+    assert_is_halted(&mut ledger, &["the archive has", "`scribe restore`"]).await;
+
+    // An outage lifts nothing, although the node tries again meanwhile.
+    fs::rename(&folder, &away).unwrap();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert!(ledger.node.append(put("other", "value")).await.is_err());
+    ledger.node.shutdown().await;
+    fs::rename(&away, &folder).unwrap();
+
+    let keys = ledger.options.key_dir.to_str().unwrap();
+    let flags = ["--data-dir", "data", "--key-dir", keys, "--trust-checkpoint", "archive"];
+    ok(command(home.path(), &["restore", &url_of(&folder)]).args(flags));
+    ledger.options.data_dir = home.path().join("data");
+    ledger.options.archive = in_folder(&folder, false);
+    ledger.restart().await;
+    assert_takes_writes(&ledger.node).await;
+    assert!(ledger.value("paid").is_some());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_goes_back_deliberately_with_new_keys_and_an_empty_archive() {
+    let (old, empty) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut ledger = with_folder(old.path()).await;
+    go_back(&mut ledger, None).await;
+    ledger.options.key_dir = ledger.directory.path().join("new-keys");
+    new_keys(&ledger.options).unwrap();
+    ledger.options.archive = in_folder(empty.path(), false);
+    ledger.restart().await;
+    assert_takes_writes(&ledger.node).await;
+    archive_all(&ledger.node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_write_waits_for_a_slow_archive() {
+    let slow = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
+    let store = Arc::clone(&slow) as _;
+    let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    go_back(&mut ledger, None).await;
+    slow.config_mut(|config| config.wait_get_per_call = Duration::from_millis(200));
+    ledger.options.archive = archive(&store);
+    assert_is_halted(&mut ledger, &["the archive has"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_object_is_no_proof() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut ledger = with_folder(folder.path()).await;
+    archive_all(&ledger.node).await;
+    ledger.node.shutdown().await;
+    let last = files(&folder.path().join("log")).pop().unwrap();
+    let later = folder.path().join("log").join(format!("{}99999", &last[..last.len() - 5]));
+    fs::write(later, [0x5a; 4_000]).unwrap();
+    ledger.options.archive = in_folder(folder.path(), false);
+    ledger.restart().await;
+    assert_takes_writes(&ledger.node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_behind_its_witness_is_halted_until_that_source_is_replaced() {
+    let (mut ledger, witness) = with_witness().await;
+    go_back(&mut ledger, Some(&witness)).await;
+    assert_is_halted(&mut ledger, &["the witness witness.example/w has", "--new-keys"]).await;
+    ledger.options.witnesses.clear();
+    ledger.restart().await;
+    assert_takes_writes(&ledger.node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn checkpoint_under_former_keys_is_no_proof() {
+    let (mut ledger, witness) = with_witness().await;
+    go_back(&mut ledger, Some(&witness)).await;
+    ledger.options.key_dir = ledger.directory.path().join("new-keys");
+    new_keys(&ledger.options).unwrap();
+    ledger.restart().await;
+    assert_takes_writes(&ledger.node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn witness_that_only_claims_more_entries_stops_nothing() {
+    let (mut ledger, _witness) = with_witness().await;
+    let forged = ForkingLog::new("example.com/ledger", 1).signed(1_000, 0).to_text();
+    let liar = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    ledger.options.witnesses[0].url = format!("http://{}", liar.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = liar.accept().await {
+            let mut request = vec![0; 65_536];
+            let length = stream.read(&mut request).await.unwrap_or_default();
+            let (status, kind, body) = match request[..length].starts_with(b"GET") {
+                true => ("200 OK", "text/plain", forged.as_str()),
+                false => ("409 Conflict", "text/x.tlog.size", "1000\n"),
+            };
+            let head = format!("content-type: {kind}\r\ncontent-length: {}", body.len());
+            let response =
+                format!("HTTP/1.1 {status}\r\nconnection: close\r\n{head}\r\n\r\n{body}");
+            drop(stream.write_all(response.as_bytes()).await);
+        }
+    });
+    ledger.restart().await;
+    assert_takes_writes(&ledger.node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silent_witness_stops_nothing() {
+    let silent = TestWitness::prepare("witness.example/w").await;
+    let ledger =
+        TestLedger::start_with(|options| options.witnesses = vec![silent.address.clone()]).await;
+    assert_takes_writes(&ledger.node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn source_that_has_agreed_stops_nothing_when_a_copy_runs_ahead() {
+    let (mut ledger, witness) = with_witness().await;
+    ledger.node.shutdown().await;
+    let elsewhere = tempfile::tempdir().unwrap();
+    let mut of_copy = options(elsewhere.path());
+    of_copy.witnesses = ledger.options.witnesses.clone();
+    copy_dir(&ledger.options.data_dir, &of_copy.data_dir);
+    copy_dir(&ledger.options.key_dir, &of_copy.key_dir);
+    ledger.restart().await;
+    ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+    wait_for_cosignature(&ledger.node, &witness).await;
+
+    let copy = start_again(&of_copy).await;
+    for _ in 0..20 {
+        publish(&copy, "forked").await;
+    }
+    wait_for_cosignature(&copy, &witness).await;
+    copy.shutdown().await;
+    assert_takes_writes(&ledger.node).await;
+}
+
+/// After a kill, the commit watermark on disk lags behind what the node has signed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
+    let mut cluster = Processes::start().await;
+    let good = cluster.leader().await;
+    let (copy, lagging) = (cluster.all_but(good)[0], cluster.all_but(good)[1]);
+    let (data, keys) = (cluster.node(copy).data_dir(), cluster.node(copy).key_dir());
+    let write = async |cluster: &Processes, id, key| {
+        let put = ["put", key, "value", "--wait=published", "--server", &cluster.node(id).url()];
+        eventually("a write is published", async || cluster.run(&put).0 == 0).await;
+    };
+    cluster.same_everywhere().await;
+    cluster.node_mut(copy).terminate().await;
+    cluster.node_mut(lagging).terminate().await;
+    take_snapshot([&data, &keys]);
+    cluster.node_mut(copy).start(&[]);
+    write(&cluster, good, "payment").await;
+    [good, copy].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    restore_snapshot([&data, &keys]);
+    [copy, lagging].into_iter().for_each(|id| cluster.node_mut(id).start(&[]));
+    write(&cluster, lagging, "second-history").await;
+    let url = cluster.node(lagging).url();
+    cluster.ok(&["cluster", "transfer", &lagging.to_string(), "--server", &url]);
+
+    cluster.node_mut(good).start(&[]);
+    let url = format!("{}/health/ready", cluster.node(good).url());
+    eventually("the node says why it is not ready", async || {
+        let Ok(response) = reqwest::get(&url).await else { return false };
+        response.text().await.is_ok_and(|text| text.contains("does not follow"))
+    })
+    .await;
+    cluster.node_mut(good).terminate().await;
+    let home = &cluster.node(good).home;
+    let directories = ["--data-dir", "data", "--key-dir", "keys"];
+    ok(command(home, &["export", "--stale", "--out", "export"]).args(directories));
+    let export = fs::read_to_string(home.join("export")).unwrap();
+    assert!(export.contains("\"payment\"") && !export.contains("second-history"));
+}
