@@ -270,6 +270,8 @@ impl Options {
         let is_sole_voter = older_copies && for_copies.percent(20);
         if is_sole_voter {
             faults.extend([Fault::Membership; 4]);
+            // A sole voter's clock is a majority of the clocks, which must be right.
+            faults.retain(|fault| *fault != Fault::ClockJump);
         }
         Self {
             seed,
