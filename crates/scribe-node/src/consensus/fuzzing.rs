@@ -100,7 +100,7 @@ struct Many {
 
 pub fn raft_append(data: &[u8]) {
     let decode = |body: &[u8]| messages::decode_append(Bytes::copy_from_slice(body));
-    let encode = |(request, chain): &_| messages::encode_append(request, *chain);
+    let encode = |(request, extras): &_| messages::encode_append(request, *extras);
     let Some((request, _)) = again(data, decode, encode) else {
         return;
     };
@@ -267,7 +267,7 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
             entries: entries.map(|frame| entry_of(frame).expect("an entry")).collect(),
             leader_commit: id(5, 9),
         };
-        add("raft_append", name, messages::encode_append(&request, None).concat());
+        add("raft_append", name, messages::encode_append(&request, Default::default()).concat());
     }
 
     let summary = |number: u32| {

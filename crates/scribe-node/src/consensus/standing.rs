@@ -57,6 +57,8 @@ struct State {
     /// Whether either of the two above has ever had a reason. It spares each write their locks.
     was_halted: AtomicBool,
     first_look: watch::Sender<FirstLook>,
+    /// What the last append has said of its leader.
+    is_leader_halted: AtomicBool,
     rejected_leader: Mutex<Option<RejectedLeader>>,
     /// The last alarm about each subject, so that a retry logs nothing.
     alarms: Mutex<BTreeMap<String, String>>,
@@ -110,6 +112,20 @@ impl Standing {
     pub(crate) fn halted(&self) -> Option<String> {
         let behind = || self.0.behind.lock().values().next().cloned();
         self.0.was_halted.load(Ordering::Acquire).then(|| self.aside().or_else(behind))?
+    }
+
+    pub(super) fn note_leader(&self, is_halted: bool) {
+        self.0.is_leader_halted.store(is_halted, Ordering::Relaxed);
+    }
+
+    /// Why a follower should get no traffic, if its leader is halted: it has the same old log.
+    pub(crate) fn halted_leader(&self) -> Option<String> {
+        self.0.is_leader_halted.load(Ordering::Relaxed).then(|| {
+            format!(
+                "its leader was started from an older copy of its directories, and this node has no later entries either; \
+                 `scribe cluster status` shows the leader's advice; see {MANUAL}"
+            )
+        })
     }
 
     /// The last leader that this node has rejected.

@@ -69,7 +69,7 @@ pub(crate) struct Facts {
     /// A task has panicked, the Raft core has stopped, or a sync has failed.
     pub(crate) failure: Option<String>,
     pub(crate) keys_withheld: Option<String>,
-    /// It has proof that it is an older copy. That is no fault to step down for: every voter has the same log, and the next
+    /// It, or its leader, has proof that it is an older copy. That is no fault to step down for: every voter has the same log, and the next
     /// leader might not reach the source of the proof.
     pub(crate) halted: Option<String>,
     pub(crate) unsure_of_time: Option<String>,

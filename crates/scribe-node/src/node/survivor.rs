@@ -4,16 +4,18 @@
 //! acknowledged writes beyond that. Entries that were never committed do no harm, because an import takes new keys.
 
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::{FrameMatch, compare_frame};
 
 use super::ReadError;
 use super::options::{NodeOptions, StartError};
 use super::start::beginning::expect_no_stranger;
 use super::start::opening::open_stopped;
 use crate::consensus::raft::state_machine::replay_before;
-use crate::keys::KeyDir;
+use crate::keys::{KeyDir, LastSigned};
 use crate::ledger::level::FormatLevel;
 use crate::store::error::IoContext as _;
 use crate::store::log::files::vote::read_identity;
+use crate::store::segment::frame::LogId;
 use crate::store::{Entry, Store};
 use crate::world::disk::real::RealDisk;
 
@@ -25,7 +27,10 @@ pub struct SurvivorLog {
     pub origin: String,
     /// The entries that the member knew to be committed.
     pub committed_size: TreeSize,
-    /// Term and index of the last log entry. Among several survivors, the highest has all that the others have committed.
+    /// The entries that the member has signed. They are committed, so a log with fewer lags or is an older copy.
+    pub signed_size: TreeSize,
+    /// Term and index of the last log entry. Among several survivors, the highest has all that the others have committed,
+    /// unless it is an older copy that has taken part in an election.
     pub last_log_id: (u64, u64),
 }
 
@@ -43,6 +48,7 @@ impl SurvivorLog {
             store,
             origin: String::new(),
             committed_size: TreeSize::EMPTY,
+            signed_size: TreeSize::EMPTY,
             last_log_id,
         };
         let keys = KeyDir::open_or_create(&options.key_dir, None, identity.node_id)?;
@@ -52,6 +58,8 @@ impl SurvivorLog {
         let committed_size = log.store.applied_size();
         apply(u64::MAX)?;
         expect_no_stranger(options, &log.store, &keys)?;
+        log.signed_size =
+            LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size);
         log.origin = keys.origin;
         log.committed_size = committed_size;
         Ok(log)
@@ -65,6 +73,11 @@ impl SurvivorLog {
     /// The id that the ledger's archive has, too.
     pub fn cluster_id(&self) -> [u8; 16] {
         self.store.log().identity().cluster_id
+    }
+
+    /// Whether the log has the frame with this id and chain CRC, and therefore all earlier ones.
+    pub fn has_frame(&self, id: LogId, chain: u32) -> bool {
+        compare_frame(self.store.log(), id, Some(chain)) == FrameMatch::Same
     }
 
     /// The format level of these entries.

@@ -141,7 +141,7 @@ impl Outside {
             self.stats.forks.fetch_add(1, Ordering::Relaxed);
             tracing::error!(
                 witness,
-                "{problem}. Two histories of this ledger exist: see docs/auditing.md, Witnesses"
+                "{problem}. This node is an older copy, or two histories of this ledger exist: see docs/auditing.md, Witnesses"
             );
         } else if first {
             tracing::warn!(

@@ -82,11 +82,14 @@ impl IntactEntries {
     }
 }
 
-/// The last intact log entry of an archive. Only committed entries are archived.
+/// The last intact log entry of an archive, and its chain CRC. Only committed entries are archived.
 ///
 /// # Errors
 /// As [`IntactEntries::read`].
-pub async fn last_archived(bucket: &Bucket, owner: &Owner) -> Result<Option<LogId>, FetchError> {
+pub async fn last_archived(
+    bucket: &Bucket,
+    owner: &Owner,
+) -> Result<Option<(LogId, u32)>, FetchError> {
     let pieces = Pieces::list_with_gaps(bucket, 0).await?;
     let mut by_end = Vec::from_iter(pieces.parts());
     by_end.sort_by_key(|part| (part.place.segment, part.place.offset + part.length));
@@ -94,8 +97,8 @@ pub async fn last_archived(bucket: &Bucket, owner: &Owner) -> Result<Option<LogI
         let mut entries = IntactEntries::new(bucket, owner, &pieces.starting_at(part.place));
         entries.read().await?;
         entries.without_key.pop().map_or(Ok(()), Err)?;
-        if entries.walk.last.is_some() {
-            return Ok(entries.walk.last);
+        if let Some(last) = entries.walk.last {
+            return Ok(Some((last, entries.walk.chain)));
         }
     }
     Ok(None)

@@ -211,7 +211,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     // Before the first change: the keys may be those of a node that runs.
     let key_lock = signs.then(|| DirLock::take(&RealDisk, &config.key_dir)).transpose()?;
     // Before the entries are listed: the ledger may be alive, and sign more meanwhile.
-    let known = known_outside(&config, &bucket, note.as_deref()).await?;
+    let mut known = known_outside(&config, &bucket, note.as_deref()).await?;
+    let given = note.as_deref().and_then(|note| SignedCheckpoint::parse(note).ok());
+    // With the keys, the checkpoint is verified and compared once the entries are here.
+    if let Some(size) = given.as_ref().map(|given| given.checkpoint().size)
+        && !has_keys
+        && size > known.largest
+    {
+        (known.largest, known.by) = (size, "the file of --trust-checkpoint".to_owned());
+    }
     let pieces_before = places(&bucket, LOG_PREFIX, None).await?.len();
     let bar = long_progress(0, ProgressUnit::Bytes);
     let mut kept_bytes = None;
@@ -271,7 +279,6 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     drop(key_lock);
     if signs {
-        let given = note.as_deref().and_then(|note| SignedCheckpoint::parse(note).ok());
         let trusted = blocking::run(move || {
             trust_checkpoint(&options, note.as_deref().map_or(Trusted::Data, Trusted::Note))
         });

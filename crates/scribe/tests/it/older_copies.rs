@@ -16,8 +16,8 @@ use tokio::net::TcpListener;
 
 use crate::archive_support::{archive, in_folder, url_of};
 use crate::files::{copy_dir, files, restore_snapshot, take_snapshot};
-use crate::processes::{Processes, command, ok};
-use crate::test_cluster::eventually;
+use crate::processes::{Processes, command, ok, outcome};
+use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, publish, put, start_again};
 use crate::test_witness::{ForkingLog, TestWitness};
 
@@ -232,6 +232,59 @@ async fn source_that_has_agreed_stops_nothing_when_a_copy_runs_ahead() {
     assert_takes_writes(&ledger.node).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_cluster_gets_no_traffic_and_its_exports_do_not_pass_for_complete() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = || in_folder(folder.path(), false);
+    let mut cluster = TestCluster::with(3, |options| options.archive = archive()).await;
+    let start_all = async |cluster: &mut TestCluster| {
+        for id in 1..=3 {
+            cluster.change(id, |options| options.archive = archive());
+            cluster.start(id).await;
+        }
+        cluster.leader().await
+    };
+    for id in 1..=3 {
+        cluster.take_snapshot(id).await;
+    }
+    let leader = start_all(&mut cluster).await;
+    let newest = publish(cluster.node(leader), "paid").await;
+    archive_all(cluster.node(leader)).await;
+    let last_term = cluster.node(leader).health().current_term;
+    for id in 1..=3 {
+        cluster.restore_snapshot(id).await;
+    }
+    start_all(&mut cluster).await;
+    // The copies' log then ends in a later term than the archive.
+    while cluster.node(cluster.leader().await).health().current_term <= last_term {
+        let leader = cluster.leader().await;
+        cluster.stop(leader).await;
+        cluster.leader().await;
+        cluster.start(leader).await;
+    }
+    eventually("no node is ready, and each says why", async || {
+        (1..=3).all(|id| cluster.node(id).ready().is_err_and(|why| why.contains(OLDER_COPY)))
+    })
+    .await;
+
+    let leader = cluster.leader().await;
+    cluster.stop_and_release(leader).await;
+    let (data, url) = (cluster.data_dir(leader), url_of(folder.path()));
+    let home = data.parent().unwrap();
+    let export = ["export", "--stale", "--out", "-", "--data-dir", "data", "--key-dir", "keys"];
+    let (code, _, said) = outcome(command(home, &export).env("SCRIBE_ARCHIVE", &url));
+    assert!(code == 3 && said.contains("that this log lacks"), "{said}");
+    let signed = LastSigned::load(&cluster.key_dir(leader)).unwrap().unwrap().size;
+    assert!(said.contains(&format!("this node has signed {signed} entries")), "{said}");
+
+    // A checkpoint beyond the archive counts even before the keys are back.
+    let beyond = newest.note.replacen(&format!("\n{}\n", newest.size), "\n1000\n", 1);
+    fs::write(home.join("beyond"), beyond).unwrap();
+    let flags = ["--data-dir", "new", "--key-dir", "none", "--trust-checkpoint", "beyond"];
+    let (code, _, said) = outcome(command(home, &["restore", &url]).args(flags));
+    assert!(code == 3 && said.contains("entries are lost"), "{said}");
+}
+
 /// After a kill, the commit watermark on disk lags behind what the node has signed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
@@ -250,6 +303,13 @@ async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
     cluster.node_mut(copy).start(&[]);
     write(&cluster, good, "payment").await;
     [good, copy].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    cluster.node_mut(good).start(&[]);
+    let url = format!("{}/v1/keys/payment?consistency=stale", cluster.node(good).url());
+    eventually("the node knows without a leader that its signed entry is committed", async || {
+        reqwest::get(&url).await.is_ok_and(|response| response.status() == 200)
+    })
+    .await;
+    cluster.node_mut(good).kill();
     restore_snapshot([&data, &keys]);
     [copy, lagging].into_iter().for_each(|id| cluster.node_mut(id).start(&[]));
     write(&cluster, lagging, "second-history").await;

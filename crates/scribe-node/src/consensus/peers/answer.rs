@@ -66,9 +66,9 @@ impl ConsensusNode {
         }
         match kind {
             kind::APPEND => {
-                let (request, prev_chain) = messages::decode_append(body)?;
+                let (request, extras) = messages::decode_append(body)?;
                 judge.append(&request)?;
-                self.expect_append_of_same_history(sender, &request, prev_chain)?;
+                self.expect_append_of_same_history(sender, &request, extras.prev_chain)?;
                 if request.vote.leader_id.term >= judge.term {
                     self.note_leader_message(sender);
                 }
@@ -82,6 +82,7 @@ impl ConsensusNode {
                     self.contact.heard();
                     self.hear_committed(committed);
                     self.transport.heard_leader();
+                    self.standing().note_leader(extras.is_halted);
                 }
                 self.note_acknowledged(appended, &answer);
                 let mut parts = messages::encode_append_response(&answer);

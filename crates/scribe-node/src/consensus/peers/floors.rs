@@ -45,9 +45,15 @@ impl FloorExchange for HelloFloors {
             self.standing.alarm(&format!("node {peer}"), &text);
             return Err((RefusalCode::NotAllowed, text));
         }
+        let fork = match has_new_leaves(&self.log) {
+            true => {
+                ", and has accepted other writes since, so there are divergent histories: keep the directories of all nodes"
+            }
+            false => "",
+        };
         self.standing.stand_aside(format!(
             "this node was started from an older copy of its directories, and appends and signs nothing: according to node \
-             {peer}, it has lost log entry {index}; {WAYS_OUT}"
+             {peer}, it has lost log entry {index}{fork}; {WAYS_OUT}"
         ));
         // The connection remains, so that the peer can ask for this node's status.
         Ok(())

@@ -123,6 +123,17 @@ struct AppendHead {
     frames: Vec<FrameHead>,
     #[prost(fixed32, optional, tag = "5")]
     prev_chain: Option<u32>,
+    #[prost(bool, tag = "6")]
+    is_halted: bool,
+}
+
+/// The fields of an append that the Raft core does not know.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct AppendExtras {
+    /// The chain CRC of the previous frame, if the leader has it in memory.
+    pub prev_chain: Option<u32>,
+    /// Whether the leader has proof that it is an older copy.
+    pub is_halted: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -358,11 +369,9 @@ pub(crate) fn decode_transfer_response(
 }
 
 /// Encodes `u32 head length ‖ head ‖ for each frame its public and private part`. The parts share the frames' memory.
-///
-/// `prev_chain` is the chain CRC of the previous frame, if the leader has it in memory.
 pub(crate) fn encode_append(
     request: &AppendEntriesRequest<TypeConfig>,
-    prev_chain: Option<u32>,
+    extras: AppendExtras,
 ) -> Vec<Bytes> {
     let frames: Vec<Frame> = request.entries.iter().map(frame_of).collect();
     let head = AppendHead {
@@ -382,7 +391,8 @@ pub(crate) fn encode_append(
                 private_length: frame.private.len() as u32,
             })
             .collect(),
-        prev_chain,
+        prev_chain: extras.prev_chain,
+        is_halted: extras.is_halted,
     };
     let length = head.encoded_len();
     let mut first = BytesMut::with_capacity(4 + length);
@@ -396,10 +406,10 @@ pub(crate) fn encode_append(
     parts
 }
 
-/// Decodes an append, and the chain CRC of its previous frame. The frames share the body's memory.
+/// Decodes an append. The frames share the body's memory.
 pub(crate) fn decode_append(
     mut body: Bytes,
-) -> Result<(AppendEntriesRequest<TypeConfig>, Option<u32>), MalformedMessage> {
+) -> Result<(AppendEntriesRequest<TypeConfig>, AppendExtras), MalformedMessage> {
     if body.len() < 4 {
         return Err(malformed("an append has no head"));
     }
@@ -457,7 +467,7 @@ pub(crate) fn decode_append(
         entries,
         leader_commit: head.commit.map(to_log_id),
     };
-    Ok((request, head.prev_chain))
+    Ok((request, AppendExtras { prev_chain: head.prev_chain, is_halted: head.is_halted }))
 }
 
 pub(crate) fn encode_append_response(response: &AppendEntriesResponse<TypeConfig>) -> Vec<Bytes> {

@@ -40,7 +40,7 @@ use crate::cluster::messages::{MalformedMessage, code};
 use crate::cluster::peer::{CallError, Lane, PeerTimeouts, Pool, RefusalCode, Wait};
 use crate::consensus::addresses::Addresses;
 use crate::consensus::peers::judge;
-use crate::consensus::peers::messages::{self, AppendAbilities, kind};
+use crate::consensus::peers::messages::{self, AppendAbilities, AppendExtras, kind};
 use crate::consensus::standing::Standing;
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
@@ -447,7 +447,11 @@ impl Network {
 
     fn encode(&self, request: &AppendEntriesRequest<TypeConfig>) -> Vec<Bytes> {
         let previous = request.prev_log_id.as_ref().map(super::log_store::to_store_id);
-        messages::encode_append(request, previous.and_then(|id| chain_of(&self.factory.log, id)))
+        let extras = AppendExtras {
+            prev_chain: previous.and_then(|id| chain_of(&self.factory.log, id)),
+            is_halted: self.factory.transport.standing.halted().is_some(),
+        };
+        messages::encode_append(request, extras)
     }
 
     /// Sends one append, encoded as `parts`. It `overlaps` if earlier ones are unanswered.

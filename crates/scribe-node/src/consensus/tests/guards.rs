@@ -159,8 +159,10 @@ impl Follower {
         leader_commit: Option<LogIdOf<TypeConfig>>,
     ) -> Result<(), CallError> {
         let vote = Vote::new_committed(term, 2);
-        let parts =
-            messages::encode_append(&Append { vote, prev_log_id, entries, leader_commit }, None);
+        let parts = messages::encode_append(
+            &Append { vote, prev_log_id, entries, leader_commit },
+            Default::default(),
+        );
         let body = self.call(Lane::Replication, kind::APPEND, parts).await?;
         assert!(messages::decode_append_response(&body).unwrap().is_success());
         Ok(())

@@ -156,7 +156,8 @@ impl Node {
             };
             let reason = format!(
                 "this node was started from an older copy of its directories, and appends and signs nothing: it has {own} \
-                 entries, but {name} has {size}; {way_out}; see {MANUAL}"
+                 entries, but {name} has {size}; if the ledger has other nodes that were not restored, start them, and replace this \
+                 node (`scribe cluster replace`); otherwise {way_out}; see {MANUAL}"
             );
             base.consensus.standing().fall_behind(&name, reason);
         }

@@ -27,11 +27,13 @@ pub(crate) fn unserved(cluster: &Cluster) -> Option<String> {
     {
         return Some(format!("writes may fail, because the leader is not ready: {reason}"));
     }
-    // A node that was removed lists only itself.
-    if let [only] = &cluster.members[..]
-        && cluster.leader.is_some_and(|leader| leader != only.node_id)
-        && let Some(reason) = &cluster.node.reason
-    {
+    // A node that was removed lists only itself, and an older copy follows no leader even if it sees one.
+    let is_apart = match (&cluster.members[..], cluster.leader) {
+        ([only], Some(leader)) => leader != only.node_id,
+        (members, None) => members.iter().any(|member| member.state.as_deref() == Some("leader")),
+        _ => false,
+    };
+    if is_apart && let Some(reason) = &cluster.node.reason {
         return Some(format!("nothing can be written at this node: {reason}"));
     }
     let no_leader = cluster.leader.is_none();
@@ -277,6 +279,14 @@ mod tests {
         let mut seen = cluster(vec![member(1, Some(12), None)]);
         (seen.leader, seen.node.reason) = (Some(2), Some("it was removed".to_owned()));
         assert!(unserved(&seen).unwrap().ends_with("it was removed"));
+    }
+
+    #[test]
+    fn node_that_follows_no_leader_does_not_speak_for_the_cluster() {
+        let mut seen = cluster(vec![member(1, Some(12), None), member(2, Some(12), None)]);
+        seen.members[1].state = Some("leader".to_owned());
+        (seen.leader, seen.node.reason) = (None, Some("an older copy".to_owned()));
+        assert_eq!(unserved(&seen).unwrap(), "nothing can be written at this node: an older copy");
     }
 
     #[test]

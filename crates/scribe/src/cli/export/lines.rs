@@ -87,9 +87,9 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         );
     }
     let mut compared = Ok(());
-    if let (Some(committed), Some(term), Some(index)) =
-        (exported.committed_size, exported.last_term, exported.last_log_index)
-    {
+    if let Some(log) = &exported.survivor {
+        let (committed, signed) = (log.committed_size.get(), log.signed_size);
+        let (term, index) = log.last_log_id;
         if exported.tree_size > committed {
             say(format_args!(
                 "the last {} entries are not known to be committed; acknowledged writes may be among them",
@@ -97,12 +97,13 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
             ));
         }
         say(format_args!(
-            "the log ends in term {term} at log index {index}: of several exports, import the one with the highest term, then the highest index\n\
+            "the log ends in term {term} at log index {index}, and this node has signed {signed} entries\n\
+             of several exports, set aside each that has fewer entries than any node has signed, because it may be from an older copy; of the rest, import the one with the highest term, then the highest index\n\
              before clients use the import, take all old nodes out of the load balancer and keep them from starting: if a majority of them returns, it acknowledges writes to the old ledger\n\
              this log may lack the last erasures and revocations: import it with --erasures, and revoke those tokens again\n\
              no erasure of the new ledger reaches this file, the old directories or the old archive: delete them in the end"
         ));
-        compared = compare_with_archive(arguments, exported.cluster_id, (term, index)).await;
+        compared = compare_with_archive(arguments, log).await;
     } else if arguments.stale {
         say(
             "log entries that the node has not applied are left out, and may be acknowledged writes\n\
@@ -123,12 +124,9 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     expect_values(exported.missing)
 }
 
-/// Compares a survivor's last term and log index with the archive's, if its settings name one.
-async fn compare_with_archive(
-    arguments: &Arguments,
-    cluster_id: [u8; 16],
-    own: (u64, u64),
-) -> Result<(), Failure> {
+/// Checks that a survivor has the archive's last frame, if its settings name an archive. A later term would not show that,
+/// because older copies elect leaders, too.
+async fn compare_with_archive(arguments: &Arguments, log: &SurvivorLog) -> Result<(), Failure> {
     const NOT_COMPARED: &str =
         "not compared with an archive, which may have acknowledged writes that this log lacks";
     let config = arguments.directory.load()?;
@@ -138,7 +136,7 @@ async fn compare_with_archive(
     };
     let last = async {
         let bucket = open_existing(url, &config).await?;
-        let owner = bucket.owner().await?.filter(|owner| owner.cluster_id == cluster_id);
+        let owner = bucket.owner().await?.filter(|owner| owner.cluster_id == log.cluster_id());
         let owner =
             owner.ok_or_else(|| Failure::user(format!("{url} is not this ledger's archive")))?;
         Ok::<_, Failure>(last_archived(&bucket, &owner).await?)
@@ -147,7 +145,7 @@ async fn compare_with_archive(
         Failure::unexpected(format!("{NOT_COMPARED}: {}", failure.message))
             .hint("the file has this node's whole log. Repeat the export when the archive can be read, or without the setting `archive` if it is lost")
     })?;
-    if last.is_some_and(|last| (last.term, last.index.0) > own) {
+    if last.is_some_and(|(id, chain)| !log.has_frame(id, chain)) {
         return Err(Failure::verification("the archive has acknowledged entries that this log lacks")
             .hint("the file has this node's whole log. Unless another survivor's export exits with code 0, use `scribe restore` instead, even if that gives fewer entries"));
     }
@@ -263,7 +261,7 @@ async fn from_survivor(arguments: &Arguments, writer: &mut Writer) -> Result<Exp
     writer.copy(size, page).await?;
     Ok(Exported {
         committed_size: Some(log.committed_size.get()),
-        cluster_id: log.cluster_id(),
+        survivor: Some(Arc::clone(&log)),
         last_term: Some(log.last_log_id.0),
         last_log_index: Some(log.last_log_id.1),
         ..writer.end(log.origin.clone(), Vec::new())?

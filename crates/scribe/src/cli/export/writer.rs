@@ -2,11 +2,13 @@
 
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use scribe_audit::export::checked::Checked;
 use scribe_audit::export::lines::{End, Header, Line};
 use scribe_audit::export::missing::Lost;
 use scribe_client::wire::HexHash;
+use scribe_node::internal::SurvivorLog;
 use scribe_proof::{Checkpoint, Hash, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
@@ -41,7 +43,7 @@ pub(super) struct Exported {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_term: Option<u64>,
     #[serde(skip)]
-    pub(super) cluster_id: [u8; 16],
+    pub(super) survivor: Option<Arc<SurvivorLog>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_log_index: Option<u64>,
     #[serde(skip)]
