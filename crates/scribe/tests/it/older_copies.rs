@@ -285,7 +285,7 @@ async fn restored_cluster_gets_no_traffic_and_its_exports_do_not_pass_for_comple
     assert!(code == 3 && said.contains("entries are lost"), "{said}");
 }
 
-/// After a kill, the commit watermark on disk lags behind what the node has signed.
+/// The commit watermark is not synced, so after a crash it can lag behind what the node has signed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
     let mut cluster = Processes::start().await;
@@ -301,8 +301,11 @@ async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
     cluster.node_mut(lagging).terminate().await;
     take_snapshot([&data, &keys]);
     cluster.node_mut(copy).start(&[]);
+    let watermarks = cluster.node(good).data_dir().join("watermarks");
+    let lagging_watermarks = fs::read(&watermarks).unwrap();
     write(&cluster, good, "payment").await;
     [good, copy].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    fs::write(&watermarks, lagging_watermarks).unwrap();
     cluster.node_mut(good).start(&[]);
     let url = format!("{}/v1/keys/payment?consistency=stale", cluster.node(good).url());
     eventually("the node knows without a leader that its signed entry is committed", async || {
