@@ -145,7 +145,7 @@ impl Archive {
         self.newest = shown.into_iter().flatten().max_by_key(|published| published.size);
         let size_before = self.sizes.insert(machine.id, node.applied_size().get()).unwrap_or(0);
         let before = self.evicted.entry(machine.id).or_default();
-        if !machine.is_healthy() || node.evicted().is_none_or(|(count, _)| count == 0) {
+        if node.evicted().is_none_or(|(count, _)| count == 0) {
             return before.clear();
         }
         let files: BTreeSet<PathBuf> = machine.disk.lock().files().into_iter().collect();
@@ -156,9 +156,13 @@ impl Archive {
                     self.store.count("segments_fetched_back");
                 }
             } else if before.insert(number) {
-                self.store.count("evictions");
                 let footer = &segment.footer;
                 mix.note_eviction(footer.start_size.get()..footer.end_size.get(), size_before);
+                // A damaged node evicts and may lead, but it can also lack a file for other reasons.
+                if !machine.is_healthy() {
+                    continue;
+                }
+                self.store.count("evictions");
                 let (read, length) =
                     (self.store.read_back(machine.id, number), segment.file_length);
                 if read < length {
