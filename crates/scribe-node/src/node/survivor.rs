@@ -28,7 +28,8 @@ pub struct SurvivorLog {
     /// The entries that the member knew to be committed.
     pub committed_size: TreeSize,
     /// The entries that the member has signed. They are committed, so a log with fewer lags or is an older copy.
-    pub signed_size: TreeSize,
+    /// `None` if its record is missing or damaged, which must not prevent a salvage.
+    pub signed_size: Option<TreeSize>,
     /// Term and index of the last log entry. Among several survivors, the highest has all that the others have committed,
     /// unless it is an older copy that has taken part in an election.
     pub last_log_id: (u64, u64),
@@ -48,7 +49,7 @@ impl SurvivorLog {
             store,
             origin: String::new(),
             committed_size: TreeSize::EMPTY,
-            signed_size: TreeSize::EMPTY,
+            signed_size: None,
             last_log_id,
         };
         let keys = KeyDir::open_or_create(&options.key_dir, None, identity.node_id)?;
@@ -58,8 +59,7 @@ impl SurvivorLog {
         let committed_size = log.store.applied_size();
         apply(u64::MAX)?;
         expect_no_stranger(options, &log.store, &keys)?;
-        log.signed_size =
-            LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size);
+        log.signed_size = LastSigned::load(&options.key_dir).ok().flatten().map(|last| last.size);
         log.origin = keys.origin;
         log.committed_size = committed_size;
         Ok(log)

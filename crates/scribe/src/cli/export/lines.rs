@@ -88,7 +88,11 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     }
     let mut compared = Ok(());
     if let Some(log) = &exported.survivor {
-        let (committed, signed) = (log.committed_size.get(), log.signed_size);
+        let committed = log.committed_size.get();
+        let signed = match log.signed_size {
+            Some(size) => format!("this node has signed {size} entries"),
+            None => "this node has no readable record of what it has signed".to_owned(),
+        };
         let (term, index) = log.last_log_id;
         if exported.tree_size > committed {
             say(format_args!(
@@ -97,7 +101,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
             ));
         }
         say(format_args!(
-            "the log ends in term {term} at log index {index}, and this node has signed {signed} entries\n\
+            "the log ends in term {term} at log index {index}, and {signed}\n\
              of several exports, set aside each that has fewer entries than any node has signed, because it may be from an older copy; of the rest, import the one with the highest term, then the highest index\n\
              before clients use the import, take all old nodes out of the load balancer and keep them from starting: if a majority of them returns, it acknowledges writes to the old ledger\n\
              this log may lack the last erasures and revocations: import it with --erasures, and revoke those tokens again\n\
