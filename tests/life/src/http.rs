@@ -92,13 +92,18 @@ impl Message {
         )
     }
 
+    /// A server may respond before it has read the request's body, and then reset the connection, as SeaweedFS does with a
+    /// failed condition. Its response counts if it has arrived completely.
     fn exchange(&self, stream: io::Result<impl Read + Write>) -> Self {
         let response = stream.and_then(|mut stream| {
-            self.write(format!("{} HTTP/1.0\r\nhost: localhost", self.line), &mut stream)?;
+            let sent =
+                self.write(format!("{} HTTP/1.0\r\nhost: localhost", self.line), &mut stream);
             let mut stream = BufReader::new(stream);
-            let mut response = Self::read_head(&mut stream)?;
-            stream.read_to_end(&mut response.body)?;
-            Ok(response)
+            let mut response =
+                Self::read_head(&mut stream).map_err(|error| sent.err().unwrap_or(error))?;
+            let read = stream.read_to_end(&mut response.body);
+            let length = response.header("content-length").and_then(|length| length.parse().ok());
+            if length == Some(response.body.len()) { Ok(response) } else { read.map(|_| response) }
         });
         response.unwrap_or_else(|error| Self::new(format!("no response: {error}")))
     }
@@ -117,4 +122,22 @@ pub fn free_addresses() -> io::Result<[SocketAddr; 2]> {
     let host = own_host();
     let (one, other) = (TcpListener::bind((host, 0))?, TcpListener::bind((host, 0))?);
     Ok([one.local_addr()?, other.local_addr()?])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn early_response_survives_the_reset() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let mut stream = listener.accept().unwrap().0;
+            stream.read_exact(&mut [0]).unwrap();
+            stream.write_all(b"HTTP/1.0 412 Failed\r\ncontent-length: 2\r\n\r\nno").unwrap();
+        });
+        let request = Message::new("PUT /object").with_body(vec![0; 8 << 20]);
+        assert_eq!(request.send(address, Duration::from_secs(60)).text(), "412 Failed no");
+    }
 }
