@@ -14,7 +14,7 @@ use scribe_store::internal::{has_new_leaves, spawn};
 
 use super::raft::network::is_confirmed_leader;
 use super::raft::type_config::leader_of;
-use super::standing::{FirstLook, Standing};
+use super::standing::{FirstLook, OlderCopyState};
 use super::{ConsensusError, ConsensusNode, NodeId, PeerAddress, TypeConfig, stopped, write_error};
 use crate::cluster::peer::FloorExchange;
 use crate::limits;
@@ -58,7 +58,7 @@ impl ConsensusNode {
         self.transport.removed().filter(|_| !self.is_leader())
     }
 
-    pub(crate) fn standing(&self) -> &Standing {
+    pub(crate) fn standing(&self) -> &OlderCopyState {
         &self.transport.standing
     }
 
@@ -67,7 +67,7 @@ impl ConsensusNode {
         self.standing().aside().or_else(|| self.removed()).or_else(|| self.divergence())
     }
 
-    /// See [`Standing`]. A node that has received new leaves need not wait: their leader has waited already.
+    /// See [`OlderCopyState`]. A node that has received new leaves need not wait: their leader has waited already.
     pub(crate) fn first_look(&self) -> FirstLook {
         match self.standing().first_look() {
             FirstLook::Ended => FirstLook::Ended,

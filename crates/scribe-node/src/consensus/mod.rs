@@ -59,7 +59,7 @@ pub use self::raft::state_machine::{SnapshotManifest, StateMachine, replay};
 use self::raft::type_config::leader_of;
 pub use self::raft::type_config::{AppliedOutcome, Proposal, TypeConfig};
 use self::remembered::{Doubts, Resync};
-use self::standing::Standing;
+use self::standing::OlderCopyState;
 pub use crate::cluster::address::PeerAddress;
 pub use crate::ledger::system::NodeId;
 use contact::Contact;
@@ -686,7 +686,7 @@ impl PendingProposal {
 fn follow_leadership(
     raft: &RaftHandle,
     is_member: bool,
-    standing: &Standing,
+    standing: &OlderCopyState,
 ) -> watch::Receiver<Leadership> {
     let mut aside = standing.watch_aside();
     let mut metrics = raft.metrics();

@@ -46,7 +46,7 @@ pub(super) struct RejectedLeader {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Standing(Arc<State>);
+pub(crate) struct OlderCopyState(Arc<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -64,7 +64,7 @@ struct State {
     alarms: Mutex<BTreeMap<String, String>>,
 }
 
-impl Standing {
+impl OlderCopyState {
     /// Logs an error about a peer or a source, unless that was the last one about it.
     pub(crate) fn alarm(&self, subject: &str, text: &str) {
         let before = self.0.alarms.lock().insert(subject.to_owned(), text.to_owned());

@@ -4,7 +4,7 @@
 //! acknowledged writes beyond that. Entries that were never committed do no harm, because an import takes new keys.
 
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::{FrameMatch, compare_frame};
+use scribe_store::internal::has_frame;
 
 use super::ReadError;
 use super::options::{NodeOptions, StartError};
@@ -75,9 +75,12 @@ impl SurvivorLog {
         self.store.log().identity().cluster_id
     }
 
-    /// Whether the log has the frame with this id and chain CRC, and therefore all earlier ones.
-    pub fn has_frame(&self, id: LogId, chain: u32) -> bool {
-        compare_frame(self.store.log(), id, Some(chain)) == FrameMatch::Same
+    /// Whether the log has the frame with this id and chain CRC, and therefore all earlier ones. Blocks.
+    ///
+    /// # Errors
+    /// The frame cannot be read.
+    pub fn has_frame(&self, id: LogId, chain: u32) -> Result<bool, ReadError> {
+        Ok(has_frame(self.store.log(), id, chain)?)
     }
 
     /// The format level of these entries.

@@ -276,6 +276,9 @@ async fn restored_cluster_gets_no_traffic_and_its_exports_do_not_pass_for_comple
     assert!(code == 3 && said.contains("that this log lacks"), "{said}");
     let signed = LastSigned::load(&cluster.key_dir(leader)).unwrap().unwrap().size;
     assert!(said.contains(&format!("this node has signed {signed} entries")), "{said}");
+    fs::write(cluster.key_dir(leader).join("last-signed"), "damaged").unwrap();
+    let (code, lines, said) = outcome(&mut command(home, &export));
+    assert!(code == 0 && !lines.is_empty() && said.contains("no readable record"), "{said}");
 
     // A checkpoint beyond the archive counts even before the keys are back.
     let beyond = newest.note.replacen(&format!("\n{}\n", newest.size), "\n1000\n", 1);

@@ -6,7 +6,7 @@ use scribe_store::internal::{FrameMatch, awaits_install, chain_of, compare_frame
 use crate::cluster::peer::{Floor, FloorExchange, RefusalCode};
 use crate::consensus::raft::acknowledged::{Acknowledged, WAYS_OUT};
 use crate::consensus::remembered::Resync;
-use crate::consensus::standing::{MANUAL, Standing};
+use crate::consensus::standing::{MANUAL, OlderCopyState};
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
 
@@ -15,7 +15,7 @@ pub(crate) struct HelloFloors {
     pub(crate) log: Log,
     pub(crate) acknowledged: Acknowledged,
     pub(crate) resync: Resync,
-    pub(crate) standing: Standing,
+    pub(crate) standing: OlderCopyState,
 }
 
 impl FloorExchange for HelloFloors {

@@ -41,7 +41,7 @@ use crate::cluster::peer::{CallError, Lane, PeerTimeouts, Pool, RefusalCode, Wai
 use crate::consensus::addresses::Addresses;
 use crate::consensus::peers::judge;
 use crate::consensus::peers::messages::{self, AppendAbilities, AppendExtras, kind};
-use crate::consensus::standing::Standing;
+use crate::consensus::standing::OlderCopyState;
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
 use crate::store::segment::format::SealedSegment;
@@ -69,7 +69,7 @@ pub struct Transport {
     removed: Arc<Mutex<Option<String>>>,
     /// The Raft core's metrics, once it runs.
     metrics: CoreMetrics,
-    pub(crate) standing: Standing,
+    pub(crate) standing: OlderCopyState,
 }
 
 /// A leader that a majority acknowledged within this time counts as the newest one.

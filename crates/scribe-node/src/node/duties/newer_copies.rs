@@ -33,7 +33,7 @@ enum Source {
 }
 
 /// What one attempt has learned from a source.
-enum Finding {
+enum SourceComparison {
     /// The source ends within this node's log.
     Agreement,
     /// The source has a history of this many leaves, which this node's log does not contain.
@@ -71,7 +71,7 @@ impl Source {
     }
 
     /// `None` if the source is not responding, is empty, or has nothing that can be trusted.
-    async fn read(self, node: &Node) -> Option<Finding> {
+    async fn read(self, node: &Node) -> Option<SourceComparison> {
         let (base, store) = (node.base(), node.base().store.clone());
         let (size, agrees) = match self {
             Source::Archive => {
@@ -94,7 +94,7 @@ impl Source {
                 (size, own.await.ok()? == Some(checkpoint.root))
             }
         };
-        Some(if agrees { Finding::Agreement } else { Finding::OtherEnd(size) })
+        Some(if agrees { SourceComparison::Agreement } else { SourceComparison::OtherEnd(size) })
     }
 }
 
@@ -136,8 +136,8 @@ impl Node {
     /// As the leader of `term`, compares the log with one source. Returns whether that source agrees.
     async fn compare_with(&self, source: Source, term: u64) -> bool {
         let size = match source.read(self).await {
-            Some(Finding::Agreement) => return true,
-            Some(Finding::OtherEnd(size)) => size,
+            Some(SourceComparison::Agreement) => return true,
+            Some(SourceComparison::OtherEnd(size)) => size,
             None => return false,
         };
         // A deposed leader is behind, too, and no majority confirms it. A confirmed one has applied all that its cluster had

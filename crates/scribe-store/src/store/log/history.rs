@@ -1,10 +1,13 @@
-//! Compares this log with a frame of another log, to tell whether both have the same history. Reads only memory.
+//! Compares this log with a frame of another log, to tell whether both have the same history.
 //!
 //! In one history, a log id identifies a frame. A node that starts from an older copy has forgotten its votes, so it can use
 //! a term a second time, for other frames. The chain CRC tells those apart, because it covers every earlier frame.
 
+use std::io;
+
 use super::Log;
-use crate::store::segment::frame::{LogId, LogIndex};
+use crate::store::damage::corrupt;
+use crate::store::segment::frame::{self, LogId, LogIndex};
 
 /// What a log has at the index of a given frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +44,18 @@ pub fn compare_frame(log: &Log, id: LogId, chain: Option<u32>) -> FrameMatch {
         (None, None) => return FrameMatch::Missing,
     };
     if is_same { FrameMatch::Same } else { FrameMatch::Different }
+}
+
+/// Whether the log has the frame `id` with this chain CRC. Unlike [`compare_frame`], it reads the frame, so the result is
+/// also exact within a sealed segment. Blocks.
+///
+/// # Errors
+/// The frame cannot be read.
+pub fn has_frame(log: &Log, id: LogId, chain: u32) -> io::Result<bool> {
+    let Some(at) = log.inner.sealed_position(id.index)? else { return Ok(false) };
+    let found = frame::parse(&log.read_raw(at.segment, at.offset, at.length)?)
+        .map_err(|error| corrupt(format!("frame at {at:?}: {error}")))?;
+    Ok(found.frame.log_id == id && found.chain == chain)
 }
 
 /// The chain CRC of the frame `id`, if the log has that frame unsealed or as its last sealed one.

@@ -149,7 +149,8 @@ async fn compare_with_archive(arguments: &Arguments, log: &SurvivorLog) -> Resul
         Failure::unexpected(format!("{NOT_COMPARED}: {}", failure.message))
             .hint("the file has this node's whole log. Repeat the export when the archive can be read, or without the setting `archive` if it is lost")
     })?;
-    if last.is_some_and(|(id, chain)| !log.has_frame(id, chain)) {
+    let has_last = last.map_or(Ok(true), |(id, chain)| log.has_frame(id, chain));
+    if !has_last.map_err(Failure::caused(NOT_COMPARED))? {
         return Err(Failure::verification("the archive has acknowledged entries that this log lacks")
             .hint("the file has this node's whole log. Unless another survivor's export exits with code 0, use `scribe restore` instead, even if that gives fewer entries"));
     }
