@@ -11,6 +11,7 @@ pub mod bulk;
 pub mod bytes;
 mod capped;
 pub mod cluster;
+mod description;
 mod erasure;
 mod forget;
 mod format;
@@ -43,6 +44,7 @@ pub use cluster::{
     Abilities, CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis,
     Health, KeyRotated, Leader, LeaderRequest, Member, MemberLink, Members, ReplaceRequest,
 };
+pub use description::{EventRoles, StreamDescription, StreamZone};
 pub use erasure::{
     ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, EntryPageWithErasures,
     ErasedProblem, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
@@ -60,8 +62,8 @@ pub use not_ready::{NotReady, NotReadyCause};
 pub(crate) use proof::WithProof;
 pub use proof::{HEADER_PROOF_LENGTH, HEADER_PROVE, Proof, ProofConsistency, ProofWanted};
 pub use query::{
-    QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroup, QueryGroups, QueryPage,
-    QueryProgress,
+    HEADER_NOTE, QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroup, QueryGroups,
+    QueryPage, QueryProgress,
 };
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 pub use search::{

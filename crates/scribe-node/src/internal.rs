@@ -104,6 +104,7 @@ pub mod forget {
 
 /// The pages of a query.
 pub mod query {
+    pub use crate::node::reading::descriptions::DescriptionsError;
     pub use crate::node::reading::query::{
         Bars, ListedVersions, Page, PageWanted, QueryError, Start,
     };

@@ -204,16 +204,20 @@ fn time_in_zone(text: &str, default_zone: &[u8]) -> Option<u64> {
         rest = &fraction[count..];
     }
     let rest = if rest.is_empty() { default_zone } else { rest };
-    let offset_ms = 60_000
-        * match *rest {
-            [b'Z' | b'z'] => 0,
-            [b'+' | b'-', h, hh] => minutes(&[h, hh], b"00")?,
-            [b'+' | b'-', h, hh, m, mm] | [b'+' | b'-', h, hh, b':', m, mm] => {
-                minutes(&[h, hh], &[m, mm])?
-            }
-            _ => return None,
-        };
-    if rest[0] == b'-' { Some(ms + offset_ms) } else { ms.checked_sub(offset_ms) }
+    ms.checked_add_signed(-parse_offset_ms(rest)?)
+}
+
+/// Reads `Z`, `+01`, `+0100` or `+01:00`. Offsets east of Greenwich are positive.
+pub(crate) fn parse_offset_ms(text: &[u8]) -> Option<i64> {
+    let minutes = match *text {
+        [b'Z' | b'z'] => 0,
+        [b'+' | b'-', h, hh] => minutes(&[h, hh], b"00")?,
+        [b'+' | b'-', h, hh, m, mm] | [b'+' | b'-', h, hh, b':', m, mm] => {
+            minutes(&[h, hh], &[m, mm])?
+        }
+        _ => return None,
+    };
+    Some(minutes as i64 * if text[0] == b'-' { -60_000 } else { 60_000 })
 }
 
 /// As [`parse_time`], for an end of a period that a person names. A day such as `2026-03-01` begins at midnight UTC.
@@ -241,7 +245,7 @@ pub fn show_time(ms: u64) -> String {
     alloc::format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z")
 }
 
-fn number(digits: &[u8]) -> Option<u64> {
+pub(crate) fn number(digits: &[u8]) -> Option<u64> {
     digits
         .iter()
         .try_fold(0, |sum, digit| Some(sum * 10 + u64::from(char::from(*digit).to_digit(10)?)))
@@ -254,7 +258,7 @@ fn minutes(hour: &[u8], minute: &[u8]) -> Option<u64> {
     )
 }
 
-fn days_since_1970(year: u64, month: u64, day: u64) -> Option<u64> {
+pub(crate) fn days_since_1970(year: u64, month: u64, day: u64) -> Option<u64> {
     let years = year.checked_sub(1970)?;
     let leap_days = |year: u64| year / 4 - year / 100 + year / 400;
     let february = 28 + leap_days(year) - leap_days(year - 1);

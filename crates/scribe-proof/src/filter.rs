@@ -22,11 +22,13 @@ pub use error::FilterError;
 pub use syntax::{FILTER_LENGTH_MAX, LEVELS_MAX, TERMS_MAX};
 use term::{Logic, Term, Test};
 pub use time::{DAY_MS, EventTime, MomentError, parse_moment};
-pub use version::{Content, Field, Version, quoted};
+pub use version::{Content, Field, Role, Version, quoted};
 
-/// The number of the rules by which a query decides and counts. A [signed result](crate::evidence::signed) names it.
+/// The number of the rules by which a plain query decides and counts. A [signed result](crate::evidence::signed) names it.
 /// Each change of an outcome or a count raises it.
 pub const RULES: u64 = 1;
+/// As [`RULES`], for a query that uses [descriptions](crate::description).
+pub const DESCRIBED_RULES: u64 = 2;
 
 const NOTES_MAX: usize = 3;
 
@@ -35,6 +37,7 @@ const NOTES_MAX: usize = 3;
 #[non_exhaustive]
 pub struct Filter {
     text: String,
+    is_described: bool,
     pub(crate) logic: Logic,
     pub(crate) terms: Vec<Term>,
     fields: Vec<Field>,
@@ -49,9 +52,22 @@ impl Filter {
     /// # Errors
     /// The first mistake.
     pub fn parse(text: &str) -> Result<Filter, FilterError> {
-        let (logic, parsed) = syntax::Parser::parse(text)?;
+        Filter::read(text, false)
+    }
+
+    /// Reads the filter of a described query, which may name [roles](Role).
+    ///
+    /// # Errors
+    /// The first mistake.
+    pub fn parse_described(text: &str) -> Result<Filter, FilterError> {
+        Filter::read(text, true)
+    }
+
+    fn read(text: &str, is_described: bool) -> Result<Filter, FilterError> {
+        let (logic, parsed) = syntax::Parser::parse(text, is_described)?;
         Ok(Filter {
             text: text.trim_ascii().into(),
+            is_described,
             logic,
             terms: parsed.terms,
             fields: parsed.fields,
@@ -64,6 +80,11 @@ impl Filter {
     /// The filter as it was written.
     pub fn as_str(&self) -> &str {
         &self.text
+    }
+
+    /// Whether it was read by [`Self::parse_described`].
+    pub fn is_described(&self) -> bool {
+        self.is_described
     }
 
     /// Whether it has no term.
@@ -144,6 +165,25 @@ impl Filter {
             && !terms().any(|(at, term)| term.looks_below() && self.logic.negates(at, false))
     }
 
+    fn terms_on<'a>(&'a self, field: &'a Field) -> impl Iterator<Item = &'a Term> {
+        self.terms.iter().filter(|term| term.field.is_some_and(|at| self.fields[at] == *field))
+    }
+
+    /// The whole strings that its terms compare `field` with, as in `a=x`, or `a:x` without a star.
+    pub fn literals<'a>(&'a self, field: &'a Field) -> impl Iterator<Item = &'a str> {
+        self.terms_on(field).flat_map(|term| &term.tests).filter_map(|test| match test {
+            Test::Like(pattern) => str::from_utf8(pattern.written_literal()?).ok(),
+            Test::Equal(text) => str::from_utf8(text).ok(),
+            _ => None,
+        })
+    }
+
+    /// Whether a term on `field` other than `field:*` is true for this string.
+    pub fn has_term_for(&self, field: &Field, text: &str) -> bool {
+        self.terms_on(field)
+            .any(|term| !term.looks_below() && term.of_text(text.as_bytes(), false) == Some(true))
+    }
+
     /// Whether each of its terms on this field is `field=text`, and none is negated.
     pub(crate) fn asks_only_for(&self, field: &Field, text: &str) -> bool {
         let mut terms = self
@@ -206,6 +246,7 @@ impl Default for Filter {
     fn default() -> Filter {
         Filter {
             text: String::new(),
+            is_described: false,
             logic: Logic::All(Vec::new()),
             terms: Vec::new(),
             fields: Vec::new(),

@@ -53,7 +53,11 @@ pub(crate) struct Scanner<'a> {
 
 impl<'a> Scanner<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Option<Self> {
-        Some(Scanner { text: str::from_utf8(bytes).ok()?, at: 0, depth: 0 })
+        str::from_utf8(bytes).ok().map(Scanner::of_text)
+    }
+
+    pub(crate) fn of_text(text: &'a str) -> Self {
+        Scanner { text, at: 0, depth: 0 }
     }
 
     /// Reads a value. `part` reads each of its members or elements, by one call of `value` or `skip`.
@@ -123,9 +127,13 @@ impl<'a> Scanner<'a> {
 
     /// Reads a value, and returns it as it is written.
     pub(crate) fn raw(&mut self) -> Option<&'a str> {
+        self.token_and_raw().map(|(_, raw)| raw)
+    }
+
+    /// The results of both [`Self::skip`] and [`Self::raw`].
+    pub(crate) fn token_and_raw(&mut self) -> Option<(Token<'a>, &'a str)> {
         let start = self.at;
-        self.skip()?;
-        self.text.get(start..self.at).map(str::trim_ascii)
+        Some((self.skip()?, self.text.get(start..self.at)?.trim_ascii()))
     }
 
     /// Whether only white space is left.

@@ -56,6 +56,7 @@ pub mod checkpoint;
 pub mod commitment;
 pub mod consistency;
 pub mod cosignature;
+pub mod description;
 pub mod erasure;
 pub mod error;
 pub mod evidence;

@@ -18,12 +18,17 @@
 
 mod evidence;
 mod judge;
+mod layout;
+mod question;
 mod report;
 mod table;
 mod tally;
+mod timeline;
 
 pub use evidence::{Gap, Narrowed, Narrowing, NoValues, field_of_index};
-pub use judge::{Judge, Judged, Outcome, Query};
+pub use judge::{Judge, Judged, Outcome};
+pub use question::Query;
 pub use report::{Open, Report, counted, grouped, moment, period};
 pub use table::{ENTRY_COLUMNS, csv_row, value_cell};
 pub use tally::{FieldCount, GROUP_BYTES_MAX, GROUPS_MAX, Groups, Tally, TooManyValues, Undecided};
+pub use timeline::Timeline;

@@ -3,7 +3,7 @@
 /**
  * @typedef {{key: string, index: string, kind: string, time_ms?: string | null, author?: string, value?: string | null,
  *   is_cut?: boolean, length?: string, erased_by?: string, is_lost?: boolean, finer_ns?: string | null,
- *   undecided: string | null}} Row
+ *   undecided: string | null, roles?: string[]}} Row
  * @typedef {{proves: string, about: string, field: string, value: string, all: boolean, from_ms: string | null,
  *   until_ms: string | null}} Question
  * @typedef {{time_field: string | null, unreadable: string, erased: string, untimed: string, replaced: string,
@@ -168,13 +168,16 @@ export function showTable(section, rows, { results, about, timeField, listsUndec
     made.append(...children);
     return made;
   };
-  const isOpened = rows.some((row) => row.time_ms !== undefined);
+  const isOpened = rows.some((row) => row.time_ms !== undefined), hasRoles = rows.some((row) => row.roles);
   /** @type {[string, (row: Row) => HTMLElement, boolean][]} */
   const all = [
     [timeField ?? "Written",
       (row) => make("td", "time", row.time_ms ? timeText(row.time_ms) : "–", row.finer_ns === null ? " (written)" : ""), isOpened],
     ["Undecided", (row) => make("td", "", UNDECIDED[row.undecided ?? ""] ?? row.undecided ?? ""), listsUndecided],
     ["Key", (row) => make("td", "code", row.key), rows.some((row) => row.key !== about)],
+    ["Who", (row) => make("td", "code", row.roles?.[0] ?? ""), hasRoles],
+    ["What", (row) => make("td", "code", row.roles?.[1] ?? ""), hasRoles],
+    ["Object", (row) => make("td", "code", row.roles?.[2] ?? ""), hasRoles],
     ["Entry", (row) => make("td", "number", grouped(row.index)), true],
     ["Kind", (row) => make("td", "", row.kind), !isOpened],
     ["Author", (row) => make("td", "code", row.author ?? ""), rows.some((row) => row.author)],

@@ -478,6 +478,7 @@
       return download([bytes], "application/octet-stream", `${found.entry.index}.${ending}`);
     }
     download(table, "text/csv", (found.signed?.lists_undecided ?? listed.listsUndecided) ? "undecided.csv" : "results.csv");
+    if (found.csv_note) at("results-count").append(` In the saved file: ${found.csv_note}`);
   }
   function download(parts, type, name) {
     const href = URL.createObjectURL(new Blob(parts, { type }));
@@ -536,7 +537,7 @@
     showErasures(at("erasures"), signed.acceptable_erasures);
     showWarnings(signedWarnings(signed, hasFilter));
     list("evidence", signedFacts(signed));
-    showTable(at("results"), rows, { results, about: signed.prefix, timeField: signed.time_field, listsUndecided: signed.lists_undecided });
+    showTable(at("results"), rows, { results, about: signed.prefix, timeField: signed.is_described ? "Time" : signed.time_field, listsUndecided: signed.lists_undecided });
     verdict(...signedHeadline(signed), signed.sentences.join("\n"),
       "Is this the question you mean? A true answer to another one would be valid, too.");
   }

@@ -2,10 +2,10 @@
 import { counted, grouped, periodText, shortTime } from "./evidence.js";
 
 /**
- * @typedef {{name: string, shown: string}} AbsentField
+ * @typedef {{name: string, shown: string, lacking: string | null}} AbsentField
  * @typedef {{prefix: string, filter: string, time_field: string | null, from_ms: string | null, until_ms: string | null,
  *   since: string | null, appended_since_ms: string | null, at: string, as_of_ms: string, limit: string | null,
- *   lists_undecided: boolean, skips_older: boolean, has_chosen_start: boolean,
+ *   is_described: boolean, lists_undecided: boolean, skips_older: boolean, has_chosen_start: boolean,
  *   results: string, undecided: string, signers: string, nodes: string,
  *   absent: AbsentField[], acceptable_erasures: string | null, exceptions: string | null,
  *   open: string[], sentences: string[]}} SignedResult
@@ -51,7 +51,7 @@ export function signedFacts(signed) {
     [prefix && !prefix.endsWith("/") ? "Key" : "Prefix", prefix || "none: all keys", Boolean(prefix)],
     ["Filter", filter || "none: all events", Boolean(filter)],
     ["Period", periodText(signed) || "any time"],
-    ["Time of an event", time === null ? "when the ledger took it" : `its field ${time}`],
+    ["Time of an event", time === null ? "when the ledger took it" : signed.is_described ? "as its log’s description says" : `its field ${time}`],
     ["Only entries", [since && `from index ${grouped(since)} on`, appended && `appended from ${shortTime(appended)} on`].filter(Boolean).join(", ")],
     ["Limit", limit && grouped(limit)],
     ["Found", `${counted(signed.results, "result")}, ${grouped(signed.undecided)} undecided`],
@@ -61,16 +61,17 @@ export function signedFacts(signed) {
 }
 
 /**
- * Offers a box for each field that no event has. The boxes stay until the file changes, so that they keep tick and focus.
+ * Offers a box for each field that no event has, and each role that some lack. The boxes stay until the file changes, so that they keep tick and focus.
  * @param {HTMLElement} section
  * @param {AbsentField[]} absent
  */
 export function showAbsent(section, absent) {
   section.hidden = !absent.length;
   if (absent.length && section.querySelector("input")) return;
-  section.querySelector("div")?.replaceChildren(...absent.map(({ name, shown }) => {
+  section.querySelector("div")?.replaceChildren(...absent.map(({ name, shown, lacking }) => {
     const label = document.createElement("label");
-    label.append(Object.assign(document.createElement("input"), { type: "checkbox", value: name }), ` “${shown}” is spelled right`);
+    label.append(Object.assign(document.createElement("input"), { type: "checkbox", value: name }),
+      lacking ? ` Accept ${counted(lacking, "event")} without “${shown}”` : ` “${shown}” is spelled right`);
     return label;
   }));
 }

@@ -5,12 +5,12 @@ use scribe_proof::field::{parse_time, show_time};
 use scribe_proof::filter::{Field, Filter, FilterError};
 use scribe_proof::query::{Groups, Query, Report, TooManyValues};
 
-use super::search::EvidenceParts;
+use super::search::{EvidenceParts, add_notes};
 use super::{Call, Client, not_understood};
 use crate::code::ErrorCode;
 use crate::error::Error;
 use crate::retry::Safety;
-use crate::wire::{At, Problem, QueryPage, QueryProgress};
+use crate::wire::{At, Problem, QueryPage, QueryProgress, StreamDescription};
 
 /// Most entries of one page.
 const LIMIT_MAX: u64 = 1_000;
@@ -45,6 +45,16 @@ impl QueryRequest {
         Ok(QueryRequest::of(prefix, Query::new(filter)))
     }
 
+    /// As [`QueryRequest::new`], but each event's time and roles are those that `scribe describe` has recorded for its stream.
+    /// The filter may name `@who`, `@what`, `@object` and `@time`.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for a wrong filter.
+    pub fn described(prefix: impl Into<String>, filter: &str) -> Result<QueryRequest, Error> {
+        let filter = Filter::parse_described(filter).map_err(|error| wrong("filter", &error))?;
+        Ok(QueryRequest::of(prefix, Query::new(filter)))
+    }
+
     /// As [`QueryRequest::new`], for a filter that is parsed.
     pub fn of(prefix: impl Into<String>, query: Query) -> QueryRequest {
         QueryRequest { prefix: prefix.into(), query, ..QueryRequest::default() }
@@ -74,8 +84,12 @@ impl QueryRequest {
     /// The field with the event's time. Without it, the ledger's time counts.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] for a wrong name.
+    /// [`Error::InvalidArgument`] for a wrong name, and in a described query.
     pub fn time(mut self, field: &str) -> Result<QueryRequest, Error> {
+        if self.query.is_described() {
+            let text = "a described query takes each stream's time field from its description";
+            return Err(Error::InvalidArgument(text.to_owned()));
+        }
         self.query.time = Some(Field::parse(field).map_err(|error| wrong("time field", &error))?);
         Ok(self)
     }
@@ -85,11 +99,13 @@ impl QueryRequest {
     /// # Errors
     /// [`Error::InvalidArgument`] for a wrong name.
     pub fn count_by(mut self, field: &str) -> Result<QueryRequest, Error> {
-        self.query.count_by = Some(Field::parse(field).map_err(|error| wrong("field", &error))?);
+        self.query.count_by =
+            Some(self.query.parse_field(field).map_err(|error| wrong("field", &error))?);
         Ok(self)
     }
 
     /// Whether a signed result answers this question, with this limit. Also look at its `as_of_ms`: an old file is true, too.
+    /// The descriptions of a described file are compared only if this request has some in `query.streams`.
     pub fn is_answered_by(&self, found: &SignedQuery, limit: Option<u64>) -> bool {
         let has_point = match &self.at {
             None => true,
@@ -97,8 +113,12 @@ impl QueryRequest {
             Some(At::Size(size)) => found.at <= *size,
             Some(At::Time(time)) => parse_time(time) == Some(found.as_of_ms),
         };
+        let mut query = self.query.clone();
+        if query.streams.is_empty() {
+            query.streams = found.query.streams.clone();
+        }
         has_point
-            && (&found.prefix, &found.query, found.limit) == (&self.prefix, &self.query, limit)
+            && (&found.prefix, &found.query, found.limit) == (&self.prefix, &query, limit)
             && (found.since, found.appended_since_ms) == (self.since, self.appended_since_ms)
             && (found.oldest_first, found.undecided) == (self.oldest_first, self.undecided)
     }
@@ -115,7 +135,8 @@ impl QueryRequest {
         for (name, value) in [
             ("prefix", Some(self.prefix.clone())),
             ("filter", Some(filter.to_string())),
-            ("time", time.as_ref().map(Field::to_string)),
+            ("time", time.as_ref().filter(|time| **time != Field::Time).map(Field::to_string)),
+            ("described", set(self.query.is_described())),
             ("from", from_ms.map(show_time)),
             ("until", until_ms.map(show_time)),
             ("since", self.since.map(|index| index.to_string())),
@@ -123,7 +144,7 @@ impl QueryRequest {
             ("at", self.at.as_ref().map(At::to_string)),
             ("oldest_first", set(self.oldest_first)),
             ("undecided", set(self.undecided)),
-            ("count_by", count_by.as_ref().map(Field::to_string)),
+            ("count_by", count_by.as_ref().map(|field| self.query.name_of(field))),
         ] {
             if let Some(value) = value.filter(|value| !value.is_empty()) {
                 call.query(name, value);
@@ -235,14 +256,16 @@ impl QueryPages {
     ///
     /// # Errors
     /// See [`Error`]. The code is `no_such_path` if the node is too old, and `invalid_argument` if the field of
-    /// `count_by` has too many values.
+    /// `count_by` has too many values. For a described query, it is `not_found` if the ledger has no descriptions, and
+    /// `unknown_parameter` if the node is too old.
     pub async fn next(&mut self, limit: u64) -> Result<Option<QueryPage>, Error> {
         let Some(page) = self.fetch(limit).await? else { return Ok(None) };
         self.add(&page)?;
         Ok(Some(page))
     }
 
-    /// The counts of the pages so far, and [what they leave open](Report::open). All of it is the node's word.
+    /// The counts of the pages so far, and [what they leave open](Report::open). All of it is the node's word. After
+    /// the first page, its query has the descriptions of a described request.
     pub fn report(&self) -> &Report {
         &self.report
     }
@@ -272,7 +295,11 @@ impl QueryPages {
         if let Some(cursor) = &self.cursor {
             call.query("cursor", cursor);
         }
-        let page = self.client.call_json(&call, Safety::Read).await.map_err(too_old)?;
+        let page = self
+            .client
+            .call_json(&call, Safety::Read)
+            .await
+            .map_err(|error| too_old(error, self.request.query.is_described()))?;
         match self.broken_rule(&page, limit) {
             Some(rule) => Err(not_understood(&call, &rule)),
             None => Ok(Some(page)),
@@ -286,6 +313,11 @@ impl QueryPages {
         // A node rounds a size down to the end of a transaction.
         let has_size = self.tree_size.is_none_or(|size| size == page.tree_size)
             && !matches!(at, Some(At::Size(size)) if *size < page.tree_size);
+        let streams = page.streams.as_deref().map(StreamDescription::validate);
+        let has_streams = match streams {
+            Some(Ok(streams)) => self.tree_size.is_none() || streams == self.report.query.streams,
+            _ => false,
+        };
         let names = self.report.tally.fields.iter().map(|field| &field.name);
         let rules = [
             (listed <= limit, "it has more entries than were asked for"),
@@ -300,6 +332,10 @@ impl QueryPages {
                 self.tree_size.is_none() || names.eq(counts.fields.iter().map(|field| &field.name)),
                 "it counts other fields than the first page",
             ),
+            (
+                has_streams || !query.is_described(),
+                "its descriptions are missing, are invalid, or have changed",
+            ),
             (query.count_by.is_none() || page.groups.is_some(), "it has no groups"),
             // So a query has no more pages than the ledger has entries.
             (
@@ -312,6 +348,18 @@ impl QueryPages {
         rules.into_iter().find_map(|(holds, rule)| (!holds).then_some(rule))
     }
 
+    /// The query with the descriptions of a fetched page.
+    pub(crate) fn query_of(&self, page: &QueryPage) -> Query {
+        let mut query = self.report.query.clone();
+        if let Some(streams) =
+            page.streams.as_ref().filter(|_| query.is_described() && self.tree_size.is_none())
+        {
+            // `fetch` has rejected an invalid list.
+            query.streams = StreamDescription::validate(streams).unwrap_or_default();
+        }
+        query
+    }
+
     /// Counts a page, and moves on to the next.
     pub(crate) fn add(&mut self, page: &QueryPage) -> Result<(), Error> {
         if let Some(groups) = &page.groups {
@@ -320,14 +368,13 @@ impl QueryPages {
                 refusal(ErrorCode::InvalidArgument, error.to_string(), TooManyValues::HINT)
             })?;
         }
+        self.report.query = self.query_of(page);
         let Report { tally, is_empty, is_partial, .. } = &mut self.report;
         tally.add(&page.counts.tally());
         *is_empty = page.empty && tally.results == 0 && tally.undecided() == 0;
         *is_partial = page.next.is_some();
         self.report.at = self.request.at.as_ref().map(|_| page.tree_size);
-        if page.notes.len() > self.report.notes.len() {
-            self.report.notes.clone_from(&page.notes);
-        }
+        add_notes(&mut self.report.notes, page.notes.iter().map(String::as_str));
         self.cursor.clone_from(&page.next);
         self.last = page.entries.last().map(|found| found.entry.index).or(self.last);
         (self.tree_size, self.progress) = (Some(page.tree_size), page.progress);
@@ -336,13 +383,19 @@ impl QueryPages {
 }
 
 /// A node without the route must not pass for one without results.
-fn too_old(error: Error) -> Error {
+fn too_old(error: Error, is_described: bool) -> Error {
     match error.problem() {
-        Some(problem) if problem.status == 404 && problem.is_from_node() => refusal(
-            ErrorCode::NoSuchPath,
-            "the node is too old for queries".to_owned(),
-            "upgrade it, or use find with an index",
-        ),
+        Some(problem)
+            if problem.status == 404
+                && problem.is_from_node()
+                && !(is_described && error.code() == Some(ErrorCode::NotFound)) =>
+        {
+            refusal(
+                ErrorCode::NoSuchPath,
+                "the node is too old for queries".to_owned(),
+                "upgrade it, or use find with an index",
+            )
+        }
         _ => error,
     }
 }

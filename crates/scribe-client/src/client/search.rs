@@ -1,6 +1,7 @@
 //! Field indexes, searches and evidence files. Nothing here is verified.
 
 use bytes::Bytes;
+use percent_encoding::percent_decode_str;
 use reqwest::Method;
 use scribe_proof::Search;
 use scribe_proof::evidence::Asked;
@@ -10,7 +11,9 @@ use scribe_proof::field_index::TIME_END;
 use super::{Call, Client, not_understood};
 use crate::error::Error;
 use crate::retry::Safety;
-use crate::wire::{At, FindPage, HEADER_NEXT, IndexList, IndexRequest, IndexView, Unsearched};
+use crate::wire::{
+    At, FindPage, HEADER_NEXT, HEADER_NOTE, IndexList, IndexRequest, IndexView, Unsearched,
+};
 
 const INDEXES: &str = "/v1/indexes";
 
@@ -158,11 +161,22 @@ pub struct EvidenceParts<'a> {
     call: Call,
     cursor: Option<String>,
     has_ended: bool,
+    notes: Vec<String>,
+}
+
+/// Adds the notes of a page to those of the earlier pages, each once.
+pub(super) fn add_notes<'a>(all: &mut Vec<String>, notes: impl Iterator<Item = &'a str>) {
+    const NOTES_MAX: usize = 100;
+    for note in notes {
+        if all.len() < NOTES_MAX && !all.iter().any(|known| known == note) {
+            all.push(note.to_owned());
+        }
+    }
 }
 
 impl<'a> EvidenceParts<'a> {
     pub(super) fn of(client: &'a Client, call: Call) -> Self {
-        EvidenceParts { client, call, cursor: None, has_ended: false }
+        EvidenceParts { client, call, cursor: None, has_ended: false, notes: Vec::new() }
     }
 
     /// A list or a history as of this size or time.
@@ -175,6 +189,12 @@ impl<'a> EvidenceParts<'a> {
     pub fn known(mut self, size: u64) -> Self {
         self.call.query("known", size.to_string());
         self
+    }
+
+    /// The node's remarks on the parts of a signed result so far, such as which streams make it inconclusive. They are not
+    /// signed, and not part of the file.
+    pub fn notes(&self) -> &[String] {
+        &self.notes
     }
 
     /// The next whole lines; `None` after the last. After an error, call it again to go on.
@@ -190,6 +210,9 @@ impl<'a> EvidenceParts<'a> {
         // Else a node could send empty parts for ever.
         if !part.body.ends_with(b"\n") || part.body.trim_ascii().is_empty() {
             return Err(not_understood(&call, &"it does not end with a whole line"));
+        }
+        if let Some(notes) = part.header(HEADER_NOTE) {
+            add_notes(&mut self.notes, percent_decode_str(&notes).decode_utf8_lossy().lines());
         }
         self.cursor = part.header(HEADER_NEXT).map(Into::into);
         self.has_ended = self.cursor.is_none();

@@ -34,6 +34,11 @@ pub struct CatalogFacts {
 #[derive(Debug, Deserialize)]
 pub struct Column {
     pub names: Vec<String>,
+    /// As PostgreSQL's `format_type` spells it.
+    #[serde(default, rename = "type")]
+    pub type_name: String,
+    #[serde(default)]
+    pub is_excluded: bool,
     #[serde(default)]
     pub is_dropped: bool,
     /// The default of the rows that were stored before the column was added.

@@ -1,6 +1,7 @@
 //! Queries whose results are verified: each is in the ledger, and answers the question.
 
 use bytes::Bytes;
+use scribe_proof::description::Roles;
 use scribe_proof::field_index::covers;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::{Judge, Judged, Outcome, Report, Undecided};
@@ -24,6 +25,8 @@ pub struct QueryResult {
     pub event_ms: Option<u64>,
     /// If the request asked for the undecided versions: why this is one.
     pub undecided: Option<Undecided>,
+    /// In a described query: who did what to which object, according to the descriptions that the node has sent.
+    pub roles: Option<Roles>,
 }
 
 /// A version that a query has found.
@@ -94,9 +97,8 @@ impl VerifiedQuery {
         let keys: Vec<_> = keys.collect::<Result<_, _>>()?;
         let wanted = keys.iter().zip(&page.entries).map(|(key, told)| (&key[..], told.entry.index));
         let proved = self.verifying.prove(wanted.collect()).await?;
-        let request = &self.pages.request;
-        let (mut judge, mut last, mut results) =
-            (Judge::new(&request.query), self.pages.last, Vec::new());
+        let (request, query) = (&self.pages.request, self.pages.query_of(&page));
+        let (mut judge, mut last, mut results) = (Judge::new(&query), self.pages.last, Vec::new());
         for (proved, told) in proved.into_iter().zip(&page.entries) {
             let index = told.entry.index;
             expect_asked(request, &proved.0, last, page.tree_size)?;
@@ -119,7 +121,10 @@ impl VerifiedQuery {
             match (request.undecided, undecided) {
                 (false, Some(_)) => return Err(not_asked(index, "it is not known to match")),
                 (true, None) => return Err(not_asked(index, "it is not undecided")),
-                _ => results.push(QueryResult { version, event_ms, undecided }),
+                _ => {
+                    let roles = query.roles(&version.as_version());
+                    results.push(QueryResult { version, event_ms, undecided, roles });
+                }
             }
         }
         self.pages.add(&page)?;

@@ -5,6 +5,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::EntryView;
+use super::description::{EventRoles, StreamDescription};
+
+/// The header with the notes on one part of a signed result: percent-encoded UTF-8, with a line feed between two notes.
+pub const HEADER_NOTE: &str = "scribe-note";
 
 /// Response to `GET /v1/query`. Counts, groups and chart are of this page alone: the client adds them up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -26,7 +30,8 @@ pub struct QueryPage {
     pub progress: QueryProgress,
     /// Whether nothing was written below the prefix.
     pub empty: bool,
-    /// Sentences for the user about parts of the filter that may not mean what they seem to, and about a node that lags.
+    /// Sentences for the user about parts of the filter that may not mean what they seem to, about the streams that make a
+    /// described query inconclusive, and about a node that lags. They may differ between pages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
     /// What this page has found, and what it could not decide.
@@ -37,6 +42,9 @@ pub struct QueryPage {
     /// With `chart`: the results of this page by their times.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chart: Option<QueryChart>,
+    /// With `described`: the descriptions that the query uses. All pages have the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streams: Option<Vec<StreamDescription>>,
 }
 
 /// One result of a query, or one undecided version.
@@ -46,7 +54,7 @@ pub struct QueryEntry {
     /// All other fields. A delete and an erased version have no value.
     #[serde(flatten)]
     pub entry: EntryView,
-    /// The time in the field `time`, if it is readable. Without that parameter, the entry's time.
+    /// The time in the field `time`, or in that of its description, if it is readable. In other queries, the entry's time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event_ms: Option<u64>,
     /// Why it is undecided: `lost`, `erased`, `unreadable` or `untimed`.
@@ -57,12 +65,15 @@ pub struct QueryEntry {
     #[schema(nullable = false)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased_by: Option<u64>,
+    /// With `described`: who did what to which object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub roles: Option<EventRoles>,
 }
 
 impl QueryEntry {
     /// A result that is not erased.
     pub fn new(entry: EntryView, event_ms: Option<u64>) -> Self {
-        Self { entry, event_ms, undecided: None, erased_by: None }
+        Self { entry, event_ms, undecided: None, erased_by: None, roles: None }
     }
 }
 
@@ -115,7 +126,8 @@ pub struct QueryField {
     pub name: String,
     /// Events with a text there. If all pages have 0, the name may be mistyped.
     pub events: u64,
-    /// Events with texts only below it.
+    /// Events with texts only below it. For `@who`, `@what` and `@object` in a described query: the events that lack the role,
+    /// and could otherwise match.
     pub objects: u64,
 }
 

@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::answer::AnswerError;
-use crate::filter::RULES;
+use crate::filter::DESCRIBED_RULES;
 use crate::index::TreeSize;
 use crate::policy::PolicyError;
 use crate::receipt::ReceiptError;
@@ -38,9 +38,9 @@ pub enum Reason {
     /// Its proof is not valid.
     #[error(transparent)]
     Proof(#[from] AnswerError),
-    /// A signed result was made by later [rules](RULES).
+    /// A signed result was made by later [rules](DESCRIBED_RULES).
     #[error(
-        "the file's filter has rules {0}, this software knows rules {RULES}; it needs a newer version of scribe"
+        "the file's filter has rules {0}, this software knows rules up to {DESCRIBED_RULES}; it needs a newer version of scribe"
     )]
     Rules(u64),
     /// Too few of the policy's nodes have signed a result. That is no sign of a forgery. It has the names of the others.

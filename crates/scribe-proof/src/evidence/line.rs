@@ -20,7 +20,7 @@ pub const LINE_LENGTH_MAX: usize = 48 << 20;
 const VERSION: u64 = 1;
 pub(super) const VERSION_FIELD: &str = "scribe_evidence";
 /// The first line of a signed result has the most fields.
-const FIELDS_MAX: usize = 15;
+const FIELDS_MAX: usize = 16;
 
 /// The question of an evidence file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,15 +104,15 @@ pub fn without_checkpoint(text: &str) -> &str {
     text.find("\n\n").map_or(text, |at| &text[..at + 2])
 }
 
-/// The fields of a line that were not taken yet.
-pub(super) struct Fields<'a>(Vec<(Cow<'a, str>, Token<'a>)>);
+/// The fields of a line that were not taken yet. Each has a name, and a value both as a token and as it is written.
+pub(super) struct Fields<'a>(Vec<(Cow<'a, str>, (Token<'a>, &'a str))>);
 
 impl<'a> Fields<'a> {
     pub(super) fn of(bytes: &'a [u8]) -> Result<Fields<'a>, Unreadable> {
         let mut scanner = Scanner::new(bytes).ok_or(Unreadable::NoObject)?;
         let mut fields = Fields(Vec::new());
         let read = scanner.value(&mut |scanner, name| {
-            let (Name::Member(name), token) = (name, scanner.skip()?) else { return None };
+            let (Name::Member(name), token) = (name, scanner.token_and_raw()?) else { return None };
             // One more than any line has is enough to refuse it. A later format may have its version after many others.
             let name = decode(name);
             if fields.0.len() <= FIELDS_MAX || name == VERSION_FIELD && !fields.has(VERSION_FIELD) {
@@ -136,15 +136,19 @@ impl<'a> Fields<'a> {
         name: &str,
         read: fn(&mut Self, &str) -> Option<T>,
     ) -> Option<Option<T>> {
-        if self.0.iter().any(|(found, token)| found == name && *token == Token::Null) {
+        if self.0.iter().any(|(found, (token, _))| found == name && *token == Token::Null) {
             return self.take(name).map(|_| None);
         }
         read(self, name).map(Some)
     }
 
-    fn take(&mut self, name: &str) -> Option<Token<'a>> {
+    fn take(&mut self, name: &str) -> Option<(Token<'a>, &'a str)> {
         let at = self.0.iter().position(|(found, _)| found == name)?;
         Some(self.0.remove(at).1)
+    }
+
+    pub(super) fn json(&mut self, name: &str) -> Option<&'a str> {
+        self.take(name).map(|(_, raw)| raw)
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
@@ -152,11 +156,11 @@ impl<'a> Fields<'a> {
     }
 
     pub(super) fn text(&mut self, name: &str) -> Option<Cow<'a, str>> {
-        if let Token::Text(raw) = self.take(name)? { Some(decode(raw)) } else { None }
+        if let Token::Text(raw) = self.take(name)?.0 { Some(decode(raw)) } else { None }
     }
 
     fn word(&mut self, name: &str) -> Option<&'a str> {
-        if let Token::Word(word) = self.take(name)? { Some(word) } else { None }
+        if let Token::Word(word) = self.take(name)?.0 { Some(word) } else { None }
     }
 
     pub(super) fn number(&mut self, name: &str) -> Option<u64> {

@@ -6,7 +6,10 @@ use alloc::vec::Vec;
 use crate::index::parse_decimal;
 use crate::json::{Initials, Name, Scanner, Token, decode};
 
-/// A set of paths, by their numbers.
+/// The maximum number of strings inside each other that a path of a described query enters.
+const STRINGS_MAX: usize = 3;
+
+/// A set of paths, by their numbers. The fields of one role share a number.
 pub(crate) type PathSet = u128;
 
 /// A string, a number, `true` or `false`.
@@ -14,6 +17,8 @@ pub(crate) type PathSet = u128;
 pub(crate) struct Text<'a> {
     pub(crate) text: &'a str,
     pub(crate) is_string: bool,
+    /// Whether it is part of JSON inside a string.
+    pub(crate) is_embedded: bool,
 }
 
 /// What a value has of the paths.
@@ -23,30 +28,42 @@ pub(crate) struct Found {
     pub(crate) at: PathSet,
     /// Paths with a text below them.
     pub(crate) below: PathSet,
-    /// Paths that go on inside a string with JSON.
+    /// Paths that go on inside a string with JSON that was not read.
     pub(crate) in_string: PathSet,
 }
 
 /// How many bytes of a path the names so far have matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Progress {
-    path: usize,
+    /// A position in [`Paths::dotted`].
+    path: u8,
+    number: u8,
     matched: usize,
 }
 
 /// The paths to look for.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Paths {
-    /// Each with a dot at its end. `None` keeps a number free.
-    dotted: Vec<Option<String>>,
+    /// Each with its number, and with a dot at its end.
+    dotted: Vec<(u8, String)>,
+    /// Whether a path continues into a string that contains JSON.
+    enters_strings: bool,
     /// A stack with one part for each open array or object. Kept, so that a pass allocates nothing.
     open: Vec<Progress>,
 }
 
 impl Paths {
-    pub(crate) fn new<'a>(paths: impl Iterator<Item = Option<&'a str>>) -> Paths {
-        let dotted = paths.map(|path| path.map(|path| alloc::format!("{path}."))).collect();
-        Paths { dotted, open: Vec::new() }
+    /// Takes each path with its number. There are fewer of both than a [`PathSet`] has bits.
+    pub(crate) fn new<'a>(
+        paths: impl Iterator<Item = (usize, &'a str)>,
+        enters_strings: bool,
+    ) -> Paths {
+        let dotted = paths.map(|(number, path)| (number as u8, alloc::format!("{path}.")));
+        Paths { dotted: dotted.collect(), enters_strings, open: Vec::new() }
+    }
+
+    pub(crate) fn numbers(&self) -> PathSet {
+        self.dotted.iter().fold(0, |set, (number, _)| set | 1 << number)
     }
 
     /// Calls `visit` with each text of a path and the set of its paths. With `wants_all`, also with all other texts.
@@ -59,15 +76,19 @@ impl Paths {
     ) -> Option<Found> {
         let mut scanner = Scanner::new(value)?;
         self.open.clear();
-        let used = self.dotted.iter().enumerate().filter(|(_, path)| path.is_some());
-        self.open.extend(used.map(|(path, _)| Progress { path, matched: 0 }));
-        let mut pass = Pass { paths: self, wants_all, visit, found: Found::default() };
+        let all = self.dotted.iter().zip(0..);
+        self.open.extend(all.map(|((number, _), path)| Progress {
+            path,
+            number: *number,
+            matched: 0,
+        }));
+        let mut pass = Pass { paths: self, wants_all, visit, found: Found::default(), strings: 0 };
         pass.value(&mut scanner, 0, 0)?;
         scanner.is_at_end().then_some(pass.found)
     }
 
     fn rest(&self, progress: Progress) -> &[u8] {
-        self.dotted[progress.path].as_ref().map_or(&[], |path| &path.as_bytes()[progress.matched..])
+        &self.dotted[usize::from(progress.path)].1.as_bytes()[progress.matched..]
     }
 
     /// The initials of the names through which the paths `open[from..]` can lead. That spares most names their decoding.
@@ -93,7 +114,7 @@ impl Paths {
                     let same =
                         name.bytes().zip(rest).take_while(|(own, other)| own == *other).count();
                     if same == rest.len() {
-                        below |= 1 << progress.path;
+                        below |= 1 << progress.number;
                     } else if same == name.len() && rest[same] == b'.' {
                         let matched = progress.matched + same + 1;
                         self.open.push(Progress { matched, ..progress });
@@ -127,6 +148,8 @@ struct Pass<'a, V> {
     wants_all: bool,
     visit: &'a mut V,
     found: Found,
+    /// The number of strings around the value that is being read.
+    strings: usize,
 }
 
 impl<V: FnMut(PathSet, Text<'_>)> Pass<'_, V> {
@@ -149,21 +172,46 @@ impl<V: FnMut(PathSet, Text<'_>)> Pass<'_, V> {
             Token::Word(word) => (word.into(), false),
             Token::Null | Token::Nested => return Some(()),
         };
-        let has_json = || text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(['{', '[']);
-        let mut at = 0;
+        let (mut at, mut unfinished): (PathSet, PathSet) = (0, 0);
         for progress in &self.paths.open[from..] {
-            if self.paths.rest(*progress).is_empty() {
-                at |= 1 << progress.path;
-            } else if has_json() {
-                self.found.in_string |= 1 << progress.path;
-            }
+            let set = if self.paths.rest(*progress).is_empty() { &mut at } else { &mut unfinished };
+            *set |= 1 << progress.number;
         }
         self.found.at |= at;
         self.found.below |= below;
         if at != 0 || self.wants_all {
-            (self.visit)(at, Text { text: &text, is_string });
+            (self.visit)(at, Text { text: &text, is_string, is_embedded: self.strings > 0 });
+        }
+        if unfinished != 0
+            && text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(['{', '['])
+            && self.embedded_json(&text, from).is_none()
+        {
+            self.found.in_string |= unfinished;
         }
         Some(())
+    }
+
+    /// Follows the unfinished paths among `open[from..]` into a string. Returns `None`, and visits nothing, unless that is
+    /// allowed and the string is one whole JSON value. Words have seen the string itself, so they skip its parts.
+    #[inline(never)]
+    fn embedded_json(&mut self, text: &str, from: usize) -> Option<()> {
+        (self.paths.enters_strings && self.strings < STRINGS_MAX).then_some(())?;
+        let mut scanner = Scanner::of_text(text);
+        scanner.skip().filter(|_| scanner.is_at_end())?;
+        let to = self.paths.open.len();
+        for at in from..to {
+            let progress = self.paths.open[at];
+            if !self.paths.rest(progress).is_empty() {
+                self.paths.open.push(progress);
+            }
+        }
+        let wants_all = core::mem::take(&mut self.wants_all);
+        self.strings += 1;
+        let read = self.value(&mut Scanner::of_text(text), to, 0);
+        self.strings -= 1;
+        self.wants_all = wants_all;
+        self.paths.open.truncate(to);
+        read
     }
 }
 

@@ -50,6 +50,11 @@ impl Pattern {
         }
     }
 
+    /// As [`Self::literal`], in the case in which it was written.
+    pub(crate) fn written_literal(&self) -> Option<&[u8]> {
+        self.literal().and(self.written.first()).map(Vec::as_slice)
+    }
+
     pub(crate) fn fits(&self, text: &[u8]) -> bool {
         let equal = |part: &[u8], found: &[u8]| match self.ignores_case {
             true => part.eq_ignore_ascii_case(found),

@@ -46,6 +46,7 @@ impl Atom<'_> {
 pub(crate) struct Parser<'a> {
     text: &'a str,
     at: usize,
+    is_described: bool,
     pub(crate) terms: Vec<Term>,
     pub(crate) fields: Vec<Field>,
     pub(crate) doubts: Vec<String>,
@@ -56,7 +57,7 @@ pub(crate) struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    pub(crate) fn parse(text: &'a str) -> Parsed<(Logic, Parser<'a>)> {
+    pub(crate) fn parse(text: &'a str, is_described: bool) -> Parsed<(Logic, Parser<'a>)> {
         if text.len() > FILTER_LENGTH_MAX {
             let start = (0..=FILTER_LENGTH_MAX).rfind(|at| text.is_char_boundary(*at));
             let rule = format!(
@@ -69,6 +70,7 @@ impl<'a> Parser<'a> {
         let mut parser = Parser {
             text,
             at: 0,
+            is_described,
             terms: Vec::new(),
             fields: Vec::new(),
             doubts: Vec::new(),
@@ -208,7 +210,10 @@ impl<'a> Parser<'a> {
         let first = self.atom(b"", "a term must stand here")?;
         let term = match OPERATORS.into_iter().find(|operator| self.eat(operator)) {
             Some(operator) => {
-                let field = Field::named(&first.text, first.is_quoted, first.at.clone())?;
+                let field = match Field::of_description(&first.text) {
+                    Some(field) if self.is_described && !first.is_quoted => field,
+                    _ => Field::named(&first.text, first.is_quoted, first.at.clone())?,
+                };
                 let known = self.fields.iter().position(|known| *known == field);
                 self.fields.extend(known.is_none().then_some(field));
                 let at = known.unwrap_or(self.fields.len() - 1);

@@ -84,9 +84,54 @@ pub enum Field {
     Author,
     /// `@kind`: `put` or `delete`.
     Kind,
+    /// In a described query, `@who`, `@what` or `@object`: the fields that a version's description gives that role.
+    Role(Role),
+    /// In a described query, `@time`: the time field of a version's description.
+    Time,
+}
+
+/// What a field says about an event, according to a [description](crate::description).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Role {
+    /// Who acted.
+    Who,
+    /// What was done.
+    What,
+    /// To which object.
+    Object,
+}
+
+impl Role {
+    /// All roles, in the order of a table's columns.
+    pub const ALL: &'static [Role] = &[Role::Who, Role::What, Role::Object];
+
+    /// Its name in JSON, without `@`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Role::Who => "who",
+            Role::What => "what",
+            Role::Object => "object",
+        }
+    }
 }
 
 impl Field {
+    /// As [`Self::parse`], for a described query: `@who`, `@what`, `@object` and `@time` need quotes to name JSON fields.
+    ///
+    /// # Errors
+    /// As [`Self::parse`].
+    pub fn parse_described(text: &str) -> Result<Field, FilterError> {
+        Field::of_description(text).map_or_else(|| Field::parse(text), Ok)
+    }
+
+    /// The role or the time that this name stands for in a described query.
+    pub(crate) fn of_description(name: &str) -> Option<Field> {
+        let name = name.strip_prefix('@')?;
+        let role = Role::ALL.iter().copied().find(|role| role.name() == name);
+        role.map(Field::Role).or((name == "time").then_some(Field::Time))
+    }
+
     /// Reads a name that stands alone, as in `--time`. Only a path that looks like a part of the entry needs quotes.
     ///
     /// # Errors
@@ -129,11 +174,17 @@ impl Field {
 
     /// Its texts in a version, in their order. An unreadable value has none.
     pub fn texts(&self, version: &Version<'_>) -> Vec<String> {
+        self.scalars(version, false)
+    }
+
+    /// As [`Self::texts`]. With `enters_strings`, a path continues into JSON inside a string.
+    pub(crate) fn scalars(&self, version: &Version<'_>, enters_strings: bool) -> Vec<String> {
         let Field::Path(path) = self else {
             let text = self.of_entry(version);
             return text.map(|text| String::from_utf8_lossy(text).into()).into_iter().collect();
         };
-        let (mut paths, mut texts) = (Paths::new([Some(&path[..])].into_iter()), Vec::new());
+        let mut paths = Paths::new([(0, &path[..])].into_iter(), enters_strings);
+        let mut texts = Vec::new();
         let read =
             |value| paths.read(value, false, &mut |_, text| texts.push(text.text.to_string()));
         if version.whole_value().and_then(read).is_some() { texts } else { Vec::new() }
@@ -196,6 +247,8 @@ impl fmt::Display for Field {
             Field::Key => f.write_str("@key"),
             Field::Author => f.write_str("@author"),
             Field::Kind => f.write_str("@kind"),
+            Field::Role(role) => write!(f, "@{}", role.name()),
+            Field::Time => f.write_str("@time"),
         }
     }
 }

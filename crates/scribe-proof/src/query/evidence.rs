@@ -5,7 +5,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::judge::{Judge, Judged, Outcome, Query};
+use super::judge::{Judge, Judged, Outcome};
+use super::question::Query;
 use super::report::{Open, Report, counted, grouped, moment, period};
 use crate::evidence::{Asked, Erased, Hit, Proved};
 use crate::field_index::TIME_END;

@@ -1,54 +1,14 @@
 //! Decides for each version whether it is a result.
 
-use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
+use super::layout::Layout;
+use super::question::Query;
 use super::tally::{FieldCount, Tally, Undecided};
-use crate::filter::paths::{Found, PathSet, Paths};
+use crate::description::Description;
+use crate::filter::paths::{Found, PathSet};
 use crate::filter::term::{TermSet, all};
-use crate::filter::{Content, DAY_MS, EventTime, Field, Filter, Version};
-
-/// A filter and a period.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Query {
-    /// What a result must match.
-    pub filter: Filter,
-    /// The field with the event's time. Without it, the ledger's time counts.
-    pub time: Option<Field>,
-    /// The first millisecond of the period.
-    pub from_ms: Option<u64>,
-    /// The first millisecond after it.
-    pub until_ms: Option<u64>,
-    /// The field by which the caller counts the results. The tally says how many events have it.
-    pub count_by: Option<Field>,
-}
-
-impl Query {
-    /// A query without a period.
-    pub fn new(filter: Filter) -> Query {
-        Query { filter, ..Query::default() }
-    }
-
-    /// Whether the period has a beginning or an end.
-    pub fn has_period(&self) -> bool {
-        self.from_ms.is_some() || self.until_ms.is_some()
-    }
-
-    /// An undecided version is [early](Tally::early) if it was appended before this time.
-    pub fn early_before_ms(&self) -> u64 {
-        self.from_ms.unwrap_or(0).saturating_sub(DAY_MS)
-    }
-
-    /// Whether the time from `first_ms` to `last_ms` lies inside the period. `None` if only a part of it does.
-    pub fn period_has(&self, first_ms: u64, last_ms: u64) -> Option<bool> {
-        let (from, until) = (self.from_ms.unwrap_or(0), self.until_ms.unwrap_or(u64::MAX));
-        if last_ms < from || until <= first_ms {
-            return Some(false);
-        }
-        (from <= first_ms && last_ms < until).then_some(true)
-    }
-}
+use crate::filter::{Content, DAY_MS, EventTime, Field, Role, Version};
 
 /// What a query makes of a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +30,8 @@ pub struct Judged {
     pub outcome: Outcome,
     /// The earliest time in the time field, if all its texts are times. Without a time field, the ledger's time.
     pub event_ms: Option<u64>,
+    /// The first role that it was counted as lacking.
+    pub lacking: Option<Role>,
 }
 
 /// Applies one query to many versions, and counts them.
@@ -79,10 +41,12 @@ pub struct Judge {
     query: Query,
     /// The filter's fields, then those of `time` and `count_by`; each once.
     fields: Vec<Slot>,
-    paths: Paths,
+    /// For keys without a description, and then for each description. Each is built when it is first needed.
+    layouts: Vec<Option<Layout>>,
     /// The terms that are words.
     words: TermSet,
     time: PathSet,
+    roles: PathSet,
     tally: Tally,
 }
 
@@ -104,13 +68,23 @@ struct Slot {
 struct Seen {
     true_terms: TermSet,
     unknown_terms: TermSet,
+    /// The fields that could not be read completely.
+    unknown_fields: PathSet,
+    times: SeenTimes,
+}
+
+/// What the texts of the time field have shown so far.
+#[derive(Clone, Copy, Default)]
+struct SeenTimes {
     /// The earliest time.
     event_ms: Option<u64>,
-    /// Whether a text of the time field is no time, lies inside the period, outside, or in both.
+    /// Whether a text is no time, lies inside the period, outside, or in both.
     no_time: bool,
     inside: bool,
     outside: bool,
     is_zoneless: bool,
+    /// Whether a text was found outside of JSON in a string. Only such texts count then.
+    has_outer: bool,
 }
 
 /// The numbers in a set.
@@ -131,16 +105,30 @@ impl Seen {
             }
         }
     }
+}
 
-    fn time(&mut self, query: &Query, text: &str) {
-        let Some(time) = EventTime::parse(text) else {
+impl SeenTimes {
+    fn add(
+        &mut self,
+        query: &Query,
+        description: Option<&Description>,
+        text: &str,
+        is_embedded: bool,
+    ) {
+        match (is_embedded, self.has_outer) {
+            (true, true) => return,
+            (false, false) => *self = SeenTimes { has_outer: true, ..SeenTimes::default() },
+            _ => {}
+        }
+        let time = description.map_or_else(|| EventTime::parse(text), |it| it.read_time(text));
+        let Some(time) = time else {
             self.no_time = true;
             return;
         };
         let is_inside = query.period_has(time.first_ms, time.last_ms);
         self.inside |= is_inside != Some(false);
         self.outside |= is_inside != Some(true);
-        self.is_zoneless |= time.is_zoneless;
+        self.is_zoneless |= time.is_zoneless && description.is_none();
         self.event_ms = Some(self.event_ms.map_or(time.first_ms, |ms| ms.min(time.first_ms)));
     }
 }
@@ -159,11 +147,12 @@ impl Judge {
                 continue;
             }
             let own = terms_where(&|term| term.field == Some(fields.len()));
-            let looking_below = own & terms_where(&|term| term.looks_below());
+            let is_role = matches!(field, Field::Role(_));
+            let looking_below = own & terms_where(&|term| term.looks_below() && !is_role);
             let may_be_object =
                 own == looking_below && others.iter().all(|other| other.as_ref() != Some(field));
             let counted = (!matches!(field, Field::Key | Field::Kind)).then(|| {
-                tally.fields.push(FieldCount::new(field.to_string(), 0, 0));
+                tally.fields.push(FieldCount::new(query.name_of(field), 0, 0));
                 tally.fields.len() - 1
             });
             fields.push(Slot {
@@ -175,9 +164,12 @@ impl Judge {
             });
         }
         let time = fields.iter().position(|slot| Some(&slot.field) == query.time.as_ref());
+        let roles =
+            fields.iter().enumerate().filter(|(_, slot)| matches!(slot.field, Field::Role(_)));
         Judge {
             query: query.clone(),
-            paths: Paths::new(fields.iter().map(|slot| slot.field.path())),
+            layouts: Vec::new(),
+            roles: roles.fold(0, |set, (at, _)| set | 1 << at),
             words: terms_where(&|term| term.field.is_none()),
             time: time.map_or(0, |at| 1 << at),
             fields,
@@ -192,7 +184,13 @@ impl Judge {
 
     /// Judges a version, and counts it.
     pub fn judge(&mut self, version: &Version<'_>) -> Judged {
-        let (seen, found) = self.look(version);
+        let streams = &self.query.streams;
+        let stream = self.query.is_described().then(|| streams.position_of(version.key)).flatten();
+        if stream.is_some_and(|at| streams[at].is_ignored()) {
+            return Judged { outcome: Outcome::LeftOut, event_ms: None, lacking: None };
+        }
+        let (seen, found) = self.look(version, stream);
+        let times = seen.times;
         let (query, ledger_ms) = (&self.query, version.timestamp_ms);
         let mut filter = query.filter.logic.value(seen.true_terms, seen.unknown_terms);
         // In a piece, a word may be part of a name. That makes the piece a result, but never rules it out.
@@ -201,13 +199,13 @@ impl Judge {
             filter = query.filter.logic.value(seen.true_terms & !self.words, unknown_terms);
         }
         let event_ms = match query.time {
-            Some(_) => seen.event_ms.filter(|_| !seen.no_time),
+            Some(_) => times.event_ms.filter(|_| !times.no_time),
             None => Some(ledger_ms),
         };
         let period = match query.time {
             _ if !query.has_period() => Some(true),
             None => query.period_has(ledger_ms, ledger_ms),
-            Some(_) => event_ms.and((seen.inside != seen.outside).then_some(seen.inside)),
+            Some(_) => event_ms.and((times.inside != times.outside).then_some(times.inside)),
         };
         let outcome = match (all([filter, period].into_iter()), version.content) {
             (Some(true), _) => Outcome::Result,
@@ -226,6 +224,7 @@ impl Judge {
             }
             Outcome::LeftOut => {}
         }
+        let mut lacking = None;
         if let Content::Value(value, metadata) = version.content
             && period != Some(false)
         {
@@ -239,20 +238,31 @@ impl Judge {
                 self.tally.in_names += u64::from(matches == Some(true));
             }
             self.tally.ahead += u64::from(event_ms > Some(ledger_ms.saturating_add(DAY_MS)));
-            self.count_event(found, seen.is_zoneless);
+            self.count_event(found, times.is_zoneless);
+            lacking = self.count_lacking(self.roles & !found.at & !seen.unknown_fields, &seen);
         }
-        Judged { outcome, event_ms }
+        Judged { outcome, event_ms, lacking }
     }
 
-    fn look(&mut self, version: &Version<'_>) -> (Seen, Found) {
-        let Judge { query, fields, paths, words, time, .. } = self;
+    /// `stream` is the position of the version's description.
+    fn look(&mut self, version: &Version<'_>, stream: Option<usize>) -> (Seen, Found) {
+        let Judge { query, fields, layouts, words, time, .. } = self;
+        let description = stream.map(|at| &query.streams[at]);
+        let position = stream.map_or(0, |at| at + 1);
+        if layouts.len() <= position {
+            layouts.resize(position + 1, None);
+        }
+        let layout = layouts[position].get_or_insert_with(|| {
+            Layout::new(fields.iter().map(|slot| &slot.field), description, query.is_described())
+        });
         let mut seen = Seen::default();
         let read = version.whole_value().and_then(|value| {
-            paths.read(value, *words != 0, &mut |at, text| {
-                let terms = members(at).fold(*words, |terms, at| terms | fields[at].terms);
+            layout.paths.read(value, *words != 0, &mut |at, text| {
+                let words = if text.is_embedded { 0 } else { *words };
+                let terms = members(at).fold(words, |terms, at| terms | fields[at].terms);
                 seen.text(query, terms, text.text.as_bytes(), !text.is_string);
                 if at & *time != 0 {
-                    seen.time(query, text.text);
+                    seen.times.add(query, description, text.text, text.is_embedded);
                 }
             })
         });
@@ -268,29 +278,49 @@ impl Judge {
             }
         }
         let mut found = read.unwrap_or_default();
-        for (at, slot) in fields.iter().enumerate() {
-            let is_unknown = match slot.field {
-                Field::Path(_) => read.is_none() || found.in_string >> at & 1 == 1,
-                Field::Metadata(_) => !matches!(version.content, Content::Value(..)),
-                _ => false,
+        seen.unknown_fields = layout.undescribed
+            | match (read, version.content) {
+                (Some(found), _) => found.in_string,
+                (None, Content::Value(..)) => layout.needing_json,
+                (None, _) => layout.needing_value,
             };
-            seen.unknown_terms |= if is_unknown { slot.terms } else { 0 };
-            seen.true_terms |= if found.below >> at & 1 == 1 { slot.looking_below } else { 0 };
-            if let Some(text) = slot.field.of_entry(version) {
-                found.at |= 1 << at;
-                seen.text(query, slot.terms, text, false);
-                if *time >> at & 1 == 1 {
-                    seen.time(query, str::from_utf8(text).unwrap_or_default());
-                }
+        for at in members(seen.unknown_fields) {
+            seen.unknown_terms |= fields[at].terms;
+        }
+        for at in members(found.below) {
+            seen.true_terms |= fields[at].looking_below;
+        }
+        // A string that could not be entered may hold a further time.
+        seen.times.no_time |= found.in_string & *time != 0 && !seen.times.has_outer;
+        for (at, field) in &layout.of_entry {
+            let Some(text) = field.of_entry(version) else { continue };
+            found.at |= 1 << at;
+            seen.text(query, fields[*at].terms, text, false);
+            if *time >> at & 1 == 1 {
+                seen.times.add(query, description, str::from_utf8(text).unwrap_or_default(), false);
             }
         }
         (seen, found)
     }
 
+    /// Counts an event as lacking these roles, unless the filter would exclude it whatever they were. Returns the first.
+    fn count_lacking(&mut self, roles: PathSet, seen: &Seen) -> Option<Role> {
+        let Field::Role(first) = self.fields[members(roles).next()?].field else { return None };
+        let unknown =
+            members(roles).fold(seen.unknown_terms, |terms, at| terms | self.fields[at].terms);
+        if self.query.filter.logic.value(seen.true_terms, unknown) == Some(false) {
+            return None;
+        }
+        for counted in members(roles).filter_map(|at| self.fields[at].counted) {
+            self.tally.fields[counted].objects += 1;
+        }
+        Some(first)
+    }
+
     fn count_event(&mut self, found: Found, is_zoneless: bool) {
         self.tally.events += 1;
         self.tally.zoneless += u64::from(is_zoneless);
-        for at in members(found.at | found.below) {
+        for at in members(found.at | found.below & !self.roles) {
             let Slot { counted: Some(counted), may_be_object, .. } = self.fields[at] else {
                 continue;
             };

@@ -4,9 +4,10 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::judge::Query;
-use super::tally::Tally;
+use super::question::Query;
+use super::tally::{FieldCount, Tally};
 use crate::field::show_time;
+use crate::filter::Field;
 use crate::readable::{line, show_key};
 
 const MONTHS: [&str; 12] = [
@@ -100,7 +101,7 @@ impl Report {
             (Open::Unproved, self.prefix.is_some()),
             (Open::Partial, self.is_partial),
             (Open::Empty, self.is_empty),
-            (Open::MissingField, self.tally.missing_fields().next().is_some()),
+            (Open::MissingField, self.query.missing_fields(&self.tally).next().is_some()),
             (Open::Undecided, self.tally.undecided() > 0),
         ]
         .into_iter()
@@ -142,7 +143,7 @@ impl Report {
         // Events outside the period are not counted, and the guess at their zone may have put all of them there.
         let has_none =
             self.tally.events == 0 && self.query.time.is_some() && self.query.has_period();
-        if self.tally.zoneless > 0 || has_none {
+        if self.tally.zoneless > 0 || has_none && !self.query.is_described() {
             all.push("Times without a zone count as UTC.".into());
         }
         all
@@ -168,6 +169,7 @@ impl Report {
         }
         if let Some(period) = period(query.from_ms, query.until_ms) {
             text += &match &query.time {
+                Some(_) if query.is_described() => format!(", with an event time {period}"),
                 Some(time) => format!(", with “{}” {period}", line(&time.to_string())),
                 None => format!(", appended {period}"),
             };
@@ -227,8 +229,11 @@ impl Report {
         if events == 0 && !self.tally.fields.is_empty() {
             return alloc::vec![format!("There is no event{among} with a value to examine.")];
         }
-        let sentence = |field: &super::tally::FieldCount| {
+        let sentence = |field: &FieldCount| {
             let name = line(&field.name);
+            if self.query.role_of(field).is_some() {
+                return format!("“{name}” is missing in {} of {of_all}.", grouped(field.objects));
+            }
             let object = match field.objects {
                 0 => String::new(),
                 count => format!(
@@ -244,7 +249,13 @@ impl Report {
                 count => format!("“{name}” is in {} of {of_all}.{object}", grouped(count)),
             }
         };
-        self.tally.fields.iter().filter(|field| field.events < events).map(sentence).collect()
+        let is_notable = |field: &&FieldCount| match self.query.parse_field(&field.name) {
+            Ok(Field::Role(_)) => field.objects > 0,
+            // The sentence about undecided versions covers it.
+            Ok(Field::Time) => false,
+            _ => field.events < events,
+        };
+        self.tally.fields.iter().filter(is_notable).map(sentence).collect()
     }
 }
 

@@ -71,7 +71,7 @@ pub struct FieldCount {
     pub name: String,
     /// Events with a text there.
     pub events: u64,
-    /// Events with an object there: they have texts only below it.
+    /// Events with an object there: they have texts only below it. For a role: the events that lack it, and could otherwise match.
     pub objects: u64,
 }
 

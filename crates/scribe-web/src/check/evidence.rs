@@ -147,7 +147,7 @@ impl Session {
             Err(error) => return self.fail("trust", error),
         };
         let lists_undecided = has_query && lists_undecided;
-        let table = writes_csv.then(|| Table::new(lists_undecided));
+        let table = writes_csv.then(|| Table::new(lists_undecided, false));
         self.reading = Some(Reading {
             verifier: Verifier::new(trusted.clone()),
             policy: Some(policy),

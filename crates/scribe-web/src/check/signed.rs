@@ -1,9 +1,12 @@
 //! Reads the lines of a signed result, or of the file of one value, and tells the page what they say.
 
+use std::collections::BTreeMap;
+
+use scribe_proof::description::Roles;
 use scribe_proof::evidence::EvidenceError;
 use scribe_proof::evidence::signed::{Row, SignedResult, Statement, Verifier};
-use scribe_proof::filter::{Content, Field};
-use scribe_proof::query::Undecided;
+use scribe_proof::filter::Content;
+use scribe_proof::query::{Timeline, Undecided};
 use scribe_proof::{Policy, PolicyReport, readable};
 
 use super::evidence::{ROWS_MAX, describe_value};
@@ -21,28 +24,42 @@ pub(super) struct SignedFile {
     /// Whether the page wants the table, or the one value.
     is_saving: bool,
     table: Option<Table>,
-    rows: Vec<Json>,
+    /// The first rows: those of a described result by event time and leaf index, others by their position.
+    rows: BTreeMap<(u64, u64), Json>,
     pub(super) listed: u64,
 }
 
 impl SignedFile {
     pub(super) fn new(policy: Policy, is_saving: bool) -> SignedFile {
         let verifier = Verifier::new(policy.clone());
-        SignedFile { policy, verifier, is_saving, table: None, rows: Vec::new(), listed: 0 }
+        SignedFile { policy, verifier, is_saving, table: None, rows: BTreeMap::new(), listed: 0 }
     }
 
     pub(super) fn line(&mut self, line: &[u8]) -> Result<(), EvidenceError> {
         let row = self.verifier.line(line)?;
         if self.is_saving && self.table.is_none() {
-            self.table = self.verifier.asked().map(|asked| Table::new(asked.undecided));
+            self.table = self
+                .verifier
+                .asked()
+                .map(|asked| Table::new(asked.undecided, asked.query.is_described()));
         }
         let Some(row) = row else { return Ok(()) };
         self.listed += 1;
-        if self.rows.len() < ROWS_MAX {
-            self.rows.push(describe_row(&row));
+        let roles = self.verifier.asked().and_then(|asked| asked.query.roles(&row.version()));
+        let place = match roles {
+            Some(_) => (row.event_ms.unwrap_or(u64::MAX), row.entry.index().get()),
+            None => (0, self.listed),
+        };
+        if self.rows.len() < ROWS_MAX
+            || self.rows.last_key_value().is_some_and(|(last, _)| place < *last)
+        {
+            self.rows.insert(place, describe_row(&row, roles.as_ref()));
+        }
+        if self.rows.len() > ROWS_MAX {
+            self.rows.pop_last();
         }
         if let Some(table) = &mut self.table {
-            table.push(&Table::signed_row(&row, kind_of(&row)));
+            table.push_signed(&row, kind_of(&row), roles.as_ref());
         }
         Ok(())
     }
@@ -54,17 +71,20 @@ impl SignedFile {
 }
 
 impl Session {
-    /// Answers `{ok, proves, rows, listed, csv, checkpoint, cosigned}`. A query adds `signed`. One value adds `entry`, `metadata`
+    /// Answers `{ok, proves, rows, listed, csv, csv_note, checkpoint, cosigned}`. A query adds `signed`. One value adds `entry`, `metadata`
     /// and `value_hex`, and [`Session::value_begin`] may follow.
     pub(super) fn signed_end(
         &mut self,
         mut file: SignedFile,
         has_key: bool,
     ) -> Result<(), EvidenceError> {
+        file.table.iter_mut().for_each(Table::flush);
+        let is_unsorted = file.table.as_ref().is_some_and(|table| !table.is_sorted());
         let mut members = vec![
             ("ok", Json::Flag(true)),
             ("csv", file.csv()),
-            ("rows", Json::List(file.rows)),
+            ("csv_note", Json::maybe(is_unsorted.then_some(Timeline::UNSORTED))),
+            ("rows", Json::List(file.rows.into_values().collect())),
             ("listed", Json::text(file.listed)),
         ];
         match file.verifier.finish()? {
@@ -73,8 +93,10 @@ impl Session {
                     return Ok(());
                 }
                 let names = String::from_utf8_lossy(&self.inputs[Input::MayLack as usize]);
-                result.may_lack =
-                    names.lines().filter_map(|name| Field::parse(name).ok()).collect();
+                result.may_lack = names
+                    .lines()
+                    .filter_map(|name| result.asked.query.parse_field(name).ok())
+                    .collect();
                 let count = String::from_utf8_lossy(&self.inputs[Input::AcceptedErasures as usize]);
                 result.accepted_erasures = count.parse().unwrap_or(0);
                 members.extend(describe_query(&result, &file.policy));
@@ -115,12 +137,12 @@ fn describe_query(result: &SignedResult, policy: &Policy) -> Members {
 
 fn describe_result(result: &SignedResult) -> Json {
     let SignedResult { asked, tally, .. } = result;
-    let absent = tally.missing_fields().filter(|field| tally.events > 0 && field.objects == 0);
     // The page gives `name` back as it is.
-    let absent = absent.map(|field| {
+    let absent = result.acceptable_fields().map(|field| {
         Json::Object(vec![
             ("name", Json::Text(field.name.clone())),
             ("shown", Json::text(&field.name)),
+            ("lacking", Json::maybe(asked.query.role_of(field).map(|_| field.objects))),
         ])
     });
     let has_chosen_start = asked.since.or(asked.appended_since_ms).is_some();
@@ -128,6 +150,7 @@ fn describe_result(result: &SignedResult) -> Json {
         ("prefix", Json::text(readable::show_key(asked.prefix.as_bytes()))),
         ("filter", Json::text(asked.query.filter.as_str())),
         ("time_field", Json::maybe(asked.query.time.as_ref())),
+        ("is_described", Json::Flag(asked.query.is_described())),
         ("from_ms", Json::maybe(asked.query.from_ms)),
         ("until_ms", Json::maybe(asked.query.until_ms)),
         ("since", Json::maybe(asked.since)),
@@ -187,7 +210,7 @@ fn kind_of(row: &Row) -> &'static str {
     }
 }
 
-fn describe_row(row: &Row) -> Json {
+fn describe_row(row: &Row, roles: Option<&Roles>) -> Json {
     let mut members = vec![
         ("key", Json::text(readable::show_key(&row.entry.key))),
         ("index", Json::text(row.entry.index())),
@@ -196,6 +219,9 @@ fn describe_row(row: &Row) -> Json {
         ("time_ms", Json::maybe(row.event_ms)),
         ("author", Json::text(readable::show_key(&row.entry.author))),
     ];
+    members.extend(
+        roles.map(|roles| ("roles", Json::List(roles.cells().iter().map(Json::text).collect()))),
+    );
     members.extend(row.value.as_deref().into_iter().flat_map(describe_value));
     Json::Object(members)
 }

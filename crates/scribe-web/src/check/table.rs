@@ -1,9 +1,11 @@
 //! The table that the page saves. It has the columns and the order of `scribe verify --csv`.
 
+use scribe_proof::description::Roles;
 use scribe_proof::evidence::signed::Row;
 use scribe_proof::evidence::{Erased, Hit};
 use scribe_proof::field::{FieldPath, show_time};
-use scribe_proof::query::{ENTRY_COLUMNS, Undecided, csv_row, value_cell};
+use scribe_proof::filter::Role;
+use scribe_proof::query::{ENTRY_COLUMNS, Timeline, Undecided, csv_row, value_cell};
 use scribe_proof::readable::show_key;
 
 use super::kind_name;
@@ -19,13 +21,22 @@ pub(super) struct Table {
     waiting: Vec<(u64, u64, String)>,
     waiting_ms: u64,
     waiting_length: usize,
+    /// The rows of a described result.
+    timeline: Timeline,
 }
 
 impl Table {
-    pub(super) fn new(lists_undecided: bool) -> Table {
-        let names = ENTRY_COLUMNS.into_iter().chain(["value"]);
+    pub(super) fn new(lists_undecided: bool, is_described: bool) -> Table {
+        let roles = Role::ALL.iter().filter(|_| is_described).map(|role| role.name());
+        let names = ENTRY_COLUMNS.into_iter().chain(roles).chain(["value"]);
         let text = csv_row(names.chain(lists_undecided.then_some("undecided")));
-        Table { text, waiting: Vec::new(), waiting_ms: 0, waiting_length: 0 }
+        Table {
+            text,
+            waiting: Vec::new(),
+            waiting_ms: 0,
+            waiting_length: 0,
+            timeline: Timeline::default(),
+        }
     }
 
     /// The row of a version.
@@ -55,21 +66,37 @@ impl Table {
         csv_row(cells.into_iter().chain(undecided.map(|reason| reason.name())))
     }
 
-    /// The row of a version in a signed result.
-    pub(super) fn signed_row(row: &Row, kind: &str) -> String {
-        let cells: [&str; 7] = [
+    /// Adds a version of a signed result. `roles` is `None` unless the result is described.
+    pub(super) fn push_signed(&mut self, row: &Row, kind: &str, roles: Option<&Roles>) {
+        let facts: [&str; 6] = [
             &row.entry.index().to_string(),
             &show_key(&row.entry.key),
             kind,
             &row.event_ms.map(with_milliseconds).unwrap_or_default(),
             &with_milliseconds(row.entry.timestamp_ms),
             &String::from_utf8_lossy(&row.entry.author),
-            &row.value.as_deref().map(value_cell).unwrap_or_default(),
         ];
-        csv_row(cells.into_iter().chain(row.undecided.map(|reason| reason.name())))
+        let (cells, value) =
+            (roles.map(Roles::cells).unwrap_or_default(), row.value.as_deref().map(value_cell));
+        let cells = facts
+            .into_iter()
+            .chain(cells.iter().map(String::as_str))
+            .chain([value.as_deref().unwrap_or_default()]);
+        let text = csv_row(cells.chain(row.undecided.map(|reason| reason.name())));
+        match roles {
+            Some(_) => {
+                self.text.extend(self.timeline.push(row.event_ms, row.entry.index().get(), text))
+            }
+            None => self.push(&text),
+        }
     }
 
-    /// Adds a row of a list, a history or a signed result.
+    /// Whether the rows of a described result fit, so that [`Self::flush`] sorts them.
+    pub(super) fn is_sorted(&self) -> bool {
+        self.timeline.is_sorted()
+    }
+
+    /// Adds a row of a list or a history.
     pub(super) fn push(&mut self, row: &str) {
         self.text += row;
     }
@@ -90,6 +117,7 @@ impl Table {
         self.waiting.sort_unstable();
         self.text.extend(self.waiting.drain(..).map(|(.., row)| row));
         self.waiting_length = 0;
+        self.text.extend(self.timeline.finish());
     }
 
     /// The text since the last call.

@@ -1,10 +1,12 @@
 //! `scribe demo`: a temporary ledger with invented audit events.
 
 mod events;
+mod other_logs;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use scribe_proof::description::LIST_KEY;
 use serde::Serialize;
 
 use super::args::OutputArgs;
@@ -24,7 +26,8 @@ const USER: &str = "u-1042";
 
 /// Start a temporary ledger with sample audit events and the web console
 ///
-/// The ledger contains fictitious Kubernetes audit events from February to April 2026. The command prints the console's
+/// The ledger contains fictitious events from February to April 2026 in three described logs: Kubernetes, a sign-in
+/// service and a payment system. The command prints the console's
 /// URL, some queries to try, and the commands that export one user's events for an auditor. Press Ctrl-C to stop it and
 /// remove the ledger. The demo ignores all settings and accepts only local connections.
 #[derive(Debug, clap::Args)]
@@ -106,13 +109,17 @@ async fn listen(wanted: Option<SocketAddr>) -> Result<Listener, Failure> {
     })
 }
 
-/// Sends the events as a shipper would, and adds the indexes.
+/// Sends the events as a shipper would, and adds the indexes and descriptions.
 async fn fill(node: &Node, server: String, directory: &Path) -> Result<Started, Failure> {
     let client = scribe_client::Client::new(&server)?;
     let events = client.append(STREAM, events::invent()).send().await?.events;
     for field in [FIELD, "verb"] {
         client.add_index(STREAM, field, Some(TIME_FIELD)).await?;
     }
+    for (stream, events) in other_logs::invent() {
+        client.append(stream, events).send().await?;
+    }
+    client.put(LIST_KEY, other_logs::DESCRIPTIONS).content_type("application/json").send().await?;
     let ledger = node.ledger();
     let (vkey, policy) = (directory.join("ledger.vkey"), directory.join("policy.txt"));
     for (path, text) in [
@@ -140,19 +147,21 @@ async fn fill(node: &Node, server: String, directory: &Path) -> Result<Started, 
 fn welcome(started: &Started) -> String {
     let Started { console, server, policy, events, .. } = started;
     format!(
-        "A temporary ledger runs, with {} invented audit events in the stream {STREAM}.
+        "A temporary ledger runs, with {} invented audit events in the stream {STREAM}, and two more logs of other shapes under audit/.
 
 What did {USER} do in March? Open the console:
   {console}
 
 Or ask in another terminal. A query needs no index:
   export SCRIBE_SERVER={server}
+  scribe query audit/ --who {USER} --from 2026-03-09 --until 2026-03-11
+  scribe describe audit/
   scribe query {STREAM} --limit 3
   scribe query {STREAM} 'responseStatus.code>=400' --count-by {FIELD}
   scribe query {STREAM} '-sourceIPs:192.0.2.*' --time {TIME_FIELD} --column {FIELD} --column verb --column objectRef.resource
 
-Then hand an auditor all that {USER} did in March, as a signed file:
-  scribe query {STREAM} {FIELD}:{USER} --time {TIME_FIELD} --from 2026-03-01 --until 2026-04-01 --out march.evidence
+Then hand an auditor all that {USER} did in March, in all three logs, as a signed file:
+  scribe query audit/ --who {USER} --from 2026-03-01 --until 2026-04-01 --out march.evidence
 
 The auditor verifies it, offline:
   scribe verify march.evidence --policy {policy} --csv march.csv

@@ -1,5 +1,7 @@
 //! `scribe forget`: shows a plan, asks, erases, waits, and writes one file. The node makes each decision.
 
+mod who;
+
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
@@ -48,7 +50,7 @@ use super::output::{Failure, ProgressUnit, progress, say, show_time};
 Example: erase all events in a stream from before 2020
   $ scribe forget old-logs --in logs/app --filter @kind:put --time at --until 2020-01-01"
 )]
-#[command(group(clap::ArgGroup::new("places").required(true).multiple(true).args(["key", "prefix", "within"])))]
+#[command(group(clap::ArgGroup::new("places").required(true).multiple(true).args(["key", "prefix", "within", "who"])))]
 pub struct Arguments {
     /// ID of the erasure order, such as a ticket number: up to 64 characters (A-Z a-z 0-9 - _ .). It is stored
     /// permanently, so do not include a person's name
@@ -66,6 +68,9 @@ pub struct Arguments {
     /// Filter, as in `scribe query`. Specify either one for all --in options, or one for each in the same order
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
     filter: Vec<String>,
+    /// Always rejected, with the flags to use instead.
+    #[arg(long, value_name = "NAME", hide = true)]
+    who: Vec<String>,
     /// Field that holds the event's timestamp, such as @timestamp [default: the time the event was appended]
     #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     time: Option<Field>,
@@ -155,6 +160,11 @@ impl Arguments {
 /// # Errors
 /// A refusal, or values stay that no hold keeps (exit 1). The order waits (exit 2).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    if !arguments.who.is_empty() {
+        return Err(
+            who::rejection(&arguments.node.connect()?, &arguments.within, &arguments.who).await
+        );
+    }
     let request = arguments.request()?;
     arguments.from.iter().chain(&arguments.until).for_each(|end| warn_of_short_age(end.age_ms));
     let (client, output, reference) =

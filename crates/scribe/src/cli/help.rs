@@ -10,7 +10,7 @@ struct MainCommand {
     examples: &'static [&'static str],
 }
 
-const MAIN_COMMANDS: [MainCommand; 12] = [
+const MAIN_COMMANDS: [MainCommand; 13] = [
     MainCommand {
         name: "serve",
         flags: "data-dir key-dir http-addr origin archive config",
@@ -53,11 +53,16 @@ const MAIN_COMMANDS: [MainCommand; 12] = [
     },
     MainCommand {
         name: "query",
-        flags: "time from until limit count-by out csv",
+        flags: "who time from until limit count-by out csv",
         examples: &[
             "query audit/app 'user:ann action:team.* rows>100 -country:(DE OR US)' --from 24h",
-            "query audit/app user:ann --from 2026-03-01 --until 2026-04-01 --out march.evidence",
+            "query audit/ --who ann --from 2026-03-01 --until 2026-04-01 --out march.evidence",
         ],
+    },
+    MainCommand {
+        name: "describe",
+        flags: "time format zone who what object ignore remove",
+        examples: &["describe audit/app", "describe audit/app --time at --who user --what action"],
     },
     MainCommand {
         name: "prove",

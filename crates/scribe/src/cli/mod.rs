@@ -17,6 +17,7 @@ mod completions;
 mod convert;
 mod delete;
 mod demo;
+mod describe;
 mod diagnose;
 mod erase;
 mod erasure;
@@ -105,6 +106,7 @@ enum Verb {
     List(list::Arguments),
     #[command(alias = "search")]
     Query(Box<query::Arguments>),
+    Describe(Box<describe::Arguments>),
     Find(find::Arguments),
     Watch(watch::Arguments),
     #[command(alias = "receipt")]
@@ -216,6 +218,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::History(arguments) => history::run(arguments).await,
         Verb::List(arguments) => list::run(arguments).await,
         Verb::Query(arguments) => query::run(*arguments).await,
+        Verb::Describe(arguments) => describe::run(*arguments).await,
         Verb::Find(arguments) => find::run(arguments).await,
         Verb::Index(arguments) => index::run(arguments).await,
         Verb::Forget(arguments) => forget::run(*arguments).await,

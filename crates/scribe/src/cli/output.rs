@@ -318,6 +318,15 @@ impl Output {
     /// # Errors
     /// Stdout cannot be written.
     pub fn print(self, text: impl Display, json: &impl Serialize) -> Result<(), Failure> {
+        self.print_line(&self.line_of(text, json)?)
+    }
+
+    /// What [`Self::print`] would write.
+    pub(super) fn line_of(
+        self,
+        text: impl Display,
+        json: &impl Serialize,
+    ) -> Result<String, Failure> {
         let mut line = match self.format {
             Format::Text => readable::lines(&text.to_string()),
             Format::Json => serde_json::to_string(json).map_err(no_json)?,
@@ -325,6 +334,11 @@ impl Output {
         if !line.ends_with('\n') {
             line.push('\n');
         }
+        Ok(line)
+    }
+
+    /// Writes a result of [`Self::line_of`].
+    pub(super) fn print_line(self, line: &str) -> Result<(), Failure> {
         match self.format {
             Format::Text => print_raw(line),
             Format::Json => {

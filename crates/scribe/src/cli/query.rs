@@ -1,5 +1,6 @@
 //! `scribe query`: the versions that match a filter.
 
+mod hints;
 mod signed;
 
 use std::ffi::OsString;
@@ -11,17 +12,18 @@ use scribe_client::verify::VerifiedQuery;
 use scribe_client::{Client, QueryRequest};
 use scribe_proof::field::FieldPath;
 use scribe_proof::filter::Field;
-use scribe_proof::query::Report;
+use scribe_proof::query::{Query, Report};
 use scribe_proof::readable;
 use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, read_key};
-use super::common::searching::filter::{ScanBar, ScopeArgs, note_rounded_size, parse_filter};
+use super::common::searching::described::{field_for, filter_of, parse_name, query_failure};
+use super::common::searching::filter::{ScanBar, ScopeArgs, note_rounded_size};
 use super::common::searching::rows::Rows;
 use super::common::searching::search::{counted, grouped};
 use super::common::serving::signals::stop_signal;
 use super::common::verifying::proved::ProofArgs;
-use super::output::{Exit, Failure, say, shell_word};
+use super::output::{Exit, Failure, say, shell_word, show_key};
 
 /// After Ctrl-C, the command waits so long for a reader that takes no more lines.
 const STOP_WAIT: Duration = Duration::from_secs(1);
@@ -32,6 +34,9 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 /// Searches every version of one key, or of all keys under a prefix that ends in /. Results are printed newest entry
 /// first, as tab-separated columns: event time, index, key and value. A fifth column explains why a version has no
 /// value or is undecided. With --output json, each line is a JSON object.
+///
+/// With --who or --described, the query searches logs of different shapes together, using what `scribe describe` has
+/// recorded about each. Results are then sorted by event time, and show who, what and object instead of the value.
 ///
 /// A version is undecided if it might match but cannot be checked, because it was erased or the filter or --time cannot
 /// read it. A summary on stderr counts results and undecided versions, and reports any field that occurs in no event.
@@ -52,6 +57,11 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
   a:1 (b:2 OR c:3)     a space means AND
   -country:DE          NOT; also matches events that do not have the field
   @key:audit/eu-*      entry attributes: @key, @author, @kind and @meta.NAME
+  @what:delete*        with --who or --described: @who, @what, @object and @time
+
+Example: export everything that a person did in March, in all logs, for an auditor
+  $ scribe query audit/ --who ann@example.com --from 2026-03-01 --until 2026-04-01 \\
+      --out march.evidence
 
 Example: the newest 20 events
   $ scribe query audit/app --limit 20
@@ -59,10 +69,6 @@ Example: the newest 20 events
 Example: team changes in March from outside Germany and the US
   $ scribe query audit/app 'action:team.* -country:(DE OR US)' \\
       --time at --from 2026-03-01 --until 2026-04-01
-
-Example: export everything that a user did in March for an auditor
-  $ scribe query audit/app user:ann --time at --from 2026-03-01 --until 2026-04-01 \\
-      --out march.evidence
 
 Example: count the errors of the last 24 hours
   $ scribe query audit/app 'error:*' --from 24h --count-by error
@@ -83,6 +89,12 @@ pub struct Arguments {
     /// The further words of a filter without quotes, for a better error than that of clap.
     #[arg(value_name = "WORDS", hide = true, allow_hyphen_values = true)]
     more: Vec<String>,
+    /// Only events in which this name is the actor, ignoring ASCII case; implies --described. Repeat it for a person's other names
+    #[arg(long, value_name = "NAME", value_parser = parse_name, conflicts_with = "time")]
+    who: Vec<String>,
+    /// Take each event's time and roles from its stream's description; see `scribe describe`
+    #[arg(long, conflicts_with = "time")]
+    described: bool,
     #[command(flatten)]
     scope: ScopeArgs,
     /// Print at most this many results (with --count-by, this many groups) [default: all]
@@ -95,7 +107,7 @@ pub struct Arguments {
     #[arg(long)]
     undecided: bool,
     /// Count the results by the value of this field, most frequent first; limited to 10,000 distinct values
-    #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse_described)]
     #[arg(conflicts_with_all = ["undecided", "oldest_first", "column", "verified"])]
     count_by: Option<Field>,
     /// Write a signed result for `scribe verify` to this file; use - for stdout
@@ -117,6 +129,10 @@ pub struct Arguments {
 }
 
 impl Arguments {
+    fn is_described(&self) -> bool {
+        self.described || !self.who.is_empty()
+    }
+
     fn rows(&self) -> Result<Rows<'_>, Failure> {
         Rows::new(
             self.client.output(),
@@ -124,6 +140,7 @@ impl Arguments {
             &self.column,
             self.count_by.as_ref(),
             self.undecided,
+            self.is_described(),
         )
     }
 
@@ -142,9 +159,11 @@ impl Arguments {
         }
         let prefix = String::from_utf8(read_key(&self.prefix)?)
             .map_err(|_| Failure::user("the prefix is not valid UTF-8"))?;
-        let mut request = self.scope.request(&prefix, parse_filter(text)?)?;
+        let mut request =
+            self.scope.request(&prefix, filter_of(text, &self.who, self.described)?)?;
         (request.oldest_first, request.undecided) = (self.oldest_first, self.undecided);
-        request.query.count_by.clone_from(&self.count_by);
+        request.query.count_by =
+            self.count_by.as_ref().map(|field| field_for(field, self.is_described()));
         Ok(request)
     }
 }
@@ -181,12 +200,19 @@ impl Source {
             let limit = most.saturating_sub(rows.written());
             match self {
                 Source::Unverified(pages) => {
-                    let page = pages.next(limit).await?.unwrap_or_default();
-                    bar.suspend(|| page.entries.iter().try_for_each(|told| rows.told(told)))?;
+                    let page = pages.next(limit).await.map_err(query_failure)?.unwrap_or_default();
+                    let query = &pages.report().query;
+                    bar.suspend(|| {
+                        page.entries.iter().try_for_each(|told| rows.told(told, query))
+                    })?;
                 }
                 Source::Verified(query) => {
-                    let results = query.next(limit).await?.unwrap_or_default();
-                    bar.suspend(|| results.iter().try_for_each(|found| rows.verified(found)))?;
+                    let results =
+                        query.next(limit).await.map_err(query_failure)?.unwrap_or_default();
+                    let query = &query.report().query;
+                    bar.suspend(|| {
+                        results.iter().try_for_each(|found| rows.verified(found, query))
+                    })?;
                 }
             }
             bar.show(self.pages().progress());
@@ -208,7 +234,8 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         };
     }
     let mut rows = arguments.rows()?;
-    let mut source = Source::new(&arguments.client.connect()?, &arguments, &request)?;
+    let client = arguments.client.connect()?;
+    let mut source = Source::new(&client, &arguments, &request)?;
     let most = if arguments.count_by.is_some() { 0 } else { arguments.limit.unwrap_or(u64::MAX) };
     let stop = stop_or_exit()?;
     let read = tokio::select! {
@@ -234,6 +261,9 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     } else if pages.report().is_partial {
         notes.push("Omit --limit to get all results.".to_owned());
     }
+    if arguments.count_by.is_none() && !arguments.undecided {
+        notes.extend(results_by_stream(&pages.report().query, &rows));
+    }
     let written = rows.written();
     rows.finish()?;
     if is_verified {
@@ -246,6 +276,11 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         ));
     }
     summarize(&arguments, pages.report(), notes);
+    let Report { query, tally, is_empty, .. } = pages.report();
+    if !is_empty {
+        hints::suggest_event_times(&client, &request.prefix, query, tally).await;
+    }
+    hints::suggest_roles(query, tally);
     note_rounded_size(&request, pages.tree_size().unwrap_or_default());
     Ok(())
 }
@@ -279,6 +314,15 @@ fn groups_in_words(field: &Field, values: u64, printed: u64, without: u64) -> St
     }
 }
 
+/// A log that knows the person by another name shows here with 0.
+fn results_by_stream(query: &Query, rows: &Rows<'_>) -> Option<String> {
+    let logs = query.streams.iter().enumerate().filter(|(_, it)| !it.is_ignored());
+    let logs = Vec::from_iter(logs.map(|(at, it)| {
+        format!("{} in {}", grouped(rows.written_of(at)), show_key(it.keys().as_bytes()))
+    }));
+    (logs.len() > 1).then(|| format!("By log: {}.", logs.join(", ")))
+}
+
 fn summarize(arguments: &Arguments, report: &Report, notes: Vec<String>) {
     let lister = if arguments.undecided { "The output" } else { "--undecided" };
     report.sentences(lister).into_iter().for_each(say);
@@ -291,11 +335,5 @@ fn summarize(arguments: &Arguments, report: &Report, notes: Vec<String>) {
     let prefix = report.prefix.as_deref().unwrap_or_default();
     if report.is_empty && arguments.filter.is_none() && prefix.contains([':', '=', '<', '>']) {
         say("hint: the prefix comes before the filter: scribe query PREFIX FILTER");
-    }
-    let is_lacking = report.tally.results == 0 && !report.is_empty && report.tally.events == 0;
-    if is_lacking && report.query.has_period() && report.query.time.is_none() {
-        say(
-            "hint: the time range applies to when each event was appended; to use the event's own timestamp, pass --time FIELD",
-        );
     }
 }

@@ -31,6 +31,7 @@ use super::common::files::{
     SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, proof_text,
     read_proof_text, read_text,
 };
+use super::common::searching::described::parse_name;
 use super::common::searching::search::{Condition, parse_condition, parse_moment};
 use super::common::verifying::evidence::{EvidenceFile, metadata_of};
 use super::common::verifying::trust::{
@@ -50,6 +51,10 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 /// A signed result (`scribe query --out`) contains the results of a query and the nodes' statement that there are no
 /// others. The command prints the query and anything that makes the result inconclusive. Check that it is the query you
 /// expect, or enforce that with --query, --prefix, --time, --from and --until. Use --csv to export the results.
+///
+/// The result of a query with --who or --described also contains the descriptions of its streams. They are part of the
+/// question, and the signers do not vouch for them. Check those that are printed, or obtain them in advance and pass
+/// --descriptions.
 ///
 /// A receipt (`scribe prove`) proves that one version of one key is in the ledger. The command prints the entry's key,
 /// index, kind and time. A receipt for a different key would also be valid, so check the output or pass --entry-key. If
@@ -86,6 +91,10 @@ Example: in a script, accept only a conclusive result for this exact query
   $ scribe verify march.evidence --policy policy.txt --conclusive --prefix audit/app \\
       --query user:ann --time at --from 2026-03-01 --until 2026-04-01 --up-to 2026-04-02
 
+Example: the same for everything that a person did, in all described logs
+  $ scribe verify march.evidence --policy policy.txt --conclusive --descriptions logs.json \\
+      --prefix audit/ --who ann@example.com --from 2026-03-01 --until 2026-04-01
+
 Example: verify that the value of an old receipt was erased rather than lost
   $ scribe verify old.proof --erasure T-17/erasure.proof --done T-17/done.proof --vkey ledger.vkey
 
@@ -94,6 +103,7 @@ Example: verify that no entry was rewritten between yesterday (size 1000) and to
   $ scribe verify --old yesterday.txt --new today.txt --proof proof.json --vkey ledger.vkey")]
 #[command(override_usage = "scribe verify [OPTIONS] [FILE]")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["receipt", "old"])))]
+#[command(group(clap::ArgGroup::new("question").multiple(true).args(["query", "who"])))]
 pub struct Arguments {
     /// The proof to verify
     #[arg(value_name = "FILE", conflicts_with_all = ["old", "new", "proof"])]
@@ -110,11 +120,20 @@ pub struct Arguments {
     /// Fail unless the file is a signed result for this filter, with exactly the given --prefix, --time, --from and --until
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true, conflicts_with = "old")]
     query: Option<String>,
-    /// With --query, fail unless the file covers all entries appended up to this time
-    #[arg(long, value_name = "TIME", value_parser = parse_moment, requires = "query")]
+    /// Fail unless the file is a signed result for this actor, as in `scribe query`; implies --described, and --query is optional
+    #[arg(long, value_name = "NAME", value_parser = parse_name, conflicts_with_all = ["old", "time"])]
+    who: Vec<String>,
+    /// With --query, fail unless the file is the result of a described query; requires --descriptions
+    #[arg(long, conflicts_with_all = ["old", "time"])]
+    described: bool,
+    /// Fail unless the file uses exactly these descriptions, as printed by `scribe describe PREFIX --output json`
+    #[arg(long, value_name = "FILE", conflicts_with = "old")]
+    descriptions: Option<PathBuf>,
+    /// With --query or --who, fail unless the file covers all entries appended up to this time
+    #[arg(long, value_name = "TIME", value_parser = parse_moment, requires = "question")]
     up_to: Option<u64>,
-    /// In a signed result, accept that this field occurs in no event (for example, in a month without errors); can be repeated
-    #[arg(long, value_name = "FIELD", value_parser = Field::parse, conflicts_with = "old")]
+    /// In a signed result, accept that this field occurs in no event (for example, in a month without errors), or that some events lack this role, such as @who; can be repeated
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse_described, conflicts_with = "old")]
     may_lack: Vec<Field>,
     /// In a signed result, accept up to this many versions that were erased on request and might have matched
     #[arg(long, value_name = "COUNT", conflicts_with = "old")]
@@ -204,7 +223,15 @@ impl Arguments {
     }
 
     fn expects_signed_result(&self) -> bool {
-        self.query.is_some() || self.accept_erasures.is_some() || !self.may_lack.is_empty()
+        self.expects_described()
+            || self.descriptions.is_some()
+            || self.query.is_some()
+            || self.accept_erasures.is_some()
+            || !self.may_lack.is_empty()
+    }
+
+    fn expects_described(&self) -> bool {
+        self.described || !self.who.is_empty()
     }
 
     fn prints_csv(&self) -> bool {

@@ -18,6 +18,7 @@ pub const SCRIBE_PROVE: HeaderName = HeaderName::from_static(wire::HEADER_PROVE)
 pub const SCRIBE_PROOF_LENGTH: HeaderName = HeaderName::from_static(wire::HEADER_PROOF_LENGTH);
 /// The cursor of what follows a response that is no JSON.
 pub const SCRIBE_NEXT: HeaderName = HeaderName::from_static(wire::HEADER_NEXT);
+pub const SCRIBE_NOTE: HeaderName = HeaderName::from_static(wire::HEADER_NOTE);
 /// The principal that a JWT acts as; in a refusal, those that it could.
 pub(crate) const SCRIBE_PRINCIPAL: HeaderName = HeaderName::from_static(wire::HEADER_PRINCIPAL);
 /// The name that proxies use, too.

@@ -8,12 +8,15 @@ use axum::extract::{Request, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use scribe_client::wire::{QueryChart, QueryEntry, QueryPage};
-use scribe_node::internal::query::{ListedVersions, Page, PageWanted, QueryError, Start};
+use scribe_client::ErrorCode;
+use scribe_client::wire::{EventRoles, QueryChart, QueryEntry, QueryPage, StreamDescription};
+use scribe_node::internal::query::{
+    DescriptionsError, ListedVersions, Page, PageWanted, QueryError, Start,
+};
 use scribe_node::internal::rooms;
-use scribe_proof::filter::{Field, Filter, parse_moment};
+use scribe_proof::filter::{Content, Filter, Version, parse_moment};
 use scribe_proof::hash::sha256;
-use scribe_proof::index::TreeSize;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::query::{Outcome, Tally, TooManyValues, moment};
 
 use super::convert::{self, View};
@@ -21,8 +24,9 @@ use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::reply::error::{ApiError, Reply, fresh, json_reply};
 use crate::http::request::caller::Caller;
 use crate::http::request::cursor;
-use crate::http::request::query::Query;
+use crate::http::request::query::{Consistency, Query};
 use crate::limits;
+use crate::node::Entry;
 use crate::world::blocking;
 
 /// The parameters that make a question. A cursor is good only with the same ones.
@@ -52,21 +56,22 @@ struct Cursor {
     /// The number of leaves at the first page.
     total: u64,
     left: Range<u64>,
+    /// In a described query: the entry with its descriptions.
+    list: Option<LeafIndex>,
 }
 
 impl Cursor {
     fn encode(&self) -> String {
-        let Cursor { question, at, from_ms, until_ms, total, left } = self.clone();
+        let Cursor { question, at, from_ms, until_ms, total, left, list } = self.clone();
         let (from_ms, until_ms) = (from_ms.unwrap_or(OPEN), until_ms.unwrap_or(OPEN));
         let numbers = [question, at.get(), from_ms, until_ms, total, left.start, left.end];
-        URL_SAFE_NO_PAD.encode(numbers.map(u64::to_be_bytes).concat())
+        URL_SAFE_NO_PAD.encode(cursor_bytes(&numbers, list))
     }
 
-    fn parse(text: &str, asked: u64) -> Option<Cursor> {
+    fn parse(text: &str, asked: u64, is_described: bool) -> Option<Cursor> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
-        let (numbers, []) = bytes.as_chunks() else { return None };
-        let [question, at, from_ms, until_ms, total, start, end] =
-            <[[u8; 8]; 7]>::try_from(numbers).ok()?.map(u64::from_be_bytes);
+        let ([question, at, from_ms, until_ms, total, start, end], list) =
+            cursor_numbers(&bytes, is_described)?;
         let [from_ms, until_ms] = [from_ms, until_ms].map(|ms| (ms != OPEN).then_some(ms));
         (question == asked && start < end && end <= at && end - start <= total).then(|| Cursor {
             question,
@@ -75,13 +80,72 @@ impl Cursor {
             until_ms,
             total,
             left: start..end,
+            list,
         })
     }
 }
 
-pub(super) fn question_of(parameters: &Query<'_>) -> u64 {
-    let hashes = QUESTION.map(|name| sha256(parameters.bytes(name).unwrap_or_default()).0);
-    u64::from_be_bytes(sha256(&hashes.concat()).0.first_chunk().copied().unwrap_or_default())
+/// A cursor's numbers, and then the entry with the descriptions, if the query has any.
+pub(super) fn cursor_bytes(numbers: &[u64], list: Option<LeafIndex>) -> Vec<u8> {
+    numbers.iter().copied().chain(list.map(LeafIndex::get)).flat_map(u64::to_be_bytes).collect()
+}
+
+pub(super) fn cursor_numbers<const N: usize>(
+    bytes: &[u8],
+    is_described: bool,
+) -> Option<([u64; N], Option<LeafIndex>)> {
+    let (mut numbers, []) = bytes.as_chunks() else { return None };
+    let list =
+        if is_described { Some(u64::from_be_bytes(*numbers.split_off_last()?)) } else { None };
+    Some((
+        <[[u8; 8]; N]>::try_from(numbers).ok()?.map(u64::from_be_bytes),
+        list.map(LeafIndex::new),
+    ))
+}
+
+pub(super) fn question_of(parameters: &Query<'_>, is_described: bool) -> u64 {
+    let mut hashes =
+        QUESTION.map(|name| sha256(parameters.bytes(name).unwrap_or_default()).0).concat();
+    // Cursors of releases without descriptions remain valid.
+    hashes.extend(is_described.then_some(1));
+    u64::from_be_bytes(sha256(&hashes).0.first_chunk().copied().unwrap_or_default())
+}
+
+/// Gives a described query its descriptions, and returns their entry. A later page passes that entry in from its cursor.
+pub(super) async fn add_descriptions(
+    app: &App,
+    prefix: &str,
+    query: &mut scribe_proof::query::Query,
+    list: Option<LeafIndex>,
+    (consistency, fields): (Consistency, &http::HeaderMap),
+) -> Result<Option<LeafIndex>, ApiError> {
+    if !query.is_described() {
+        return Ok(None);
+    }
+    match list {
+        Some(index) => wait_applied(app, index).await.map(drop)?,
+        // The current list applies, even to an earlier `at`.
+        None => read_size(app, None, consistency, fields).await.map(drop)?,
+    }
+    let refusal = |error| {
+        match error {
+        DescriptionsError::Read(error) => error.into(),
+        DescriptionsError::Erased => ApiError::invalid_argument(error.to_string())
+            .hint("an operator must describe the streams again, with `scribe describe`"),
+        // A forged cursor must learn nothing about the entry that it names.
+        _ if list.is_some() => cursor::refused(),
+        DescriptionsError::Missing => ApiError::new(ErrorCode::NotFound, error.to_string())
+            .hint("`scribe describe STREAM` shows a stream's fields, and how to describe it"),
+        _ => ApiError::invalid_argument(error.to_string())
+            .hint("an operator must run `scribe describe` for any stream; it continues from the last version that no principal wrote"),
+    }
+    };
+    let index;
+    (index, query.streams) = caught_up!(
+        app,
+        rooms(&app.node).reading.descriptions(prefix, list).await.map_err(refusal)
+    )?;
+    Ok(Some(index))
 }
 
 fn moment_of(parameters: &Query<'_>, name: &str, now_ms: u64) -> Result<Option<u64>, ApiError> {
@@ -108,18 +172,24 @@ pub(super) fn wanted_of(
         }
         _ => caller.reads_name(prefix)?,
     }
-    let filter =
-        Filter::parse(parameters.text("filter")?.unwrap_or_default()).map_err(|error| {
-            ApiError::invalid_argument(error.rule).hint(error.hint).about_filter(error.at)
-        })?;
+    let is_described = parameters.flag("described")?;
+    if is_described && parameters.bytes("time").is_some() {
+        return Err(ApiError::invalid_argument("time and described cannot be used together")
+            .hint("leave out time: each description names its stream's time field"));
+    }
+    let parse = if is_described { Filter::parse_described } else { Filter::parse };
+    let filter = parse(parameters.text("filter")?.unwrap_or_default()).map_err(|error| {
+        ApiError::invalid_argument(error.rule).hint(error.hint).about_filter(error.at)
+    })?;
+    let mut query = scribe_proof::query::Query::new(filter);
     let field = |name| {
-        let field = parameters.text(name)?.map(Field::parse).transpose();
+        let field = parameters.text(name)?.map(|text| query.parse_field(text)).transpose();
         field.map_err(|error| {
             ApiError::invalid_argument(format!("{name}: {error}")).hint(error.hint)
         })
     };
-    let mut query = scribe_proof::query::Query::new(filter);
-    (query.time, query.count_by) = (field("time")?, field("count_by")?);
+    let (time, count_by) = (field("time")?, field("count_by")?);
+    (query.time, query.count_by) = (query.time.take().or(time), count_by);
     let listing = if parameters.flag("undecided")? {
         ListedVersions::Undecided
     } else {
@@ -147,10 +217,12 @@ async fn start_of(
     app: &App,
     parameters: &Query<'_>,
     fields: &http::HeaderMap,
+    is_described: bool,
 ) -> Result<(Start, Cursor), ApiError> {
-    let (question, consistency) = (question_of(parameters), parameters.consistency()?);
+    let (question, consistency) =
+        (question_of(parameters, is_described), parameters.consistency()?);
     if let Some(text) = parameters.text("cursor")? {
-        let cursor = Cursor::parse(text, question).ok_or_else(cursor::refused)?;
+        let cursor = Cursor::parse(text, question, is_described).ok_or_else(cursor::refused)?;
         // Each page must know the erasures before it. And the cursor may be from a node that is further.
         read_size(app, None, consistency, fields).await?;
         wait_applied(app, cursor.at.last_index().unwrap_or_default()).await?;
@@ -160,7 +232,7 @@ async fn start_of(
     let since = parameters.number("since")?;
     let at = read_size(app, parameters.at()?, consistency, fields).await?;
     let left = since.unwrap_or(0)..at.get();
-    let cursor = Cursor { question, at, from_ms, until_ms, total: 0, left };
+    let cursor = Cursor { question, at, from_ms, until_ms, total: 0, left, list: None };
     Ok((Start::First { leaves: cursor.left.clone(), appended_since_ms }, cursor))
 }
 
@@ -178,7 +250,11 @@ pub(crate) async fn query(
         _ => parameters.limit()?,
     };
     let mut wanted = wanted_of(&parameters, &caller, limit)?;
-    let (start, mut cursor) = start_of(&app, &parameters, request.headers()).await?;
+    let (start, mut cursor) =
+        start_of(&app, &parameters, request.headers(), wanted.query.is_described()).await?;
+    let reading = (parameters.consistency()?, request.headers());
+    cursor.list =
+        add_descriptions(&app, &wanted.prefix, &mut wanted.query, cursor.list, reading).await?;
     (wanted.query.from_ms, wanted.query.until_ms) = (cursor.from_ms, cursor.until_ms);
     let (found, turn) = caught_up!(app, {
         let busy = || ApiError::overloaded("too many queries wait for this node", 1_000);
@@ -212,6 +288,7 @@ fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: boo
         if let Outcome::Undecided(reason) = judged.outcome {
             listed.undecided = Some(reason.name().to_owned());
         }
+        listed.roles = roles_of(&wanted.query, &entry);
         page.entries.push(listed);
     }
     page.empty = found.is_empty;
@@ -223,7 +300,9 @@ fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: boo
     page.progress.done = cursor.total - (cursor.left.end - cursor.left.start);
     page.notes = wanted.query.filter.notes();
     page.notes.extend((found.tally.in_names > 0).then(|| Tally::IN_NAMES.to_owned()));
-    page.notes.extend(found.note);
+    page.notes.extend(found.notes);
+    page.streams =
+        wanted.query.is_described().then(|| StreamDescription::list_of(&wanted.query.streams));
     if is_replica {
         page.notes.push(format!(
             "This node is a read replica, which lags: it has looked at the first {} entries, and the ledger may have more.",
@@ -237,6 +316,14 @@ fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: boo
     page
 }
 
+fn roles_of(query: &scribe_proof::query::Query, entry: &Entry) -> Option<EventRoles> {
+    query.is_described().then_some(())?;
+    // The page has parsed both already.
+    let (leaf, metadata, value) =
+        (entry.parsed().ok()?, entry.metadata().unwrap_or_default(), entry.value());
+    query.roles(&Version::of(&leaf, Content::Value(&value, &metadata))).map(Into::into)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -244,13 +331,24 @@ mod tests {
     #[test]
     fn cursor_is_read_only_with_its_question_and_within_its_size() {
         let at = TreeSize::new(9);
-        let good =
-            Cursor { question: 7, at, from_ms: Some(0), until_ms: None, total: 8, left: 1..5 };
-        assert_eq!(Cursor::parse(&good.encode(), 7), Some(good.clone()));
-        assert_eq!(Cursor::parse(&good.encode(), 8), None);
+        let good = Cursor {
+            question: 7,
+            at,
+            from_ms: Some(0),
+            until_ms: None,
+            total: 8,
+            left: 1..5,
+            list: None,
+        };
+        assert_eq!(Cursor::parse(&good.encode(), 7, false), Some(good.clone()));
+        assert_eq!(Cursor::parse(&good.encode(), 8, false), None);
+        let described = Cursor { list: Some(LeafIndex::new(3)), ..good.clone() };
+        assert_eq!(Cursor::parse(&described.encode(), 7, true), Some(described.clone()));
+        assert_eq!(Cursor::parse(&described.encode(), 7, false), None);
+        assert_eq!(Cursor::parse(&good.encode(), 7, true), None);
         for left in [5..5, 3..10, 0..9] {
-            assert_eq!(Cursor::parse(&Cursor { left, ..good.clone() }.encode(), 7), None);
+            assert_eq!(Cursor::parse(&Cursor { left, ..good.clone() }.encode(), 7, false), None);
         }
-        assert!(["", "AQ", "no cursor"].iter().all(|text| Cursor::parse(text, 7).is_none()));
+        assert!(["", "AQ", "no cursor"].iter().all(|text| Cursor::parse(text, 7, false).is_none()));
     }
 }

@@ -209,9 +209,13 @@ pub(crate) async fn evidence(
 ) -> Reply {
     let query = Query::of(&request)?;
     if query.required("proves")? == "query" {
-        let (text, next) =
+        let (part, next) =
             signed::part(&app, &caller, &query, cursor_of(&query)?, request.headers()).await?;
-        return Ok(text_reply(text, headers::NDJSON, next));
+        let mut reply = text_reply(part.text, headers::NDJSON, next);
+        reply
+            .headers_mut()
+            .extend(signed::note_header(&part.notes).map(|notes| (headers::SCRIBE_NOTE, notes)));
+        return Ok(reply);
     }
     // The other files may hold a whole erasure entry, whose range can name another customer.
     if caller.is_customer() {
@@ -245,7 +249,16 @@ fn asked_of(query: &Query<'_>, caller: &Caller) -> Result<Asked, ApiError> {
     let part = |name| query.key_part(name, query.key_encoding()?);
     let with = format!("proves={proves}");
     query.refuse(
-        &["filter", "time", "since", "appended_since", "oldest_first", "undecided", "limit"],
+        &[
+            "filter",
+            "time",
+            "described",
+            "since",
+            "appended_since",
+            "oldest_first",
+            "undecided",
+            "limit",
+        ],
         &with,
     )?;
     if proves != "find" {

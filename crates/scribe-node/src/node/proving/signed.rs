@@ -18,7 +18,6 @@ use scribe_proof::evidence::Line;
 use scribe_proof::evidence::signed::{SignedQuery, write_note, write_row};
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Note;
-use scribe_proof::query::Tally;
 
 use self::scan::{PageScan, ScanBudget, Setback};
 use super::Proofs;
@@ -50,7 +49,8 @@ pub struct FilePart {
     pub text: String,
     /// Where the next part begins, unless this is the last.
     pub next: Option<FilePosition>,
-    tally: Tally,
+    /// Remarks for the user, which the file has no place for.
+    pub notes: Vec<String>,
 }
 
 impl Proofs {
@@ -89,7 +89,7 @@ impl Proofs {
             for _ in 0..ATTEMPTS_MAX {
                 let under = self.checkpoint_with_erasures(size).await?;
                 match self.attempt_page(asked, &position, leaves.clone(), under).await {
-                    Ok(part) => return self.expect_complete(asked, &part).await.map(|()| part),
+                    Ok(part) => return Ok(part),
                     Err(Setback::Failed(error)) => return Err(error),
                     Err(Setback::Erased { by }) => size = size.max(by.tree_size()),
                     Err(Setback::Shorter(range)) => leaves = range,
@@ -101,13 +101,23 @@ impl Proofs {
         })
     }
 
-    /// Rejects a page whose filter misses a migrated column or table, because the file's format cannot say so.
-    async fn expect_complete(&self, asked: &SignedQuery, part: &FilePart) -> Result<(), ReadError> {
+    /// The notes on a page. Rejects one whose filter misreads a followed table, because the file's format cannot say so.
+    async fn notes_of(
+        &self,
+        asked: &SignedQuery,
+        scan: &PageScan,
+    ) -> Result<Vec<String>, ReadError> {
         let SignedQuery { prefix, query, undecided, .. } = asked;
-        let note = self.reading.migration_note(prefix, &query.filter, &part.tally).await?;
-        note.filter(|_| !undecided).map_or(Ok(()), |note| {
-            Err(ReadError::Invalid(format!("the signed result could be incomplete. {note}")))
-        })
+        let of_tables = self
+            .reading
+            .table_notes(prefix, query, &scan.note.tally, &scan.connector_names)
+            .await?;
+        if let Some(defect) = of_tables.defect.filter(|_| !undecided) {
+            return Err(ReadError::Invalid(format!(
+                "the signed result could be incomplete. {defect}"
+            )));
+        }
+        Ok(of_tables.advice.into_iter().chain(scan.stream_gaps.sentences(&query.streams)).collect())
     }
 
     /// A checkpoint of at least `size` leaves that has each erase entry that this node knows.
@@ -140,6 +150,7 @@ impl Proofs {
         let scan = self
             .scan_page(&request, ScanBudget::Rows(rows.min(limits::PAGE_LIMIT_MAX as u64) as usize))
             .await?;
+        let notes = self.notes_of(asked, &scan).await?;
         let range = scan.note.range.clone();
         let request = ResultRequest { start: range.start, end: range.end, ..request };
         let signed = self.signed_by_voters(asked, &request, &scan.note).await?;
@@ -149,7 +160,7 @@ impl Proofs {
             .await??;
         // The voters may have taken seconds. A value that was erased meanwhile must not leave.
         self.expect_no_later_erasure(asked, &range, TreeSize::new(request.size))?;
-        Ok(part)
+        Ok(FilePart { notes, ..part })
     }
 
     /// Blocks.
@@ -181,7 +192,7 @@ impl Proofs {
         }
         Ok(FilePart {
             text,
-            tally: scan.note.tally.clone(),
+            notes: Vec::new(),
             next: (!is_last).then_some(FilePosition { leaves, rows, tree_size: under.size }),
         })
     }

@@ -1,13 +1,18 @@
 //! Reads with the ledger's rules: nothing acknowledged is missed, and no read sees half of a transaction.
 
+pub(crate) mod descriptions;
 mod past_time;
 pub(crate) mod query;
 mod receipts;
+mod spellings;
+pub(crate) mod stream_gaps;
 pub(crate) mod tables;
 
 use std::io;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use scribe_proof::description::Descriptions;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::VerifierKey;
@@ -54,11 +59,18 @@ pub struct Reading {
     base: Arc<Base>,
     members: Members,
     time_searches: Arc<Semaphore>,
+    /// The newest list of descriptions that a query has used, and its entry. That entry may have been evicted.
+    descriptions: Arc<Mutex<Option<(LeafIndex, Descriptions)>>>,
 }
 
 impl Reading {
     pub(crate) fn new(base: Arc<Base>, members: Members) -> Self {
-        Self { base, members, time_searches: Arc::new(Semaphore::new(TIME_SEARCHES_MAX)) }
+        Self {
+            base,
+            members,
+            time_searches: Arc::new(Semaphore::new(TIME_SEARCHES_MAX)),
+            descriptions: Arc::default(),
+        }
     }
 
     pub(crate) async fn value_at(

@@ -1,12 +1,14 @@
 //! One page of a query: judges the versions that the store selects, and counts them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use scribe_client::internal::names::OPERATION;
+use scribe_proof::description::Description;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
@@ -16,6 +18,7 @@ use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyV
 use scribe_store::internal::{CompactErasures as _, Selected, Selection, Stretch, Visitor, select};
 use tokio::time::Instant;
 
+use super::stream_gaps::StreamGaps;
 use super::{Reading, has_no_version};
 use crate::ledger::batch::PrivateRecord;
 use crate::limits;
@@ -85,6 +88,7 @@ impl PageWanted {
         let outcome =
             Judge::new(&self.query).judge(&self.any_erased(Content::Erased, false)).outcome;
         fields.any(|field| matches!(field, Field::Key | Field::Author))
+            || self.query.streams.iter().any(Description::is_ignored)
             || outcome == Outcome::Result
             || self.lists(outcome)
     }
@@ -123,8 +127,11 @@ pub struct Page {
     pub leaves_before: u64,
     /// The leaves that are left after it.
     pub left: Range<u64>,
-    /// What the user must know about a migrated column that the filter names.
-    pub note: Option<String>,
+    /// What the user must know about followed tables, and about the streams that make the page inconclusive.
+    pub notes: Vec<String>,
+    pub(crate) stream_gaps: StreamGaps,
+    /// In a query of the whole ledger: the connectors whose rows the page has read.
+    pub(crate) connector_names: BTreeSet<String>,
 }
 
 /// Numbers of results over time.
@@ -181,10 +188,13 @@ impl Reading {
         turn: Box<dyn Send>,
     ) -> BoxFuture<'_, Result<Page, QueryError>> {
         Box::pin(async move {
-            let (prefix, filter) = (wanted.prefix.clone(), wanted.query.filter.clone());
+            let (prefix, query) = (wanted.prefix.clone(), wanted.query.clone());
             let mut page =
                 self.giving_way(turn, 1, move |store| page(store, &wanted, start)).await??;
-            page.note = self.migration_note(&prefix, &filter, &page.tally).await?;
+            let of_tables =
+                self.table_notes(&prefix, &query, &page.tally, &page.connector_names).await?;
+            page.notes.extend(of_tables.defect.into_iter().chain(of_tables.advice));
+            page.notes.extend(page.stream_gaps.sentences(&query.streams));
             Ok(page)
         })
     }
@@ -336,11 +346,20 @@ impl Visitor for PageBuilder<'_> {
         };
         let version = Version::of(&leaf, content);
         let judged = judge.judge(&version);
+        if query.is_described() {
+            page.stream_gaps.add(&query.streams, version.key, &judged);
+        }
+        if wanted.prefix.is_empty()
+            && let Some(name) =
+                connector_of(&version).filter(|name| !page.connector_names.contains(*name))
+        {
+            page.connector_names.insert(name.to_owned());
+        }
         if let Some(ground) = ground.filter(|_| judged.outcome != Outcome::LeftOut) {
             page.erased.count(ground, 1);
         }
         if judged.outcome == Outcome::Result {
-            let count = |field: &Field| page.groups.count(field.texts(&version)).err();
+            let count = |field: &Field| page.groups.count(query.texts(field, &version)).err();
             self.refusal = query.count_by.as_ref().and_then(count);
             if let Some(event_ms) = judged.event_ms.filter(|_| wanted.has_chart) {
                 page.bars.add(event_ms, 1);
@@ -372,9 +391,18 @@ impl Visitor for PageBuilder<'_> {
         self.page.tally.add(fork.judge.tally());
         self.page.erased.add(later.erased);
         self.page.bars.add_all(later.bars);
+        self.page.stream_gaps.add_all(later.stream_gaps);
+        self.page.connector_names.extend(later.connector_names);
         self.listed_bytes += fork.listed_bytes;
         true
     }
+}
+
+/// The name of the connector that has written this version, if it is a row of a followed table.
+fn connector_of<'a>(version: &Version<'a>) -> Option<&'a str> {
+    let Content::Value(_, metadata) = version.content else { return None };
+    metadata.get(OPERATION)?;
+    Some(str::from_utf8(version.key).ok()?.split_once('/')?.0)
 }
 
 /// An entry from the store holds its neighbours in memory, and a copy does not.

@@ -1,16 +1,19 @@
-//! What an order and a query must know of the tables that `scribe postgres` follows: former names of columns, and former prefixes.
+//! What an order and a query must know of the tables that `scribe postgres` follows: former names of columns, former prefixes, and
+//! the spellings of values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use scribe_client::internal::names;
 use scribe_client::internal::schema::{Column, Schema, Table};
+use scribe_proof::description::Description;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Field, Filter};
 use scribe_proof::index::TreeSize;
-use scribe_proof::query::Tally;
+use scribe_proof::query::{Query, Tally};
 use scribe_proof::readable::line;
 
+use super::spellings::{self, SpellingNote};
 use super::{Reading, has_no_version};
 use crate::node::ReadError;
 use crate::store::Store;
@@ -35,15 +38,27 @@ pub(crate) fn default_note(column: &Column, filter: &Filter) -> Option<String> {
         })
 }
 
+/// What the followed tables mean for one page of a query.
+#[derive(Debug, Default)]
+pub(crate) struct TableNotes {
+    /// Why the page may be wrong. Such a page is not signed.
+    pub(crate) defect: Option<String>,
+    pub(crate) advice: Option<String>,
+}
+
 impl Reading {
-    /// Says which migration of a followed table can make the page with this tally wrong.
-    pub(crate) async fn migration_note(
+    /// Checks a page with this tally against the followed tables. A query of the whole ledger names no connector, so the page
+    /// passes in the names of those whose rows it has read.
+    pub(crate) async fn table_notes(
         &self,
         prefix: &str,
-        filter: &Filter,
+        query: &Query,
         tally: &Tally,
-    ) -> Result<Option<String>, ReadError> {
-        let (store, places) = (self.base.store.clone(), [Keys::of_name(prefix)]);
+        connector_names: &BTreeSet<String>,
+    ) -> Result<TableNotes, ReadError> {
+        let (store, filter) = (self.base.store.clone(), &query.filter);
+        let mut places = vec![Keys::of_name(prefix)];
+        places.extend(connector_names.iter().map(|name| Keys::of_name(&format!("{name}/"))));
         let read = blocking::io(move || {
             let connectors = Connectors::of(&store, &places, store.applied_size())?;
             Ok((connectors.omitted_prefix(&store, &places, store.applied_size())?, connectors))
@@ -53,9 +68,14 @@ impl Reading {
             format!("The table was rebuilt, and also has rows under {other}. Search the connector's whole prefix, and select the tables with @key.")
         });
         let mut columns = connectors.sparse_columns(prefix, tally);
-        let note =
+        let migrated =
             columns.find_map(|it| rename_note(it, filter).or_else(|| default_note(it, filter)));
-        Ok(rebuilt.or(note).map(|note| line(&note)))
+        let spelled = connectors.spelling_notes(prefix, query);
+        // `erase --filter` acts on the note about a spelling, so that one comes first.
+        Ok(TableNotes {
+            defect: spelled.defect.or_else(|| rebuilt.or(migrated).map(|note| line(&note))),
+            ..spelled
+        })
     }
 }
 
@@ -140,6 +160,39 @@ impl Connectors {
         tables.flat_map(|(_, _, table)| &table.columns).filter(move |column| {
             column.names.iter().any(|name| sparse.contains(&Field::Path(name.clone())))
         })
+    }
+
+    /// Compares the filter's values with the spellings of the columns under this prefix, also of those behind a role.
+    pub(crate) fn spelling_notes(&self, prefix: &str, query: &Query) -> TableNotes {
+        let (place, mut notes) = (Keys::of_name(prefix), TableNotes::default());
+        for (_, keys, table) in self.tables().filter(|(_, keys, _)| keys.overlaps(&place)) {
+            let description =
+                query.streams.of(if keys.contains(&place) { &place.start } else { &keys.start });
+            if description.is_some_and(Description::is_ignored) {
+                continue;
+            }
+            for field in query.filter.fields() {
+                let paths = match (field, description) {
+                    (Field::Role(role), Some(description)) => description.fields(*role),
+                    (Field::Time, Some(description)) => {
+                        description.time().map_or(&[][..], std::slice::from_ref)
+                    }
+                    _ => std::slice::from_ref(field),
+                };
+                for column in table.columns.iter().filter(|column| !column.is_excluded) {
+                    let is_named = |name: &&String| {
+                        paths.iter().any(|path| matches!(path, Field::Path(path) if path == *name))
+                    };
+                    let Some(name) = column.names.iter().find(is_named) else { continue };
+                    match spellings::check(&query.filter, field, name, &column.type_name) {
+                        Some(SpellingNote::Misspelled(note)) => notes.defect = Some(line(&note)),
+                        Some(SpellingNote::Ambiguous(note)) => notes.advice = Some(line(&note)),
+                        None => {}
+                    }
+                }
+            }
+        }
+        notes
     }
 
     /// A rebuilt table has its rows under several prefixes. Returns one that these places omit, if they have another. Blocks.

@@ -5,12 +5,13 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::description::Descriptions;
 use crate::erasure::Keys;
 use crate::evidence::error::Reason;
 use crate::evidence::line::{
     Fields, Unreadable, VERSION_FIELD, end_line, push_text, push_word, without_mark,
 };
-use crate::filter::{Field, Filter, RULES};
+use crate::filter::{DESCRIBED_RULES, Field, Filter, RULES};
 use crate::leaf::KEY_LENGTH_MAX;
 use crate::query::Query;
 
@@ -58,7 +59,7 @@ impl SignedQuery {
         let out = &mut line;
         push_word(out, VERSION_FIELD, VERSION);
         push_text(out, "proves", "query");
-        push_word(out, "rules", RULES);
+        push_word(out, "rules", if self.query.is_described() { DESCRIBED_RULES } else { RULES });
         push_text(out, "prefix", &self.prefix);
         push_text(out, "filter", self.query.filter.as_str());
         match &self.query.time {
@@ -78,6 +79,9 @@ impl SignedQuery {
         }
         push_word(out, "oldest_first", self.oldest_first);
         push_word(out, "undecided", self.undecided);
+        if self.query.is_described() {
+            push_word(out, "streams", self.query.streams.to_json());
+        }
         end_line(out);
         line.pop();
         line
@@ -115,10 +119,17 @@ impl SignedQuery {
             || joins && !front.is_empty() && leaves.start <= front.start && front.end <= leaves.end
     }
 
-    fn of(fields: &mut Fields<'_>) -> Option<SignedQuery> {
-        let mut query = Query::new(Filter::parse(&fields.text("filter")?).ok()?);
-        query.time =
-            fields.nullable("time", Fields::text)?.as_deref().map(Field::parse).transpose().ok()?;
+    fn of(fields: &mut Fields<'_>, rules: u64) -> Option<SignedQuery> {
+        let (filter, time) = (fields.text("filter")?, fields.nullable("time", Fields::text)?);
+        let mut query;
+        if rules == DESCRIBED_RULES {
+            time.filter(|time| time == "@time")?;
+            query = Query::new(Filter::parse_described(&filter).ok()?);
+            query.streams = Descriptions::parse(fields.json("streams")?.as_bytes()).ok()?;
+        } else {
+            query = Query::new(Filter::parse(&filter).ok()?);
+            query.time = time.as_deref().map(Field::parse).transpose().ok()?;
+        }
         query.from_ms = fields.nullable("from_ms", Fields::number)?;
         query.until_ms = fields.nullable("until_ms", Fields::number)?;
         if query.until_ms.is_some_and(|until_ms| until_ms <= query.from_ms.unwrap_or(0)) {
@@ -148,8 +159,10 @@ impl FirstLine {
         let mut fields = Fields::of(line)?;
         let first = match (fields.number(VERSION_FIELD), fields.text("proves").as_deref()) {
             (Some(VERSION), Some("query")) => match fields.number("rules") {
-                Some(RULES) => SignedQuery::of(&mut fields).map(Box::new).map(FirstLine::Query),
-                Some(later) if later > RULES => return Err(Reason::Rules(later)),
+                Some(rules @ (RULES | DESCRIBED_RULES)) => {
+                    SignedQuery::of(&mut fields, rules).map(Box::new).map(FirstLine::Query)
+                }
+                Some(later) if later > DESCRIBED_RULES => return Err(Reason::Rules(later)),
                 _ => None,
             },
             (Some(VERSION), Some("entry")) => fields

@@ -1,7 +1,7 @@
 //! What a valid signed result says, and what it leaves open. The command and the web page both print these sentences.
 
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::note::ErasedCounts;
@@ -12,7 +12,7 @@ use crate::field::show_time;
 use crate::filter::term::Term;
 use crate::filter::{Field, unmatchable};
 use crate::query::{FieldCount, Gap, Open, Report, Tally, counted, grouped, moment};
-use crate::readable::line;
+use crate::readable::{line, show_key};
 
 /// What the signers of a whole file state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,11 +30,14 @@ pub struct SignedResult {
     pub is_partial: bool,
     /// Results that are erased or lost. A filter can match their key or author.
     pub erased_results: u64,
+    /// For each description of the question, the number of versions that the file lists.
+    pub listed_by_stream: Vec<u64>,
     /// Of the page with the fewest signers.
     pub signers: SignerCount,
     /// The largest checkpoint. All others are consistent with it.
     pub checkpoint: SignedCheckpoint,
-    /// For the reader to set: fields that are spelled right, although no event of the period may have them.
+    /// For the reader to set: fields that are spelled right, although no event of the period may have them, and roles that
+    /// some events may lack. Read their names with [`Query::parse_field`](crate::query::Query::parse_field).
     pub may_lack: Vec<Field>,
     /// For the reader to set: the maximum number of [acceptable erasures](Self::acceptable_erasures) that leave no gap.
     pub accepted_erasures: u64,
@@ -59,6 +62,15 @@ impl SignedResult {
     /// The number of erased versions that the reader has accepted as exceptions to "No others".
     pub fn exceptions(&self) -> Option<u64> {
         self.acceptable_erasures().filter(|count| *count <= self.accepted_erasures)
+    }
+
+    /// The fields and roles that the reader can accept through [`Self::may_lack`], whether or not they are accepted already.
+    pub fn acceptable_fields(&self) -> impl Iterator<Item = &FieldCount> {
+        let query = &self.asked.query;
+        // If all versions lie outside the period, no name in the filter can change the answer.
+        query.missing_fields(&self.tally).filter(move |field| {
+            self.tally.events > 0 && (field.objects == 0 || query.role_of(field).is_some())
+        })
     }
 
     /// The verdict: the results, whose statement it is, what is open, and then the query's further sentences.
@@ -93,6 +105,7 @@ impl SignedResult {
         let mut all = alloc::vec![first, format!("{claim}, {}.", self.signers.state())];
         all.extend(reasons.into_iter().map(|(_, reason)| format!("Inconclusive: {reason}.")));
         all.extend(of_query);
+        all.extend(self.descriptions());
         all.extend(self.grounds());
         all.extend(self.doubt_of_no_result().map(String::from));
         if tally.ahead == 0 && (1..tally.undecided()).contains(&tally.early) {
@@ -118,6 +131,48 @@ impl SignedResult {
             ));
         }
         all
+    }
+
+    /// A wrong description gives a conclusive answer to the wrong question, so every verdict shows them all.
+    fn descriptions(&self) -> Vec<String> {
+        let SignedQuery { query, undecided, .. } = &self.asked;
+        if !query.is_described() {
+            return Vec::new();
+        }
+        let heading = match query.streams.is_empty() {
+            true => "No description covers these keys.",
+            false => {
+                "These descriptions are part of the question; the signers do not vouch that they are right:"
+            }
+        };
+        let noun = if *undecided { "undecided version" } else { "result" };
+        let each = query.streams.iter().zip(&self.listed_by_stream).map(|(it, listed)| {
+            let count = if it.is_ignored() { String::new() } else { counted(*listed, noun) + "; " };
+            let keys = show_key(it.keys().as_bytes());
+            format!("- {keys}: {count}{}.", it.in_words(query.from_ms, query.until_ms))
+        });
+        core::iter::once(heading.into()).chain(each).collect()
+    }
+
+    /// Why fields or roles that the reader has not accepted make the result inconclusive.
+    fn missing_field_reason(&self) -> Option<String> {
+        let query = &self.asked.query;
+        let is_accepted = |field: &FieldCount| {
+            self.acceptable_fields().any(|it| it == field)
+                && self.may_lack.iter().any(|it| query.name_of(it) == field.name)
+        };
+        let (roles, others): (Vec<_>, Vec<_>) = (query.missing_fields(&self.tally))
+            .filter(|field| self.tally.events > 0 && !is_accepted(field))
+            .partition(|field| query.role_of(field).is_some());
+        let mut reasons = Vec::from_iter(roles.iter().map(|role| {
+            format!("{} without “{}” might also match", counted(role.objects, "event"), role.name)
+        }));
+        if !others.is_empty() {
+            let names = Vec::from_iter(others.iter().map(|field| line(&field.name))).join("” or “");
+            reasons
+                .push(format!("no event has a scalar value for “{names}”; check the field name"));
+        }
+        (!reasons.is_empty()).then(|| reasons.join("; "))
     }
 
     fn grounds(&self) -> Option<String> {
@@ -170,14 +225,7 @@ impl SignedResult {
 
     fn reasons(&self) -> Vec<(Gap, String)> {
         let SignedResult { asked, tally, .. } = self;
-        // If all versions lie outside the period, no name in the filter can change the answer.
-        let matters = |field: &&FieldCount| {
-            tally.events > 0
-                && (field.objects > 0
-                    || !self.may_lack.iter().any(|it| it.to_string() == field.name))
-        };
-        let missing =
-            Vec::from_iter(tally.missing_fields().filter(matters).map(|field| line(&field.name)));
+        let missing = self.missing_field_reason();
         let is_in_doubt = self.report().is_in_doubt()
             || self.doubt_of_no_result().is_some()
             || asked.query.filter.may_mean_more() && tally.results == 0;
@@ -204,14 +252,7 @@ impl SignedResult {
         [
             (self.is_partial || asked.undecided, Gap::Query(Open::Partial), partial.into()),
             (self.is_empty || covers_nothing, Gap::Query(Open::Empty), empty.into()),
-            (
-                !missing.is_empty(),
-                Gap::Query(Open::MissingField),
-                format!(
-                    "no event has a scalar value for “{}”; check the field name",
-                    missing.join("” or “")
-                ),
-            ),
+            (missing.is_some(), Gap::Query(Open::MissingField), missing.unwrap_or_default()),
             (
                 tally.undecided() > 0 && !tally.has_only_early() && self.exceptions().is_none(),
                 Gap::Query(Open::Undecided),

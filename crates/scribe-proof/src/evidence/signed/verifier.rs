@@ -59,6 +59,7 @@ struct Pages {
     tally: Tally,
     erased: ErasedCounts,
     erased_results: u64,
+    listed_by_stream: Vec<u64>,
     signers: Option<SignerCount>,
     /// The last note, its rows so far, and the leaves after the last of them.
     note: Option<ResultNote>,
@@ -193,6 +194,7 @@ impl Body {
                 question: sha256(first_line),
                 judge: Judge::new(&asked.query),
                 uncovered: asked.leaves(),
+                listed_by_stream: alloc::vec![0; asked.query.streams.len()],
                 asked: *asked,
                 tally: Tally::default(),
                 erased: ErasedCounts::default(),
@@ -236,6 +238,7 @@ impl Body {
                 is_partial: !pages.uncovered.is_empty(),
                 erased: pages.erased,
                 erased_results: pages.erased_results,
+                listed_by_stream: pages.listed_by_stream.clone(),
                 signers: pages.signers?,
                 checkpoint: largest.clone(),
                 may_lack: Vec::new(),
@@ -324,6 +327,9 @@ impl Pages {
         demand(is_asked, "the question does not list this entry, or not with this code")?;
         self.after_row = self.asked.after(&self.after_row, &(index..index + 1));
         self.erased_results += u64::from(row.value.is_none() && undecided.is_none());
+        if let Some(at) = self.asked.query.streams.position_of(version.key) {
+            self.listed_by_stream[at] += 1;
+        }
         self.rows.add(index, row.code);
         if self.rows.count() == listed {
             self.expect_whole_page()?;

@@ -8,13 +8,13 @@ use scribe_proof::field::show_time;
 use serde_json::json;
 
 /// 2026-02-01T00:00:00Z, a Sunday.
-const FIRST_DAY_MS: u64 = 1_769_904_000_000;
+pub(super) const FIRST_DAY_MS: u64 = 1_769_904_000_000;
 /// February to April.
-const DAYS: u64 = 89;
-const HOUR_MS: u64 = 3_600_000;
+pub(super) const DAYS: u64 = 89;
+pub(super) const HOUR_MS: u64 = 3_600_000;
 
 /// From 9 to 15 March, one user reaches secrets from another network. A query can find that.
-const STRANGE_WEEK_MS: Range<u64> =
+pub(super) const STRANGE_WEEK_MS: Range<u64> =
     FIRST_DAY_MS + 36 * 24 * HOUR_MS..FIRST_DAY_MS + 43 * 24 * HOUR_MS;
 
 const USERS: [&str; 7] = [

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use scribe_client::internal::OTHER_SPELLING;
 use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys, QueryRequest};
 use scribe_node::internal::rows::{
     FilterJudge, FilterRefusal, Found, Matches, Undecided, expect_clear, expect_names, in_requests,
 };
 use scribe_proof::query::Report;
+use scribe_proof::readable;
 
 use super::Arguments;
 use super::commands::{erase_command, query_command};
@@ -64,6 +66,12 @@ impl Filtered {
     pub(super) async fn read(client: &Client, mut request: QueryRequest) -> Result<Self, Failure> {
         let (is_bounded, mut matching) = (request.at.is_some(), FilterJudge::new(&request.query));
         let (mut report, size) = read_pages(client, &request, &mut matching).await?;
+        if let Some(note) = report.notes.iter().find(|note| note.starts_with(OTHER_SPELLING)) {
+            return Err(Failure::user(
+                "nothing was erased: the filter spells a value differently than the table",
+            )
+            .hint(readable::line(note)));
+        }
         note_rounded_size(&request, size);
         request.at = Some(At::Size(size));
         if report.tally.unreadable + report.tally.untimed > 0 {

@@ -7,8 +7,10 @@ use scribe_client::wire::{At, QueryProgress};
 use scribe_client::{Client, ErrorCode, QueryRequest};
 use scribe_proof::Trust as _;
 use scribe_proof::evidence::signed::{SignedResult, Statement, Verifier};
+use scribe_proof::readable;
 
 use super::Arguments;
+use super::hints::suggest_roles;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::searching::filter::ScanBar;
 use crate::cli::common::searching::rows::Rows;
@@ -45,12 +47,14 @@ pub(super) async fn write(
     let signers = Signers::of(&client, arguments.proof.policy()?).await?;
     let mut draft = Draft::create(path)?;
     let mut table = arguments.csv.is_some().then(|| arguments.rows()).transpose()?;
-    let result =
+    let (result, notes) =
         fetch(&client, &request, arguments.limit, &signers, &mut draft, &mut table).await?;
     draft.finish()?;
     table.map(Rows::finish).transpose()?;
     result.sentences().into_iter().for_each(say);
+    notes.iter().for_each(|note| say(readable::line(note)));
     say_hints(&result);
+    suggest_roles(&result.asked.query, &result.tally);
     if matches!(request.at, Some(At::Size(size)) if result.asked.at < size) {
         say(format_args!(
             "note: the file covers only the first {} entries; a node rounds --at down to the end of a transaction",
@@ -74,6 +78,7 @@ pub(super) async fn write(
     Ok(())
 }
 
+/// Also returns the node's unsigned notes.
 async fn fetch(
     client: &Client,
     request: &QueryRequest,
@@ -81,7 +86,7 @@ async fn fetch(
     signers: &Signers,
     draft: &mut Draft,
     table: &mut Option<Rows<'_>>,
-) -> Result<SignedResult, Failure> {
+) -> Result<(SignedResult, Vec<String>), Failure> {
     let other =
         || Failure::verification("the node's file answers another question, and was not written");
     let mut parts = client.signed_result(request, limit)?;
@@ -106,8 +111,15 @@ async fn fetch(
                     Some(ErrorCode::UnknownParameter | ErrorCode::NoSuchPath)
                 ) =>
             {
-                return Err(Failure::unexpected("the node is too old for signed results")
-                    .hint("ask an upgraded node; a majority of the voters must be upgraded"));
+                return Err(Failure::unexpected(format!(
+                    "the node is too old for {}",
+                    if request.query.is_described() {
+                        "described queries"
+                    } else {
+                        "signed results"
+                    }
+                ))
+                .hint("ask an upgraded node; a majority of the voters must be upgraded"));
             }
             Err(error) => return Err(error.into()),
         };
@@ -117,7 +129,9 @@ async fn fetch(
             if names.is_empty() {
                 names.extend(metadata_of(&row.receipt).into_keys());
             }
-            table.iter_mut().try_for_each(|table| table.signed(&row))?;
+            if let Some((table, asked)) = table.as_mut().zip(verifier.asked()) {
+                table.signed(&row, &asked.query)?;
+            }
         }
         let asked = verifier
             .asked()
@@ -135,5 +149,5 @@ async fn fetch(
     drop(bar);
     let Statement::Query(result) = verifier.finish().map_err(wrong)? else { return Err(other()) };
     note_metadata("the file", names);
-    Ok(*result)
+    Ok((*result, parts.notes().to_vec()))
 }

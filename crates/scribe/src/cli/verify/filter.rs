@@ -8,6 +8,7 @@ use scribe_proof::query::{Narrowed, NoValues, Query};
 use scribe_proof::{Answer, Claim, Leaf, Receipt};
 use serde_json::{Value, json};
 
+use crate::cli::common::searching::described::field_for;
 use crate::cli::common::searching::filter::{expect_period, parse_filter, parse_moment_or_age};
 use crate::cli::common::searching::summary::{Gone, file_statement};
 use crate::cli::output::{Failure, shell_word, show_key};
@@ -37,7 +38,7 @@ pub(super) struct FilterArgs {
     #[arg(long)]
     pub(super) undecided: bool,
     /// Instead of listing the results, count them by the value of this field; limited to 10,000 distinct values
-    #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse_described)]
     #[arg(conflicts_with_all = ["undecided", "column", "metadata", "ground", "out_dir"])]
     pub(super) count_by: Option<Field>,
 }
@@ -58,7 +59,8 @@ impl FilterArgs {
             return Ok(None);
         }
         let mut query = Query::new(parse_filter(self.filter.as_deref().unwrap_or_default())?);
-        (query.time, query.count_by) = (self.filter_time.clone(), self.count_by.clone());
+        (query.time, query.count_by) =
+            (self.filter_time.clone(), self.count_by.as_ref().map(|field| field_for(field, false)));
         (query.from_ms, query.until_ms) = (self.filter_from, self.filter_until);
         expect_period(&query, ["--filter-from", "--filter-until"])?;
         Ok(Some(query))

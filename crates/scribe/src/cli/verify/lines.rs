@@ -53,6 +53,7 @@ impl Chosen<'_> {
             entry: ProvedEntry::in_evidence(hit, verifier.erased(), &self.version),
             event_ms: self.event_ms,
             undecided: self.undecided.map(Undecided::name),
+            roles: None,
         };
         Ok(serde_json::to_string(&listed).map_err(no_json)? + "\n")
     }

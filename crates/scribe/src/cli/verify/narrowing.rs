@@ -80,7 +80,7 @@ impl Choosing {
                 lines.add(&chosen.to_json(hit, verifier)?, hit, verifier)
             }
             Listing::Lines(lines) => lines.add(&chosen.to_text(hit, verifier), hit, verifier),
-            Listing::Counts(counts) => counts.add(&version),
+            Listing::Counts(counts) => counts.add(&version, self.narrowing.query()),
         }
     }
 
@@ -107,12 +107,12 @@ impl Counts {
         arguments: &Arguments,
         output: Output,
     ) -> Result<Counts, Failure> {
-        let rows = Rows::new(output, arguments.csv.as_deref(), &[], Some(&field), false)?;
+        let rows = Rows::new(output, arguments.csv.as_deref(), &[], Some(&field), false, false)?;
         Ok(Counts { field, groups: Groups::default(), rows, takes_stdout: arguments.csv.is_none() })
     }
 
-    pub(super) fn add(&mut self, version: &Version<'_>) -> Result<(), Failure> {
-        let counted = self.groups.count(self.field.texts(version));
+    pub(super) fn add(&mut self, version: &Version<'_>, query: &Query) -> Result<(), Failure> {
+        let counted = self.groups.count(query.texts(&self.field, version));
         counted.map_err(|error| Failure::user(error.to_string()).hint(TooManyValues::HINT))
     }
 

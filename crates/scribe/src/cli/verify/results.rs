@@ -10,6 +10,7 @@ use scribe_proof::Receipt;
 use scribe_proof::evidence::{Erased, Hit, Verifier};
 use scribe_proof::field::FieldPath;
 use scribe_proof::policy::Trust;
+use scribe_proof::query::Query;
 use tempfile::TempDir;
 
 use super::Arguments;
@@ -189,7 +190,7 @@ impl<'a> Table<'a> {
             .filter(|_| !self.metadata.is_empty())
             .and_then(|entry| entry.check_value(value).ok());
         let fields = self.columns.iter().map(|path| match chosen {
-            Some(chosen) => cell_in(path, &chosen.version),
+            Some(chosen) => cell_in(path, &chosen.version, &Query::default()),
             None => cell_of(path, value),
         });
         let mut cells: Vec<_> = fields

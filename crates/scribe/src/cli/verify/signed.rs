@@ -1,6 +1,9 @@
 //! Verifies a signed result, or the file of one value, and writes its results.
 
-use scribe_proof::evidence::signed::{Row, SignedResult, Statement};
+use std::path::Path;
+
+use scribe_proof::description::{Descriptions, LIST_LENGTH_MAX};
+use scribe_proof::evidence::signed::{Row, SignedQuery, SignedResult, Statement};
 use scribe_proof::filter::Field;
 use scribe_proof::readable::value_on_one_line;
 use scribe_proof::{LeafKind, Policy};
@@ -9,7 +12,8 @@ use super::narrowing::Counts;
 use super::results::{ResultFiles, expect_other_file};
 use super::{Arguments, Report, check_entry};
 use crate::cli::args::read_key;
-use crate::cli::common::searching::filter::parse_filter;
+use crate::cli::common::files::read_text;
+use crate::cli::common::searching::described::{field_for, filter_of};
 use crate::cli::common::searching::rows::Rows;
 use crate::cli::common::verifying::evidence::{EvidenceFile, metadata_of};
 use crate::cli::common::verifying::signed::{say_hints, to_json};
@@ -29,27 +33,38 @@ pub(super) fn verify(
     refuse_older_flags(arguments)?;
     let path = file.path;
     expect_other_file(arguments, path)?;
-    let count_by = arguments.narrowing.count_by.clone();
+    let descriptions = arguments.descriptions.as_deref().map(read_descriptions).transpose()?;
+    // The verifier reads the same line, and returns no row unless it is valid.
+    let SignedQuery { query, undecided: lists_undecided, .. } =
+        file.signed_query().unwrap_or_default();
+    let for_file = |field: &Field| field_for(field, query.is_described());
+    let count_by = arguments.narrowing.count_by.as_ref().map(for_file);
     let mut counts = count_by.map(|field| Counts::create(field, arguments, output)).transpose()?;
-    let lists_undecided = file.signed_query().is_some_and(|asked| asked.undecided);
     let csv = arguments.csv.as_deref().filter(|_| counts.is_none());
     let mut table = csv
-        .map(|_| Rows::new(output, csv, &arguments.column, None, lists_undecided))
+        .map(|_| {
+            Rows::new(output, csv, &arguments.column, None, lists_undecided, query.is_described())
+        })
         .transpose()?;
     let files = arguments.out_dir.as_deref().map(ResultFiles::create).transpose()?;
     let statement = file.read_signed(policy, |row, _| {
         let Some(row) = row else { return Ok(()) };
-        counts.iter_mut().try_for_each(|counts| counts.add(&row.version()))?;
-        table.iter_mut().try_for_each(|table| table.signed(&row))?;
+        counts.iter_mut().try_for_each(|counts| counts.add(&row.version(), &query))?;
+        table.iter_mut().try_for_each(|table| table.signed(&row, &query))?;
         files.iter().try_for_each(|files| files.add(&row.receipt, row.value.as_deref()))
     })?;
     let (text, json, mismatch, result) = match statement {
         Statement::Query(mut result) => {
-            result.may_lack.clone_from(&arguments.may_lack);
+            result.may_lack = arguments.may_lack.iter().map(for_file).collect();
             result.accepted_erasures = arguments.accept_erasures.unwrap_or(0);
             let origin = show_key(result.checkpoint.checkpoint().origin.as_bytes());
             let text = format!("{}\nledger {origin}", result.sentences().join("\n"));
-            (text, to_json(&result), other_question(arguments, &result)?, Some(result))
+            (
+                text,
+                to_json(&result),
+                other_question(arguments, descriptions.as_ref(), &result)?,
+                Some(result),
+            )
         }
         Statement::Entry(row) => {
             let report = report_of(&row);
@@ -89,6 +104,17 @@ pub(super) fn verify(
     }
     result.as_deref().into_iter().for_each(say_hints);
     Ok(())
+}
+
+fn read_descriptions(path: &Path) -> Result<Descriptions, Failure> {
+    // An editor may have indented the list.
+    let text = read_text(path, 16 * LIST_LENGTH_MAX as u64)?;
+    let malformed = |error: &dyn std::fmt::Display| {
+        Failure::user(format!("`{}` is not a list of descriptions: {error}", path.display()))
+            .hint("`scribe describe PREFIX --output json` prints one")
+    };
+    let list: serde_json::Value = serde_json::from_str(&text).map_err(|error| malformed(&error))?;
+    Descriptions::parse(list.to_string().as_bytes()).map_err(|error| malformed(&error))
 }
 
 fn refuse_older_flags(arguments: &Arguments) -> Result<(), Failure> {
@@ -132,33 +158,56 @@ fn report_of(row: &Row) -> Report {
 /// The first flag that insists on another question.
 fn other_question(
     arguments: &Arguments,
+    descriptions: Option<&Descriptions>,
     result: &SignedResult,
 ) -> Result<Option<&'static str>, Failure> {
     let (asked, query) = (&result.asked, &result.asked.query);
-    let filter = arguments.query.as_deref().map(parse_filter).transpose()?;
+    let text = arguments.query.as_deref().or((!arguments.who.is_empty()).then_some(""));
+    let filter =
+        text.map(|text| filter_of(text, &arguments.who, arguments.described)).transpose()?;
     let prefix = arguments.prefix.as_deref().map(read_key).transpose()?;
     let time = arguments.time.as_ref().map(|path| Field::parse(path.as_str()).ok());
     // A flag that names a part of the question names all of it: a narrower file must not pass.
     let names_question = filter.is_some()
         || prefix.is_some()
         || time.is_some()
+        || arguments.described
         || arguments.from.or(arguments.until).is_some();
     let is_whole =
         asked.since.or(asked.appended_since_ms).is_none() && !result.is_partial && !asked.undecided;
     let of_question = [
         ("these flags without --query FILTER; for all events, pass --query ''", filter.is_some()),
-        ("--query", filter.is_some_and(|filter| filter.as_str() == query.filter.as_str())),
-        ("--query without --prefix", prefix.is_some()),
+        (
+            "these flags without --who or --described, because it is described",
+            arguments.expects_described() || !query.is_described(),
+        ),
+        (
+            "--who or --described, because it is not described",
+            query.is_described() || !arguments.expects_described(),
+        ),
+        (
+            if arguments.who.is_empty() { "--query" } else { "--who and --query" },
+            filter.is_some_and(|filter| filter.as_str() == query.filter.as_str()),
+        ),
+        ("these flags without --prefix", prefix.is_some()),
         ("--prefix", prefix.as_deref() == Some(asked.prefix.as_bytes())),
-        ("--time", time == query.time.clone().map(Some)),
+        ("--time", query.is_described() || time == query.time.clone().map(Some)),
         ("--from", arguments.from == query.from_ms),
         ("--until", arguments.until == query.until_ms),
         (
             "--query, because it was made with --since, --appended-since, --limit or --undecided",
             is_whole,
         ),
+        (
+            "these flags without --descriptions FILE, because its descriptions are part of the question",
+            descriptions.is_some() || !query.is_described(),
+        ),
     ];
     let others = [
+        (
+            "--descriptions",
+            descriptions.is_none_or(|all| query.is_described() && *all == query.streams),
+        ),
         ("--entry-key", arguments.entry_key.is_none()),
         ("--value", arguments.value.is_none()),
         ("--where", arguments.condition.is_none()),

@@ -65,6 +65,7 @@ fn describe(operation: &str, name: &str) -> Option<(ValueType, &'static str)> {
         ("filter", _) => (Text, "Which versions match, such as `user:ann action:refund`."),
         ("from", "entries" | "watch" | "erasures") | ("since", _) => (Number, "Only entries at or after this index."),
         ("from" | "from_time", _) => (Text, "Only at or after this RFC 3339 time."),
+        ("described", _) => (Flag, "Takes each event's time, and the roles `@who`, `@what` and `@object`, from its stream's description. Excludes `time`."),
         ("id", _) => (Number, "The node's id."),
         ("index", _) => (Number, "The index of the entry."),
         ("keep_repeats", _) => (Flag, "Appends the events also if an equal request came before. Then a retry doubles them."),

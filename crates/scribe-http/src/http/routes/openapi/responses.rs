@@ -19,6 +19,7 @@ const HEADERS: &[(&str, ValueType, &str, &[&str])] = &[
     ("Scribe-Leaf-Hash", Text, "The entry's leaf hash, in hex.", &["get"]),
     ("Scribe-Meta-*", Text, "One header `Scribe-Meta-NAME` for each pair of metadata.", &["get"]),
     ("Scribe-Next", Text, "The `cursor` of the next part, if there is one.", &["answer", "evidence"]),
+    ("Scribe-Note", Text, "Unsigned remarks on a part of a signed result, one in each line, percent-encoded.", &["evidence"]),
     ("Scribe-Proof-Length", Number, "So many bytes of the body are a `Proof`. The value follows.", &["get"]),
     ("Scribe-Replayed", Flag, "An earlier request has appended this write.", &["put", "delete", "transact"]),
     ("Scribe-Timestamp", Number, "The entry's time, in milliseconds since 1970.", &["get"]),

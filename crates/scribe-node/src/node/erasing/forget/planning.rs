@@ -248,6 +248,9 @@ impl Erasing {
             may_lack.extend(connectors.check_columns(selection)?);
         }
         for (number, (prefix, query)) in (1..).zip(&selection.searches) {
+            if let SearchPurpose::Plan = purpose {
+                all.notes.extend(connectors.check_spellings(prefix, query)?);
+            }
             let _turn = self.state.searching.lock().await;
             let progress = |left| {
                 caller.report(number * length - left, selection.searches.len() as u64 * length)

@@ -7,13 +7,13 @@ use scribe_client::internal::schema::{Column, Table};
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Field, Filter};
 use scribe_proof::index::TreeSize;
-use scribe_proof::query::Tally;
+use scribe_proof::query::{Query, Tally};
 use scribe_proof::readable::line;
 
 use super::selection::Selection;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::reading::has_no_version;
-use crate::node::reading::tables::{Connectors, default_note};
+use crate::node::reading::tables::{Connectors, TableNotes, default_note};
 use crate::store::Store;
 
 impl Connectors {
@@ -47,6 +47,17 @@ impl Connectors {
             }
         }
         Ok(all)
+    }
+
+    /// Rejects a filter with a value that a table stores in another spelling. Returns a note if that cannot be ruled out.
+    pub(super) fn check_spellings(
+        &self,
+        prefix: &str,
+        query: &Query,
+    ) -> Result<Option<String>, OrderError> {
+        let TableNotes { defect, advice } = self.spelling_notes(prefix, query);
+        let rule = "nothing was erased: the filter spells a value differently than the table";
+        defect.map_or(Ok(advice), |note| Err(invalid(rule, Some(&note))))
     }
 
     /// Rejects a filter that would misread the versions from before a column was added with a default.

@@ -1,5 +1,6 @@
 //! Computes the note of one page. The asked node and each other voter run this same code.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use crate::node::reading::has_no_version;
 use crate::node::reading::query::{
     ListedVersions, PageWanted, QueryError, Start, page, size_before,
 };
+use crate::node::reading::stream_gaps::StreamGaps;
 use crate::node::{At, Consistency, Entry, ReadError};
 use crate::store::Store;
 
@@ -42,6 +44,9 @@ pub(super) struct PageScan {
     pub(super) note: ResultNote,
     /// The listed entries, with their codes.
     pub(super) rows: Vec<(Entry, u8)>,
+    /// As in a page of a query. Only a scan with [`ScanBudget::Rows`] uses these two, and it reads one page.
+    pub(super) stream_gaps: StreamGaps,
+    pub(super) connector_names: BTreeSet<String>,
 }
 
 /// Why a page is not signed as it was scanned.
@@ -146,6 +151,7 @@ fn scan(
         Start::First { leaves: note.range.clone(), appended_since_ms: asked.appended_since_ms };
     let mut listed = ListHasher::default();
     let mut rows = Vec::new();
+    let (mut stream_gaps, mut connector_names) = Default::default();
     for pages in 1.. {
         let found = page(store, &wanted, start).map_err(|error| match error {
             QueryError::Read(error) => error,
@@ -159,10 +165,11 @@ fn scan(
         }
         if found.left.is_empty() || pages == pages_max || began.elapsed() > VOTER_SCAN_TIME {
             note.range = asked.before(&note.range, &found.left);
+            (stream_gaps, connector_names) = (found.stream_gaps, found.connector_names);
             break;
         }
         start = Start::Later(found.left);
     }
     note.listed = listed.listed();
-    Ok(PageScan { note, rows })
+    Ok(PageScan { note, rows, stream_gaps, connector_names })
 }

@@ -7,3 +7,4 @@ pub(crate) mod picker;
 pub(crate) mod select;
 pub(super) mod summaries;
 pub(crate) mod summary;
+mod time_tags;

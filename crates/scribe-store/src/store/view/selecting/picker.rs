@@ -11,6 +11,8 @@ use bytes::Bytes;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::LeafIndex;
 
+use super::summary::PathTag;
+use super::time_tags::TimeTags;
 use crate::store::view::Store;
 use crate::store::view::index::ScanRange;
 use crate::store::view::types::Version;
@@ -64,12 +66,15 @@ pub(in crate::store::view) struct Picked {
     /// Known if the index has named the leaf. Then it is a version of the keys.
     pub(in crate::store::view) version: Option<Version>,
     pub(in crate::store::view) erased_by: Option<LeafIndex>,
+    /// The field with its event time, if that is known and summaries can serve it.
+    pub(super) time_tag: Option<PathTag>,
 }
 
 #[derive(Debug)]
 pub(in crate::store::view) struct Picker<'a> {
     store: &'a Store,
     range: ScanRange,
+    time_tags: &'a TimeTags<'a>,
     /// The leaves that no search has covered yet.
     pub(in crate::store::view) unsearched: Stretch,
     pub(in crate::store::view) found: VecDeque<Picked>,
@@ -87,16 +92,26 @@ enum Searched {
 }
 
 impl<'a> Picker<'a> {
-    pub(in crate::store::view) fn new(
+    pub(super) fn new(
         store: &'a Store,
         keys: &Keys,
+        time_tags: &'a TimeTags<'a>,
         unsearched: Stretch,
     ) -> Picker<'a> {
         let credit = if keys.start.is_empty() && keys.end.is_none() { u64::MAX } else { 0 };
         // The empty key has the system entries.
         let start = if keys.start.is_empty() { vec![0] } else { keys.start.clone() };
         let (range, found) = (ScanRange { start, end: keys.end.clone() }, VecDeque::new());
-        Picker { store, range, unsearched, found, width: 1, patience: FIRST_PATIENCE, credit }
+        Picker {
+            store,
+            range,
+            time_tags,
+            unsearched,
+            found,
+            width: 1,
+            patience: FIRST_PATIENCE,
+            credit,
+        }
     }
 
     /// Learns whether an entry from the log was wanted.
@@ -111,8 +126,12 @@ impl<'a> Picker<'a> {
     pub(in crate::store::view) fn search(&mut self, count: u64) -> io::Result<()> {
         self.width = self.width.max(count);
         let window = self.unsearched.nearest(if self.credit > 0 { count } else { self.width });
-        let unknown =
-            |index| Picked { index: LeafIndex::new(index), version: None, erased_by: None };
+        let unknown = |index| Picked {
+            index: LeafIndex::new(index),
+            version: None,
+            erased_by: None,
+            time_tag: self.time_tags.shared,
+        };
         let searched = match self.credit {
             0 => self.search_index(&window)?,
             _ => Searched::Found(window.clone().map(unknown).collect()),
@@ -150,7 +169,12 @@ impl<'a> Picker<'a> {
                             true => view.mask.read(|all| all.erased_by(key, index))?,
                             false => None,
                         };
-                    found.push(Picked { index, version, erased_by });
+                    found.push(Picked {
+                        index,
+                        version,
+                        erased_by,
+                        time_tag: self.time_tags.of_key(key),
+                    });
                 }
                 None => in_vain += 1,
             }

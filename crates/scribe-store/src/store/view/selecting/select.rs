@@ -4,12 +4,12 @@
 use std::io;
 
 use scribe_proof::index::LeafIndex;
-use scribe_proof::query::Query;
 
 use super::page::{Candidate, PageReader, Selection, Used, Visitor};
 use super::picker::{Picked, Picker, Stretch};
 use super::summaries::Sieved;
 use super::summary::PathTag;
+use super::time_tags::TimeTags;
 use crate::store::segment::format::SealedSegment;
 use crate::store::view::Store;
 
@@ -21,33 +21,40 @@ const DENSE: u64 = 8;
 /// Asks the summary of one segment after the other.
 struct Sieve<'a> {
     store: &'a Store,
-    query: &'a Query,
-    /// `None` if summaries cannot help.
-    tag: Option<PathTag>,
-    last: Option<(SealedSegment, Sieved)>,
+    tags: &'a TimeTags<'a>,
+    /// The last segment, and what its summary says of each field that was asked about.
+    segment: Option<SealedSegment>,
+    answers: Vec<(PathTag, Sieved)>,
 }
 
 impl Sieve<'_> {
-    fn of(&mut self, index: u64) -> Option<&(SealedSegment, Sieved)> {
-        let tag = self.tag?;
-        if self.last.as_ref().is_none_or(|(segment, _)| !leaves_of(segment).contains(&index)) {
-            let misses =
-                |first_ms, last_ms| self.query.period_has(first_ms, last_ms) == Some(false);
-            self.last = self.store.0.sealed_segment_of(LeafIndex::new(index)).map(|segment| {
-                let sieved = self.store.sieve(&segment, tag, misses);
-                (segment, sieved)
-            });
+    fn of(&mut self, index: u64, tag: Option<PathTag>) -> Option<(&SealedSegment, &Sieved)> {
+        let tag = tag?;
+        if self.segment.as_ref().is_none_or(|segment| !leaves_of(segment).contains(&index)) {
+            self.segment = self.store.0.sealed_segment_of(LeafIndex::new(index));
+            self.answers.clear();
         }
-        self.last.as_ref()
+        let segment = self.segment.as_ref()?;
+        let at = self.answers.iter().position(|(known, _)| *known == tag).unwrap_or_else(|| {
+            let misses = |first_ms, last_ms| self.tags.misses(first_ms, last_ms);
+            self.answers.push((tag, self.store.sieve(segment, tag, misses)));
+            self.answers.len() - 1
+        });
+        Some((segment, &self.answers[at].1))
     }
 
-    fn rules_out(&mut self, index: LeafIndex) -> bool {
-        matches!(self.of(index.get()), Some((_, Sieved::Outside(set))) if set.contains(index.get()))
+    fn of_picked(&mut self, picked: &Picked) -> Option<(&SealedSegment, &Sieved)> {
+        self.of(picked.index.get(), picked.time_tag)
+    }
+
+    fn rules_out(&mut self, picked: &Picked) -> bool {
+        matches!(self.of_picked(picked), Some((_, Sieved::Outside(set))) if set.contains(picked.index.get()))
     }
 
     /// Passes the next segments while they are wholly outside the period.
     fn trim(&mut self, stretch: &mut Stretch) {
-        while let Some((segment, Sieved::Outside(set))) = stretch.front().and_then(|at| self.of(at))
+        while let Some((segment, Sieved::Outside(set))) =
+            stretch.front().and_then(|at| self.of(at, self.tags.shared))
             && set.is_whole_segment()
         {
             stretch.pass(leaves_of(segment));
@@ -57,9 +64,9 @@ impl Sieve<'_> {
     /// Makes the summary for the first of these leaves, if it is missing and most of its segment is read anyway. Returns
     /// whether that has read the segment.
     fn complete(&mut self, next: &std::collections::VecDeque<Picked>) -> bool {
-        let Some(first) = next.front().map(|first| first.index.get()) else { return false };
-        let store = self.store;
-        let Some((segment, Sieved::Missing)) = self.of(first) else { return false };
+        let Some(picked) = next.front() else { return false };
+        let (store, first) = (self.store, picked.index.get());
+        let Some((segment, Sieved::Missing)) = self.of_picked(picked) else { return false };
         let leaves = leaves_of(segment);
         let sample = ((leaves.end - leaves.start) / (2 * DENSE)).clamp(1, 64);
         let later = next.get(sample as usize);
@@ -67,7 +74,7 @@ impl Sieve<'_> {
             later.is_some_and(|later| later.index.get().abs_diff(first) <= sample * DENSE);
         let has_read = is_dense && store.try_summary(segment);
         if has_read {
-            self.last = None;
+            self.segment = None;
         }
         has_read
     }
@@ -91,10 +98,12 @@ pub fn select(
     let Selection { keys, query, expected, .. } = *selection;
     let reader = PageReader::new(store, selection);
     let _own_core = store.0.scan_cores.take_one();
-    let tag = query.time.as_ref().filter(|_| query.has_period()).and_then(PathTag::of);
-    let tag = tag.filter(|_| store.drop_stale_summaries().is_ok());
-    let mut sieve = Sieve { store, query, tag, last: None };
-    let (mut picker, mut used) = (Picker::new(store, keys, left.clone()), Used::default());
+    let mut tags = TimeTags::new(query, keys);
+    if !tags.is_empty() && store.drop_stale_summaries().is_err() {
+        tags = TimeTags::none(query);
+    }
+    let mut sieve = Sieve { store, tags: &tags, segment: None, answers: Vec::new() };
+    let (mut picker, mut used) = (Picker::new(store, keys, &tags, left.clone()), Used::default());
     let mut count = expected.clamp(128, BATCH_MAX);
     loop {
         if picker.found.is_empty() {
@@ -108,11 +117,11 @@ pub fn select(
         }
         let (mut batch, mut has_summarized) = (Vec::new(), false);
         while let Some(next) = picker.found.front().copied().filter(|_| batch.len() < count) {
-            if has_summarized && matches!(sieve.of(next.index.get()), Some((_, Sieved::Missing))) {
+            if has_summarized && matches!(sieve.of_picked(&next), Some((_, Sieved::Missing))) {
                 break;
             }
             has_summarized |= sieve.complete(&picker.found);
-            batch.push(Candidate { picked: next, is_ruled_out: sieve.rules_out(next.index) });
+            batch.push(Candidate { picked: next, is_ruled_out: sieve.rules_out(&next) });
             picker.found.pop_front();
         }
         let visited = reader.visit_in_parallel(&batch, used, visitor)?;

@@ -7,7 +7,7 @@ use scribe_client::QueryRequest;
 use scribe_client::wire::{At, Kind, QueryEntry, QueryProgress};
 use scribe_proof::Metadata;
 use scribe_proof::field::show_time;
-use scribe_proof::filter::{self, Content, Field, Filter, MomentError, Version};
+use scribe_proof::filter::{self, Content, Field, Filter, FilterError, MomentError, Version};
 use scribe_proof::query::{Query, Undecided};
 
 use crate::cli::args::parse_at;
@@ -18,13 +18,20 @@ const BAR_DELAY: Duration = Duration::from_millis(500);
 
 /// Reads a filter. The error points at the mistake.
 pub(crate) fn parse_filter(text: &str) -> Result<Filter, Failure> {
+    parse_filter_with(text, Filter::parse)
+}
+
+pub(super) fn parse_filter_with(
+    text: &str,
+    parse: fn(&str) -> Result<Filter, FilterError>,
+) -> Result<Filter, Failure> {
     // A filter may begin with `-`, so a mistyped flag comes here too. It would be a word, negated twice.
     if text.starts_with("--") {
         let found = scribe_proof::readable::line(text);
         return Err(Failure::user(format!("a filter cannot begin with `--`, found `{found}`"))
             .hint("is it a mistyped flag, or is the filter missing? --help lists the flags"));
     }
-    Filter::parse(text).map_err(|error| {
+    parse(text).map_err(|error| {
         let pointer = error.pointer(text).replace('\n', "\n  ");
         Failure::user(format!("invalid filter: {error}\n  {pointer}")).hint(error.hint)
     })
@@ -132,7 +139,7 @@ impl ScopeArgs {
         let from = self.from.or(self.since_moment());
         let mut request =
             QueryRequest::of(prefix, Query::new(filter)).between(ms(from), ms(self.until));
-        request.query.time.clone_from(&self.time);
+        request.query.time = self.time.clone().or(request.query.time);
         if let Some(IndexOrMoment::Index(index)) = self.since {
             request.since = Some(index);
         }

@@ -1,6 +1,7 @@
 //! For the commands that search or query, and show their results.
 
 pub(crate) mod advice;
+pub(crate) mod described;
 pub(crate) mod filter;
 pub(crate) mod in_order;
 pub(crate) mod rows;

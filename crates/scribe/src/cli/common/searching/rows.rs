@@ -1,14 +1,16 @@
 //! The results of a query: lines of text, lines of JSON, or a table.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use scribe_client::verify::{QueryResult, QueryVersion};
-use scribe_client::wire::QueryEntry;
+use scribe_client::wire::{EventRoles, QueryEntry};
+use scribe_proof::description::Roles;
 use scribe_proof::evidence::signed;
 use scribe_proof::field::FieldPath;
-use scribe_proof::filter::{Content, Field, Version};
-use scribe_proof::query::Undecided;
+use scribe_proof::filter::{Content, Field, Role, Version};
+use scribe_proof::query::{Query, Timeline, Undecided};
 use scribe_proof::readable;
 use serde::Serialize;
 
@@ -38,6 +40,8 @@ pub(crate) struct ProvedRow {
     pub(crate) event_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) undecided: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) roles: Option<EventRoles>,
 }
 
 #[derive(Serialize)]
@@ -46,7 +50,7 @@ struct Group<'a> {
     count: u64,
 }
 
-/// Writes each row at once, and keeps none.
+/// Writes the rows of a plain query at once, and those of a described query in the order of event time.
 pub(crate) struct Rows<'a> {
     output: Output,
     csv: Option<Draft>,
@@ -54,6 +58,9 @@ pub(crate) struct Rows<'a> {
     columns: Vec<(&'a FieldPath, bool)>,
     lists_undecided: bool,
     written: u64,
+    timeline: Timeline,
+    /// The number of rows by the position of their description.
+    by_stream: BTreeMap<usize, u64>,
 }
 
 impl<'a> Rows<'a> {
@@ -63,6 +70,7 @@ impl<'a> Rows<'a> {
         column: &'a [FieldPath],
         count_by: Option<&Field>,
         undecided: bool,
+        is_described: bool,
     ) -> Result<Rows<'a>, Failure> {
         if output.is_json() && csv.is_none() && !column.is_empty() {
             return Err(Failure::user("--column is for text and --csv, found --output json")
@@ -72,6 +80,7 @@ impl<'a> Rows<'a> {
         if let Some(csv) = &mut csv {
             let names = ENTRY_COLUMNS
                 .into_iter()
+                .chain(Role::ALL.iter().filter(|_| is_described).map(|role| role.name()))
                 .chain(column.iter().map(FieldPath::as_str))
                 .chain(["value"])
                 .chain(undecided.then_some("undecided"));
@@ -82,14 +91,27 @@ impl<'a> Rows<'a> {
             csv.write(head.as_bytes())?;
         }
         let columns = column.iter().map(|path| (path, false)).collect();
-        Ok(Rows { output, csv, columns, lists_undecided: undecided, written: 0 })
+        Ok(Rows {
+            output,
+            csv,
+            columns,
+            lists_undecided: undecided,
+            written: 0,
+            timeline: Timeline::default(),
+            by_stream: BTreeMap::new(),
+        })
     }
 
     pub(crate) fn written(&self) -> u64 {
         self.written
     }
 
-    pub(crate) fn told(&mut self, told: &QueryEntry) -> Result<(), Failure> {
+    /// The number of rows that use the description at this position.
+    pub(crate) fn written_of(&self, stream: usize) -> u64 {
+        self.by_stream.get(&stream).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn told(&mut self, told: &QueryEntry, query: &Query) -> Result<(), Failure> {
         let (decoded, event_ms, erased_by) = (Decoded::new(told)?, told.event_ms, told.erased_by);
         let (index, undecided) = (told.entry.index, told.undecided.as_deref());
         self.write(
@@ -101,11 +123,12 @@ impl<'a> Rows<'a> {
                 erased_by,
                 is_verified: false,
             },
+            query,
             || told,
         )
     }
 
-    pub(crate) fn verified(&mut self, found: &QueryResult) -> Result<(), Failure> {
+    pub(crate) fn verified(&mut self, found: &QueryResult, query: &Query) -> Result<(), Failure> {
         let (event_ms, undecided) = (found.event_ms, found.undecided.map(Undecided::name));
         let (index, version) = (found.version.entry().index().get(), found.version.as_version());
         let erased_by = match &found.version {
@@ -114,19 +137,25 @@ impl<'a> Rows<'a> {
         };
         self.write(
             &Row { index, version, event_ms, undecided, erased_by, is_verified: true },
+            query,
             || {
                 let entry = match &found.version {
                     QueryVersion::Whole(whole) => ProvedEntry::with_value(whole),
                     QueryVersion::Erased(erased) => ProvedEntry::erased(erased),
                     other => ProvedEntry::new(other.entry()),
                 };
-                ProvedRow { entry: Some(entry), event_ms, undecided }
+                ProvedRow {
+                    entry: Some(entry),
+                    event_ms,
+                    undecided,
+                    roles: found.roles.clone().map(Into::into),
+                }
             },
         )
     }
 
     /// For a table.
-    pub(crate) fn signed(&mut self, found: &signed::Row) -> Result<(), Failure> {
+    pub(crate) fn signed(&mut self, found: &signed::Row, query: &Query) -> Result<(), Failure> {
         let row = Row {
             index: found.entry.index().get(),
             version: found.version(),
@@ -135,7 +164,7 @@ impl<'a> Rows<'a> {
             erased_by: None,
             is_verified: true,
         };
-        self.write(&row, || ())
+        self.write(&row, query, || ())
     }
 
     /// One value of `--count-by`.
@@ -152,24 +181,45 @@ impl<'a> Rows<'a> {
     fn write<J: Serialize>(
         &mut self,
         found: &Row<'_>,
+        query: &Query,
         json: impl FnOnce() -> J,
     ) -> Result<(), Failure> {
         self.written += 1;
         let mut cells = Vec::new();
         for (path, is_filled) in &mut self.columns {
-            let cell = cell_in(path, &found.version);
+            let cell = cell_in(path, &found.version, query);
             *is_filled |= cell.is_some();
             cells.push(cell.unwrap_or_default());
         }
-        match &mut self.csv {
-            Some(csv) => csv.write(found.table_row(cells, self.lists_undecided).as_bytes()),
-            None if self.output.is_json() => self.output.print("", &json()),
-            None => self.output.print(found.line(&cells), &()),
+        let roles = || query.roles(&found.version).as_ref().map(Roles::cells).unwrap_or_default();
+        let line = match &self.csv {
+            Some(_) => found.table_row(roles(), cells, self.lists_undecided),
+            None if self.output.is_json() => self.output.line_of("", &json())?,
+            None => self.output.line_of(found.line(&roles(), &cells), &())?,
+        };
+        if !query.is_described() {
+            return self.emit([line]);
         }
+        if let Some(stream) = query.streams.position_of(found.version.key) {
+            *self.by_stream.entry(stream).or_default() += 1;
+        }
+        let due = self.timeline.push(found.event_ms, found.index, line);
+        self.emit(due)
+    }
+
+    fn emit(&mut self, lines: impl IntoIterator<Item = String>) -> Result<(), Failure> {
+        lines.into_iter().try_for_each(|line| match &mut self.csv {
+            Some(csv) => csv.write(line.as_bytes()),
+            None => self.output.print_line(&line),
+        })
     }
 
     /// Says what a failure means for the output.
-    pub(crate) fn cut_short(self, failure: Failure) -> Failure {
+    pub(crate) fn cut_short(mut self, failure: Failure) -> Failure {
+        let waiting = self.timeline.finish();
+        if let Err(failure) = self.emit(waiting) {
+            return failure;
+        }
         match self.written {
             _ if failure.exit == Exit::Pipe => failure,
             0 => failure,
@@ -180,8 +230,13 @@ impl<'a> Rows<'a> {
         }
     }
 
-    pub(crate) fn finish(self) -> Result<(), Failure> {
+    pub(crate) fn finish(mut self) -> Result<(), Failure> {
+        let waiting = self.timeline.finish();
+        self.emit(waiting)?;
         self.csv.map(Draft::finish).transpose()?;
+        if !self.timeline.is_sorted() {
+            say(format_args!("note: {}", Timeline::UNSORTED));
+        }
         for (path, _) in self.columns.iter().filter(|(_, is_filled)| self.written > 0 && !is_filled)
         {
             let name = readable::line(path.as_str());
@@ -212,12 +267,14 @@ impl Row<'_> {
     }
 
     /// In the last column, no value can pass for a delete or an erasure.
-    fn line(&self, cells: &[Cow<'_, str>]) -> String {
+    fn line(&self, roles: &[String], cells: &[Cow<'_, str>]) -> String {
         let time = self.event_ms.map_or_else(|| "-".to_owned(), show_time);
         let mut parts = vec![time, self.index.to_string(), show_key(self.version.key)];
-        match cells {
-            [] => parts.push(value_on_one_line(self.value())),
-            _ => parts.extend(cells.iter().map(|cell| readable::line(cell))),
+        parts.extend(roles.iter().map(|cell| readable::line(cell)));
+        parts.extend(cells.iter().map(|cell| readable::line(cell)));
+        // Roles replace the value, unless they say nothing or the reader must find out why it is undecided.
+        if cells.is_empty() && (roles.iter().all(String::is_empty) || self.undecided.is_some()) {
+            parts.push(value_on_one_line(self.value()));
         }
         let is_delete = matches!(self.version.content, Content::Delete);
         parts.extend(match (self.undecided, self.erased_by) {
@@ -230,7 +287,7 @@ impl Row<'_> {
     }
 
     /// The columns are those of `scribe verify --csv`.
-    fn table_row(&self, cells: Vec<Cow<'_, str>>, has_reason: bool) -> String {
+    fn table_row(&self, roles: Vec<String>, cells: Vec<Cow<'_, str>>, has_reason: bool) -> String {
         let facts = [
             self.index.to_string(),
             show_key(self.version.key),
@@ -242,6 +299,7 @@ impl Row<'_> {
         let reason = has_reason.then(|| self.undecided.unwrap_or_default().into());
         row(facts
             .into_iter()
+            .chain(roles)
             .map(Cow::Owned)
             .chain(cells)
             .chain([value_cell(self.value())])

@@ -1,15 +1,15 @@
 //! The verdict of a signed result, for `scribe query --out` and `scribe verify`.
 
-use scribe_client::wire::QueryCounts;
+use scribe_client::wire::{QueryCounts, StreamDescription};
 use scribe_proof::evidence::signed::SignedResult;
-use scribe_proof::query::{Gap, Open};
+use scribe_proof::query::{FieldCount, Gap, Open};
 use serde_json::{Value, json};
 
 use crate::cli::output::{say, shell_word};
 
 pub(crate) fn to_json(result: &SignedResult) -> Value {
     let (asked, tree, gaps) = (&result.asked, result.checkpoint.checkpoint(), result.gaps());
-    json!({
+    let mut verdict = json!({
         "valid": true,
         "proves": "query",
         "conclusive": gaps.is_empty(),
@@ -36,18 +36,28 @@ pub(crate) fn to_json(result: &SignedResult) -> Value {
         "tree_size": tree.size.get(),
         "root_hash": tree.root.to_hex(),
         "sentences": result.sentences(),
-    })
+    });
+    if asked.query.is_described() {
+        verdict["streams"] = json!(StreamDescription::list_of(&asked.query.streams));
+    }
+    verdict
 }
 
 /// Names the flags that would close a gap.
 pub(crate) fn say_hints(result: &SignedResult) {
-    let absent = result.tally.missing_fields().filter(|field| field.objects == 0);
-    let flags: String =
-        absent.map(|field| format!(" --may-lack {}", shell_word(&field.name))).collect();
+    let query = &result.asked.query;
+    let flags = String::from_iter(
+        result.acceptable_fields().map(|field| format!(" --may-lack {}", shell_word(&field.name))),
+    );
     if !flags.is_empty() && result.gaps().contains(&Gap::Query(Open::MissingField)) {
-        say(format_args!(
-            "hint: if the name is right, `scribe verify FILE{flags}` accepts that no event has it"
-        ));
+        match result.acceptable_fields().find(|field| query.role_of(field).is_some()) {
+            Some(FieldCount { name, .. }) => say(format_args!(
+                "hint: a query with --described and the filter -{name}:* lists the events without {name}. If they have it in another field, add that field to the description; if they need none, `scribe verify FILE{flags}` accepts them"
+            )),
+            None => say(format_args!(
+                "hint: if the name is right, `scribe verify FILE{flags}` accepts that no event has it"
+            )),
+        }
     }
     if let Some(count) = result.acceptable_erasures().filter(|_| result.exceptions().is_none()) {
         say(format_args!(

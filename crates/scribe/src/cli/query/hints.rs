@@ -1,0 +1,40 @@
+//! Hints for a plain query that was probably meant to use event times or roles.
+
+use scribe_client::Client;
+use scribe_proof::filter::Field;
+use scribe_proof::query::{Query, Tally};
+
+use crate::cli::common::searching::described::descriptions_for;
+use crate::cli::output::say;
+
+/// For a time range by the ledger's clock that contains no event.
+pub(super) async fn suggest_event_times(
+    client: &Client,
+    prefix: &str,
+    query: &Query,
+    tally: &Tally,
+) {
+    if tally.results > 0 || tally.events > 0 || !query.has_period() || query.time.is_some() {
+        return;
+    }
+    let has_descriptions = descriptions_for(client, prefix)
+        .await
+        .is_ok_and(|all| all.iter().any(|it| !it.is_ignored()));
+    say(format_args!(
+        "hint: the time range applies to when each event was appended; to use the event's own timestamp, pass {}",
+        if has_descriptions { "--described or --time FIELD" } else { "--time FIELD" }
+    ));
+}
+
+/// For a JSON field such as `@who` that no event has.
+pub(super) fn suggest_roles(query: &Query, tally: &Tally) {
+    let mut missing = tally.missing_fields().filter(|_| !query.is_described());
+    if let Some(field) = missing
+        .find(|it| matches!(Field::parse_described(&it.name), Ok(Field::Role(_) | Field::Time)))
+    {
+        say(format_args!(
+            "hint: {} is a JSON field here; to use the streams' descriptions, pass --described",
+            field.name
+        ));
+    }
+}
