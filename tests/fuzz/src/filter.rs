@@ -1,6 +1,7 @@
-//! The fuzz target of the filter.
+//! The fuzz targets of the filter and of descriptions.
 
 use scribe_proof::Metadata;
+use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{Content, EventTime, Field, Filter, LEVELS_MAX, Version, quoted};
 use scribe_proof::query::{Judge, Outcome, Query};
 
@@ -44,6 +45,42 @@ pub fn filter(data: &[u8]) {
             let own = Filter::parse(&format!("{field}={}", quoted(found))).expect("a quoted text");
             assert!(own.doubts().is_empty());
             assert_eq!(outcome(own), Outcome::Result);
+        }
+    }
+}
+
+/// A line with a list of descriptions, and then a value. The list reads back from its own JSON. Each actor that the value
+/// shows is found by its own term, and a time is never moved by more than 14 hours.
+pub fn descriptions(data: &[u8]) {
+    let (line, value) =
+        data.split_at(data.iter().position(|byte| *byte == b'\n').unwrap_or(data.len()));
+    let Ok(streams) = Descriptions::parse(line) else { return };
+    assert_eq!(Descriptions::parse(streams.to_json().as_bytes()).as_ref(), Ok(&streams));
+    let query_of = |filter: &str| {
+        let mut query = Query::new(Filter::parse_described(filter).expect("a quoted text"));
+        query.streams = streams.clone();
+        query
+    };
+    let (reader, metadata) = (query_of(""), Metadata::default());
+    for description in streams.iter().take(4) {
+        assert!(!description.in_words(None, Some(u64::MAX)).contains('\n'));
+        let version =
+            Version::new(description.keys().as_bytes(), b"", 0, Content::Value(value, &metadata));
+        for text in reader.texts(&Field::Time, &version) {
+            let Some(time) = description.read_time(&text) else { continue };
+            assert!(time.first_ms <= time.last_ms);
+            if let Some(plain) = EventTime::parse(&text).filter(|_| description.format().is_none())
+            {
+                assert!(
+                    time.first_ms + 14 * 3_600_000 >= plain.first_ms
+                        && time.last_ms <= plain.last_ms + 14 * 3_600_000
+                );
+            }
+        }
+        let roles = reader.roles(&version).expect("a described query");
+        for name in roles.who.iter().filter(|name| name.len() < 500).take(4) {
+            let judged = Judge::new(&query_of(&format!("@who={}", quoted(name)))).judge(&version);
+            assert_eq!((judged.outcome, judged.lacking), (Outcome::Result, None));
         }
     }
 }

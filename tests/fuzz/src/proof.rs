@@ -24,7 +24,7 @@ use scribe_proof::{
     Signature, SignedCheckpoint, SigningKey, TilePath, TreeSize, VerifierKey, cosignature,
 };
 
-pub use self::filters::filter;
+pub use self::filters::{descriptions, filter};
 pub use self::search::{evidence, field, index_declaration, index_state, search_answer};
 pub use self::signed::{result_note, signed_result};
 
@@ -32,7 +32,7 @@ pub use self::signed::{result_note, signed_result};
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 22] = [
+pub const TARGETS: [Target; 23] = [
     ("leaf", leaf),
     ("metadata", metadata),
     ("note", note),
@@ -53,6 +53,7 @@ pub const TARGETS: [Target; 22] = [
     ("search_answer", search_answer),
     ("evidence", evidence),
     ("filter", filter),
+    ("descriptions", descriptions),
     ("result_note", result_note),
     ("signed_result", signed_result),
 ];

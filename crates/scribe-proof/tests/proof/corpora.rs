@@ -29,7 +29,7 @@ macro_rules! replayed {
 replayed! {
     leaf metadata note checkpoint cosignature policy rotation receipt proved_answer tile_path entry_bundle
     verifier_key witness_request witness_answer field index_declaration index_state search_answer evidence filter
-    result_note signed_result
+    descriptions result_note signed_result
 }
 
 /// Runs each target on inputs far beyond every limit.

@@ -27,10 +27,12 @@ pub struct Case {
 }
 
 fn change_question(rng: &mut Rng, it: &mut Question) {
-    match rng.below(13) {
+    match rng.below(16) {
         0 | 1 => it.prefix = rng.word(&["", "log/", "log/1", "old/", "bad/", "log"]),
-        2 | 3 => it.filter = rng.word(&["", "user:ann", "user:bob", "usr:ann"]),
-        4 => it.time = it.time.xor(Some("t")),
+        2 | 3 => {
+            it.filter = rng.word(&["", "user:ann", "user:bob", "usr:ann", "@who:ann", "@who:bob"])
+        }
+        4 if it.streams.is_none() => it.time = it.time.xor(Some("t")),
         5 => it.from_ms = it.from_ms.xor(Some(day(rng.below(8)))),
         6 => it.until_ms = it.until_ms.xor(Some(day(8 + rng.below(12)))),
         7 => it.since = it.since.xor(Some(rng.below(18))),
@@ -41,7 +43,11 @@ fn change_question(rng: &mut Rng, it: &mut Question) {
         }
         10 => it.limit = it.limit.xor(Some(1 + rng.below(4))),
         11 => it.oldest_first ^= true,
-        _ => it.undecided ^= true,
+        12 => it.undecided ^= true,
+        _ => {
+            it.streams = [None, Some(Streams::Right), Some(Streams::Mixed)][rng.place(3)];
+            (it.rules, it.time) = if it.streams.is_some() { (2, Some("@time")) } else { (1, None) };
+        }
     }
 }
 
@@ -50,7 +56,7 @@ fn any_head(rng: &mut Rng) -> Head {
 }
 
 fn true_notes(rng: &mut Rng) -> Vec<PlainNote> {
-    let mut question = ANN;
+    let mut question = if rng.one_in(3) { WHO_ANN } else { ANN };
     for _ in 0..rng.below(10) {
         change_question(rng, &mut question);
     }

@@ -129,6 +129,28 @@ impl Head {
     }
 }
 
+/// The descriptions of a question with rules 2.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Streams {
+    /// All keys have their actor in `user`.
+    Right,
+    /// `log/2` names another field as the actor, `old/` is ignored, and `bad/` has no description.
+    Mixed,
+}
+
+impl Streams {
+    pub fn to_json(self) -> &'static str {
+        match self {
+            Streams::Right => {
+                r#"[{"keys":"bad/","time":"t","who":["user"]},{"keys":"log/","time":"t","zone":{"name":"UTC","offsets":[[0,0]]},"who":["user"]},{"keys":"old/","time":"t","who":["user"]}]"#
+            }
+            Streams::Mixed => {
+                r#"[{"keys":"log/","time":"t","who":["user"]},{"keys":"log/2","time":"t","who":["usr"]},{"keys":"old/","ignore":true}]"#
+            }
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Question {
     pub version: u64,
@@ -146,6 +168,7 @@ pub struct Question {
     pub limit: Option<u64>,
     pub oldest_first: bool,
     pub undecided: bool,
+    pub streams: Option<Streams>,
 }
 
 /// Its results are 13, 7, 5 and 3.
@@ -164,6 +187,16 @@ pub const ANN: Question = Question {
     limit: None,
     oldest_first: false,
     undecided: false,
+    streams: None,
+};
+
+/// It has the same results.
+pub const WHO_ANN: Question = Question {
+    rules: 2,
+    filter: "@who:ann",
+    time: Some("@time"),
+    streams: Some(Streams::Right),
+    ..ANN
 };
 
 /// The text that voters sign.
@@ -224,6 +257,16 @@ impl Question {
             Content::Event(user, time) => (Some(user), time.map(day)),
             _ => (None, None),
         };
+        let is_mixed =
+            |start| self.streams == Some(Streams::Mixed) && key_of(index).starts_with(start);
+        if is_mixed("old/") {
+            return;
+        }
+        let time = time.filter(|_| !is_mixed("bad/"));
+        // The outer `None`: unknown. The inner one: the event lacks the role.
+        let who =
+            user.filter(|_| !is_mixed("bad/")).map(|user| (!is_mixed("log/2")).then_some(user));
+        let actor = self.filter.strip_prefix("@who:").filter(|_| self.streams.is_some());
         let event_ms = if self.time.is_some() { time } else { Some(day(index)) };
         let in_period = match (self.from_ms, self.until_ms) {
             (None, None) => Some(true),
@@ -239,14 +282,20 @@ impl Question {
             note.counts[AHEAD] += u64::from(event_ms > Some(day(index + 1)));
             note.counts[IN_NAMES] += u64::from(self.filter == "user" && user.is_some());
             for (events, objects, name) in &mut note.fields {
-                *events +=
-                    u64::from(*name == "user" && user.is_some() || *name == "t" && time.is_some());
-                *objects += u64::from(*name == "org" && user.is_some());
+                let is_role = *name == "@who" && actor.is_some();
+                *events += u64::from(
+                    *name == "user" && user.is_some()
+                        || matches!(*name, "t" | "@time") && time.is_some()
+                        || is_role && who.flatten().is_some(),
+                );
+                *objects +=
+                    u64::from(*name == "org" && user.is_some() || is_role && who == Some(None));
             }
         }
         let matches = match content {
             _ if self.filter.is_empty() => Some(true),
             Content::Delete => Some(false),
+            _ if actor.is_some() => who.map(|who| who == actor),
             _ => user.map(|user| self.filter.strip_prefix("user:") == Some(user)),
         };
         let code = match (content, matches, in_period) {

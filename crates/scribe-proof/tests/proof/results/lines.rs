@@ -133,7 +133,12 @@ impl Question {
             ("oldest_first", json!(self.oldest_first)),
             ("undecided", json!(self.undecided)),
         ];
-        format!("{{{}}}", fields.map(|(name, value)| format!("\"{name}\":{value}")).join(","))
+        let streams =
+            self.streams.map(|it| format!(",\"streams\":{}", it.to_json())).unwrap_or_default();
+        format!(
+            "{{{}{streams}}}",
+            fields.map(|(name, value)| format!("\"{name}\":{value}")).join(",")
+        )
     }
 
     /// The true notes between these leaf indexes, which are in the file's order.

@@ -5,6 +5,7 @@
 //! `REGENERATE=1 cargo test -p scribe-ledger-proof --test proof vectors::`.
 
 mod answers;
+mod described;
 mod entries;
 mod erasures;
 mod evidence;
@@ -44,7 +45,7 @@ use crate::common::*;
 /// A file's name, the function that makes its cases, and the one that checks a case.
 type File = (&'static str, fn() -> Vec<Value>, fn(&Value) -> Result<(), String>);
 
-const FILES: [File; 17] = [
+const FILES: [File; 18] = [
     ("leaf", leaf_cases, check_leaf),
     ("commitment", commitment_cases, check_commitment),
     ("tree", tree_cases, check_tree),
@@ -59,6 +60,7 @@ const FILES: [File; 17] = [
     ("field", field_cases, check_field),
     ("evidence", evidence_cases, check_evidence),
     ("result", results::result_cases, results::check_result),
+    ("described", described::described_cases, described::check_described),
     ("rotation", rotation_cases, check_rotation),
     ("witness-request", request_cases, check_request),
     ("witness-answer", answer_cases, check_answer),

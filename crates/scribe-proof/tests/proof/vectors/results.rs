@@ -1,12 +1,11 @@
 //! `result.json`: signed results and files of one value.
 //!
-//! A valid case has `entries`, and for a query `counts` and `open`. The reader accepts that no event has the field `may_lack`.
+//! A valid case has `entries`, and for a query `counts` and `open`. The reader accepts the missing field or role `may_lack`.
 //! A refused case has its `line`. With `needs_filter`, only a verifier that has the filter sees the fault, or the doubt.
 
 use scribe_proof::Policy;
 use scribe_proof::evidence::Reason;
 use scribe_proof::evidence::signed::Statement;
-use scribe_proof::filter::Field;
 use serde_json::{Value, json};
 
 use super::{hex, merge, valid, wrong};
@@ -385,7 +384,7 @@ fn wrong_notes() -> Vec<Value> {
     let forked = [ANN.scan(HEAD, 8..16), ANN.scan(Head { size: 17, ..FORK }, 0..8)];
     vec![
         refused("a newer version", 1, NEWER, &one_page(Question { version: 3, ..ANN })),
-        refused("newer rules", 1, NEWER, &one_page(Question { rules: 2, ..ANN })),
+        refused("newer rules", 1, NEWER, &one_page(Question { rules: 3, ..ANN })),
         refused("rules 0", 1, FIELDS, &one_page(Question { rules: 0, ..ANN })),
         refused("limit 0", 1, FIELDS, &one_page(Question { limit: Some(0), ..ANN })),
         refused(
@@ -499,6 +498,74 @@ fn wrong_notes() -> Vec<Value> {
     ]
 }
 
+fn described_files() -> Vec<Value> {
+    let asking = |name, question, open: &[&str]| accepted(name, &one_page(question), open);
+    let timed = Question { from_ms: Some(day(5)), until_ms: Some(day(14)), ..WHO_ANN };
+    let mixed = Question { streams: Some(Streams::Mixed), ..WHO_ANN };
+    let edit = |name, line, error, old, new| {
+        replaced(old, new, refused(name, line, error, &one_page(WHO_ANN)))
+    };
+    vec![
+        accepted("described: several pages", &paged(WHO_ANN, &[16, 12, 8, 0]), &[]),
+        asking("described: a period", timed, &[]),
+        asking("described: an event lacks the role", mixed, &["missing_field"]),
+        with(asking("described: an accepted role", mixed, &[]), json!({ "may_lack": "@who" })),
+        asking(
+            "described: a stream without a description",
+            Question { prefix: "bad/1", ..mixed },
+            &["undecided"],
+        ),
+        asking("described: ignored keys", Question { prefix: "old/", ..mixed }, &[]),
+        edit(
+            "described: a changed description",
+            3,
+            OTHER_QUESTION,
+            r#""who":["user"]"#,
+            r#""who":["user","org.id"]"#,
+        ),
+        edit("described: a changed offset", 3, OTHER_QUESTION, "[[0,0]]", "[[0,3600]]"),
+        edit("described: a second list", 1, FIELDS, "}]}\n", "}],\"streams\":[]}\n"),
+        edit("described: another last member", 1, FIELDS, "}]}\n", "}],\"more\":1}\n"),
+        edit(
+            "described: an unknown member in a description",
+            1,
+            FIELDS,
+            r#"{"keys":"old/""#,
+            r#"{"may_lack":true,"keys":"old/""#,
+        ),
+        refused(
+            "described: no descriptions",
+            1,
+            FIELDS,
+            &one_page(Question { streams: None, ..WHO_ANN }),
+        ),
+        refused(
+            "described: descriptions with rules 1",
+            1,
+            FIELDS,
+            &one_page(Question { rules: 1, ..WHO_ANN }),
+        ),
+        refused(
+            "described: another time field",
+            1,
+            FIELDS,
+            &one_page(Question { time: Some("t"), ..WHO_ANN }),
+        ),
+        needs_filter(refused(
+            "described: step 6: another actor",
+            4,
+            NOT_ASKED,
+            &lying(WHO_ANN, |it| it.listed[0].0 = 15),
+        )),
+        needs_filter(refused(
+            "described: step 6: an ignored key",
+            4,
+            NOT_ASKED,
+            &lying(Question { prefix: "", ..mixed }, |it| it.listed[0].0 = 14),
+        )),
+    ]
+}
+
 fn wrong_values() -> Vec<Value> {
     let one = |number, line| with_line(value_lines(HEAD, 5), number, line);
     let entry = EntryLine::new(HEAD, 5, 0);
@@ -541,7 +608,15 @@ fn wrong_values() -> Vec<Value> {
 }
 
 pub fn result_cases() -> Vec<Value> {
-    [valid_files(), changed_files(), wrong_signers(), wrong_notes(), wrong_values()].concat()
+    [
+        valid_files(),
+        changed_files(),
+        wrong_signers(),
+        wrong_notes(),
+        wrong_values(),
+        described_files(),
+    ]
+    .concat()
 }
 
 pub fn check_result(case: &Value) -> Result<(), String> {
@@ -557,7 +632,9 @@ pub fn check_result(case: &Value) -> Result<(), String> {
         })?;
     expect("entries", entries.into_iter().map(entry_json).collect());
     if let Statement::Query(mut result) = statement {
-        result.may_lack.extend(case["may_lack"].as_str().map(|name| Field::parse(name).unwrap()));
+        let may_lack =
+            case["may_lack"].as_str().map(|name| result.asked.query.parse_field(name).unwrap());
+        result.may_lack.extend(may_lack);
         expect("counts", COUNTS.into_iter().zip(counts_of(&result.tally)).collect());
         expect("open", result.gaps().iter().map(|gap| gap.name()).collect());
         let text = result.sentences().join("\n");
