@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use scribe_client::Token;
 use scribe_client::wire::{AccessChange, AccessToken, Principal};
 use scribe_node::node::Entry;
-use scribe_oracle::mix::{self, FIELD, Ledger, Mix, PREFIX, Response, Row};
+use scribe_oracle::mix::{self, DESCRIPTIONS, FIELD, Ledger, Mix, PREFIX, Response, Row};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::{TreeSize, VerifierKey};
 use serde_json::json;
@@ -191,6 +191,7 @@ async fn converse(
         let (status, code) = (response.status, response.code().unwrap_or_default());
         all.court.trace(format_args!("{} gives {status} {code} to {request}", machine.name));
         let lacks_index = code == "no_index";
+        let lacks_descriptions = code == "not_found" && request.is_described();
         if let Some(size) = request.is_write().then(|| response.acknowledged()).flatten() {
             acknowledged(&all, &machine, request.wait(), TreeSize::new(size));
         }
@@ -203,6 +204,14 @@ async fn converse(
                 &json!({ "prefix": PREFIX, "field": FIELD }),
             )
             .await;
+        }
+        if lacks_descriptions {
+            let request = mix::Request::raw(
+                "PUT /v1/keys/scribe%2Fdescriptions",
+                &[],
+                DESCRIPTIONS.as_bytes(),
+            );
+            exchange(&machine, &request, true, PATIENCE).await;
         }
         let Some(next) = next.filter(|_| !all.stopping.load(Relaxed)) else { return };
         let longest = *chance.pick(&[10, 10, 3_000]);

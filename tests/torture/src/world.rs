@@ -54,6 +54,9 @@ impl World {
             .parse()
             .map_err(|error| Trouble::Harness(format!("the ledger's key: {error}")))?;
         cluster.operate_until_done(1, &["index", "add", mix::PREFIX, mix::FIELD]).await?;
+        cluster
+            .operate_until_done(1, &["describe", mix::PREFIX, "--time", "n", "--who", mix::FIELD])
+            .await?;
         let file = File::create(directory.join("checkpoints"))?;
         let load = Load::start(format!("{seed:x}"), clients, cluster.urls(), key.clone(), file);
         Ok(World {

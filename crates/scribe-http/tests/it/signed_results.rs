@@ -27,19 +27,19 @@ use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{append_all, delete, policy, put};
 
 /// A file that is being fetched.
-struct Download {
+pub struct Download {
     question: String,
     text: String,
     cursor: Option<String>,
 }
 
 impl Download {
-    fn of(question: &str) -> Download {
+    pub fn of(question: &str) -> Download {
         Download { question: question.to_owned(), text: String::new(), cursor: Some(String::new()) }
     }
 
     /// Fetches the next part. As a client does, it asks again after a 503.
-    async fn part(&mut self, server: &TestServer) {
+    pub async fn part(&mut self, server: &TestServer) {
         let target =
             format!("/v1/evidence?proves=query&{}{}", self.question, self.cursor.take().unwrap());
         eventually(&target, async || {
@@ -54,7 +54,11 @@ impl Download {
         .await;
     }
 
-    async fn finish(&mut self, server: &TestServer, policy: &Policy) -> (Vec<Row>, SignedResult) {
+    pub async fn finish(
+        &mut self,
+        server: &TestServer,
+        policy: &Policy,
+    ) -> (Vec<Row>, SignedResult) {
         while self.cursor.is_some() {
             self.part(server).await;
         }
@@ -90,7 +94,7 @@ async fn fill(node: &scribe_node::node::Node, daily: u64) {
     }
 }
 
-async fn all_announced(cluster: &TestCluster) -> Policy {
+pub async fn all_announced(cluster: &TestCluster) -> Policy {
     let node = cluster.node(cluster.leader().await);
     eventually("each voter has a key", async || {
         node.ledger().announcements.len() >= cluster.ids().len()
@@ -99,7 +103,7 @@ async fn all_announced(cluster: &TestCluster) -> Policy {
     policy(node)
 }
 
-async fn disagreements(server: &TestServer) -> u64 {
+pub async fn disagreements(server: &TestServer) -> u64 {
     let metrics = server.get("/metrics").await.text();
     metrics
         .lines()

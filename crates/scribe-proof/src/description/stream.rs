@@ -170,7 +170,9 @@ impl Description {
     /// The description in words, without its keys. It names the zone's offsets that apply in this period.
     pub fn in_words(&self, from_ms: Option<u64>, until_ms: Option<u64>) -> String {
         let shown = |field: &Field| format!("“{}”", line(&name_of(field)));
-        let Some(time) = &self.time else { return "ignored, so its versions never match".into() };
+        let Some(time) = &self.time else {
+            return "ignored, so versions that use this description never match".into();
+        };
         let mut text = format!("time {}", shown(time));
         text.extend(self.format.iter().map(|it| format!(" as “{}”", line(it.as_str()))));
         text.extend(self.zone.iter().map(|it| format!(" in {}", it.in_words(from_ms, until_ms))));

@@ -219,7 +219,7 @@ fn demo_prints_commands_that_work_and_leaves_nothing() {
     signal(demo.id(), "INT");
     assert_eq!(demo.wait().unwrap().code(), Some(0));
     let said = said.unwrap();
-    let verdict = "397 events in audit/k8s match “user.username:u-1042”, with “stageTimestamp” in March 2026 UTC. \
+    let verdict = "432 events under audit/ match “@who:u-1042”, with an event time in March 2026 UTC. \
                    Each is recorded in the ledger.\nNo others match among entries appended up to ";
     let (_, rest) = said.split_once(verdict).expect(&said);
     let signers = rest.lines().next().unwrap().split_once(" UTC").unwrap().1;

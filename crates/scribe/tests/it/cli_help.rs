@@ -19,7 +19,7 @@ fn help_of_every_verb() {
     let verbs = names(&command);
     assert_eq!(
         verbs.join(" "),
-        "put get delete transaction append history list query find watch prove verify vkey checkpoint policy audit monitor witness \
+        "put get delete transaction append history list query describe find watch prove verify vkey checkpoint policy audit monitor witness \
          forget erase erasure hold retention serve demo check-config access index cluster archive restore repair diagnose convert import export postgres forward top bench keygen completions man"
     );
     insta::assert_snapshot!("help", help_of(&[]));

@@ -17,6 +17,7 @@ mod cli_append;
 mod cli_certificates;
 mod cli_cluster_files;
 mod cli_days;
+mod cli_describe;
 mod cli_erase;
 mod cli_erase_covers;
 mod cli_erase_filter;

@@ -15,6 +15,8 @@ use crate::event::Condition;
 pub const PREFIX: &str = "mix/";
 /// Searches need an index of this field, for [`PREFIX`].
 pub const FIELD: &str = "group";
+/// Described queries need this list under the key `scribe/descriptions`, written by an operator.
+pub const DESCRIPTIONS: &str = r#"[{"keys":"mix/","time":"n","who":["group"]}]"#;
 /// Plain writes take only the first two, so that they often repeat the newest version.
 const KEYS: [&str; 6] = ["a", "b", "d/1", "d/2", "e/1", "s"];
 /// After so many requests, the mix moves to new keys. So keys without a version come again, and histories stay short.
@@ -521,14 +523,18 @@ impl Drawing<'_> {
             terms.push(format!("@key:{name}{}", if name.ends_with('/') { "*" } else { "" }));
         }
         self.request.set(".name", Text(name));
+        let is_described = self.word(30, "?described", &["true"]);
         if self.maybe(60, ".group", |this| Number(this.group())) {
-            terms.extend(self.request.number(".group").map(|group| format!("{FIELD}:{group}")));
+            let field = if is_described { "@who" } else { FIELD };
+            terms.extend(self.request.number(".group").map(|group| format!("{field}:{group}")));
         }
         if !terms.is_empty() {
             self.request.set("?filter", Text(terms.join("+")));
         }
         self.period();
-        self.word(25, "?time", &["n"]);
+        if !is_described {
+            self.word(25, "?time", &["n"]);
+        }
         self.maybe(30, "?since", |this| Number(this.size().saturating_sub(100)));
         self.maybe(20, "?appended_since", Self::time);
         self.maybe(30, "?at", Self::point);

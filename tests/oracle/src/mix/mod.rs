@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 
 use scribe_proof::VerifierKey;
 
-pub use self::draw::{Dice, FIELD, PREFIX};
+pub use self::draw::{DESCRIPTIONS, Dice, FIELD, PREFIX};
 pub use self::forms::{forms, gaps, table};
 pub use self::ledger::{Ledger, Row};
 pub use self::request::Request;

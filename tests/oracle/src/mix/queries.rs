@@ -10,6 +10,10 @@ use super::view::{View, same};
 use super::{FIELD, Row, Verdict, require};
 
 impl View<'_> {
+    fn uses_event_time(&self) -> bool {
+        self.request.has("?time") || self.request.has("?described")
+    }
+
     /// Whether a version is a result; `None` if it is undecided.
     fn is_result(&self, row: &Row) -> Option<bool> {
         let request = self.request;
@@ -22,7 +26,7 @@ impl View<'_> {
         };
         let period =
             request.number("?from").unwrap_or(0)..request.number("?until").unwrap_or(u64::MAX);
-        let in_period = match request.has("?time") && period != (0..u64::MAX) {
+        let in_period = match self.uses_event_time() && period != (0..u64::MAX) {
             // No value of the mix has a time.
             true => None,
             false => Some(period.contains(&row.timestamp_ms)),
@@ -67,6 +71,11 @@ impl View<'_> {
         let Statement::Query(result) = verifier.finish().map_err(invalid)? else {
             return Err("the file is no signed result".to_owned());
         };
+        same(
+            "whether the file is described",
+            result.asked.query.is_described(),
+            request.has("?described"),
+        )?;
         // The first part chose the size, before this request began.
         let floor = if request.has("?cursor") { 0 } else { self.floor };
         let size = self.check_size(result.asked.at, View { floor, ..*self }.sizes())?;
@@ -112,7 +121,7 @@ impl View<'_> {
                 grouped,
                 if request.has("?count_by") { results } else { 0 },
             )?;
-            let has_bars = request.has("?chart") && !request.has("?time");
+            let has_bars = request.has("?chart") && !self.uses_event_time();
             let bars = sum(&json["chart"]["bars"], |bar| &bar[1]);
             same("the sum of the chart", bars, if has_bars { results } else { 0 })?;
         }

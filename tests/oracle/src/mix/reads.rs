@@ -1,5 +1,6 @@
 //! Compares the response to a read with a scan of the final ledger. Each check returns the tree size that it shows.
 
+use scribe_proof::description::LIST_KEY;
 use scribe_proof::{LeafKind, leaf_hash};
 use serde_json::Value;
 
@@ -25,6 +26,13 @@ impl View<'_> {
             // The node's checkpoint may be old.
             ("GET /tile/entries/{place}", Some("not_found")) => return Ok(None),
             (_, Some("no_index")) if request.has("?field") => return Ok(None),
+            // The harness may not have described the keys yet.
+            (_, Some("not_found"))
+                if request.has("?described")
+                    && self.ledger.newest(LIST_KEY, self.known()).is_none() =>
+            {
+                return Ok(None);
+            }
             // An empty ledger has no proofs.
             (_, Some("invalid_argument"))
                 if request.has("?proves") && self.sizes().contains(&0) =>

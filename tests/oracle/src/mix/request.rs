@@ -129,6 +129,11 @@ impl Request {
         }
     }
 
+    /// Whether it needs descriptions.
+    pub fn is_described(&self) -> bool {
+        self.has("?described")
+    }
+
     /// The key in the path or in the query.
     pub(super) fn key(&self) -> &str {
         self.text("{key}").or(self.text("?key")).unwrap_or_default()

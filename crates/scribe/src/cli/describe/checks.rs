@@ -1,14 +1,16 @@
 //! Checks a new description against the newest events of its stream.
 
-use scribe_client::Client;
+use scribe_client::{Client, QueryRequest};
 use scribe_proof::description::{Description, Descriptions};
 use scribe_proof::filter::{EventTime, Field, Role};
-use scribe_proof::query::{counted, grouped};
+use scribe_proof::query::{Judge, counted, grouped};
 use scribe_proof::readable::line;
 
 use super::fields::path_reader;
 use super::formats::{CommonFormats, as_flags, count_read, with_day_and_month_swapped};
 use super::sample::{Sample, name_of, no_events, shown, slash_hint};
+use crate::cli::common::searching::described::descriptions_for;
+use crate::cli::common::searching::filter::ScanBar;
 use crate::cli::output::{Failure, shell_word};
 
 const SIMILAR_FIELDS_MAX: usize = 3;
@@ -42,8 +44,18 @@ pub(super) async fn check(
     for (flag, field) in std::iter::once(("time", time)).chain(roles) {
         let texts = texts_of(field);
         let count = texts.iter().filter(|texts| !texts.is_empty()).count() as u64;
-        let Some(example) = texts.iter().flatten().next() else {
-            return Err(unknown_field(flag, field, &sample));
+        let Some(example) = texts.iter().flatten().min_by_key(|text| text.is_empty()) else {
+            // A role's former field, or a rare one, may occur only in older events.
+            let has_other = Field::parse_described(&format!("@{flag}"))
+                .is_ok_and(|role| texts_of(&role).iter().any(|it| !it.is_empty()));
+            if !has_other || !occurs_anywhere(client, keys, field).await? {
+                return Err(unknown_field(flag, field, &sample));
+            }
+            notes.push(format!(
+                "--{flag} {} is only in older events.",
+                shell_word(line(&name_of(field)))
+            ));
+            continue;
         };
         notes.push(format!(
             "--{flag} {} is in {} of the newest {}, such as “{}”.",
@@ -54,22 +66,61 @@ pub(super) async fn check(
         ));
     }
     notes.extend(check_times(description, &texts_of(time))?);
-    let lacking =
-        texts_of(&Field::Role(Role::Who)).iter().filter(|names| names.is_empty()).count() as u64;
-    if lacking > 0 && !description.fields(Role::Who).is_empty() {
-        notes.push(format!(
-            "warning: no actor was found in {} of these events, so a --who query that covers them is inconclusive\n\
-             hint: `scribe query {} --described --filter=-@who:* --output json` shows them; if they name the actor in another field, repeat --who",
-            grouped(lacking),
-            shell_word(keys)
-        ));
-    } else if lacking > 0 {
-        notes.push(
+    notes.extend(check_actors(description, list, &sample)?);
+    Ok(notes)
+}
+
+/// Searches the whole stream. Only a described query enters strings, but it needs a stored list.
+async fn occurs_anywhere(client: &Client, keys: &str, field: &Field) -> Result<bool, Failure> {
+    let request = match descriptions_for(client, keys).await {
+        Ok(all) if !all.is_empty() => {
+            QueryRequest::described(keys, &format!("{}:*", path_reader().name_of(field)))?
+        }
+        _ => QueryRequest::new(keys, &format!("{field}:*"))?,
+    };
+    let (mut pages, mut bar) = (client.query(&request), ScanBar::new());
+    while pages.report().tally.results == 0 && pages.next(1).await?.is_some() {
+        bar.show(pages.progress());
+    }
+    Ok(pages.report().tally.results > 0)
+}
+
+/// Warns of the sampled events that would make a `--who` query inconclusive.
+fn check_actors(
+    description: &Description,
+    list: &Descriptions,
+    sample: &Sample,
+) -> Result<Vec<String>, Failure> {
+    if description.fields(Role::Who).is_empty() {
+        return Ok(vec![
             "warning: without --who, every --who query that covers these events is inconclusive"
                 .to_owned(),
-        );
+        ]);
     }
-    Ok(notes)
+    let mut query = QueryRequest::described("", "-@who:*")?.query;
+    query.streams = list.clone();
+    let mut judge = Judge::new(&query);
+    sample.map(|event| judge.judge(event));
+    let command =
+        format!("scribe query {} --described --filter=-@who:*", shell_word(description.keys()));
+    let causes = [
+        (
+            judge.tally().results,
+            "no actor was found",
+            format!(
+                "`{command} --output json` shows them; if they name the actor in another field, repeat --who"
+            ),
+        ),
+        (
+            judge.tally().unreadable,
+            "the actor cannot be read",
+            format!("`{command} --undecided` shows them"),
+        ),
+    ];
+    let warning = |(count, cause, hint): (u64, &str, String)| {
+        (count > 0).then(|| format!("warning: {cause} in {} of these events, so a --who query that covers them is inconclusive\nhint: {hint}", grouped(count)))
+    };
+    Ok(causes.into_iter().filter_map(warning).collect())
 }
 
 fn unknown_field(flag: &str, field: &Field, sample: &Sample) -> Failure {
