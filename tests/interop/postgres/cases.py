@@ -18,6 +18,7 @@ import test_logins
 import test_migrations
 import test_past
 import test_rows
+import test_spellings
 import test_states
 from rig.postgres import Postgres
 from shops import Ledger, Shop
@@ -29,7 +30,7 @@ AT_ONCE = 4
 
 def main() -> int:
     modules = [test_failures, test_logins, test_hidden, test_rows, test_migrations]
-    modules += [test_past, test_kin, test_erasure, test_states, test_blocks, test_lineage, test_answers]
+    modules += [test_past, test_kin, test_erasure, test_states, test_blocks, test_lineage, test_answers, test_spellings]
     cases: dict[str, Case] = {name: case for one in modules for name, case in vars(one).items() if name.startswith("test_")}
     names = [name for name in cases if not sys.argv[1:] or any(word in name for word in sys.argv[1:])]
     with ExitStack() as shared:
