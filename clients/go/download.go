@@ -74,6 +74,9 @@ func (s *scan) download(file io.Writer) error {
 		part, header, err := s.ledger.client.send(s.ctx, s.call, "", foundLengthMax)
 		if refused := new(Refused); errors.As(err, &refused) && hasCode(err, tooOldCodes...) {
 			refused.Detail, refused.Hint = "the node is too old for signed results", "upgrade the nodes"
+			if s.Time == Described {
+				refused.Detail = "the node is too old for described queries"
+			}
 		}
 		if err == nil && !s.call.query.Has("cursor") {
 			total, err = s.checkQuestion(part)
@@ -130,6 +133,8 @@ func (s *scan) checkQuestion(part []byte) (uint64, error) {
 		Since, At, Limit             uint64
 		OldestFirst                  bool `json:"oldest_first"`
 		Undecided                    bool
+		Rules                        int
+		Streams                      json.RawMessage
 	}
 	line, _, _ := bytes.Cut(part, []byte("\n"))
 	if json.Unmarshal(line, &found) != nil || found.Version != 2 || found.Proves != "query" {
@@ -143,8 +148,11 @@ func (s *scan) checkQuestion(part []byte) (uint64, error) {
 		// Any time fits an age: only the node's clock says what that means.
 		return ageForm.MatchString(asked) || *foundMs == parseTime(asked)
 	}
-	fits := found.Prefix == s.Prefix && found.Filter == strings.Trim(s.Filter, " \t\n\f\r") &&
-		unquotedField(found.Time) == unquotedField(s.Time) &&
+	hasRules := found.Rules == 1 && found.Streams == nil && unquotedField(found.Time) == unquotedField(s.Time)
+	if s.Time == Described {
+		hasRules = found.Rules == 2 && bytes.HasPrefix(found.Streams, []byte("[")) && found.Time == describedTimeField
+	}
+	fits := hasRules && found.Prefix == s.Prefix && found.Filter == strings.Trim(s.Filter, " \t\n\f\r") &&
 		isMoment(found.FromMs, "from") && isMoment(found.UntilMs, "until") && isMoment(found.AppendedSinceMs, "appended_since") &&
 		found.Since == s.Since && found.Limit == uint64(s.Limit) && found.OldestFirst == s.OldestFirst && found.Undecided == s.Undecided
 	// A node rounds a size down to the end of a transaction.

@@ -30,7 +30,7 @@ type Query struct {
 	Prefix string
 	// Filter is described in docs/queries.md. Only the node reads it.
 	Filter string
-	// Time is the field with the event's time. Without it, the ledger's time counts.
+	// Time is the field with the event's time, or [Described]. Without it, the ledger's time counts.
 	Time string
 	// From is the first moment of the period, and Until the first after it.
 	From, Until Moment
@@ -55,7 +55,7 @@ type Query struct {
 
 // Queried is what a query adds to a version.
 type Queried struct {
-	// EventTime is the ledger's time. With [Query.Time], it is what the node read in that field, or the zero time.
+	// EventTime is the ledger's time. With [Query.Time], it is what the node read in the event, or the zero time.
 	EventTime time.Time
 	// Undecided is the node's reason, with [Query.Undecided]: lost, erased, unreadable or untimed.
 	Undecided string
@@ -139,7 +139,7 @@ func (r *QueryResults[T]) All() iter.Seq2[*T, error] {
 				return
 			}
 			scan.resumeAt, scan.canResume = scan.next, len(told) == 0
-			taken := 0
+			taken, roles := 0, scan.pageRoles
 			for result, err := range r.open(told) {
 				if err == nil && scan.ctx.Err() != nil {
 					err = &Unreachable{scan.ctx.Err()}
@@ -149,6 +149,9 @@ func (r *QueryResults[T]) All() iter.Seq2[*T, error] {
 					return
 				}
 				index := told[taken].Index
+				if result != nil && roles != nil {
+					scan.roles = roles[taken]
+				}
 				taken++
 				scan.last, scan.canResume = &index, taken == len(told)
 				if result == nil {
@@ -197,6 +200,9 @@ type scan struct {
 	next, resumeAt *string
 	// The caller has taken every result before resumeAt.
 	canResume bool
+	// In a described query: the roles of each entry of the last page, and of the last result.
+	pageRoles []Roles
+	roles     Roles
 }
 
 func newScan(ctx context.Context, ledger *Ledger, query Query) *scan {
@@ -205,6 +211,13 @@ func newScan(ctx context.Context, ledger *Ledger, query Query) *scan {
 		if text != "" {
 			s.call.query.Set(name, text)
 		}
+	}
+	if s.Time == Described {
+		s.call.query.Del("time")
+		s.call.query.Set("described", "true")
+		// not_found says that the ledger has no descriptions.
+		s.call.missing = missingPossible
+		s.call.doubted = append(s.call.doubted, "unknown_parameter")
 	}
 	for name, isSet := range map[string]bool{"oldest_first": s.OldestFirst, "undecided": s.Undecided} {
 		if isSet {
@@ -274,6 +287,8 @@ func (s *scan) page(limit int) ([]ListedResult, error) {
 	text, _, err := s.ledger.client.send(s.ctx, s.call, "", foundLengthMax)
 	if refused := new(Refused); errors.As(err, &refused) && refused.Code == "no_such_path" {
 		refused.Detail, refused.Hint = "the node is too old for queries", "upgrade it, or use Find with an index"
+	} else if s.Time == Described && hasCode(err, "unknown_parameter") {
+		refused.Detail, refused.Hint = "the node is too old for described queries", "upgrade the nodes"
 	}
 	if err != nil {
 		return nil, err
@@ -285,10 +300,17 @@ func (s *scan) page(limit int) ([]ListedResult, error) {
 	if len(page.Entries) > limit {
 		return nil, unexpected("a page may have %d entries, found %d", limit, len(page.Entries))
 	}
+	var roles []Roles
+	if s.Time == Described {
+		if roles, err = rolesOfPage(text, len(page.Entries)); err != nil {
+			return nil, err
+		}
+	}
 	isFirst := !s.tally.hasPage
 	if err := s.tally.add(page); err != nil {
 		return nil, err
 	}
+	s.pageRoles = roles
 	if isFirst && s.At != nil && page.TreeSize < *s.At {
 		s.warn(fmt.Sprintf("At=%d is inside a transaction and was rounded down to %d; hint: to get the next page, use WithCursor",
 			*s.At, page.TreeSize))
@@ -322,7 +344,7 @@ func (s *scan) warn(text string) {
 
 func (s *scan) proved(told []ListedResult) iter.Seq2[*QueryResult, error] {
 	return func(yield func(*QueryResult, error) bool) {
-		named := make([]*Listed, len(told))
+		named, roles := make([]*Listed, len(told)), s.pageRoles
 		for at := range told {
 			named[at] = &told[at].Listed
 		}
@@ -332,7 +354,12 @@ func (s *scan) proved(told []ListedResult) iter.Seq2[*QueryResult, error] {
 			return
 		}
 		for at, version := range versions {
-			if !yield(s.checked(version, &told[at])) {
+			result, err := s.checked(version, &told[at])
+			// The page may still have the roles of a value that was erased since.
+			if result != nil && result.Erasure != nil && roles != nil {
+				roles[at] = Roles{}
+			}
+			if !yield(result, err) {
 				return
 			}
 		}

@@ -2,9 +2,11 @@ package scribe
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -13,12 +15,14 @@ import (
 const (
 	groupsMax     = 10_000
 	groupBytesMax = 4 << 20
+	notesMax      = 100
 )
 
 // A FieldCount says in how many events a field of the query is.
 type FieldCount struct {
 	Name string
-	// Objects counts the events that have texts only below it, such as user.id for user.
+	// Objects counts the events that have texts only below it, such as user.id for user. For a role, it counts the
+	// events that lack it.
 	Events, Objects uint64
 }
 
@@ -56,7 +60,7 @@ type pageCounts struct {
 // A QuerySummary has the counts of the pages that were read. All of it is the node's word, and so is that no result is missing.
 type QuerySummary struct {
 	QueryCounts
-	// MissingFields are the fields of the query that no event has. They may be mistyped.
+	// MissingFields are the fields of the query that no event has, which may be mistyped, and the roles that some event lacks.
 	MissingFields []string
 	// Groups have the largest count first. Without counts the results that have no text in the field [Query.CountBy].
 	Groups  []Group
@@ -78,8 +82,10 @@ type queryPage struct {
 	Progress struct{ Done, Total uint64 }
 	Empty    bool
 	Notes    []string
-	Counts   *pageCounts
-	Groups   *struct {
+	// Raw, because encoding/json would merge two members of this name into a list that the node never sent.
+	Streams json.RawMessage
+	Counts  *pageCounts
+	Groups  *struct {
 		Values  []Group
 		Without uint64
 	}
@@ -91,6 +97,8 @@ type tally struct {
 	hasPage, isWhole, isEmpty bool
 	// The query began at a cursor, so earlier pages are not counted.
 	isContinued bool
+	isDescribed bool
+	streams     []StreamDescription
 	done        uint64
 	notes       []string
 	early       EarlyCounts
@@ -101,10 +109,11 @@ type tally struct {
 }
 
 func newTally(query Query) tally {
-	if query.CountBy == "" {
-		return tally{prefix: query.Prefix}
+	t := tally{prefix: query.Prefix, isDescribed: query.Time == Described}
+	if query.CountBy != "" {
+		t.groups = map[string]uint64{}
 	}
-	return tally{prefix: query.Prefix, groups: map[string]uint64{}}
+	return t
 }
 
 // add takes all of the page, or nothing.
@@ -113,6 +122,13 @@ func (t *tally) add(page *queryPage) error {
 	hasSameFields := slices.EqualFunc(counts.Fields, sum.Fields, func(a, b FieldCount) bool { return a.Name == b.Name })
 	if t.hasPage && !(page.TreeSize == sum.TreeSize && from.Equal(sum.From) && until.Equal(sum.Until) && hasSameFields) {
 		return unexpected("a page has another tree size, period or fields than the first")
+	}
+	streams, err := readStreams(page.Streams, t.isDescribed)
+	if err != nil {
+		return err
+	}
+	if t.hasPage && !reflect.DeepEqual(streams, t.streams) {
+		return unexpected("a page has other descriptions than the first")
 	}
 	// So a query has no more pages than the ledger has entries.
 	if page.Next != nil && (done <= t.done || done > page.TreeSize) {
@@ -141,9 +157,12 @@ func (t *tally) add(page *queryPage) error {
 	t.early.Early += counts.Early
 	t.early.Ahead += counts.Ahead
 	sum.TreeSize, sum.From, sum.Until = page.TreeSize, from, until
-	if len(page.Notes) > len(t.notes) {
-		t.notes = page.Notes
+	for _, note := range page.Notes {
+		if len(t.notes) < notesMax && !slices.Contains(t.notes, note) {
+			t.notes = append(t.notes, note)
+		}
 	}
+	t.streams = streams
 	t.hasPage, t.isWhole, t.isEmpty, t.done = true, page.Next == nil, page.Empty, done
 	return nil
 }
@@ -177,11 +196,23 @@ func (t *tally) erasedMeanwhile(isLost bool) {
 	}
 }
 
+func (t *tally) isRole(field FieldCount) bool {
+	return t.isDescribed && slices.Contains(roleFields, field.Name)
+}
+
+func (t *tally) isMissing(field FieldCount) bool {
+	if t.isRole(field) {
+		return field.Objects > 0
+	}
+	// An event without its described time hides nothing: it is undecided if it could match.
+	return field.Events == 0 && !(t.isDescribed && field.Name == describedTimeField)
+}
+
 func (t *tally) summary() QuerySummary {
 	summary := t.sum
 	summary.Fields = slices.Clone(summary.Fields)
 	for _, field := range summary.Fields {
-		if field.Events == 0 {
+		if t.isMissing(field) {
 			summary.MissingFields = append(summary.MissingFields, field.Name)
 		}
 	}
@@ -227,10 +258,12 @@ func (t *tally) warnings() (texts []string) {
 	}
 	for _, field := range t.sum.Fields {
 		text := fmt.Sprintf("no event %s has «%s»", among, shown(field.Name))
-		if field.Objects > 0 {
+		if t.isRole(field) {
+			text = fmt.Sprintf("«%s» is missing in %d of the events %s", field.Name, field.Objects, among)
+		} else if field.Objects > 0 {
 			text += "; it is an object: name a field below it"
 		}
-		if field.Events == 0 {
+		if t.isMissing(field) {
 			texts = append(texts, text)
 		}
 	}

@@ -169,6 +169,11 @@ export type Moment = Date | string;
 export interface QueryOptions extends CallOptions {
   /** The field with the event's time. Without it, the ledger's time counts. */
   time?: string;
+  /**
+   * Takes each event's time and roles from the description of its stream. The filter may name `@who`, `@what`, `@object` and `@time`.
+   * It excludes `time`.
+   */
+  described?: boolean;
   /** The first moment of the period. */
   fromTime?: Moment;
   /** Another name of `fromTime`. */
@@ -201,16 +206,38 @@ export interface QueryOptions extends CallOptions {
 export type DownloadOptions = Omit<QueryOptions, 'countBy' | 'cursor' | 'onWarning'>;
 /** What a query adds to a version. A delete and an erased version have no value. */
 export interface Queried {
-  /** The ledger's time. With `time`, it is what the node read in that field, or null. */
+  /** The ledger's time. With `time` or `described`, it is what the node read in the event, or null. */
   readonly eventTime: Date | null;
   /** With `undecided: true`, the node's reason. */
   readonly undecided: 'lost' | 'erased' | 'unreadable' | 'untimed' | null;
+  /** Only with `described: true`. */
+  readonly roles?: Roles;
+}
+/** The texts that the node read in the fields of each role. A list is empty if the role is missing or unknown. */
+export interface Roles {
+  readonly who: readonly string[];
+  readonly what: readonly string[];
+  readonly object: readonly string[];
+}
+/** Where the events of some keys have their time and their roles. See docs/format-results.md. */
+export interface StreamDescription {
+  /** One key, or a prefix that ends in `/`. A version uses the description with the longest match. */
+  readonly keys: string;
+  /** The keys hold no events, so their versions never match. */
+  readonly ignore?: true;
+  readonly time?: string;
+  readonly format?: string;
+  /** Each row has a Unix time, and the offset that applies from then on, both in seconds. */
+  readonly zone?: { readonly name: string; readonly offsets: readonly (readonly [number, number | null])[] };
+  readonly who?: readonly string[];
+  readonly what?: readonly string[];
+  readonly object?: readonly string[];
 }
 /** In how many events a field of the query is. */
 export interface FieldCount {
   readonly name: string;
   readonly events: number;
-  /** Events that have texts only below it, such as `user.id` for `user`. */
+  /** Events that have texts only below it, such as `user.id` for `user`. For a role: events that lack it. */
   readonly objects: number;
 }
 /** The counts of the pages that were read. All of it is the node's word, and so is that no result is missing. */
@@ -230,7 +257,7 @@ export interface QuerySummary {
   /** Events whose time is over a day after their appending. An early version could match only with such a time. */
   readonly ahead?: number;
   readonly fields: readonly FieldCount[];
-  /** Fields of the query that no event has. They may be mistyped. */
+  /** Fields of the query that no event has, which may be mistyped, and roles that some event lacks. */
   readonly missingFields: readonly string[];
   /** With `countBy`: the results for each value, the largest count first. */
   readonly groups: ReadonlyMap<string, number> | null;
@@ -243,6 +270,8 @@ export interface QuerySummary {
   readonly until: Date | null;
   /** Why a result may be missing: `unproved` (always), `partial`, `empty`, `missing_field`, `undecided`. */
   readonly open: readonly string[];
+  /** Only with `described: true`, after the first page: the descriptions that the query uses. */
+  readonly streams?: readonly StreamDescription[];
 }
 /** Fetches a page when its first result is asked for. `break` and `return()` end it. */
 export interface QueryResults<T> extends AsyncGenerator<T & Queried, void, void> {

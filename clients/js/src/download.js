@@ -1,5 +1,6 @@
 // Downloads a signed result (docs/format-results.md). No signature, receipt or value is verified here.
 import { target } from './bytes.js';
+import { TIME_FIELD } from './described.js';
 import { exact, InvalidArgument, parse, Refused, show, UnexpectedAnswer, VerificationFailed } from './errors.js';
 import { builtin, replaceFile } from './files.js';
 import { PART_LENGTH_MAX } from './find.js';
@@ -45,9 +46,11 @@ function checkQuestion(part, asked) {
   const found = parse(part.split('\n', 1)[0]);
   if (found.scribe_evidence !== 2 || found.proves !== 'query') throw new UnexpectedAnswer('the answer does not begin as a signed result');
   const fitting = {
+    rules: found.rules === (asked.described ? 2 : 1),
+    streams: asked.described ? Array.isArray(found.streams) : found.streams === undefined,
     prefix: found.prefix === (asked.prefix ?? ''),
     filter: found.filter === (asked.filter ?? '').replace(/^[ \t\n\f\r]+|[ \t\n\f\r]+$/g, ''),
-    time: unquoted(found.time) === unquoted(asked.time ?? null),
+    time: asked.described ? found.time === TIME_FIELD : unquoted(found.time) === unquoted(asked.time ?? null),
     from_ms: isMoment(found.from_ms, asked.from),
     until_ms: isMoment(found.until_ms, asked.until),
     since: found.since === (asked.since ?? null),
@@ -74,9 +77,11 @@ function fetchPart(requests, asked, cursor) {
   const read = async (/** @type {any} */ answer) => ({ bytes: await answer.bytes(PART_LENGTH_MAX), next: answer.headers.get('scribe-next') });
   // An old node does not know `oldest_first`, so it refuses each question with the same code.
   const path = target('/v1/evidence', { proves: 'query', ...asked, oldest_first: asked.oldest_first ?? 'false', cursor });
-  return requests.call(path, { read, doubted: [...DOUBTED, ...TOO_OLD] }).catch((error) => {
+  // `not_found` says that the ledger has no descriptions.
+  const missing = asked.described && 'possible';
+  return requests.call(path, { read, missing, doubted: [...DOUBTED, ...TOO_OLD] }).catch((error) => {
     if (!TOO_OLD.includes(error.code)) throw error;
-    const detail = 'the node is too old for signed results';
+    const detail = `the node is too old for ${asked.described ? 'described queries' : 'signed results'}`;
     const hint = 'upgrade the nodes';
     throw new Refused(`${error.code}: ${detail}; hint: ${hint}`, { ...error, detail, hint });
   });

@@ -7,7 +7,7 @@ const DECISIVE = {
   read: ['index', 'at', 'asOf', 'from', 'fromIndex', 'fromTime', 'untilNow', 'prefix', 'start', 'end', 'limit', 'key', 'value', 'signal'],
   find: ['all', 'from', 'fromTime', 'fromIndex', 'since', 'start', 'after', 'until', 'to', 'end', 'before', 'complete', 'proved', 'at', 'asOf', 'limit', 'signal'],
   query: ['filter', 'time', 'timeField', 'from', 'fromTime', 'fromIndex', 'since', 'appendedSince', 'start', 'after', 'until', 'to', 'end', 'before', 'at', 'asOf',
-    'limit', 'oldestFirst', 'newestFirst', 'order', 'reverse', 'undecided', 'countBy', 'groupBy', 'all', 'complete', 'proved', 'signal'],
+    'limit', 'oldestFirst', 'newestFirst', 'order', 'reverse', 'undecided', 'described', 'countBy', 'groupBy', 'all', 'complete', 'proved', 'signal'],
   write: ['wait', 'contentType', 'metadata', 'idempotencyKey', 'delete', 'signal', 'meta', 'mimeType', 'headers', 'encoding', 'dryRun', 'ttl', 'overwrite', 'nx'],
 };
 /**

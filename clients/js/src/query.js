@@ -1,11 +1,13 @@
 // Queries by a filter: the question, the requests, and the check of each result. Only the node reads the filter.
 import { fromMember, target } from './bytes.js';
+import { rolesOf } from './described.js';
 import { stoppable } from './ending.js';
 import { Erased, exact, InvalidArgument, listOf, parse, Refused, show, UnexpectedAnswer, VerificationFailed } from './errors.js';
 import { covers } from './evidence.js';
 import { parseTime } from './field.js';
 import { PART_LENGTH_MAX } from './find.js';
 import { checkOptions } from './options.js';
+import { DOUBTED } from './requests.js';
 import { Tally } from './tally.js';
 
 /**
@@ -17,7 +19,7 @@ import { Tally } from './tally.js';
  */
 
 const PAGE = 1000;
-export const OPTIONS = ['time', 'fromTime', 'from', 'until', 'fromIndex', 'since', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
+export const OPTIONS = ['time', 'described', 'fromTime', 'from', 'until', 'fromIndex', 'since', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
 
 /**
  * @param {unknown} text
@@ -69,10 +71,11 @@ const msOf = (moment, otherwise) => moment instanceof Date ? moment.getTime() : 
  * @param {unknown} filter
  * @param {QueryOptions} options
  */
-export function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, since, at, ...moments }) {
-  for (const [name, flag] of Object.entries({ oldestFirst, undecided })) {
+export function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, described = false, since, at, ...moments }) {
+  for (const [name, flag] of Object.entries({ oldestFirst, undecided, described })) {
     if (typeof flag !== 'boolean') throw new InvalidArgument(`${name} is true or false, found ${show(flag)}`);
   }
+  if (described && time != null) throw new InvalidArgument('time and described cannot be used together; hint: each description names its time field');
   const from = toMoment(moments.from, 'from'), until = toMoment(moments.until, 'until');
   if (msOf(from, 0) >= msOf(until, Infinity)) {
     throw new InvalidArgument(`a period ends after it begins, found from ${show(moments.from ?? 1970)} until ${show(moments.until)}`);
@@ -89,6 +92,7 @@ export function toParameters(prefix, filter, { time, countBy, oldestFirst = fals
     at: typeof at === 'number' ? toWhole(at, 'at') : toMoment(at, 'at', false),
     oldest_first: oldestFirst ? 'true' : undefined,
     undecided: undecided ? 'true' : undefined,
+    described: described ? 'true' : undefined,
   };
 }
 
@@ -138,7 +142,7 @@ class Scan {
     this.#progress = options.progress;
     this.#warn = options.onWarning ?? ((/** @type {string} */ text) => console.warn(`scribe-ledger: ${text}`));
     [this.#cursor, this.#last] = splitCursor(options.cursor);
-    this.tally = new Tally(this.#asked.prefix ?? '', this.#asked.count_by !== undefined, this.#cursor !== undefined);
+    this.tally = new Tally(this.#asked.prefix ?? '', this.#asked.count_by !== undefined, this.#cursor !== undefined, Boolean(this.#asked.described));
   }
 
   /** The node's cursor with the index of the last result, so that the next call can check the order across calls. */
@@ -160,7 +164,11 @@ class Scan {
       this.#canResume = !entries.length;
       const named = 'prove' in reader ? entries.map(toNamed) : [], proved = 'prove' in reader ? await reader.prove(requests, named) : [];
       for (const [at, entry] of entries.entries()) {
-        const told = { eventTime: entry.event_ms == null ? null : new Date(entry.event_ms), undecided: entry.undecided ?? null };
+        const told = {
+          eventTime: entry.event_ms == null ? null : new Date(entry.event_ms),
+          undecided: entry.undecided ?? null,
+          ...this.#asked.described && { roles: rolesOf(entry) },
+        };
         const result = 'prove' in reader ? this.#checked(proved[at], named[at], told)
           : Object.assign(reader.read(entry), told, told.undecided === 'lost' && { lost: true });
         if (requests.ended) throw requests.ended;
@@ -196,9 +204,14 @@ class Scan {
    */
   async #page(requests, limit) {
     const read = async (/** @type {any} */ answer) => parse(await answer.text(PART_LENGTH_MAX));
-    const page = await requests.call(target('/v1/query', { ...this.#asked, limit, cursor: this.#cursor }), { read }).catch((error) => {
-      if (error.code !== 'no_such_path') throw error;
-      const detail = 'the node is too old for queries', hint = 'upgrade it, or use find with an index';
+    const { described } = this.#asked;
+    // `not_found` says that the ledger has no descriptions.
+    const options = { read, ...described && { missing: 'possible', doubted: [...DOUBTED, 'unknown_parameter'] } };
+    const page = await requests.call(target('/v1/query', { ...this.#asked, limit, cursor: this.#cursor }), options).catch((error) => {
+      if (error.code !== 'no_such_path' && !(described && error.code === 'unknown_parameter')) throw error;
+      const [detail, hint] = error.code === 'no_such_path'
+        ? ['the node is too old for queries', 'upgrade it, or use find with an index']
+        : ['the node is too old for described queries', 'upgrade the nodes'];
       throw new Refused(`${error.code}: ${detail}; hint: ${hint}`, { ...error, detail, hint });
     });
     const entries = listOf(page, 'entries');
@@ -218,16 +231,17 @@ class Scan {
    * Null if the value was erased after the node had read it.
    * @param {any} proved an `Included`, or an `Erased`
    * @param {Named} named
-   * @param {{ eventTime: Date | null, undecided: string | null }} told
+   * @param {{ eventTime: Date | null, undecided: string | null, roles?: import('../index.js').Roles }} told
    */
   #checked(proved, named, told) {
-    const { prefix, time, from, until, since = 0, appended_since: appended, at, oldest_first: oldestFirst, undecided } = this.#asked;
+    const { prefix, time, from, until, since = 0, appended_since: appended, at, oldest_first: oldestFirst, undecided, described } = this.#asked;
+    const hasLedgerTime = time === undefined && !described;
     const isErased = proved instanceof Erased, { entry = proved, lost } = /** @type {any} */ (proved);
     const { index } = entry, ms = entry.time.getTime(), last = this.#last;
     const asked = (/** @type {boolean} */ holds, /** @type {string} */ why) => {
       if (!holds) throw new VerificationFailed('question', `the node sent entry ${index}, ${why}`, entry.receipt);
     };
-    const isInPeriod = time !== undefined || (ms >= msOf(from, 0) && ms < msOf(until, Infinity));
+    const isInPeriod = !hasLedgerTime || (ms >= msOf(from, 0) && ms < msOf(until, Infinity));
     asked(!prefix || covers(prefix, named.key), 'whose key has another prefix');
     asked(last === undefined || (oldestFirst ? index > last : index < last), 'which is out of order, or repeats an earlier result');
     asked(index >= since && (typeof at !== 'number' || index < at), 'whose index was not asked for');
@@ -237,7 +251,9 @@ class Scan {
       return null;
     }
     const reason = !undecided ? null : !isErased ? told.undecided : lost ? 'lost' : 'erased';
-    return Object.assign(entry, { eventTime: time === undefined ? new Date(ms) : told.eventTime, undecided: reason });
+    // The page may still have the roles of a value that was erased since.
+    const roles = isErased ? { who: [], what: [], object: [] } : told.roles;
+    return Object.assign(entry, { eventTime: hasLedgerTime ? new Date(ms) : told.eventTime, undecided: reason }, described && { roles });
   }
 }
 

@@ -1,9 +1,11 @@
 // The counts of a query, added up over its pages.
+import { ROLE_FIELDS, streamsOf, TIME_FIELD } from './described.js';
 import { listOf, Refused, show, UnexpectedAnswer } from './errors.js';
 import { encode } from './verify.js';
 
 const GROUPS_MAX = 10_000;
 const GROUP_BYTES_MAX = 4 * 1024 * 1024;
+const NOTES_MAX = 100;
 /** An older node does not send these. */
 const OPTIONAL = { early: 0, ahead: 0 };
 const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, ...OPTIONAL };
@@ -47,7 +49,9 @@ function joined(before, values) {
 export class Tally {
   isWhole = false;
   progress = { done: 0, total: 0 };
-  #prefix; #isContinued; #isEmpty = false; #counts = NONE; #without = 0;
+  #prefix; #isContinued; #isDescribed; #isEmpty = false; #counts = NONE; #without = 0;
+  /** @type {import('../index.js').StreamDescription[] | undefined} */
+  #streams;
   /** @type {string[]} */
   #notes = [];
   /** @type {{ treeSize: number, fromMs: number | null, untilMs: number | null } | undefined} */
@@ -61,8 +65,10 @@ export class Tally {
    * @param {string} prefix
    * @param {boolean} hasGroups
    * @param {boolean} isContinued the query began at a cursor, so earlier pages are not counted
+   * @param {boolean} isDescribed
    */
-  constructor(prefix, hasGroups, isContinued) {
+  constructor(prefix, hasGroups, isContinued, isDescribed) {
+    this.#isDescribed = isDescribed;
     this.#isContinued = isContinued;
     this.#prefix = prefix;
     this.#groups = hasGroups ? new Map() : null;
@@ -91,6 +97,8 @@ export class Tally {
     if (this.#scope && JSON.stringify([scope, now]) !== JSON.stringify([this.#scope, before])) {
       throw new UnexpectedAnswer('a page has another tree size, period or fields than the first');
     }
+    const streams = streamsOf(page, this.#isDescribed);
+    if (this.#scope && JSON.stringify(streams) !== JSON.stringify(this.#streams)) throw new UnexpectedAnswer('a page has other descriptions than the first');
     // So a query has no more pages than the ledger has entries.
     if (!isLast && !(typeof page.next === 'string' && done > this.progress.done && done <= scope.treeSize)) {
       throw new UnexpectedAnswer(`a page does not lead to a next one: ${done} leaves are done, after ${this.progress.done}`);
@@ -101,7 +109,8 @@ export class Tally {
       this.#without += without;
     }
     [this.#scope, this.#counts, this.#fields, this.#isEmpty] = [scope, counts, fields, page.empty === true];
-    if (Array.isArray(page.notes) && page.notes.length > this.#notes.length) this.#notes = page.notes.map(String).map(show);
+    this.#streams = streams;
+    if (Array.isArray(page.notes)) this.#notes = [...new Set([...this.#notes, ...page.notes.map(String).map(show)])].slice(0, NOTES_MAX);
     [this.progress, this.isWhole] = [{ done, total }, isLast];
   }
 
@@ -114,10 +123,21 @@ export class Tally {
     this.#counts[isLost ? 'lost' : 'erased']++;
   }
 
+  /** @param {string} name */
+  #isRole(name) {
+    return this.#isDescribed && ROLE_FIELDS.includes(name);
+  }
+
+  #missingFields() {
+    // An event without its described time hides nothing: it is undecided if it could match.
+    const fields = this.#fields.filter(({ name }) => !(this.#isDescribed && name === TIME_FIELD));
+    return fields.filter(({ name, events, objects }) => this.#isRole(name) ? objects > 0 : !events);
+  }
+
   /** @returns {import('../index.js').QuerySummary} */
   summary() {
     const { erased, lost, unreadable, untimed } = this.#counts, { treeSize = null, fromMs = null, untilMs = null } = this.#scope ?? {};
-    const missingFields = this.#fields.filter(({ events }) => !events).map(({ name }) => name);
+    const missingFields = this.#missingFields().map(({ name }) => name);
     const reasons = {
       unproved: true, partial: this.#isContinued || !this.isWhole, empty: this.#isEmpty, missing_field: missingFields.length > 0,
       undecided: erased + lost + unreadable + untimed > 0,
@@ -132,6 +152,7 @@ export class Tally {
       from: fromMs === null ? null : new Date(fromMs),
       until: untilMs === null ? null : new Date(untilMs),
       open: Object.entries(reasons).filter(([, applies]) => applies).map(([name]) => name),
+      ...this.#streams && { streams: structuredClone(this.#streams) },
     };
   }
 
@@ -146,7 +167,8 @@ export class Tally {
     if (this.#isEmpty) return [`nothing was written below «${show(this.#prefix)}»${slash}`];
     const among = this.isWhole ? 'of this period' : 'read so far';
     if (this.#fields.length && !this.#counts.events) return [`there is no event ${among} with a value to look at`];
-    return this.#fields.filter(({ events }) => !events)
-      .map(({ name, objects }) => `no event ${among} has «${show(name)}»${objects ? '; it is an object: name a field below it' : ''}`);
+    return this.#missingFields().map(({ name, objects }) => this.#isRole(name)
+      ? `«${name}» is missing in ${objects} of the events ${among}`
+      : `no event ${among} has «${show(name)}»${objects ? '; it is an object: name a field below it' : ''}`);
   }
 }

@@ -36,6 +36,8 @@ const together: Included[] = await ledger.transaction().put('a', 'b').check('c',
 const queried = ledger.query('audit/', 'user:ann', { from: '24h', until: new Date(), countBy: 'action', progress: (done, total) => done / total });
 for await (const event of queried) `${event.receipt} ${event.eventTime?.getTime()} ${event.undecided}`;
 `${queried.summary.missingFields.length} ${(await ledger.unverified.query('').count()).groups?.get('login')}`;
+const described = ledger.query('audit/', '@who:ann', { described: true });
+for await (const event of described) `${event.roles?.who.join()} ${described.summary.streams?.[0]?.zone?.offsets.length}`;
 ledger.query('audit/', '', { limit: 25, cursor: queried.cursor });
 // @ts-expect-error: it is an index
 ledger.query('audit/', '', { since: '24h' });

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import replace
 from functools import partial
 
 from .answers import Json, member
 from .core import Core, get
+from .described import TIME_FIELD
 from .draft import Draft
 from .errors import InvalidArgument, Refused, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
@@ -52,12 +54,15 @@ def download(core: Core, draft: Draft, prefix: str, filter: str, options: QueryO
 
 def _fetch(core: Core, parameters: Json) -> Steps[Answer]:
     call = get("/v1/evidence", parameters, limit=PART_MAX, doubted=("unauthorized", "forbidden", *_TOO_OLD))
+    if parameters["described"]:
+        # `not_found` says that the ledger has no descriptions.
+        call = replace(call, missing="possible")
     try:
         return (yield from core.send(call, lambda answer: answer))
     except Refused as error:
         if error.code not in _TOO_OLD:
             raise
-        detail = "the node is too old for signed results"
+        detail = "the node is too old for " + ("described queries" if parameters["described"] else "signed results")
         raise Refused(error.code, error.status, detail, "upgrade the nodes", request_id=error.request_id) from None
 
 
@@ -67,10 +72,13 @@ def _check_question(part: bytes, asked: Json) -> int:
     if not isinstance(found, dict) or (found.get("scribe_evidence"), found.get("proves")) != (2, "query"):
         raise UnexpectedAnswer("the answer does not begin as a signed result")
     at = member(found, "at", int)
+    is_described = bool(asked["described"])
     fitting = {
+        "rules": found.get("rules") == (2 if is_described else 1),
+        "streams": isinstance(found.get("streams"), list) if is_described else "streams" not in found,
         "prefix": found.get("prefix") == (asked["prefix"] or ""),
         "filter": found.get("filter") == (asked["filter"] or "").strip(" \t\n\f\r"),
-        "time": _unquoted(found.get("time")) == _unquoted(asked["time"]),
+        "time": found.get("time") == TIME_FIELD if is_described else _unquoted(found.get("time")) == _unquoted(asked["time"]),
         # A node rounds a size down to the end of a transaction.
         "at": not isinstance(asked["at"], int) or at <= asked["at"],
     }

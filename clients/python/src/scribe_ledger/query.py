@@ -5,18 +5,19 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
 from typing import Any, TypedDict
 
 from .answers import Json, json_object, member, number, unverified
 from .arguments import either
 from .core import PAGE, Core, get
+from .described import ROLES, roles_of
 from .entries import EPOCH, Entry, Included, Unverified, included_value, load_value, save_with_receipt, to_time
 from .errors import Erased, InvalidArgument, Refused, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
 from .find import PART_MAX
-from .steps import Emit, Steps
+from .steps import Call, Emit, Steps
 from .tally import Tally
 from .verify import Proof
 
@@ -34,6 +35,9 @@ class QueryOptions(TypedDict, total=False):
 
     time: str | None
     """The field with the event's time. Without it, the ledger's time counts."""
+    described: bool
+    """Takes each event's time and roles from the description of its stream. The filter may name `@who`, `@what`, `@object`
+    and `@time`. It excludes `time`."""
     from_time: Moment | None
     """The first moment of the period."""
     until: Moment | None
@@ -70,6 +74,8 @@ class QueryResult(Included):
     event_ms: int | None
     undecided: str | None
     """With `undecided=True`, the node's reason: `lost`, `erased`, `unreadable` or `untimed`."""
+    roles: Mapping[str, tuple[str, ...]] | None = field(default=None, hash=False)
+    """With `described=True`, the texts that the node read for `who`, `what` and `object`."""
 
     @property
     def text(self) -> str | None:
@@ -82,7 +88,7 @@ class QueryResult(Included):
 
     @property
     def event_time(self) -> datetime | None:
-        """The ledger's time. With `time`, it is what the node read in that field, or `None`."""
+        """The ledger's time. With `time` or `described`, it is what the node read in the event, or `None`."""
         return None if self.event_ms is None else to_time(self.event_ms)
 
     def save(self, path: str | os.PathLike[str]) -> None:
@@ -98,6 +104,7 @@ class UnverifiedQueryResult(Unverified):
 
     event_ms: int | None
     undecided: str | None
+    roles: Mapping[str, tuple[str, ...]] | None = field(default=None, hash=False)
 
     @property
     def event_time(self) -> datetime | None:
@@ -172,8 +179,12 @@ class Scan:
         self._asked: Json = {"prefix": prefix or None, "filter": _text(filter, "filter") or None, "since": self._since}
         for name, path in (("time", options.get("time")), ("count_by", options.get("count_by"))):
             self._asked[name] = None if path is None else _text(path, name)
-        for name, is_set in (("oldest_first", self._oldest_first), ("undecided", self._undecided)):
-            self._asked[name] = "true" if is_set else None
+        self._described = bool(options.get("described"))
+        if self._described and self._asked["time"] is not None:
+            raise InvalidArgument("time and described cannot be used together; hint: each description names its time field")
+        self._has_ledger_time = not self._described and self._asked["time"] is None
+        flags = {"oldest_first": self._oldest_first, "undecided": self._undecided, "described": self._described}
+        self._asked |= {name: "true" if is_set else None for name, is_set in flags.items()}
         self._asked["from"], from_ms = _moment(options.get("from_time"), "from_time")
         self._asked["until"], until_ms = _moment(options.get("until"), "until")
         self._asked["appended_since"], appended_ms = _moment(options.get("appended_since"), "appended_since")
@@ -184,7 +195,7 @@ class Scan:
         at = options.get("at")
         self._size = _whole(at, "at") if isinstance(at, int) else None
         self._asked["at"], at_ms = (at, None) if isinstance(at, int) else _moment(at, "at", takes_age=False)
-        if self._asked["time"] is not None:
+        if not self._has_ledger_time:
             from_ms = until_ms = None
         ends = (until_ms, None if at_ms is None else at_ms + 1)
         # The ledger's times that a result can have.
@@ -195,7 +206,9 @@ class Scan:
         self._can_resume = False
         self.rounding_warning: str | None = None
         """Set by the first page if the node has rounded `at` down. The results issue it and clear it."""
-        self.tally = Tally(prefix, self._asked["count_by"] is not None, is_continued=self._cursor is not None)
+        self.tally = Tally(
+            prefix, self._asked["count_by"] is not None, is_continued=self._cursor is not None, is_described=self._described
+        )
 
     def cursor(self) -> str | None:
         """The node's cursor with the index of the last result, so that the next call can check the order across calls."""
@@ -231,14 +244,20 @@ class Scan:
 
     def _page(self, limit: int) -> Steps[list[UnverifiedQueryResult]]:
         call = get("/v1/query", self._asked | {"limit": limit, "cursor": self._cursor}, limit=PART_MAX)
+        if self._described:
+            # `not_found` says that the ledger has no descriptions.
+            call = replace(call, missing="possible", doubted=(*Call.doubted, "unknown_parameter"))
         try:
             page = yield from self._core.send(call, json_object)
         except Refused as error:
-            if error.code != "no_such_path":
+            if error.code == "no_such_path":
+                detail, hint = "the node is too old for queries", "upgrade it, or use find with an index"
+            elif error.code == "unknown_parameter" and self._described:
+                detail, hint = "the node is too old for described queries", "upgrade the nodes"
+            else:
                 raise
-            detail, hint = "the node is too old for queries", "upgrade it, or use find with an index"
             raise Refused(error.code, error.status, detail, hint, request_id=error.request_id) from None
-        told = [_told(view) for view in member(page, "entries", list)]
+        told = [_told(view, self._described) for view in member(page, "entries", list)]
         if len(told) > limit:
             raise UnexpectedAnswer(f"a page may have {limit} entries, found {len(told)}")
         is_first = self.tally.tree_size is None
@@ -270,24 +289,28 @@ class Scan:
         value = (yield from self._core.erased(proof, told.erased_by)) or told.value
         if value is None:
             value = (yield from self._core._value(proof)) if leaf.kind == 1 else b""
-        event_ms = leaf.timestamp_ms if self._asked["time"] is None else told.event_ms
+        event_ms = leaf.timestamp_ms if self._has_ledger_time else told.event_ms
         if not isinstance(value, Erased):
             proof.check_content(value)
-            return QueryResult(**_members(included_value(proof, value)), event_ms=event_ms, undecided=told.undecided)
+            members = _members(included_value(proof, value))
+            return QueryResult(**members, event_ms=event_ms, undecided=told.undecided, roles=told.roles)
         if told.erased_by is None and not self._undecided:
             self.tally.erased_meanwhile(value.lost)
             return None
         reason = ("lost" if value.lost else "erased") if self._undecided else None
-        return QueryResult(**_members(value.entry), event_ms=event_ms, undecided=reason)
+        # The page may still have the roles of a value that was erased since.
+        roles = dict.fromkeys(ROLES, ()) if self._described else None
+        return QueryResult(**_members(value.entry), event_ms=event_ms, undecided=reason, roles=roles)
 
 
 def _members(entry: Entry) -> dict[str, Any]:
     return {each.name: getattr(entry, each.name) for each in fields(entry) if each.name != "replayed"}
 
 
-def _told(view: Json) -> UnverifiedQueryResult:
+def _told(view: Json, is_described: bool) -> UnverifiedQueryResult:
     member(view, "index", int)  # so it is an object
     reason = member(view, "undecided", str) if view.get("undecided") is not None else None
     members = _members(unverified(view))
     members["lost"] |= reason == "lost"
-    return UnverifiedQueryResult(**members, event_ms=number(view, "event_ms"), undecided=reason)
+    roles = roles_of(view) if is_described else None
+    return UnverifiedQueryResult(**members, event_ms=number(view, "event_ms"), undecided=reason, roles=roles)

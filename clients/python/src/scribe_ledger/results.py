@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 
 class QueryWarning(UserWarning):
-    """A query names a field that no event has, a prefix below which nothing was written, or an `at` that is rounded down."""
+    """A query names a field that no event has, a role that an event lacks, an empty prefix, or an `at` that is rounded down."""
 
 
 class _Results:

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from copy import deepcopy
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from .answers import Json, member, number
+from .described import ROLE_FIELDS, TIME_FIELD, streams_of
 from .entries import to_time
 from .errors import Refused, UnexpectedAnswer, visible
 
 GROUPS_MAX = 10_000
 GROUP_BYTES_MAX = 4 * 1024 * 1024
+_NOTES_MAX = 100
 _COUNTS = ("results", "events", "erased", "lost", "unreadable", "untimed", "zoneless")
 # An older node does not send these.
 _OPTIONAL_COUNTS = ("early", "ahead")
@@ -25,7 +28,7 @@ class FieldCount(NamedTuple):
     name: str
     events: int
     objects: int
-    """Events that have texts only below it, such as `user.id` for `user`."""
+    """Events that have texts only below it, such as `user.id` for `user`. For a role: events that lack it."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -48,7 +51,7 @@ class QuerySummary:
     """Events whose time is over a day after their appending. An early version could match only with such a time."""
     fields: tuple[FieldCount, ...]
     missing_fields: tuple[str, ...]
-    """Fields of the query that no event has. They may be mistyped."""
+    """Fields of the query that no event has, which may be mistyped, and roles that some event lacks."""
     groups: Mapping[str, int] | None = field(hash=False)
     """With `count_by`: the results for each value, the largest count first."""
     without: int
@@ -60,6 +63,8 @@ class QuerySummary:
     until: datetime | None
     open: tuple[str, ...]
     """Why a result may be missing: `unproved` (always), `partial`, `empty`, `missing_field`, `undecided`."""
+    streams: tuple[Mapping[str, Any], ...] | None = field(default=None, hash=False)
+    """With `described`: the descriptions that the query uses, as in docs/format-results.md. `None` before the first page."""
 
 
 def _count(source: object, name: str) -> int:
@@ -72,7 +77,9 @@ def _count(source: object, name: str) -> int:
 class Tally:
     """Sums the counts of all pages. Each page must begin where the previous page ended."""
 
-    def __init__(self, prefix: str, has_groups: bool, is_continued: bool = False) -> None:
+    def __init__(self, prefix: str, has_groups: bool, is_continued: bool = False, is_described: bool = False) -> None:
+        self._is_described = is_described
+        self._streams: tuple[Json, ...] | None = None
         self._is_continued = is_continued  # the query began at a cursor, so earlier pages are not counted
         self.is_whole = False
         self.progress = (0, 0)
@@ -99,7 +106,10 @@ class Tally:
             for one in member(counts, "fields", list)
         ]
         notes = [visible(str(note)) for note in member(page, "notes", list)] if "notes" in page else []
+        streams = streams_of(page, self._is_described)
         if self._scope:
+            if streams != self._streams:
+                raise UnexpectedAnswer("a page has other descriptions than the first")
             if scope != self._scope or [one.name for one in fields] != [one.name for one in self._fields]:
                 raise UnexpectedAnswer("a page has another tree size, period or fields than the first")
             pairs = zip(fields, self._fields, strict=True)
@@ -112,7 +122,8 @@ class Tally:
             added["without"] = _count(groups, "without")
             self._groups = _joined(self._groups, member(groups, "values", list))
         self._counts.update(added)
-        self._notes = max(self._notes, notes, key=len)
+        self._notes = list(dict.fromkeys(self._notes + notes))[:_NOTES_MAX]
+        self._streams = streams
         self._scope, self._fields, self._is_empty = scope, fields, page.get("empty") is True
         self.progress, self.is_whole = (done, total), following is None
 
@@ -121,9 +132,18 @@ class Tally:
         self._counts["results"] = max(0, self._counts["results"] - 1)
         self._counts["lost" if is_lost else "erased"] += 1
 
+    def _is_role(self, count: FieldCount) -> bool:
+        return self._is_described and count.name in ROLE_FIELDS
+
+    def _is_missing(self, count: FieldCount) -> bool:
+        if self._is_role(count):
+            return count.objects > 0
+        # An event without its described time hides nothing: it is undecided if it could match.
+        return not count.events and not (self._is_described and count.name == TIME_FIELD)
+
     def summary(self) -> QuerySummary:
         counts, (tree_size, from_ms, until_ms) = self._counts, self._scope or (None, None, None)
-        missing = tuple(one.name for one in self._fields if not one.events)
+        missing = tuple(one.name for one in self._fields if self._is_missing(one))
         reasons = {
             "unproved": True,
             "partial": self._is_continued or not self.is_whole,
@@ -140,6 +160,7 @@ class Tally:
             from_time=None if from_ms is None else to_time(from_ms),
             until=None if until_ms is None else to_time(until_ms),
             open=tuple(name for name, applies in reasons.items() if applies),
+            streams=deepcopy(self._streams),
         )
 
     def warnings(self) -> list[str]:
@@ -154,11 +175,13 @@ class Tally:
         among = "of this period" if self.is_whole else "read so far"
         if self._fields and not self._counts["events"]:
             return [f"there is no event {among} with a value to look at"]
-        return [
-            f"no event {among} has «{visible(one.name)}»" + ("; it is an object: name a field below it" if one.objects else "")
-            for one in self._fields
-            if not one.events
-        ]
+        return [self._of_field(one, among) for one in self._fields if self._is_missing(one)]
+
+    def _of_field(self, count: FieldCount, among: str) -> str:
+        if self._is_role(count):
+            return f"«{count.name}» is missing in {count.objects} of the events {among}"
+        advice = "; it is an object: name a field below it" if count.objects else ""
+        return f"no event {among} has «{visible(count.name)}»{advice}"
 
 
 def _joined(before: Counter[str], values: list[Json]) -> Counter[str]:
