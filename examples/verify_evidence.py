@@ -88,6 +88,17 @@ def read_json(data: bytes) -> Any:
     raise ValueError("it is nested too deep")
 
 
+def plain(value: Any) -> Any:
+    """The result of `read_json` in Python's own types. Numbers must be whole, and names must not repeat."""
+    if isinstance(value, Members):
+        check(len(dict(value)) == len(value), "evidence: a member is there twice")
+        return {name: plain(member) for name, member in value}
+    if isinstance(value, Number):
+        check(re.fullmatch("0|-?[1-9][0-9]{0,19}", value), f"evidence: expected a whole number, found {value[:40]}")
+        return int(value)
+    return [plain(item) for item in value] if isinstance(value, list) else value
+
+
 def path_parts(path: str) -> list[str]:
     check(0 < len(path.encode()) <= 255, "state: a path has 1 to 255 bytes")
     if path.startswith("/"):
@@ -378,11 +389,14 @@ class Evidence:
         given = dict(members)
         types = {"scribe_evidence": int, "proves": str, **FIRST_SIGNED[given["proves"]]}
         if given["proves"] == "query":
-            if isinstance(given.get("rules"), Number) and receipts.decimal(given["rules"]) > 1:
+            if isinstance(given.get("rules"), Number) and receipts.decimal(given["rules"]) > 2:
                 raise NeedsNewerVersion(f"the file's filter has rules {given['rules']}")
+            types |= {"streams": list} if given.get("rules") == "2" else {}
             types |= {name: type(None) if given.get(name) is None else kind for name, kind in OPTIONAL.items()}
         self.asked = read_fields(members, types) or {}
         check(self.asked, "evidence: the first line has no question")
+        if "streams" in self.asked:
+            self.asked["streams"] = plain(self.asked["streams"])
         # The other kinds of file do without this module.
         self.signed = importlib.import_module("signed_result").SignedFile(self)
 
@@ -598,7 +612,7 @@ def main() -> None:
     trust.add_argument("--vkey", help="the ledger's public key, as text or as a file")
     trust.add_argument("--policy", type=argparse.FileType("rb"), help="a file that says whose signatures you demand")
     parser.add_argument("--results", action="store_true", help="also print each result as a line of JSON")
-    parser.add_argument("--may-lack", action="append", default=[], metavar="FIELD", help="accept that no event has it")
+    parser.add_argument("--may-lack", action="append", default=[], metavar="FIELD", help="accept that events lack it")
     parser.add_argument("--accept-erasures", type=int, default=0, metavar="COUNT", help="accept so many erased versions")
     args = parser.parse_args()
     try:

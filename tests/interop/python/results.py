@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Run examples/verify_evidence.py over signed results and files of one value. Exit 1 if it differs.
 
-    results.py                    over testdata/vectors/result.json
-    results.py SCRIBE WORK URL    over new files of a ledger with the policy WORK/policy;
-                              adds them to WORK/cases.json for the web page
+results.py                    over testdata/vectors/result.json
+results.py SCRIBE WORK URL    over new files of a ledger with the policy WORK/policy;
+                          adds them to WORK/cases.json for the web page
+results.py SCRIBE             over described results of a node of its own
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ import tempfile
 from typing import Any
 
 from evidence import ROOT, cases, expect, independent, policy_of
+from rig import Serving
 
 
 def check_vector(case: dict[str, Any]) -> None:
@@ -24,7 +26,9 @@ def check_vector(case: dict[str, Any]) -> None:
     try:
         results = list(file.results())
     except ValueError as error:
-        expect(case, {"valid": False, "line": file.line_number, "needs_filter": None})
+        # One part of step 6 needs no filter: that no listed key is ignored.
+        needs_filter = True if "says to ignore it" in str(error) else None
+        expect(case, {"valid": False, "line": file.line_number, "needs_filter": needs_filter})
         expect(case, {"needs_newer_version": isinstance(error, independent.NeedsNewerVersion)})
         expect(case, {"too_few_signers": bool(file.signed and file.signed.has_too_few_signers)})
         return
@@ -98,9 +102,79 @@ def real_files(scribe: str, work: pathlib.Path, url: str) -> None:
     print("python: examples/verify_evidence.py takes a new signed result, and a new file of one value")
 
 
+def described_files(scribe: str, node: Serving, home: pathlib.Path) -> None:
+    """Each stream under `logs/` is sound. Each other prefix has a reason of its own to be inconclusive."""
+
+    def run(*arguments: str, lines: str = "") -> str:
+        variables = {"SCRIBE_SERVER": node.url}
+        return subprocess.check_output([scribe, *arguments], input=lines, env=variables, stderr=subprocess.PIPE, text=True)
+
+    def append(key: str, *events: dict[str, str]) -> None:
+        run("append", key, "--lines", lines="".join(json.dumps(event) + "\n" for event in events))
+
+    ann, bob = ({"at": "2026-03-02T08:00:00Z", "user": user} for user in ("ann", "bob"))
+    for key, events in {"logs/app": [ann, bob, ann], "logs/other": [bob], "new/app": [ann], "renamed/app": [ann]}.items():
+        append(key, *events)
+        run("describe", key, "--time=at", "--who=user")
+    append("logs/bank", {"Posted": "3/4/2026 4:05 PM", "User": "ann"})
+    run("describe", "logs/bank", "--time=Posted", "--format=%m/%d/%Y %I:%M %p", "--zone=America/New_York", "--who=User")
+    append("logs/position", {"line": "7"})
+    run("describe", "logs/position", "--ignore")
+    append("nested/app", {"at": ann["at"], "data": json.dumps(ann)})
+    run("describe", "nested/app", "--time=at", "--who=data.user")
+    append("new/undescribed", ann)
+    append("renamed/app", {"at": ann["at"], "actor": "ann"})
+    append("nested/app", {"at": ann["at"], "data": json.dumps(ann)[:-1]})
+
+    policy, path = f"log {node.vkey}\nquorum none", home / "described.evidence"
+    (home / "policy").write_text(policy + "\n")
+    bank = 'logs/bank: results: 1; time "Posted", format "%m/%d/%Y %I:%M %p", zone America/New_York (-05:00 or -04:00), who'
+    questions: list[tuple[str, list[str], list[str], list[str]]] = [
+        ("logs/", [], [], ["logs/app: results: 2;", "logs/other: results: 0;", "logs/position: ignored", bank, "No others"]),
+        ("new/", [], ["undecided"], ["not conclusive: undecided versions"]),
+        ("renamed/", [], ["missing_field"], ["not conclusive: @who is missing in 1 of the events"]),
+        ("renamed/", ["@who"], [], ["No others", "accepted: @who is missing in 1 of the events"]),
+        ("nested/", [], ["undecided"], ["1 unreadable", "not conclusive: undecided versions"]),
+    ]
+    for prefix, may_lack, gaps, sentences in questions:
+        run("query", prefix, "--who=ann", "--from=2026-03-01", "--until=2026-04-01", "--out", str(path))
+        flags = [f"--may-lack={name}" for name in may_lack]
+        for says in sentences:
+            command(path.read_text(), policy, 0, says, *flags)
+        file = independent.Evidence(io.BytesIO(path.read_bytes()), policy_of(policy))
+        found = (len(list(file.results())), list(file.signed.gaps(may_lack)))
+        verdict = json.loads(run("verify", str(path), "--policy", str(home / "policy"), "--output=json", *flags))
+        if not found == (verdict["results"], verdict["open"]) == (3 if prefix == "logs/" else 1, gaps):
+            sys.exit(f"python: {prefix} has {found}, must leave {gaps} open; `scribe verify` says {verdict}")
+        signed = path.read_text()
+        path.unlink()
+    for old, new, code, says in [
+        ('"data.user"', '"data.at"', 3, "line 3: the note answers another question"),
+        ('"rules":2', '"rules":1', 3, "line 1: evidence: the first line has no question"),
+        ('"rules":2', '"rules":3', 2, "needs a newer version"),
+        ('"streams":', '"streams":[],"streams":', 3, "line 1: evidence: the first line has no question"),
+        ('"time":"@time"', '"time":"at"', 3, "line 1: no possible question"),
+        ('"who":', '"who":[],"who":', 3, "line 1: evidence: a member is there twice"),
+        ('"who":', '"where":', 3, "line 1: a description has an unknown member"),
+        ('"who":', '"format":"%d.%m.%y","who":', 3, "line 1: a description has an invalid `format`"),
+        ('"who":', '"zone":{"name":"X","offsets":[[0,50401]]},"who":', 3, "line 1: a description has an invalid `zone`"),
+        ('"streams":[', '"streams":[{"keys":"nested/app","ignore":true},', 3, "line 1: two descriptions have the same"),
+    ]:
+        command(signed.replace(old, new, 1), policy, code, says)
+    print(f"python: examples/verify_evidence.py agrees with `scribe verify` on {len(questions)} described results")
+
+
+def described(scribe: str) -> None:
+    with tempfile.TemporaryDirectory() as home, Serving(scribe, pathlib.Path(home)) as node:
+        described_files(scribe, node, pathlib.Path(home))
+
+
 if __name__ == "__main__":
     if len(sys.argv) == 4:
         real_files(sys.argv[1], pathlib.Path(sys.argv[2]), sys.argv[3])
+        described(sys.argv[1])
+    elif len(sys.argv) == 2 and not sys.argv[1].startswith("-"):
+        described(sys.argv[1])
     elif sys.argv[1:]:
         print(__doc__)
     else:
