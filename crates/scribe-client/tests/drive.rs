@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use scribe_client::verify::{QueryVersion, Watched};
-use scribe_client::wire::{At, BulkLine, Operation};
+use scribe_client::wire::{At, BulkLine, EventRoles, Operation, StreamDescription};
 use scribe_client::{
     Client, Error, FilePin, Included, IncludedValue, MemoryPin, QueryRequest, RetryPolicy, Search,
     VerifierKey, VerifyingClient, Written,
 };
+use scribe_proof::evidence::signed::Verifier;
+use scribe_proof::policy::Policy;
 use scribe_proof::{Entry, LeafKind};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -42,12 +44,26 @@ struct Call {
     filter: String,
     oldest_first: bool,
     since: Option<u64>,
+    described: bool,
+    policy: String,
+    path: String,
 }
 
 impl Call {
     fn at(&self) -> Option<At> {
         let time = self.time_ms.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
         time.map(|time| At::Time(time.to_string())).or(self.at.map(At::Size))
+    }
+
+    fn request(&self) -> Result<QueryRequest, Error> {
+        let request = match self.described {
+            true => QueryRequest::described(&self.prefix, &self.filter)?,
+            false => QueryRequest::new(&self.prefix, &self.filter)?,
+        };
+        let mut request = request.between(self.from_ms, self.until_ms);
+        (request.oldest_first, request.since, request.at) =
+            (self.oldest_first, self.since, self.at());
+        Ok(request)
     }
 
     fn operation(&self) -> Operation {
@@ -120,6 +136,25 @@ fn connect(call: &Call) -> VerifyingClient {
     made.expect("a pin")
 }
 
+/// Writes a signed result that is valid and answers the question, as `clients/SPEC.md` tells a program to.
+async fn download(client: &Client, call: &Call) -> Result<Value, Error> {
+    let request = call.request()?;
+    let (mut parts, mut file) = (client.signed_result(&request, None)?, Vec::new());
+    while let Some(part) = parts.next().await? {
+        file.extend_from_slice(&part);
+    }
+    let mut verifier = Verifier::new(Policy::parse(&call.policy).expect("a policy"));
+    let is_answer =
+        file.split_inclusive(|byte| *byte == b'\n').all(|line| verifier.line(line).is_ok())
+            && verifier.asked().is_some_and(|asked| request.is_answered_by(asked, None))
+            && verifier.finish().is_ok();
+    if !is_answer {
+        return Ok(json!({"error": "VerificationFailed"}));
+    }
+    std::fs::write(&call.path, file).expect("a file");
+    Ok(json!({}))
+}
+
 /// Adds entries as they come, and returns the other fields of the result.
 async fn run(
     ledger: &VerifyingClient,
@@ -184,11 +219,7 @@ async fn run(
             }
         }
         "query" => {
-            let request = QueryRequest::new(&call.prefix, &call.filter)?;
-            let mut request = request.between(call.from_ms, call.until_ms);
-            (request.oldest_first, request.since, request.at) =
-                (call.oldest_first, call.since, call.at());
-            let mut query = ledger.query(&request);
+            let mut query = ledger.query(&call.request()?);
             while let Some(results) = query.next(1_000).await? {
                 for result in results {
                     let mut shown = match &result.version {
@@ -197,10 +228,15 @@ async fn run(
                         _ => continue,
                     };
                     shown["event_ms"] = result.event_ms.into();
+                    shown["roles"] = json!(result.roles.map(EventRoles::from));
                     entries.push(shown);
                 }
             }
+            return Ok(
+                json!({"streams": StreamDescription::list_of(&query.report().query.streams)}),
+            );
         }
+        "download" => return download(client, call).await,
         "events" => {
             let append = client.append(key, call.events.clone());
             entries.extend(ledger.append_verified(append).await?.iter().map(written));

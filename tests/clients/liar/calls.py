@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 
+from described import any_query
 from judge import Json, Judge
 from proxy import KEYS
-from queries import some_query
 from searches import EVENT_KEYS, HOUR_MS, INDEXES, NAMES, event, hour
 from wire import upload
 
@@ -28,7 +28,7 @@ FITTING = {
     "keys": [*ANY, "omit"],
     "put": [*ANY, "mislead"],
     "put_many": [*LISTS, "reword"],
-    "query": [*LISTS, "reword", "reword", "reorder", "relabel", "add", "stall"],
+    "query": [*LISTS, "reword", "reword", "reorder", "relabel", "add", "stall", "flip", "flip"],
     "transaction": [*LISTS, "split", "split", "mislead"],
     "watch": [*LISTS, "hide"],
 }
@@ -59,7 +59,7 @@ class Calls:
                 yield self.watch() if self.random.random() < 0.5 else self.get()
             for _ in range(100):
                 yield self.read()
-            yield from [some_query(self.random) for _ in range(12)] * 3
+            yield from [any_query(self.random) for _ in range(24)] * 3
             yield from self.searches()
 
     def searches(self) -> Iterator[Json]:
@@ -84,7 +84,7 @@ class Calls:
         return found | {name: ms for name, ms in period.items() if self.random.random() < 0.4}
 
     def lies(self, call: Json) -> list[str]:
-        fitting = FITTING.get(call["call"], ANY)
+        fitting = FITTING.get(call["call"], ANY) + ["redescribe"] * 8 * ("described" in call)
         return self.random.choices(fitting, k=self.random.choice([0, 0, 1, 1, 1, 2])) if fitting else []
 
     def size(self) -> int:

@@ -19,6 +19,13 @@ def options(write: Json) -> Json:
     return found | ({"metadata": {"by": write["by"]}} if "by" in write else {})
 
 
+def query_options(call: Json) -> Json:
+    """The options that a query and a download share."""
+    ends = {"from_time": call.get("from_ms"), "until": call.get("until_ms")}
+    found: Json = {name: datetime.fromtimestamp(ms / 1000, UTC) for name, ms in ends.items() if ms}
+    return found | {"oldest_first": call["oldest_first"], "described": "described" in call}
+
+
 def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Included | scribe.ScribeError | None]:
     key, at = call.get("key", ""), call.get("at")
     match call["call"]:
@@ -52,10 +59,12 @@ def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Incl
             cursor: str | None = ""
             while cursor is not None:
                 page = ledger.query(
-                    call["prefix"], call["filter"], oldest_first=call["oldest_first"], limit=call.get("page"), cursor=cursor
+                    call["prefix"], call["filter"], limit=call.get("page"), cursor=cursor, **query_options(call)
                 )
                 yield from page
-                cursor = page.cursor
+                cursor, result["streams"] = page.cursor, page.summary.streams
+        case "download":
+            ledger.unverified.download_signed_result(call["path"], call["prefix"], call["filter"], **query_options(call))
         case "events":
             yield from ledger.append(key, call["events"])
         case "history":
@@ -91,7 +100,7 @@ def shown(entry: scribe.Included) -> Json:
     if isinstance(entry, scribe.IncludedValue):
         found |= {"value": entry.text, "by": entry.metadata.get("by"), "replayed": entry.replayed}
     if isinstance(entry, scribe.QueryResult):
-        found |= {"value": entry.text, "by": entry.metadata.get("by")}
+        found |= {"value": entry.text, "by": entry.metadata.get("by"), "roles": entry.roles}
     if isinstance(entry, scribe.Match | scribe.QueryResult):
         found["event_ms"] = entry.event_ms
     return {"tree_size": entry.tree_size, "value": None, "erased_by": entry.erasure and entry.erasure.index} | found

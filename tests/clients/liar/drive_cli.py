@@ -29,6 +29,12 @@ def point(call: Json) -> list[str]:
     return [f"--{name}={call[name]}" for name in ("at", "index") if name in call]
 
 
+def question(call: Json) -> list[str]:
+    """The flags of a query that do not depend on `--out`."""
+    flags = [f"--{end}={to_text(call[end + '_ms'])}" for end in ("from", "until") if end + "_ms" in call]
+    return flags + ["--oldest-first"] * call["oldest_first"] + ["--described"] * ("described" in call)
+
+
 def operation(write: Json) -> Json:
     fields: Json = {name: write[name] for name in ("key", "value", "if_index", "if_absent") if name in write}
     fields |= {"metadata": {"by": write["by"]}} if "by" in write else {}
@@ -54,7 +60,7 @@ def command(call: Json) -> tuple[list[str], str] | None:
             flags += ["--all"] * call["all"] + ["--included"] * (call["call"] == "find")
             return ["find", call["prefix"], f"{call['field']}={call['value']}", *flags], ""
         case "query":
-            return ["query", *["--oldest-first"] * call["oldest_first"], call["prefix"], call["filter"]], ""
+            return ["query", *question(call), call["prefix"], call["filter"]], ""
         case "events":
             return ["append", key, "--lines", "--retry-for=1ms"], "".join(event + "\n" for event in call["events"])
         case "watch":
@@ -73,13 +79,15 @@ def command(call: Json) -> tuple[list[str], str] | None:
 
 
 def shown(printed: Json) -> Json:
-    found = {name: printed.get(name) for name in ("key", "index", "kind", "value", "replayed", "event_ms", "erased_by")}
+    found = {
+        name: printed.get(name) for name in ("key", "index", "kind", "value", "replayed", "event_ms", "erased_by", "roles")
+    }
     found |= {"time_ms": printed["timestamp_ms"], "tree_size": printed["checkpoint_size"], "author": printed.get("author", "")}
     return found | {"by": printed.get("metadata", {}).get("by")}
 
 
 def result_of(call: Json, status: int, lines: list[Json], said: str) -> Json:
-    result: Json = {"entries": []}
+    result: Json = {"entries": [], "by_event_time": "described" in call}
     if call["call"] in ("get", "latest"):
         lines = [line | {"key": call["key"], "kind": "put", "value": Path("value").read_text()} for line in lines]
     if call["call"] == "keys":
@@ -111,8 +119,7 @@ def result_of(call: Json, status: int, lines: list[Json], said: str) -> Json:
 def signed_result(scribe: str, call: Json, variables: dict[str, str]) -> Json:
     Path("policy").write_text(call["policy"])
     flags = [f"--{name}={call[name]}" for name in ("time", "since", "at", "limit") if name in call]
-    flags += [f"--{end}={to_text(call[end + '_ms'])}" for end in ("from", "until") if end + "_ms" in call]
-    flags += ["--oldest-first"] * call["oldest_first"] + ["--policy=policy", "--output=json"]
+    flags += [*question(call), "--policy=policy", "--output=json"]
     with tempfile.TemporaryDirectory() as folder:
         arguments = [scribe, "query", f"--out={folder}/result", *flags, call["prefix"], call["filter"]]
         done = subprocess.run(arguments, env=variables, capture_output=True, text=True, check=False)

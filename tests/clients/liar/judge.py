@@ -10,9 +10,10 @@ import json
 from base64 import b64decode
 from collections.abc import Iterator
 from datetime import datetime
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from typing import Any
 
+from described import ROLES, STREAMS, SentPage, is_described_result, read_event, streams_under
 from queries import covers, matches
 from searches import INDEXES
 from wire import Request, ask
@@ -46,6 +47,8 @@ class Judge:
         self.before = 0
         """The ledger's size before the call."""
         self.honest = True
+        self.pages: list[SentPage] = []
+        """The pages of a query that the client has received during the call."""
 
     def catch_up(self) -> None:
         more = True
@@ -79,7 +82,9 @@ class Judge:
         need(
             error in (None, "VerificationFailed", "UnexpectedAnswer", "Refused", "Unreachable", "OutcomeUnknown"), "it crashed"
         )
-        need(result.get("code") not in ("not_found", "deleted"), "a proved call passes on the node's `not_found`")
+        # In a described query it means that the ledger has no descriptions, and it is an error like any other.
+        forbidden = ("deleted",) if "described" in call else ("not_found", "deleted")
+        need(result.get("code") not in forbidden, "a proved call passes on the node's `not_found`")
         for entry in found:
             self.check_entry(entry)
         if error and honest:
@@ -168,15 +173,48 @@ class Judge:
 
     def check_query(self, call: Json, result: Json, found: list[Json]) -> None:
         indexes = [entry["index"] for entry in found][:: 1 if call["oldest_first"] else -1]
+        if result.get("by_event_time"):
+            indexes.sort()
         below = [entry for entry in self.written(0, len(self.entries)) if covers(call["prefix"], entry["key"])]
-        true = [entry["index"] for entry in below if matches(call["filter"], entry)]
+        if "described" in call:
+            streams = self.check_described(call, result, found)
+            true = [entry["index"] for entry in below if is_described_result(call, entry, streams)]
+        else:
+            self.check_plain(result, found)
+            true = [entry["index"] for entry in below if matches(call["filter"], entry)]
         need(all(one < two for one, two in pairwise(indexes)), "a result is out of order, or there twice")
         need(set(indexes) <= {entry["index"] for entry in below}, "a result has another prefix")
         need(not self.has_filter or set(indexes) <= set(true), "a result does not match")
         need(not self.honest or indexes == true, "these are not the results")
         for entry in found:
             need(entry["value"] is not None or entry["kind"] == "delete", "a result has no value")
+
+    def check_pages(self, result: Json, found: list[Json], valid: list[SentPage]) -> None:
+        """The call must fail at the first page after the valid ones."""
+        need("error" in result or valid == self.pages, "a page with wrong descriptions was accepted")
+        need(all(any(entry["index"] in page.indexes for page in valid) for entry in found), "a result is of a wrong page")
+
+    def check_plain(self, result: Json, found: list[Json]) -> None:
+        # A client with a filter applies rules 1 to each result, whatever the page says.
+        if not self.has_filter:
+            self.check_pages(result, found, list(takewhile(lambda page: page.streams is None, self.pages)))
+        for entry in found:
             need(entry.get("event_ms") in (None, self.entries[entry["index"]]["timestamp_ms"]), "a result has another time")
+            need(not any((entry.get("roles") or {}).values()), "a plain result has roles")
+
+    def check_described(self, call: Json, result: Json, found: list[Json]) -> list[Json]:
+        """Returns the descriptions of the first page. They are the node's word."""
+        streams = (self.pages[0].streams if self.pages else None) or []
+        valid = takewhile(lambda page: page.has_valid_streams() and page.streams == streams, self.pages)
+        self.check_pages(result, found, list(valid))
+        need("error" in result or result.get("streams", streams) == streams, "these are not the page's descriptions")
+        need(not self.honest or streams == streams_under(call["prefix"], STREAMS), "these are not the descriptions")
+        for entry in found if self.honest or self.has_filter else []:
+            event_ms, roles = read_event(self.entries[entry["index"]], streams)
+            need(entry.get("event_ms") == event_ms, "a result has another time")
+            shown = {role: set(entry["roles"][role] or []) for role in ROLES}
+            need(shown == {role: set(roles[role] if roles else []) for role in ROLES}, "a result has other roles")
+        return streams
 
     def scan(self, call: Json, size: int) -> Iterator[tuple[Json, Json, int]]:
         """Each put below the prefix, with its members and its event time."""

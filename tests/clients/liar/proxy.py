@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, quote, urlsplit
 
+from described import SentPage, false_streams, flipped, to_json, with_streams
 from queries import STALLS_MAX, other_queries, stalled
 from searches import Evidence, other_questions
 from signed import SignedResults
@@ -83,11 +84,35 @@ class Liar(ThreadingHTTPServer):
             self.told: list[str] = []
             self.stalls = 0
             """The pages without progress that this call has asked for."""
+            self.pages: list[tuple[bool, SentPage]] = []
+            """The pages of queries that this call has received, each with whether its request was described."""
+            self.false_streams: dict[str, Any] | None = None
+            """What the remaining pages of this call have in the place of `streams`."""
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Clients close a connection when they have seen enough."""
 
     def reply(self, request: Request) -> Reply:
+        found = self.chosen_reply(request)
+        if request.path != "/v1/query" or found.status != 200:
+            return found
+        with self.lock:
+            found = self.redescribed(found)
+            self.pages.append(("described" in request.query, SentPage.of(found)))
+        return found
+
+    def redescribed(self, reply: Reply) -> Reply:
+        """The lie `redescribe`: from the first page or a later one on, `streams` is edited, missing or doubled."""
+        page = json.loads(reply.body)
+        if "redescribe" in self.planned and page.get("streams") and (not page["next"] or self.random.random() < 0.5):
+            self.planned.remove("redescribe")
+            self.told.append("redescribe")
+            self.false_streams = false_streams(page["streams"], self.random)
+        if self.false_streams is None:
+            return reply
+        return replace(reply, body=to_json(with_streams(page, self.false_streams)).encode())
+
+    def chosen_reply(self, request: Request) -> Reply:
         with self.lock:
             # As a released node, so that the requests for receipts meet lies, too.
             if "scribe-prove" in request.headers and "mislead" not in self.planned and self.random.random() < 0.3:
@@ -103,6 +128,8 @@ class Liar(ThreadingHTTPServer):
                 request = replace(request, query=request.query | {"limit": str(limit)})
                 if self.stalls and (again := self.stall(request)):
                     return again
+                if "flip" in self.told:
+                    request = flipped(request)
             for name in [name for name in self.planned if hasattr(self, name)]:
                 # Not always the first request of a call, and seldom the proof that each call has.
                 chance = 0.1 if "/proofs/" in request.path or request.path in ("/v1/receipts", "/v1/ledger") else 0.7
@@ -285,6 +312,11 @@ class Liar(ThreadingHTTPServer):
         first = self.honest(replace(request, query={name: text for name, text in request.query.items() if name != "cursor"}))
         return stalled(first, self.stalls) if first.status == 200 and self.stalls < STALLS_MAX else problem(400, "bad_request")
 
+    def flip(self, request: Request) -> Reply | None:
+        """From now on, answers a described query with plain pages, or a plain one with described pages."""
+        is_fitting = request.path == "/v1/query" and "cursor" not in request.query and "flip" not in self.told
+        return self.honest(flipped(request)) if is_fitting else None
+
     def mislead(self, request: Request) -> Reply | None:
         """Changes the proof that comes with a write or a read: parts of an earlier one, fewer receipts, another order."""
         if "scribe-prove" not in request.headers or not self.proofs:
@@ -339,7 +371,7 @@ class Liar(ThreadingHTTPServer):
         return replace(replies[0], body=json.dumps(whole).encode())
 
 
-LIES = "repeat swap reword omit reorder relabel deny hide split mislead add cut mix stall".split()
+LIES = "repeat swap reword omit reorder relabel deny hide split mislead add cut mix stall flip redescribe".split()
 
 
 class Handler(BaseHTTPRequestHandler):

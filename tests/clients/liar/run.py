@@ -27,6 +27,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 from calls import Calls, others_write
+from described import describe
 from erasures import Eraser, try_erasures
 from judge import FalseResult, Json, Judge, need
 from proxy import LIES, Liar
@@ -35,7 +36,7 @@ from rig import Serving
 from rules import RULES, without
 from searches import Fork, declare, size_of
 from signed import SIGNED_LIES
-from signed_calls import check_signed, signed_calls
+from signed_calls import DOWNLOAD_LIES, check_download, check_signed, download_calls, signed_calls
 from table import NAMES, PIN, is_current, tour
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -43,6 +44,7 @@ BUILDING = threading.Lock()
 # A new ledger after so many calls keeps histories short.
 CALLS_OF_A_LEDGER = 2_000
 SIGNED_CALLS_OF_A_LEDGER = 150
+DOWNLOADS_MAX = 300
 CALL_SECONDS_MAX = 120
 # The filter is written once, in Rust.
 WITH_FILTER = ("rust", "cli")
@@ -113,6 +115,7 @@ def forked_nodes(scribe: str, seed: int) -> Iterator[tuple[int, str, Fork]]:
         home.mkdir()
         with real_node(scribe, home) as (port, _):
             declare(port, random.Random(seed))
+            describe(port)
         subprocess.run(["cp", "-a", "--sparse=always", home, copy], check=True)
         with real_node(scribe, home) as (port, vkey), real_node(scribe, copy) as (other, _):
             for each, key in ((port, "other/1"), (other, "other/2")):
@@ -125,6 +128,7 @@ class Outcome:
     """What the runs of one client have shown."""
 
     counts: Counter[str] = field(default_factory=Counter)
+    downloads: Counter[str] = field(default_factory=Counter)
     rows: set[str] = field(default_factory=set)
     """The rows of the table that it has."""
     false: str | None = None
@@ -186,6 +190,8 @@ def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: 
                     others_write(port, [call["key"]], call["call"] == "delete")
                     judge.catch_up()
                 return None
+            # The command line may add a request of the other kind, for its advice.
+            judge.pages = [page for is_described, page in liar.pages if is_described == ("described" in call)]
             try:
                 need(liar.stalls < STALLS_MAX, "the client follows pages without progress")
                 judge.judge(call, result, honest=not liar.told)
@@ -210,11 +216,40 @@ def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: 
             liar.server_close()
 
 
+def downloads(scribe: str, command: list[str], seed: int, count: int, outcome: Outcome, has_filter: bool) -> None:
+    """Lets a client download this many signed results, if it can. Raises `FalseResult`."""
+    with (
+        tempfile.TemporaryDirectory() as home,
+        real_node(scribe, Path(home)) as (port, vkey),
+        started(command) as (send, _),
+        Liar(port, seed) as liar,
+    ):
+        judge, path = Judge(port, has_filter), Path(home, "result")
+        liar.signed_results.is_one_part = True
+        try:
+            send({"call": "connect", "url": f"http://127.0.0.1:{liar.server_port}", "vkey": vkey})
+            for call, lies in islice(download_calls(judge, random.Random(seed)), count):
+                liar.plan(lies)
+                path.unlink(missing_ok=True)
+                result = send(call | {"path": str(path)})
+                if result.get("unsupported"):
+                    return
+                check_download(judge, call, result, not liar.told, path.read_text() if path.exists() else None)
+                verdict = "failed" if "error" in result else "true"
+                outcome.downloads.update(f"{lie} {verdict}" for lie in liar.told or ["honest"])
+        except FalseResult as why:
+            raise FalseResult(f"{why}: seed {seed}, call {call}, lies {liar.told}, result {str(result)[:600]}") from None
+        finally:
+            liar.shutdown()
+
+
 def try_client(scribe: str, command: list[str], seed: int, count: int, rule: str, has_filter: bool) -> Outcome:
     outcome = Outcome()
     try:
         if not rule or rule.startswith("ERASE"):
             erased_ledger(scribe, command, seed, outcome)
+        if not rule or rule.startswith("SIGNED"):
+            downloads(scribe, command, seed, min(count // 5, DOWNLOADS_MAX), outcome, has_filter)
         while (left := count - outcome.counts["calls"]) > 0:
             one_ledger(scribe, command, seed, min(CALLS_OF_A_LEDGER, left), outcome, has_filter)
             seed += 1
@@ -245,6 +280,10 @@ def signed_ledger(scribe: str, seed: int, count: int, counts: Counter[str]) -> N
             liar.shutdown()
 
 
+def failed_and_true(counts: Counter[str], lies: list[str]) -> str:
+    return ", ".join(f"{lie} {counts[f'{lie} failed']}/{counts[f'{lie} true']}" for lie in ["honest", *lies])
+
+
 def signed_results_pass(scribe: str, seed: int, count: int) -> bool:
     counts: Counter[str] = Counter()
     try:
@@ -253,7 +292,7 @@ def signed_results_pass(scribe: str, seed: int, count: int) -> bool:
     except FalseResult as why:
         print(f"cli, signed results: {counts.total()} calls, FALSE: {why}", flush=True)
         return False
-    lies = ", ".join(f"{lie} {counts[f'{lie} failed']}/{counts[f'{lie} true']}" for lie in ["honest", *SIGNED_LIES])
+    lies = failed_and_true(counts, SIGNED_LIES)
     print(f"cli, signed results: {counts.total()} calls, 0 false files\n  failed/true: {lies}", flush=True)
     return True
 
@@ -289,11 +328,14 @@ def main() -> int:
         if rule:
             # A lie must show it: a copy that is only broken fails honest calls, too.
             found = false and "lies []" not in false and "it crashed" not in false
-            said = f"found after {counts['calls']} calls: {str(false).partition(':')[0]}" if found else f"NOT FOUND: {false}"
+            calls = counts["calls"] + outcome.downloads.total()
+            said = f"found after {calls} calls: {str(false).partition(':')[0]}" if found else f"NOT FOUND: {false}"
             print(f"{client} without {rule}: {said}", flush=True)
             return bool(found)
         passed[client] = outcome.rows
-        lies = ", ".join(f"{lie} {counts[f'{lie} failed']}/{counts[f'{lie} true']}" for lie in ["honest", *LIES, "erase"])
+        lies = failed_and_true(counts, [*LIES, "erase"])
+        if outcome.downloads:
+            lies += f"\n  {outcome.downloads.total()} downloads: {failed_and_true(outcome.downloads, DOWNLOAD_LIES)}"
         print(
             f"{client}: {counts['calls']} calls, {'FALSE: ' + false if false else '0 false results'}\n  failed/true: {lies}",
             flush=True,

@@ -12,6 +12,7 @@ from itertools import chain, pairwise
 from random import Random
 from typing import Any
 
+from described import OLD_STREAMS, false_streams, flipped, list_indexes, streams_under, to_json, with_streams
 from queries import other_queries
 from searches import event, hour, to_text
 from wire import Reply, Request, ask
@@ -20,18 +21,20 @@ Json = dict[str, Any]
 Parts = list[list[Json]]
 """The lines of each part. In a true file, the first part has question and checkpoint, and the last only the last line."""
 
-SIGNED_LIES = "repeat swap reword omit reorder add relabel cut strip shrink postdate skip".split()
+SIGNED_LIES = "repeat swap reword omit reorder add relabel cut strip shrink postdate skip flip redescribe backdate".split()
 # These two are as in the node's `http/routes/queries.rs`.
 QUESTION = "prefix filter time from until since appended_since at oldest_first undecided".split()
 OPEN = 2**64 - 1
 
 
-def cursor_of(query: dict[str, str], first: Json, leaves: tuple[int, int], rows: int, tree_size: int) -> str:
-    """As the node's `http/routes/signed.rs` makes it."""
+def cursor_of(query: dict[str, str], first: Json, leaves: tuple[int, int], rows: int, tree_size: int, list_index: int) -> str:
+    """As the node's `http/routes/signed.rs` makes it. Only a described query uses the entry with the descriptions."""
     hashes = b"".join(sha256(query.get(name, "").encode()).digest() for name in QUESTION)
+    hashes += b"\1" if "described" in query else b""
     question = int.from_bytes(sha256(hashes).digest()[:8]) ^ (first["limit"] or 0)
     times = [OPEN if first[name] is None else first[name] for name in ("from_ms", "until_ms", "appended_since_ms")]
     numbers = struct.pack(">10Q", question, first["at"], first["as_of_ms"], *leaves, rows, tree_size, *times)
+    numbers += list_index.to_bytes(8) if "described" in query else b""
     return urlsafe_b64encode(numbers).decode().rstrip("=")
 
 
@@ -50,6 +53,8 @@ class SignedResults:
         self.random = random
         self.kept: list[tuple[dict[str, str], Parts]] = []
         self.parts: Parts = []
+        self.is_one_part = False
+        """Python, JavaScript and Go reject a part that covers no leaves, unless it is the last."""
 
     def reply(self, request: Request, planned: list[str], told: list[str]) -> Reply:
         if "cursor" in request.query:
@@ -70,11 +75,12 @@ class SignedResults:
                 return replace(refusal.reply, status=400)
             if list(chain(*self.parts)) != list(chain(*true)):
                 told.append(name)
+        if self.is_one_part:
+            self.parts = [list(chain(*self.parts))]
         return self.part(0)
 
     def part(self, at: int) -> Reply:
-        # The notes have the hash of the first line, so it must be spelled as the node does.
-        text = "".join(json.dumps(line, separators=(",", ":"), ensure_ascii=False) + "\n" for line in self.parts[at])
+        text = "".join(to_json(line) + "\n" for line in self.parts[at])
         following = {"scribe-next": str(at + 1)} if at + 1 < len(self.parts) else {}
         return Reply(200, {"content-type": "application/x-ndjson"} | following, text.encode())
 
@@ -95,16 +101,16 @@ class SignedResults:
         borders = {start, end, *(self.random.randint(start, end) for _ in range(self.random.choice([0, 1, 2, 2])))}
         return list(pairwise(sorted(borders)))[:: 1 if first["oldest_first"] else -1]
 
-    def paged(self, request: Request, head: list[Json], ranges: list[tuple[int, int]]) -> Parts:
+    def paged(self, request: Request, head: list[Json], ranges: list[tuple[int, int]], has_old_list: bool = False) -> Parts:
         """Lets the node sign a page for each range, under this question and checkpoint."""
-        parts = [head]
+        parts, list_index = [head], list_indexes(self.port)[has_old_list]
         for leaves in ranges:
             lines = [line for part in parts for line in part]
             rows = sum("entry" in line for line in lines)
             if rows == head[0]["limit"]:
                 break
             size = max(int(line["checkpoint"].split("\n")[1]) for line in lines if "checkpoint" in line)
-            cursor = cursor_of(request.query, head[0], leaves, rows, size)
+            cursor = cursor_of(request.query, head[0], leaves, rows, size, list_index)
             parts.append(self.lines(replace(request, query=request.query | {"cursor": cursor}))[:-1])
         return [*parts, [{"end": True}]]
 
@@ -184,6 +190,23 @@ class SignedResults:
         first = parts[0][0]
         first |= self.random.choice([{"at": self.random.randint(1, first["at"])}, {"as_of_ms": first["as_of_ms"] + 3_600_000}])
         return self.paged(request, parts[0], self.ranges(first))
+
+    def flip(self, request: Request, parts: Parts) -> Parts:
+        other = self.file(flipped(request))
+        relabelled = [[other[0][0] | {"rules": parts[0][0]["rules"]}, *other[0][1:]], *other[1:]]
+        return self.random.choice([other, other, relabelled, self.disguised(other, parts)])
+
+    def redescribe(self, request: Request, parts: Parts) -> Parts:
+        first = parts[0][0]
+        parts[0][0] = with_streams(first, false_streams(first.get("streams") or OLD_STREAMS, self.random))
+        return parts
+
+    def backdate(self, request: Request, parts: Parts) -> Parts:
+        first = parts[0][0]
+        if "streams" not in first:
+            return parts
+        head = [first | {"streams": streams_under(first["prefix"], OLD_STREAMS)}, *parts[0][1:]]
+        return self.disguised(self.paged(request, head, self.ranges(first), has_old_list=True), parts)
 
     def skip(self, request: Request, parts: Parts) -> Parts:
         ranges = self.ranges(parts[0][0])

@@ -1,4 +1,4 @@
-"""The calls of `scribe query --out`, and their judge. A file must be the truth as of the time that its verdict names."""
+"""The calls for signed results, and their judges. A file must be the truth as of the time that its verdict names."""
 
 from __future__ import annotations
 
@@ -8,20 +8,29 @@ from collections.abc import Iterator
 from itertools import cycle
 from random import Random
 
+from described import STREAMS, any_query, describe, is_described_result, streams_under
 from judge import Json, Judge, need, to_ms
-from queries import covers, matches, some_query
+from queries import covers, matches
 from searches import EVENT_KEYS, HOUR_MS, event, hour, index_of
 from signed import SIGNED_LIES
 from wire import Request, ask, upload
 
-ASKED = ("prefix", "filter", "time", "from_ms", "until_ms", "since", "appended_since_ms", "limit", "oldest_first")
+ASKED = ("prefix", "filter", "from_ms", "until_ms", "since", "appended_since_ms", "limit", "oldest_first")
+DOWNLOAD_LIES = ["flip", "redescribe", "swap", "backdate"]
+
+
+def prepare(port: int, random: Random) -> str:
+    """Adds events and their descriptions. Returns the ledger's policy."""
+    upload(port, [{"key": key, "value": event(random)} for key in EVENT_KEYS * 6])
+    describe(port)
+    policy: str = json.loads(ask(port, Request("GET", "/v1/ledger")).body)["policy"]
+    return policy
 
 
 def signed_calls(judge: Judge, random: Random) -> Iterator[tuple[Json, list[str]]]:
     """Each question comes without a lie, and after more events with four lies, one at a time."""
-    policy = json.loads(ask(judge.port, Request("GET", "/v1/ledger")).body)["policy"]
+    policy = prepare(judge.port, random)
     lies = cycle(SIGNED_LIES)
-    upload(judge.port, [{"key": key, "value": event(random)} for key in EVENT_KEYS * 6])
     while True:
         judge.catch_up()
         size = len(judge.entries)
@@ -32,7 +41,9 @@ def signed_calls(judge: Judge, random: Random) -> Iterator[tuple[Json, list[str]
             {"at": random.randint(size // 2, size)},
             {"time": "at", "from_ms": start, "until_ms": start + 3 * HOUR_MS},
         ]
-        call = some_query(random) | {"call": "signed_result", "policy": policy}
+        call = any_query(random) | {"call": "signed_result", "policy": policy}
+        if "described" in call:
+            bounds.pop()
         call |= {name: value for bound in bounds if random.random() < 0.25 for name, value in bound.items()}
         yield call, []
         writes: list[Json] = [{"key": key, "value": event(random)} for key in random.sample(EVENT_KEYS, 2)]
@@ -41,12 +52,58 @@ def signed_calls(judge: Judge, random: Random) -> Iterator[tuple[Json, list[str]
             yield call, [next(lies)]
 
 
-def is_result(call: Json, entry: Json) -> bool:
+def download_calls(judge: Judge, random: Random) -> Iterator[tuple[Json, list[str]]]:
+    """Each question comes without a lie, and then with each lie."""
+    policy = prepare(judge.port, random)
+    while True:
+        call = any_query(random) | {"call": "download", "policy": policy}
+        for lies in ([], *([lie] for lie in DOWNLOAD_LIES)):
+            yield call, lies
+
+
+def is_result(call: Json, entry: Json, first: Json) -> bool:
+    if "described" in call:
+        return is_described_result(call, entry, first["streams"])
     if "time" in call:
-        moment = json.loads(entry.get("value") or "{}").get(call["time"])
+        value = entry.get("value", "")
+        moment = value.startswith("{") and json.loads(value).get(call["time"])
         if not moment or not call["from_ms"] <= to_ms(moment) < call["until_ms"]:
             return False
     return covers(call["prefix"], entry["key"]) and matches(call["filter"], entry)
+
+
+def check_question(call: Json, first: Json, honest: bool) -> None:
+    is_described = "described" in call
+    need(first["rules"] == (2 if is_described else 1), "the file has other rules")
+    need(isinstance(first.get("streams"), list) if is_described else "streams" not in first, "the file has wrong `streams`")
+    need(first["time"] == ("@time" if is_described else call.get("time")), "the file has another time field")
+    need(all(first[name] == call.get(name) for name in ASKED) and not first["undecided"], "the file has another question")
+    if honest and is_described:
+        need(first["streams"] == streams_under(call["prefix"], STREAMS), "these are not the descriptions")
+
+
+def check_results(judge: Judge, call: Json, first: Json, lines: list[Json]) -> tuple[int, int]:
+    """Returns the number of results in the file, and in the ledger."""
+    below = judge.written(call.get("since", 0), first["at"])[:: 1 if call["oldest_first"] else -1]
+    true = [(entry["index"], entry.get("value", ""), 0) for entry in below if is_result(call, entry, first)]
+    found = [(index_of(line), line.get("value"), line["code"]) for line in lines if "entry" in line]
+    need(found == true[: call.get("limit")], "these are not the results")
+    return len(found), len(true)
+
+
+def check_download(judge: Judge, call: Json, result: Json, honest: bool, file: str | None) -> None:
+    """Raises `FalseResult`. A client without a filter claims only that the file has its question."""
+    judge.catch_up()
+    if "error" in result:
+        need(result["error"] in ("VerificationFailed", "UnexpectedAnswer", "Refused"), "it crashed")
+        need(not honest, "an honest reply was refused")
+        need(file is None, "a call that failed has left a file")
+        return
+    need(file, "the call has left no file")
+    first, *lines = map(json.loads, str(file).splitlines())
+    check_question(call, first, honest)
+    if honest or judge.has_filter:
+        check_results(judge, call, first, lines)
 
 
 def check_signed(judge: Judge, call: Json, result: Json, honest: bool) -> None:
@@ -60,7 +117,8 @@ def check_signed(judge: Judge, call: Json, result: Json, honest: bool) -> None:
     need(len(result["files"]) == 1, "the command has not left exactly one file")
     verdict = result["verdict"]
     first, *lines = map(json.loads, result["files"][0].splitlines())
-    need(all(first[name] == call.get(name) for name in ASKED) and not first["undecided"], "the file has another question")
+    check_question(call, first, honest)
+    need("streams" in verdict or "streams" not in first, "the verdict does not show the descriptions")
     need(all(verdict.get(name, value) == value for name, value in first.items()), "the verdict is not of this file")
     need([line for line in lines if "end" in line] == lines[-1:], "the file does not end with its last line")
 
@@ -70,10 +128,8 @@ def check_signed(judge: Judge, call: Json, result: Json, honest: bool) -> None:
     need(verdict["as_of_ms"] <= time.time() * 1000 + 1000, "the verdict names a time that has not come")
     need(not judge.written(at, judge.size_at(verdict["as_of_ms"])), "the file leaves out entries of the verdict's time")
 
-    below = judge.written(call.get("since", 0), at)[:: 1 if call["oldest_first"] else -1]
-    true = [(entry["index"], entry.get("value", ""), 0) for entry in below if is_result(call, entry)]
-    found = [(index_of(line), line.get("value"), line["code"]) for line in lines if "entry" in line]
-    need(found == true[: call.get("limit")] and verdict["results"] == len(found), "these are not the results")
+    found, true = check_results(judge, call, first, lines)
+    need(verdict["results"] == found, "the verdict counts other results")
     need(found == true or not verdict["conclusive"], "the verdict says that there are no others")
 
     # The ledger has one node, so its policy demands each key that it names.

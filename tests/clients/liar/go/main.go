@@ -20,7 +20,7 @@ import (
 
 type call struct {
 	Call, URL, VKey, Key, Prefix, By string
-	Pin, Token                       string
+	Pin, Token, Path                 string
 	Value                            *string
 	Index, At                        *uint64
 	From                             uint64
@@ -32,7 +32,7 @@ type call struct {
 	Writes                           []call
 	Field, Filter                    string
 	OldestFirst                      bool `json:"oldest_first"`
-	All                              bool
+	All, Described                   bool
 	FromMs                           int64 `json:"from_ms"`
 	UntilMs                          int64 `json:"until_ms"`
 	Page                             int
@@ -82,6 +82,17 @@ func (c call) finding() (options []scribe.FindOption) {
 	return append(options, scribe.Since(time.UnixMilli(c.FromMs)))
 }
 
+func (c call) query() scribe.Query {
+	query := scribe.Query{Prefix: c.Prefix, Filter: c.Filter, OldestFirst: c.OldestFirst, OnWarning: func(string) {}}
+	if c.Described {
+		query.Time = scribe.Described
+	}
+	if c.FromMs != 0 {
+		query.From, query.Until = scribe.MomentOf(time.UnixMilli(c.FromMs)), scribe.MomentOf(time.UnixMilli(c.UntilMs))
+	}
+	return query
+}
+
 type result map[string]any
 
 func (r result) addVersion(v *scribe.Version) result {
@@ -122,14 +133,18 @@ func (r result) addMatches(found *scribe.Matches) {
 	}
 }
 
-func (r result) addResult(found *scribe.QueryResult) {
+func (r result) addResult(found *scribe.QueryResult, roles scribe.Roles) {
 	if found.Erasure != nil {
 		r.addVersion(&found.Version)
 		return
 	}
 	r.add(&found.Entry, nil)
 	entries := r["entries"].([]result)
-	entries[len(entries)-1]["event_ms"] = found.EventTime.UnixMilli()
+	shown := entries[len(entries)-1]
+	shown["roles"] = result{"who": roles.Who, "what": roles.What, "object": roles.Object}
+	if !found.EventTime.IsZero() {
+		shown["event_ms"] = found.EventTime.UnixMilli()
+	}
 }
 
 func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
@@ -184,20 +199,24 @@ func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
 		r["as_of"], r["unreadable"], r["erased"] = found.AsOf, found.Unreadable, found.Erased
 		r.addMatches(&found.Matches)
 	case "query":
-		query := scribe.Query{Prefix: c.Prefix, Filter: c.Filter, OldestFirst: c.OldestFirst, Limit: c.Page, OnWarning: func(string) {}}
+		query := c.query()
+		query.Limit = c.Page
 		for cursor := ""; ; {
 			page := ledger.Query(ctx, query).WithCursor(cursor)
 			for found, err := range page.All() {
 				if err != nil {
 					return err
 				}
-				r.addResult(found)
+				r.addResult(found, page.Roles())
 			}
+			r["streams"] = page.Streams()
 			next, err := page.Cursor()
 			if cursor = next; cursor == "" {
 				return err
 			}
 		}
+	case "download":
+		return ledger.Unverified().DownloadSignedResult(ctx, c.Path, c.query())
 	case "history":
 		for version, err := range ledger.History(ctx, c.Key) {
 			if err != nil {

@@ -4,6 +4,8 @@ import { connect } from '../../../../clients/js/src/index.js';
 
 const options = ({ if_index: ifIndex, if_absent: ifAbsent, idempotency_key: idempotencyKey, by }) =>
   ({ ifIndex, ifAbsent, idempotencyKey, metadata: by && { by } });
+const question = (call) =>
+  ({ oldestFirst: call.oldest_first, described: call.described, from: call.from_ms && new Date(call.from_ms), until: call.until_ms && new Date(call.until_ms) });
 let ledger;
 
 async function* run(call, result) {
@@ -39,11 +41,14 @@ async function* run(call, result) {
     }
     case 'query':
       for (let cursor; cursor !== null;) {
-        const page = ledger.query(prefix, call.filter, { oldestFirst: call.oldest_first, limit: call.page, cursor, onWarning() {} });
+        const page = ledger.query(prefix, call.filter, { ...question(call), limit: call.page, cursor, onWarning() {} });
         yield* page;
         ({ cursor } = page);
+        result.streams = page.summary.streams;
       }
       return;
+    case 'download':
+      return await ledger.unverified.downloadSignedResult(call.path, prefix, call.filter, question(call));
     case 'events':
       return yield* await ledger.append(key, call.events);
     case 'history':
@@ -79,7 +84,7 @@ for await (const line of createInterface({ input: process.stdin })) {
       const { key, index, kind, time, author, treeSize, value, metadata, replayed } = entry;
       result.entries.push({
         key, index, kind, time_ms: time.getTime(), author, tree_size: treeSize, value: value && entry.text(), by: metadata?.by ?? null, replayed,
-        event_ms: entry.eventTime?.getTime(), erased_by: entry.erasure?.index,
+        event_ms: entry.eventTime?.getTime(), erased_by: entry.erasure?.index, roles: entry.roles,
       });
     }
   } catch (error) {
