@@ -165,7 +165,7 @@ impl Filter {
             && !terms().any(|(at, term)| term.looks_below() && self.logic.negates(at, false))
     }
 
-    fn terms_on<'a>(&'a self, field: &'a Field) -> impl Iterator<Item = &'a Term> {
+    pub(crate) fn terms_on<'a>(&'a self, field: &'a Field) -> impl Iterator<Item = &'a Term> {
         self.terms.iter().filter(|term| term.field.is_some_and(|at| self.fields[at] == *field))
     }
 

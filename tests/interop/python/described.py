@@ -107,6 +107,12 @@ class Scalars:
             self.collect(value, path, strings)
 
 
+def role_scalars(event: Event, names: list[str]) -> Scalars:
+    found = scalars(event, names)
+    outside, inside = ([text for text in texts if text.strip(" \t\n\r")] for texts in (found.outside, found.inside))
+    return Scalars(outside, inside, found.unknown)
+
+
 def scalars(event: Event, names: list[str]) -> Scalars:
     found = Scalars()
     for name in names:
@@ -246,7 +252,7 @@ def read(events: list[Event], descriptions: list[Description]) -> Iterator[Readi
         if description is None:
             yield Reading(event, [None], {role: Scalars(unknown=True) for role in ROLES})
         elif not description.ignore:
-            roles = {role: scalars(event, description.roles.get(role, [])) for role in ROLES}
+            roles = {role: role_scalars(event, description.roles.get(role, [])) for role in ROLES}
             yield Reading(event, spans_of(event, description), roles)
 
 

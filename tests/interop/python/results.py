@@ -26,9 +26,7 @@ def check_vector(case: dict[str, Any]) -> None:
     try:
         results = list(file.results())
     except ValueError as error:
-        # One part of step 6 needs no filter: that no listed key is ignored.
-        needs_filter = True if "says to ignore it" in str(error) else None
-        expect(case, {"valid": False, "line": file.line_number, "needs_filter": needs_filter})
+        expect(case, {"valid": False, "line": file.line_number, "needs_filter": None})
         expect(case, {"needs_newer_version": isinstance(error, independent.NeedsNewerVersion)})
         expect(case, {"too_few_signers": bool(file.signed and file.signed.has_too_few_signers)})
         return

@@ -228,7 +228,7 @@ impl Judge {
             self.order.time(at, index, time)?;
         }
         if learned.content
-            && !self.book.keys.name(known.key).starts_with(crate::mix::PREFIX.as_bytes())
+            && !crate::mix::owns(self.book.keys.name(known.key))
             && let Some(content) = self.entries.get(index).and_then(Known::content)
         {
             self.refused.appeared(at, &self.book, &self.entries, content, index)?;

@@ -18,7 +18,7 @@
 //! Events come in the order in which they were observed; moments never go back.
 //!
 //! - **All writes of a run**, also those that set it up: an entry without a write is a violation. Reads are optional.
-//!   Each write has its own value, so that an entry belongs to one write. Keys below [`mix::PREFIX`] are left to the mix.
+//!   Each write has its own value, so that an entry belongs to one write. The keys that [`mix::owns`] are left to it.
 //! - [`Outcome::Refused`] only if the ledger promised that the write will never be appended. A lost connection, a
 //!   timeout or a killed client is [`Outcome::Unknown`], and so is an operation that never returns.
 //! - States, checkpoints and signed heads of one node in the order in which it gave them: ask each node one at a time.

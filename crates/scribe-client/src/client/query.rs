@@ -336,6 +336,10 @@ impl QueryPages {
                 has_streams || !query.is_described(),
                 "its descriptions are missing, are invalid, or have changed",
             ),
+            (
+                page.streams.is_none() || query.is_described(),
+                "it has descriptions, although the query is not described",
+            ),
             (query.count_by.is_none() || page.groups.is_some(), "it has no groups"),
             // So a query has no more pages than the ledger has entries.
             (

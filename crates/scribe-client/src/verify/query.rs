@@ -90,7 +90,10 @@ impl VerifiedQuery {
     /// # Errors
     /// [`Error::Verification`], or as [`QueryPages::next`].
     pub async fn next(&mut self, limit: u64) -> Result<Option<Vec<QueryResult>>, Error> {
-        let Some(mut page) = self.pages.fetch(limit).await.map_err(not_missing)? else {
+        let is_described = self.pages.request.query.is_described();
+        // A described query is refused with "not found" if the ledger has no descriptions. That denies no entry.
+        let refusal = |error: Error| if is_described { error } else { not_missing(error) };
+        let Some(mut page) = self.pages.fetch(limit).await.map_err(refusal)? else {
             return Ok(None);
         };
         let keys = page.entries.iter().map(|told| told.entry.key_bytes().map_err(unexpected));

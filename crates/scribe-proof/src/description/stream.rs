@@ -163,7 +163,7 @@ impl Description {
     /// The distinct scalars that a version has in a role's fields.
     pub(crate) fn scalars(&self, role: Role, version: &Version<'_>) -> Vec<String> {
         let mut known = alloc::collections::BTreeSet::new();
-        let all = self.fields(role).iter().flat_map(|field| field.scalars(version, true));
+        let all = self.fields(role).iter().flat_map(|field| field.scalars(version, true, true));
         all.filter(|scalar| known.insert(scalar.clone())).collect()
     }
 

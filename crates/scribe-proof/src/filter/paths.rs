@@ -48,6 +48,9 @@ pub(crate) struct Paths {
     dotted: Vec<(u8, String)>,
     /// Whether a path continues into a string that contains JSON.
     enters_strings: bool,
+    /// The paths for which such a string stands for its content even if they end at it. Otherwise, a list of actors in a
+    /// string would pass for one actor with an odd name.
+    pub(crate) roles: PathSet,
     /// A stack with one part for each open array or object. Kept, so that a pass allocates nothing.
     open: Vec<Progress>,
 }
@@ -59,7 +62,7 @@ impl Paths {
         enters_strings: bool,
     ) -> Paths {
         let dotted = paths.map(|(number, path)| (number as u8, alloc::format!("{path}.")));
-        Paths { dotted: dotted.collect(), enters_strings, open: Vec::new() }
+        Paths { dotted: dotted.collect(), enters_strings, roles: 0, open: Vec::new() }
     }
 
     pub(crate) fn numbers(&self) -> PathSet {
@@ -143,6 +146,21 @@ impl Paths {
     }
 }
 
+/// Whether a text names nobody and nothing, so that it is no scalar of a role. Vendors write `""` for an unknown actor.
+pub(crate) fn is_blank(text: &[u8]) -> bool {
+    text.iter().all(|byte| b" \t\n\r".contains(byte))
+}
+
+pub(crate) fn begins_like_json(text: &str) -> bool {
+    text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(['{', '['])
+}
+
+/// Whether a described query enters a string that begins like JSON, and has so many strings around it.
+pub(crate) fn can_enter(text: &str, strings: usize) -> bool {
+    let mut scanner = Scanner::of_text(text);
+    strings < STRINGS_MAX && scanner.skip().is_some() && scanner.is_at_end()
+}
+
 struct Pass<'a, V> {
     paths: &'a mut Paths,
     wants_all: bool,
@@ -177,31 +195,34 @@ impl<V: FnMut(PathSet, Text<'_>)> Pass<'_, V> {
             let set = if self.paths.rest(*progress).is_empty() { &mut at } else { &mut unfinished };
             *set |= 1 << progress.number;
         }
+        let entering = unfinished | at & self.paths.roles;
+        let has_json = entering != 0 && begins_like_json(&text);
+        let is_entered = has_json && self.paths.enters_strings && can_enter(&text, self.strings);
+        if is_entered || at & self.paths.roles != 0 && is_blank(text.as_bytes()) {
+            at &= !self.paths.roles;
+        } else if has_json {
+            self.found.in_string |= unfinished;
+        }
         self.found.at |= at;
         self.found.below |= below;
         if at != 0 || self.wants_all {
             (self.visit)(at, Text { text: &text, is_string, is_embedded: self.strings > 0 });
         }
-        if unfinished != 0
-            && text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(['{', '['])
-            && self.embedded_json(&text, from).is_none()
-        {
-            self.found.in_string |= unfinished;
+        if is_entered {
+            self.embedded_json(&text, from)?;
         }
         Some(())
     }
 
-    /// Follows the unfinished paths among `open[from..]` into a string. Returns `None`, and visits nothing, unless that is
-    /// allowed and the string is one whole JSON value. Words have seen the string itself, so they skip its parts.
+    /// Follows the roles and the unfinished paths among `open[from..]` into a string. Words have seen the string itself, so they
+    /// skip its parts.
     #[inline(never)]
     fn embedded_json(&mut self, text: &str, from: usize) -> Option<()> {
-        (self.paths.enters_strings && self.strings < STRINGS_MAX).then_some(())?;
-        let mut scanner = Scanner::of_text(text);
-        scanner.skip().filter(|_| scanner.is_at_end())?;
         let to = self.paths.open.len();
         for at in from..to {
             let progress = self.paths.open[at];
-            if !self.paths.rest(progress).is_empty() {
+            if !self.paths.rest(progress).is_empty() || self.paths.roles >> progress.number & 1 == 1
+            {
                 self.paths.open.push(progress);
             }
         }

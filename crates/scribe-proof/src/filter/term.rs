@@ -60,6 +60,26 @@ impl Term {
         }))
     }
 
+    /// Whether a whole string that it asks for is a part of a longer text, with no letter or digit beside it. So `ann` is a
+    /// part of `role/Ann` and of `ann@example.com`, but not of `joann`.
+    pub(crate) fn names_part_of(&self, text: &[u8]) -> bool {
+        let names = self.tests.iter().filter_map(|test| match test {
+            Test::Like(pattern) => pattern.literal(),
+            Test::Equal(name) => Some(name),
+            _ => None,
+        });
+        let is_edge = |byte: Option<&u8>| {
+            byte.is_none_or(|byte| byte.is_ascii() && !byte.is_ascii_alphanumeric())
+        };
+        names.filter(|name| (1..text.len()).contains(&name.len())).any(|name| {
+            text.windows(name.len()).enumerate().any(|(at, part)| {
+                part.eq_ignore_ascii_case(name)
+                    && is_edge(text[..at].last())
+                    && is_edge(text.get(at + name.len()))
+            })
+        })
+    }
+
     /// Whether it is `a:x`, `a=x` or a list of these, without a star.
     pub(crate) fn names_whole_texts(&self) -> bool {
         self.tests.iter().all(|test| match test {

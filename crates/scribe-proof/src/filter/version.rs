@@ -6,7 +6,7 @@ use core::fmt;
 
 use super::doubts::of_plain;
 use super::error::FilterError;
-use super::paths::{Paths, each_text};
+use super::paths::{Paths, each_text, is_blank};
 use crate::commitment::Metadata;
 use crate::field::PATH_LENGTH_MAX;
 use crate::json::{Scanner, Token, decode, push_string};
@@ -174,16 +174,23 @@ impl Field {
 
     /// Its texts in a version, in their order. An unreadable value has none.
     pub fn texts(&self, version: &Version<'_>) -> Vec<String> {
-        self.scalars(version, false)
+        self.scalars(version, false, false)
     }
 
-    /// As [`Self::texts`]. With `enters_strings`, a path continues into JSON inside a string.
-    pub(crate) fn scalars(&self, version: &Version<'_>, enters_strings: bool) -> Vec<String> {
+    /// As [`Self::texts`]. With `enters_strings`, a path continues into JSON inside a string. That of a role also
+    /// does if it ends at the string.
+    pub(crate) fn scalars(
+        &self,
+        version: &Version<'_>,
+        enters_strings: bool,
+        is_role: bool,
+    ) -> Vec<String> {
         let Field::Path(path) = self else {
-            let text = self.of_entry(version);
+            let text = self.of_entry(version).filter(|text| !(is_role && is_blank(text)));
             return text.map(|text| String::from_utf8_lossy(text).into()).into_iter().collect();
         };
         let mut paths = Paths::new([(0, &path[..])].into_iter(), enters_strings);
+        paths.roles = is_role.into();
         let mut texts = Vec::new();
         let read =
             |value| paths.read(value, false, &mut |_, text| texts.push(text.text.to_string()));

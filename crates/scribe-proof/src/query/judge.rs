@@ -6,7 +6,7 @@ use super::layout::Layout;
 use super::question::Query;
 use super::tally::{FieldCount, Tally, Undecided};
 use crate::description::Description;
-use crate::filter::paths::{Found, PathSet};
+use crate::filter::paths::{Found, PathSet, is_blank};
 use crate::filter::term::{TermSet, all};
 use crate::filter::{Content, DAY_MS, EventTime, Field, Role, Version};
 
@@ -32,6 +32,8 @@ pub struct Judged {
     pub event_ms: Option<u64>,
     /// The first role that it was counted as lacking.
     pub lacking: Option<Role>,
+    /// Whether it is left out only because a name that the filter asks for is a part of its actor, and not all of it.
+    pub has_longer_actor: bool,
 }
 
 /// Applies one query to many versions, and counts them.
@@ -47,6 +49,7 @@ pub struct Judge {
     words: TermSet,
     time: PathSet,
     roles: PathSet,
+    who: PathSet,
     tally: Tally,
 }
 
@@ -70,6 +73,8 @@ struct Seen {
     unknown_terms: TermSet,
     /// The fields that could not be read completely.
     unknown_fields: PathSet,
+    /// The terms on `@who` whose name is a part of an actor.
+    within_actor: TermSet,
     times: SeenTimes,
 }
 
@@ -97,6 +102,13 @@ fn members(mut set: u128) -> impl Iterator<Item = usize> {
 }
 
 impl Seen {
+    fn actor(&mut self, query: &Query, terms: TermSet, actor: &[u8]) {
+        for term in members((terms & !self.true_terms).into()) {
+            self.within_actor |=
+                TermSet::from(query.filter.terms[term].names_part_of(actor)) << term;
+        }
+    }
+
     fn text(&mut self, query: &Query, terms: TermSet, text: &[u8], is_bare: bool) {
         for term in members((terms & !self.true_terms).into()) {
             match query.filter.terms[term].of_text(text, is_bare) {
@@ -164,12 +176,14 @@ impl Judge {
             });
         }
         let time = fields.iter().position(|slot| Some(&slot.field) == query.time.as_ref());
+        let who = fields.iter().position(|slot| slot.field == Field::Role(Role::Who));
         let roles =
             fields.iter().enumerate().filter(|(_, slot)| matches!(slot.field, Field::Role(_)));
         Judge {
             query: query.clone(),
             layouts: Vec::new(),
             roles: roles.fold(0, |set, (at, _)| set | 1 << at),
+            who: who.map_or(0, |at| 1 << at),
             words: terms_where(&|term| term.field.is_none()),
             time: time.map_or(0, |at| 1 << at),
             fields,
@@ -187,7 +201,12 @@ impl Judge {
         let streams = &self.query.streams;
         let stream = self.query.is_described().then(|| streams.position_of(version.key)).flatten();
         if stream.is_some_and(|at| streams[at].is_ignored()) {
-            return Judged { outcome: Outcome::LeftOut, event_ms: None, lacking: None };
+            return Judged {
+                outcome: Outcome::LeftOut,
+                event_ms: None,
+                lacking: None,
+                has_longer_actor: false,
+            };
         }
         let (seen, found) = self.look(version, stream);
         let times = seen.times;
@@ -224,6 +243,11 @@ impl Judge {
             }
             Outcome::LeftOut => {}
         }
+        let has_longer_actor = seen.within_actor != 0
+            && outcome == Outcome::LeftOut
+            && period != Some(false)
+            && query.filter.logic.value(seen.true_terms | seen.within_actor, seen.unknown_terms)
+                == Some(true);
         let mut lacking = None;
         if let Content::Value(value, metadata) = version.content
             && period != Some(false)
@@ -241,12 +265,12 @@ impl Judge {
             self.count_event(found, times.is_zoneless);
             lacking = self.count_lacking(self.roles & !found.at & !seen.unknown_fields, &seen);
         }
-        Judged { outcome, event_ms, lacking }
+        Judged { outcome, event_ms, lacking, has_longer_actor }
     }
 
     /// `stream` is the position of the version's description.
     fn look(&mut self, version: &Version<'_>, stream: Option<usize>) -> (Seen, Found) {
-        let Judge { query, fields, layouts, words, time, .. } = self;
+        let Judge { query, fields, layouts, words, time, roles, who, .. } = self;
         let description = stream.map(|at| &query.streams[at]);
         let position = stream.map_or(0, |at| at + 1);
         if layouts.len() <= position {
@@ -261,6 +285,9 @@ impl Judge {
                 let words = if text.is_embedded { 0 } else { *words };
                 let terms = members(at).fold(words, |terms, at| terms | fields[at].terms);
                 seen.text(query, terms, text.text.as_bytes(), !text.is_string);
+                for at in members(at & *who) {
+                    seen.actor(query, fields[at].terms, text.text.as_bytes());
+                }
                 if at & *time != 0 {
                     seen.times.add(query, description, text.text, text.is_embedded);
                 }
@@ -294,7 +321,13 @@ impl Judge {
         seen.times.no_time |= found.in_string & *time != 0 && !seen.times.has_outer;
         for (at, field) in &layout.of_entry {
             let Some(text) = field.of_entry(version) else { continue };
+            if *roles >> at & 1 == 1 && is_blank(text) {
+                continue;
+            }
             found.at |= 1 << at;
+            if *who >> at & 1 == 1 {
+                seen.actor(query, fields[*at].terms, text);
+            }
             seen.text(query, fields[*at].terms, text, false);
             if *time >> at & 1 == 1 {
                 seen.times.add(query, description, str::from_utf8(text).unwrap_or_default(), false);

@@ -27,7 +27,7 @@ impl Layout {
         description: Option<&'a Description>,
         is_described: bool,
     ) -> Layout {
-        let (mut all, mut undescribed, mut needing_value) = (Vec::new(), 0, 0);
+        let (mut all, mut undescribed, mut needing_value, mut roles) = (Vec::new(), 0, 0, 0);
         for (at, field) in fields.enumerate() {
             match (field, description) {
                 (Field::Role(role), Some(it)) => {
@@ -37,12 +37,16 @@ impl Layout {
                 (Field::Role(_) | Field::Time, None) => undescribed |= 1 << at,
                 _ => all.push((at, field)),
             }
+            if matches!(field, Field::Role(_)) {
+                roles |= 1 << at;
+            }
             if !matches!(field, Field::Key | Field::Author | Field::Kind) {
                 needing_value |= 1 << at;
             }
         }
         let paths = all.iter().filter_map(|(at, field)| Some((*at, field.path()?)));
-        let paths = Paths::new(paths, is_described);
+        let mut paths = Paths::new(paths, is_described);
+        paths.roles = roles;
         let others = all.iter().filter(|(_, field)| field.path().is_none());
         let of_entry = others.map(|(at, field)| (*at, (*field).clone())).collect();
         Layout { needing_json: paths.numbers(), paths, of_entry, undescribed, needing_value }

@@ -60,8 +60,10 @@ impl Query {
         let description = || self.streams.of(version.key);
         match field {
             Field::Role(role) => description().map(|it| it.scalars(*role, version)),
-            Field::Time => description().and_then(|it| Some(it.time()?.scalars(version, true))),
-            field => Some(field.scalars(version, self.is_described())),
+            Field::Time => {
+                description().and_then(|it| Some(it.time()?.scalars(version, true, false)))
+            }
+            field => Some(field.scalars(version, self.is_described(), false)),
         }
         .unwrap_or_default()
     }
@@ -74,6 +76,15 @@ impl Query {
             what: of(Role::What),
             object: of(Role::Object),
         })
+    }
+
+    /// The first actor of a version that contains a name of the filter as a part; see [`Judged`](super::Judged).
+    pub fn longer_actor(&self, version: &Version<'_>) -> Option<String> {
+        let who = Field::Role(Role::Who);
+        let has_name = |actor: &String| {
+            self.filter.terms_on(&who).any(|term| term.names_part_of(actor.as_bytes()))
+        };
+        self.texts(&who, version).into_iter().find(has_name)
     }
 
     /// The role that a count of this query is about, if any.

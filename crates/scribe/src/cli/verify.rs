@@ -126,7 +126,7 @@ pub struct Arguments {
     /// With --query, fail unless the file is the result of a described query; requires --descriptions
     #[arg(long, conflicts_with_all = ["old", "time"])]
     described: bool,
-    /// Fail unless the file uses exactly these descriptions, as printed by `scribe describe PREFIX --output json`
+    /// Fail unless the file uses exactly these descriptions for its prefix, as printed by `scribe describe PREFIX --output json`
     #[arg(long, value_name = "FILE", conflicts_with = "old")]
     descriptions: Option<PathBuf>,
     /// With --query or --who, fail unless the file covers all entries appended up to this time

@@ -100,6 +100,7 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
             "--prefix audit/ --query @who:ann --time @time --from 2026-03-01 --until 2026-04-01",
         ),
         (3, "does not match --descriptions", "--descriptions <(sed s/actor.id/type/ list)"),
+        (3, "differ for audit/okta", "--descriptions <(sed s/actor.id/type/ list)"),
         (1, "not a list of descriptions", "--descriptions policy"),
         (0, "3\tann\n", "--count-by @who"),
     ] {
@@ -117,6 +118,9 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
         &format!("cmp a b && scribe query audit/ {ANN} --policy policy --csv c && cmp a c"),
     );
     expect(&node, 3, "another question", &format!("sed 1s/actor.id/type/ file > f && {verify} f"));
+    let of_one_log =
+        format!("scribe query audit/okta {ANN} --out f && {verify} f --descriptions list");
+    expect(&node, 0, "No others", &of_one_log);
     expect(&node, 0, "", "scribe audit --evidence file --policy policy");
     expect(
         &node,
@@ -182,6 +186,39 @@ fn each_gap_makes_the_result_inconclusive_and_names_its_stream() {
 }
 
 #[test]
+fn blank_actor_is_missing_and_a_longer_actor_is_named() {
+    let node = with_four_logs();
+    describe_all(&node);
+    let event = |ts: u64, by: &str| json!({"ts": ts, "by": by});
+    let (march, may) = (1_772_323_300, 1_777_593_600);
+    append(
+        &node,
+        "audit/app",
+        [event(march, "role/Ann"), event(march, "joann"), event(may, "x:ann")],
+    );
+    for flags in ["", "--out file"] {
+        let told = format!("scribe query audit/ {ANN} {flags} 2>&1 | grep 'events by' > told");
+        expect(&node, 0, "", &told);
+        let told = fs::read_to_string(node.path("told")).unwrap();
+        assert!(
+            told.starts_with("audit/app has events by “role/Ann”") && told.lines().count() == 1,
+            "{told}"
+        );
+    }
+    expect(&node, 0, "5 events", &format!("scribe query audit/ {ANN} --who role/ann"));
+    expect(&node, 0, "repeat --who", "scribe query audit/ --who ann,bob");
+    expect(&node, 0, "1 event", "scribe query audit/ --who ann '\"Transfer\"' --until 2026-04-01");
+
+    append(&node, "audit/app", [event(march, "")]);
+    expect(&node, 0, "is in 4 of the newest 5", "scribe describe audit/app --time ts --who by");
+    expect(&node, 0, "1 event", "scribe query audit/ --described '-@who:*'");
+    let signed = format!(
+        "scribe query audit/ {ANN} --out file && scribe verify file --policy policy --conclusive"
+    );
+    expect(&node, 3, "audit/app has events without @who", &signed);
+}
+
+#[test]
 fn describe_teaches_and_stores_only_what_fits() {
     let node = with_four_logs();
     for (code, text, line) in [
@@ -206,6 +243,12 @@ fn describe_teaches_and_stores_only_what_fits() {
         (1, "limit 4", &format!("{BANK} --who a --who b --who c --who d")),
         (1, "no description of its own", "scribe describe audit/bank --remove"),
         (1, "no stream has a description", "scribe query audit/ --who ann"),
+        (
+            1,
+            "no stream has a description",
+            "scribe query audit/ --who ann --proved --policy policy",
+        ),
+        (1, "is not a name of --who", "scribe query audit/ --who Ann Lee"),
         (1, "empty", "scribe query audit/ --who ''"),
         (1, "", "scribe get scribe/descriptions"),
         (0, "was not checked", "scribe describe later/ --time at"),

@@ -22,12 +22,18 @@ mod writes;
 use std::collections::BTreeMap;
 
 use scribe_proof::VerifierKey;
+use scribe_proof::description::LIST_KEY;
 
 pub use self::draw::{DESCRIPTIONS, Dice, FIELD, PREFIX};
 pub use self::forms::{forms, gaps, table};
 pub use self::ledger::{Ledger, Row};
 pub use self::request::Request;
 pub use self::response::Response;
+
+/// Whether only the mix writes this key: one of its own, or the list of descriptions that it needs.
+pub fn owns(key: &[u8]) -> bool {
+    key.starts_with(PREFIX.as_bytes()) || key == LIST_KEY.as_bytes()
+}
 
 /// The error says what is wrong.
 type Verdict<T = ()> = Result<T, String>;

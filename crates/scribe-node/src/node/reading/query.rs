@@ -349,6 +349,9 @@ impl Visitor for PageBuilder<'_> {
         if query.is_described() {
             page.stream_gaps.add(&query.streams, version.key, &judged);
         }
+        if judged.has_longer_actor {
+            page.stream_gaps.add_longer_actor(query, &version);
+        }
         if wanted.prefix.is_empty()
             && let Some(name) =
                 connector_of(&version).filter(|name| !page.connector_names.contains(*name))

@@ -32,12 +32,19 @@ pub(super) fn check(
 ) -> Option<SpellingNote> {
     let column = format!("the {type_name} column “{column}”");
     let misspelled = filter.literals(field).find_map(|text| {
-        let stored = stored_spelling(type_name, text).filter(|stored| !filter.has_term_for(field, stored))?;
+        let stored = stored_spelling(type_name, text)
+            .filter(|stored| !filter.has_term_for(field, stored))?;
         let term = match type_name.ends_with("[]") {
             true => format!("{field}:*{}*, which also matches parts of elements", quoted(text)),
             false => format!("{field}={}", quoted(&stored)),
         };
-        Some(format!("{OTHER_SPELLING} “{text}” as “{stored}” in {column}. Write {term}, or add that term with OR."))
+        let advice = match field {
+            Field::Role(_) => format!(
+                "Put {term} into the filter of a described query, joined by OR to the other names"
+            ),
+            _ => format!("Write {term}, or add that term with OR"),
+        };
+        Some(format!("{OTHER_SPELLING} “{text}” as “{stored}” in {column}. {advice}."))
     });
     let ambiguous = || {
         let text = filter.literals(field).next()?;

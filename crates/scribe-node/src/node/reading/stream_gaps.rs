@@ -1,16 +1,19 @@
-//! Names the streams that make a page of a described query inconclusive. Pure.
+//! Names the streams that make a page of a described query inconclusive, and the actors that nearly match it. Pure.
 
 use std::collections::BTreeSet;
 
 use scribe_proof::description::Descriptions;
-use scribe_proof::filter::Role;
-use scribe_proof::query::{Judged, Outcome, Undecided};
-use scribe_proof::readable::show_key;
+use scribe_proof::filter::{Role, Version};
+use scribe_proof::query::{Judged, Outcome, Query, Undecided};
+use scribe_proof::readable::{line, show_key};
 
 /// The maximum number of streams that a page names.
 const GAPS_MAX: usize = 64;
 /// Of the keys without a description, a page names only so many from one directory, because a table has a key for each row.
 const KEYS_PER_DIRECTORY_MAX: usize = 8;
+/// The maximum number of nearly matching actors that a page names, and of the characters that it shows of one.
+const ACTORS_MAX: usize = 8;
+const ACTOR_LENGTH_MAX: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum StreamGap {
@@ -26,7 +29,11 @@ enum StreamGap {
 
 /// The causes that a page has met. The sentences have no counts, so that a client can merge those of several pages.
 #[derive(Debug, Default)]
-pub(crate) struct StreamGaps(BTreeSet<StreamGap>);
+pub(crate) struct StreamGaps {
+    gaps: BTreeSet<StreamGap>,
+    /// Actors that contain a name of the filter, each after the position of its description.
+    longer_actors: BTreeSet<(usize, String)>,
+}
 
 impl StreamGaps {
     pub(super) fn add(&mut self, streams: &Descriptions, key: &[u8], judged: &Judged) {
@@ -44,26 +51,38 @@ impl StreamGaps {
         cause.map(|gap| gap(stream)).into_iter().chain(lack).for_each(|gap| self.insert(gap));
     }
 
+    /// Notes the actor of a version that was judged to have a longer one.
+    pub(super) fn add_longer_actor(&mut self, query: &Query, version: &Version<'_>) {
+        if self.longer_actors.len() < ACTORS_MAX {
+            let actor = query
+                .longer_actor(version)
+                .map(|actor| actor.chars().take(ACTOR_LENGTH_MAX).collect());
+            self.longer_actors.extend(query.streams.position_of(version.key).zip(actor));
+        }
+    }
+
     pub(super) fn add_all(&mut self, other: StreamGaps) {
-        other.0.into_iter().for_each(|gap| self.insert(gap));
+        let room = ACTORS_MAX - self.longer_actors.len();
+        self.longer_actors.extend(other.longer_actors.into_iter().take(room));
+        other.gaps.into_iter().for_each(|gap| self.insert(gap));
     }
 
     fn insert(&mut self, mut gap: StreamGap) {
-        if self.0.len() == GAPS_MAX || self.0.contains(&gap) {
+        if self.gaps.len() == GAPS_MAX || self.gaps.contains(&gap) {
             return;
         }
         if let StreamGap::Undescribed(directory, _) = &gap {
             let is_sibling = |known: &&StreamGap| matches!(known, StreamGap::Undescribed(own, _) if own == directory);
-            if self.0.iter().filter(is_sibling).count() == KEYS_PER_DIRECTORY_MAX {
+            if self.gaps.iter().filter(is_sibling).count() == KEYS_PER_DIRECTORY_MAX {
                 gap = StreamGap::MoreUndescribed(directory.clone());
             }
         }
-        self.0.insert(gap);
+        self.gaps.insert(gap);
     }
 
     pub(crate) fn sentences(&self, streams: &Descriptions) -> Vec<String> {
         let name = |stream: &usize| show_key(streams[*stream].keys().as_bytes());
-        let mut all = Vec::from_iter(self.0.iter().map(|gap| match gap {
+        let mut all = Vec::from_iter(self.gaps.iter().map(|gap| match gap {
             StreamGap::Undescribed(_, key) => format!("{} has no description.", show_key(key)),
             StreamGap::MoreUndescribed(directory) if directory.is_empty() => "More keys have no description.".to_owned(),
             StreamGap::MoreUndescribed(directory) => format!("More keys under {} have no description.", show_key(directory)),
@@ -77,12 +96,19 @@ impl StreamGaps {
                 name(stream)
             ),
         }));
-        if matches!(self.0.first(), Some(StreamGap::Undescribed(..))) {
+        if matches!(self.gaps.first(), Some(StreamGap::Undescribed(..))) {
             all.push("To describe a stream or prefix, run `scribe describe NAME`. If it holds no events, add --ignore.".to_owned());
         }
-        if self.0.len() == GAPS_MAX {
+        if self.gaps.len() == GAPS_MAX {
             all.push("More streams may be affected.".to_owned());
         }
+        all.extend(self.longer_actors.iter().map(|(stream, actor)| {
+            format!(
+                "{} has events by “{}” that are left out, because a name must match the whole actor. If this is the same person, ask for that name too.",
+                name(stream),
+                line(actor)
+            )
+        }));
         all
     }
 }

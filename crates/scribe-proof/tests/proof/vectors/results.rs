@@ -557,12 +557,12 @@ fn described_files() -> Vec<Value> {
             NOT_ASKED,
             &lying(WHO_ANN, |it| it.listed[0].0 = 15),
         )),
-        needs_filter(refused(
-            "described: step 6: an ignored key",
+        refused(
+            "described: step 5: an ignored key",
             4,
             NOT_ASKED,
             &lying(Question { prefix: "", ..mixed }, |it| it.listed[0].0 = 14),
-        )),
+        ),
     ]
 }
 

@@ -43,7 +43,9 @@ pub(super) async fn check(
     let mut notes = Vec::new();
     for (flag, field) in std::iter::once(("time", time)).chain(roles) {
         let texts = texts_of(field);
-        let count = texts.iter().filter(|texts| !texts.is_empty()).count() as u64;
+        let is_filled =
+            |texts: &&Vec<String>| texts.iter().any(|text| !text.trim_ascii().is_empty());
+        let count = texts.iter().filter(is_filled).count() as u64;
         let Some(example) = texts.iter().flatten().min_by_key(|text| text.is_empty()) else {
             // A role's former field, or a rare one, may occur only in older events.
             let has_other = Field::parse_described(&format!("@{flag}"))

@@ -1,7 +1,7 @@
 //! Hints for a plain query that was probably meant to use event times or roles.
 
 use scribe_client::Client;
-use scribe_proof::filter::Field;
+use scribe_proof::filter::{Field, Role};
 use scribe_proof::query::{Query, Tally};
 
 use crate::cli::common::searching::described::descriptions_for;
@@ -26,8 +26,13 @@ pub(super) async fn suggest_event_times(
     ));
 }
 
-/// For a JSON field such as `@who` that no event has.
+/// For a JSON field such as `@who` that no event has, and for a list of names that was taken for one name.
 pub(super) fn suggest_roles(query: &Query, tally: &Tally) {
+    if tally.results == 0
+        && query.filter.literals(&Field::Role(Role::Who)).any(|name| name.contains(','))
+    {
+        say("hint: a comma is part of the name; for several names, repeat --who");
+    }
     let mut missing = tally.missing_fields().filter(|_| !query.is_described());
     if let Some(field) = missing
         .find(|it| matches!(Field::parse_described(&it.name), Ok(Field::Role(_) | Field::Time)))

@@ -1,5 +1,6 @@
 //! Verifies a signed result, or the file of one value, and writes its results.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use scribe_proof::description::{Descriptions, LIST_LENGTH_MAX};
@@ -92,6 +93,7 @@ pub(super) fn verify(
     };
     if let Some(flag) = mismatch {
         result.as_deref().into_iter().for_each(say_hints);
+        result.as_deref().zip(descriptions.as_ref()).into_iter().for_each(say_other_descriptions);
         return Err(Failure::invalid(format!("the file is valid, but does not match {flag}"))
             .hint(format!("it says: {}", text.trim_end())));
     }
@@ -155,6 +157,22 @@ fn report_of(row: &Row) -> Report {
     Report { verdict, metadata: metadata_of(&row.receipt), ..report }
 }
 
+/// Names the keys whose description in the file is not the expected one.
+fn say_other_descriptions((result, expected): (&SignedResult, &Descriptions)) {
+    let (found, expected) =
+        (&result.asked.query.streams, expected.for_prefix(&result.asked.prefix));
+    let differing = found
+        .iter()
+        .filter(|it| !expected.contains(it))
+        .chain(expected.iter().filter(|it| !found.contains(it)));
+    for keys in BTreeSet::from_iter(differing.map(|it| it.keys())) {
+        say(format_args!(
+            "note: the file and --descriptions differ for {}",
+            show_key(keys.as_bytes())
+        ));
+    }
+}
+
 /// The first flag that insists on another question.
 fn other_question(
     arguments: &Arguments,
@@ -206,7 +224,9 @@ fn other_question(
     let others = [
         (
             "--descriptions",
-            descriptions.is_none_or(|all| query.is_described() && *all == query.streams),
+            descriptions.is_none_or(|all| {
+                query.is_described() && all.for_prefix(&asked.prefix) == query.streams
+            }),
         ),
         ("--entry-key", arguments.entry_key.is_none()),
         ("--value", arguments.value.is_none()),

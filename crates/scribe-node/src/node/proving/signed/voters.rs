@@ -101,6 +101,10 @@ impl Proofs {
                 Err(CallError::Remote { code: code::MALFORMED, .. }) => {
                     "its version signs no results, so upgrade it".to_owned()
                 }
+                // Only the message tells that an earlier release does not know the question's rules.
+                Err(error) if error.to_string().contains("needs a newer version") => {
+                    "it cannot evaluate this query, so upgrade it to a newer version".to_owned()
+                }
                 Err(error) => error.to_string(),
             };
             refusals.push(format!("node {id}: {refusal}"));

@@ -3,6 +3,7 @@
 use scribe_client::{Client, Error, ErrorCode, QueryRequest};
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{Field, Filter, quoted};
+use scribe_proof::readable::line;
 
 use super::filter::{parse_filter, parse_filter_with};
 use crate::cli::output::Failure;
@@ -34,6 +35,16 @@ pub(crate) fn filter_of(text: &str, who: &[String], is_described: bool) -> Resul
         [name] => format!("@who:{name}"),
         _ => format!("@who:({})", names.join(" OR ")),
     };
+    // The shell splits an unquoted name at its space, and the second half would become a word that few events have.
+    if filter.has_words()
+        && filter.fields().is_empty()
+        && !filter.as_str().starts_with(['"', '-', '('])
+    {
+        let word = line(filter.as_str());
+        return Err(Failure::user(format!("“{word}” would be searched for in all fields, and is not a name of --who")).hint(
+            "quote a name with a space, as in --who 'Ann Lee', and repeat --who for each further name; to search for a word, put it in double quotes, as in '\"word\"'",
+        ));
+    }
     let text = if filter.is_empty() { term } else { format!("{term} ({filter})") };
     parse_filter_with(&text, Filter::parse_described)
 }
