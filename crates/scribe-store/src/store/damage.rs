@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::store::segment::format::SealedSegment;
 use crate::world::disk::{Unreadable, is_unreadable};
 
 /// Bytes on disk that are not what was written.
@@ -65,6 +67,8 @@ impl From<CheckError> for io::Error {
 pub(crate) struct Suspects {
     pub(crate) waiting: watch::Sender<BTreeSet<u32>>,
     pub(crate) damaged: Mutex<BTreeMap<u32, String>>,
+    /// The segments that are being fetched, as long as their repairs exist. An evicted segment is fetched without being damaged.
+    fetched: Mutex<Vec<Weak<SealedSegment>>>,
 }
 
 impl Suspects {
@@ -81,10 +85,19 @@ impl Suspects {
         self.damaged.lock().contains_key(&number) || self.waiting.borrow().contains(&number)
     }
 
-    /// The segments that are damaged or wait for a check.
-    pub(crate) fn all(&self) -> Vec<u32> {
-        let mut all = Vec::from_iter(self.damaged.lock().keys().copied());
-        all.extend(self.waiting.borrow().iter());
+    pub(crate) fn note_fetch(&self, segment: &Arc<SealedSegment>) {
+        let mut fetched = self.fetched.lock();
+        fetched.retain(|earlier| earlier.strong_count() > 0);
+        fetched.push(Arc::downgrade(segment));
+    }
+
+    /// The segments whose part files must stay: those that are damaged, wait for a check, or are being fetched.
+    pub(crate) fn with_needed_parts(&self) -> BTreeSet<u32> {
+        let mut all = self.waiting.borrow().clone();
+        all.extend(self.damaged.lock().keys());
+        all.extend(
+            self.fetched.lock().iter().filter_map(Weak::upgrade).map(|segment| segment.number),
+        );
         all
     }
 

@@ -198,9 +198,11 @@ impl Store {
                 format!("there is no sealed segment {number}"),
             ));
         };
+        let segment = Arc::new(segment.clone());
+        inner.log.suspects().note_fetch(&segment);
         let transfer = {
             let _held = inner.working()?;
-            resume(inner.log.disk(), &inner.make_incoming()?, segment)?
+            resume(inner.log.disk(), &inner.make_incoming()?, &segment)?
         };
         let (free, needed) = (inner.log.free_bytes(), segment.file_length - transfer.have);
         if free < needed.saturating_add(limits::REPAIR_RESERVE_BYTES) {
@@ -214,24 +216,21 @@ impl Store {
                 ),
             ));
         }
-        Ok(Repair {
-            inner: self.0.clone(),
-            segment: Arc::new(segment.clone()),
-            transfer: Arc::new(Mutex::new(transfer)),
-        })
+        Ok(Repair { inner: self.0.clone(), segment, transfer: Arc::new(Mutex::new(transfer)) })
     }
 
-    /// Removes the part files of sealed segments that are neither damaged nor wait for a check. Those of unsealed segments stay: this node
-    /// may go on fetching them.
+    /// Removes the part files of sealed segments that are not damaged, waiting for a check or being fetched. Those of unsealed
+    /// segments stay: this node may go on fetching them.
     ///
     /// # Errors
     /// When the disk refuses.
     pub fn remove_old_parts(&self) -> io::Result<()> {
         let inner = &*self.0;
         let _held = inner.working()?;
+        let needed = inner.log.suspects().with_needed_parts();
         // Crash here: some files are left. The next call removes them.
         for segment in inner.with_part()? {
-            if !inner.log.suspects().has(segment.number) {
+            if !needed.contains(&segment.number) {
                 inner.log.disk().remove(&part_path(&inner.incoming(), &segment))?;
             }
         }
@@ -264,11 +263,15 @@ impl View {
         Ok(names.iter().filter_map(segment_of).cloned().collect())
     }
 
-    /// Removes every file in `incoming/` but those of `wanted` and of segments that are damaged or wait for a check.
+    /// Removes every file in `incoming/` but those of `wanted` and of segments that may still be repaired or fetched.
     pub(crate) fn remove_all_parts_but(&self, wanted: &[SealedSegment]) -> io::Result<()> {
         let sealed = self.log.sealed_records();
-        let kept =
-            self.log.suspects().all().into_iter().filter_map(|number| sealed.get(number as usize));
+        let kept = self
+            .log
+            .suspects()
+            .with_needed_parts()
+            .into_iter()
+            .filter_map(|number| sealed.get(number as usize));
         remove_all_but(self.log.disk(), &self.incoming(), wanted.iter().chain(kept))
     }
 

@@ -294,6 +294,24 @@ fn bytes_of_another_segment_or_another_history_are_not_believed() {
 }
 
 #[test]
+fn fetch_of_an_undamaged_segment_keeps_its_part_file_while_it_lasts() {
+    let whole = whole();
+    let (store, good) = (open_sim(&whole.disk), &whole.files[NUMBER].1);
+    let repair = store.repair(NUMBER as u32).unwrap();
+    repair.append(0, &good[..CHUNK]).unwrap();
+    store.remove_old_parts().unwrap();
+    store.0.remove_all_parts_but(&[]).unwrap();
+    repair.append(CHUNK as u64, &good[CHUNK..]).unwrap();
+    assert_eq!(repair.finish().unwrap(), Finished::Repaired(good.len() as u64));
+    drop(repair);
+
+    store.repair(NUMBER as u32).unwrap().append(0, &good[..CHUNK]).unwrap();
+    store.remove_old_parts().unwrap();
+    assert!(whole.disk.list(&Path::new(DIR).join("incoming")).unwrap().is_empty());
+    store.shutdown();
+}
+
+#[test]
 fn a_power_cut_at_any_operation_leaves_the_damaged_file_or_the_good_one() {
     let whole = whole();
     let (path, good) = &whole.files[NUMBER];
