@@ -5,7 +5,7 @@
 
 mod doubts;
 mod error;
-mod number;
+pub(crate) mod number;
 pub(crate) mod paths;
 mod pattern;
 mod syntax;

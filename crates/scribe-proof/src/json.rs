@@ -136,6 +136,15 @@ impl<'a> Scanner<'a> {
         Some((self.skip()?, self.text.get(start..self.at)?.trim_ascii()))
     }
 
+    /// If an array or object is next: how an empty one of its kind is written.
+    pub(crate) fn empty_container(&mut self) -> Option<&'static str> {
+        match next_byte(self.text.as_bytes(), &mut self.at)? {
+            b'{' => Some("{}"),
+            b'[' => Some("[]"),
+            _ => None,
+        }
+    }
+
     /// Whether only white space is left.
     pub(crate) fn is_at_end(&mut self) -> bool {
         next_byte(self.text.as_bytes(), &mut self.at).is_none()

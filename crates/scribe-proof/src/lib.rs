@@ -66,6 +66,8 @@ pub mod filter;
 pub mod hash;
 pub mod inclusion;
 pub mod index;
+#[doc(hidden)]
+pub mod internal;
 mod json;
 pub mod key;
 pub mod leaf;

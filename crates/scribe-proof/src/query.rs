@@ -16,8 +16,9 @@
 //! # Ok::<(), scribe_proof::filter::FilterError>(())
 //! ```
 
+pub(crate) mod column_name;
 mod evidence;
-mod judge;
+pub(crate) mod judge;
 mod layout;
 mod question;
 mod report;

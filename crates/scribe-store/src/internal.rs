@@ -32,6 +32,15 @@ pub use crate::store::pass::Pass;
 pub use crate::store::view::masking::sweeps::{is_sweep_due, may_have_forgotten};
 pub use crate::store::view::running_root::running_root_confirms;
 pub use crate::store::view::selecting::backlog::Backlog;
+pub use crate::store::view::selecting::columns::evaluate::Counted;
+#[cfg(feature = "fuzzing")]
+pub use crate::store::view::selecting::columns::fuzzing::fuzz as column_bytes;
+pub use crate::store::view::selecting::columns::inventory::{ColumnPolicy, ColumnStats};
+pub use crate::store::view::selecting::keeping::{
+    build_columns, column_stats, make_room, next_for_columns, prepare_eviction, set_column_policy,
+    set_whole_fields, tidy_columns,
+};
+pub use crate::store::view::selecting::page::ColumnsDisagree;
 pub use crate::store::view::selecting::page::{Selected, Selection, Visitor};
 pub use crate::store::view::selecting::picker::Stretch;
 pub use crate::store::view::selecting::select::select;
@@ -169,16 +178,8 @@ pub fn read_versions(
     store.0.many(wanted).filter_map(Result::transpose)
 }
 
-/// The folder of [`ensure_summary`].
+/// The directory of the segments' days and columns.
 pub const SUMMARIES_DIR: &str = crate::store::paths::SUMMARIES_DIR;
-
-/// Notes which days the events of a sealed segment name, unless that is done. Blocks.
-///
-/// # Errors
-/// The segment cannot be read, or the disk refuses.
-pub fn ensure_summary(store: &Store, segment: &SealedSegment) -> io::Result<()> {
-    store.ensure_summary(segment)
-}
 
 /// The store will get further erase entries. Until it has `size` entries, a mark without its erase entry is not damage.
 pub fn await_erasures(store: &Store, size: TreeSize) {

@@ -45,6 +45,8 @@ targets! {
     packed_bytes => scribe_store::internal::packed_bytes,
     /// A file of `summaries/`.
     segment_summary => scribe_store::internal::summary_bytes,
+    /// The columns in such a file.
+    segment_columns => scribe_store::internal::column_bytes,
     encrypted_object => crate::archive::fuzzing::encrypted_object,
     /// The file of `archive_key_file`.
     archive_keys => crate::archive::fuzzing::archive_keys,

@@ -34,7 +34,7 @@ pub fn searchable(stored: &[u8]) -> Cow<'_, [u8]> {
     let (mut decoder, mut found, mut rest) = (FrameDecoder::new(), Vec::new(), stored);
     while let Some(at) = memchr::memmem::find(rest, &FRAME) {
         found.extend_from_slice(&rest[..at]);
-        rest = unpack_block(&mut decoder, &rest[at..], &mut found).unwrap_or_else(|| {
+        rest = unpack_frame(&mut decoder, &rest[at..], &mut found).unwrap_or_else(|| {
             found.extend(FRAME);
             &rest[at + FRAME.len()..]
         });
@@ -44,6 +44,24 @@ pub fn searchable(stored: &[u8]) -> Cow<'_, [u8]> {
     }
     found.extend_from_slice(rest);
     found.into()
+}
+
+/// As [`unpack_block`], but also for the sections of columns, which have no checksum.
+fn unpack_frame<'a>(
+    decoder: &mut FrameDecoder,
+    stored: &'a [u8],
+    out: &mut Vec<u8>,
+) -> Option<&'a [u8]> {
+    const HAS_CHECKSUM: u8 = 0x04;
+    if stored.get(FRAME.len())? & HAS_CHECKSUM != 0 {
+        return unpack_block(decoder, stored, out);
+    }
+    let mut rest = stored;
+    decoder.set_max_window_size(8 * BLOCK_LENGTH_MAX as u64);
+    decoder.reset(&mut rest).ok()?;
+    decoder.decode_blocks(&mut rest, BlockDecodingStrategy::All).ok()?;
+    out.extend(decoder.collect()?);
+    Some(rest)
 }
 
 /// What follows a skippable frame.

@@ -267,6 +267,10 @@ impl Machine {
         if !(self.id + life).is_multiple_of(3) {
             rooms(&node).members.stand_when_lease_ends();
         }
+        // Voters with and without columns must sign the same results.
+        node.keep_query_columns(
+            [None, Some(true), None, Some(false), Some(true)][((self.id + life) % 5) as usize],
+        );
         let health = node.health();
         self.trace.line(format_args!(
             "{} is up: tree size {}, last log index {:?}, term {}",

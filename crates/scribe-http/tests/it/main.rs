@@ -12,6 +12,7 @@ mod cluster_distant;
 mod cluster_late;
 mod cluster_now;
 mod cluster_retries;
+mod columns;
 mod described;
 mod descriptors;
 mod http_bulk;

@@ -5,6 +5,8 @@
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use scribe_store::internal::column_stats;
+
 use super::health::Ability;
 use super::{Node, OutsideStats};
 use crate::cluster::peer::{PeerStats, ServerStats};
@@ -98,6 +100,18 @@ pub fn render(node: &Node) -> String {
         node.free_bytes(),
     );
     metric(out, "scribe_disk_full 1 while writes are refused for lack of space", node.disk_full());
+    let columns = column_stats(&node.base().store);
+    metric(
+        out,
+        "scribe_column_segments Sealed segments that have columns for queries",
+        columns.segments,
+    );
+    metric(out, "scribe_column_bytes Size of those columns", columns.bytes);
+    metric(
+        out,
+        "scribe_column_missing_segments Sealed segments that have no columns yet, so that queries scan them",
+        columns.missing,
+    );
     archive(out, node);
     erasures(out, node);
     metric(

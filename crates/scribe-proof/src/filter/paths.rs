@@ -69,6 +69,12 @@ impl Paths {
         self.dotted.iter().fold(0, |set, (number, _)| set | 1 << number)
     }
 
+    /// Whether a path has a part that can stand for this array position, or a later one.
+    pub(crate) fn names_position_from(&self, position: u64) -> bool {
+        let mut parts = self.dotted.iter().flat_map(|(_, path)| path.split('.'));
+        parts.any(|part| parse_decimal(part).is_some_and(|number| number >= position))
+    }
+
     /// Calls `visit` with each text of a path and the set of its paths. With `wants_all`, also with all other texts.
     /// `None` if the value is no JSON: then the calls so far mean nothing.
     pub(crate) fn read(
@@ -146,7 +152,7 @@ impl Paths {
     }
 }
 
-/// Whether a text names nobody and nothing, so that it is no scalar of a role. Vendors write `""` for an unknown actor.
+/// Whether a text is empty or all white space, so that it is no scalar of a role. Vendors write `""` for an unknown actor.
 pub(crate) fn is_blank(text: &[u8]) -> bool {
     text.iter().all(|byte| b" \t\n\r".contains(byte))
 }

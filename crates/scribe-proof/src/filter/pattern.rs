@@ -90,20 +90,37 @@ impl Pattern {
 
     /// What follows the first occurrence of a part.
     fn after<'a>(&self, part: &[u8], fallbacks: &[u16], text: &'a [u8]) -> Option<&'a [u8]> {
-        let Some(first) = part.first().filter(|_| part.len() <= text.len()) else {
+        if part.is_empty() || part.len() > text.len() {
             return part.is_empty().then_some(text);
-        };
+        }
         let fold = |byte: u8| if self.ignores_case { byte.to_ascii_lowercase() } else { byte };
         let (mut at, mut matched) = (0, 0);
         while matched < part.len() {
             if matched == 0 {
-                at += text[at..].iter().position(|byte| fold(*byte) == *first)?;
+                at += find_start(&text[at..], part, self.ignores_case)?;
             }
             matched = step(part, fallbacks, matched, fold(*text.get(at)?));
             at += 1;
         }
         Some(&text[at..])
     }
+}
+
+/// The first place at which a nonempty `part` may begin, judging by its first and its last byte. A word is sought in whole
+/// events, so this tests 16 places at once, in a form that the compiler vectorizes.
+fn find_start(text: &[u8], part: &[u8], ignores_case: bool) -> Option<usize> {
+    const WIDTH: usize = 16;
+    // Setting this bit folds the case of letters. It also confuses some other bytes, which the caller then tells apart.
+    let fold = if ignores_case { 0x20 } else { 0 };
+    let (first, last) = (part.first()? | fold, part.last()? | fold);
+    let ends = text.get(part.len() - 1..)?;
+    let is_candidate = |(start, end): (&u8, &u8)| (start | fold == first) & (end | fold == last);
+    let chunks = text.as_chunks::<WIDTH>().0.iter().zip(ends.as_chunks::<WIDTH>().0);
+    let skipped = chunks.take_while(|(starts, ends)| {
+        !starts.iter().zip(*ends).fold(false, |any, pair| any | is_candidate(pair))
+    });
+    let at = WIDTH * skipped.count();
+    text[at..].iter().zip(&ends[at..]).position(is_candidate).map(|found| at + found)
 }
 
 /// A text with JSON inside it, as after the head of a syslog line, with one byte for each escape of that JSON. So `\nann` has

@@ -10,7 +10,7 @@ use super::pattern::Pattern;
 use crate::json::decode;
 
 /// How often an event may have been put into a JSON string on its way.
-const WRAPPINGS_MAX: usize = 3;
+pub(crate) const WRAPPINGS_MAX: usize = 3;
 
 /// A set of terms, by their numbers.
 pub(crate) type TermSet = u64;
@@ -78,6 +78,11 @@ impl Term {
                     && is_edge(text.get(at + name.len()))
             })
         })
+    }
+
+    /// Whether a bare word can match a scalar of this JSON, which has no escapes.
+    pub(crate) fn may_be_within(&self, json: &[u8]) -> bool {
+        self.tests.iter().any(|test| !matches!(test, Test::Like(pattern) if !pattern.is_whole_word && !pattern.fits(json)))
     }
 
     /// Whether it is `a:x`, `a=x` or a list of these, without a star.

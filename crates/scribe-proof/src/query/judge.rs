@@ -1,5 +1,7 @@
 //! Decides for each version whether it is a result.
 
+pub(crate) mod columns;
+
 use alloc::vec::Vec;
 
 use super::layout::Layout;
@@ -75,11 +77,22 @@ struct Seen {
     unknown_fields: PathSet,
     /// The terms on `@who` whose name is a part of an actor.
     within_actor: TermSet,
+    /// The words that the undecoded value does not contain.
+    absent_words: TermSet,
     times: SeenTimes,
 }
 
+/// What a verdict needs of a version besides its texts.
+#[derive(Clone, Copy)]
+struct Facts<'a> {
+    content: Content<'a>,
+    /// Whether it has a value that is not a piece.
+    is_whole: bool,
+    ledger_ms: u64,
+}
+
 /// What the texts of the time field have shown so far.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct SeenTimes {
     /// The earliest time.
     event_ms: Option<u64>,
@@ -101,7 +114,54 @@ fn members(mut set: u128) -> impl Iterator<Item = usize> {
     })
 }
 
+#[inline]
+fn layout_of<'a>(
+    layouts: &'a mut Vec<Option<Layout>>,
+    query: &Query,
+    fields: &[Slot],
+    stream: Option<usize>,
+) -> &'a mut Layout {
+    let position = stream.map_or(0, |at| at + 1);
+    if layouts.len() <= position {
+        layouts.resize(position + 1, None);
+    }
+    layouts[position].get_or_insert_with(|| {
+        Layout::new(
+            fields.iter().map(|slot| &slot.field),
+            stream.map(|at| &query.streams[at]),
+            query.is_described(),
+        )
+    })
+}
+
 impl Seen {
+    /// Adds what follows from the fields that a value has or hides. `read` is `None` if the version has no readable JSON.
+    #[inline]
+    fn complete(
+        &mut self,
+        layout: &Layout,
+        fields: &[Slot],
+        time: PathSet,
+        read: Option<Found>,
+        has_value: bool,
+    ) {
+        let found = read.unwrap_or_default();
+        self.unknown_fields = layout.undescribed
+            | match read {
+                Some(found) => found.in_string,
+                None if has_value => layout.needing_json,
+                None => layout.needing_value,
+            };
+        for at in members(self.unknown_fields) {
+            self.unknown_terms |= fields[at].terms;
+        }
+        for at in members(found.below) {
+            self.true_terms |= fields[at].looking_below;
+        }
+        // A string that could not be entered may hold a further time.
+        self.times.no_time |= found.in_string & time != 0 && !self.times.has_outer;
+    }
+
     fn actor(&mut self, query: &Query, terms: TermSet, actor: &[u8]) {
         for term in members((terms & !self.true_terms).into()) {
             self.within_actor |=
@@ -209,11 +269,40 @@ impl Judge {
             };
         }
         let (seen, found) = self.look(version, stream);
-        let times = seen.times;
-        let (query, ledger_ms) = (&self.query, version.timestamp_ms);
+        let facts = Facts {
+            content: version.content,
+            is_whole: version.whole_value().is_some(),
+            ledger_ms: version.timestamp_ms,
+        };
+        let in_raw_text = |query: &Query, words| {
+            let mut raw = Seen::default();
+            if let Content::Value(value, metadata) = version.content {
+                raw.text(query, words & !seen.absent_words, value, true);
+                metadata
+                    .pairs
+                    .iter()
+                    .for_each(|(_, text)| raw.text(query, words, text.as_bytes(), true));
+            }
+            raw.true_terms
+        };
+        self.conclude(&seen, found, facts, 1, in_raw_text)
+    }
+
+    /// Decides a version from what its texts have shown, and counts it `count` times. `in_raw_text` returns those of some words
+    /// that occur in its metadata or its undecoded JSON.
+    #[inline]
+    fn conclude(
+        &mut self,
+        seen: &Seen,
+        found: Found,
+        Facts { content, is_whole, ledger_ms }: Facts<'_>,
+        count: u64,
+        in_raw_text: impl FnOnce(&Query, TermSet) -> TermSet,
+    ) -> Judged {
+        let (query, times) = (&self.query, seen.times);
         let mut filter = query.filter.logic.value(seen.true_terms, seen.unknown_terms);
         // In a piece, a word may be part of a name. That makes the piece a result, but never rules it out.
-        if filter == Some(false) && self.words != 0 && version.whole_value().is_none() {
+        if filter == Some(false) && self.words != 0 && !is_whole {
             let unknown_terms = seen.unknown_terms | self.words;
             filter = query.filter.logic.value(seen.true_terms & !self.words, unknown_terms);
         }
@@ -226,7 +315,7 @@ impl Judge {
             None => query.period_has(ledger_ms, ledger_ms),
             Some(_) => event_ms.and((times.inside != times.outside).then_some(times.inside)),
         };
-        let outcome = match (all([filter, period].into_iter()), version.content) {
+        let outcome = match (all([filter, period].into_iter()), content) {
             (Some(true), _) => Outcome::Result,
             (Some(false), _) => Outcome::LeftOut,
             (None, Content::Delete) if filter.is_none() => Outcome::LeftOut,
@@ -235,11 +324,12 @@ impl Judge {
             (None, _) if filter.is_none() => Outcome::Undecided(Undecided::Unreadable),
             (None, _) => Outcome::Undecided(Undecided::Untimed),
         };
+        let count_if = |holds: bool| if holds { count } else { 0 };
         match outcome {
-            Outcome::Result => self.tally.results += 1,
+            Outcome::Result => self.tally.results += count,
             Outcome::Undecided(reason) => {
-                *self.tally.count_of(reason) += 1;
-                self.tally.early += u64::from(ledger_ms < query.early_before_ms());
+                *self.tally.count_of(reason) += count;
+                self.tally.early += count_if(ledger_ms < query.early_before_ms());
             }
             Outcome::LeftOut => {}
         }
@@ -249,21 +339,19 @@ impl Judge {
             && query.filter.logic.value(seen.true_terms | seen.within_actor, seen.unknown_terms)
                 == Some(true);
         let mut lacking = None;
-        if let Content::Value(value, metadata) = version.content
-            && period != Some(false)
-        {
-            if outcome == Outcome::LeftOut && self.words & !seen.true_terms != 0 {
-                let mut raw = seen;
-                raw.text(query, self.words, value, true);
-                for (_, text) in &metadata.pairs {
-                    raw.text(query, self.words, text.as_bytes(), true);
-                }
-                let matches = query.filter.logic.value(raw.true_terms, seen.unknown_terms);
-                self.tally.in_names += u64::from(matches == Some(true));
+        if matches!(content, Content::Value(..)) && period != Some(false) {
+            let false_words = self.words & !seen.true_terms;
+            if outcome == Outcome::LeftOut && false_words != 0 {
+                let true_terms = seen.true_terms | in_raw_text(query, false_words);
+                self.tally.in_names += count_if(
+                    query.filter.logic.value(true_terms, seen.unknown_terms) == Some(true),
+                );
             }
-            self.tally.ahead += u64::from(event_ms > Some(ledger_ms.saturating_add(DAY_MS)));
-            self.count_event(found, times.is_zoneless);
-            lacking = self.count_lacking(self.roles & !found.at & !seen.unknown_fields, &seen);
+            self.tally.ahead += count_if(event_ms > Some(ledger_ms.saturating_add(DAY_MS)));
+            self.tally.zoneless += count_if(times.is_zoneless);
+            self.count_event(found, count);
+            lacking =
+                self.count_lacking(self.roles & !found.at & !seen.unknown_fields, seen, count);
         }
         Judged { outcome, event_ms, lacking, has_longer_actor }
     }
@@ -272,17 +360,18 @@ impl Judge {
     fn look(&mut self, version: &Version<'_>, stream: Option<usize>) -> (Seen, Found) {
         let Judge { query, fields, layouts, words, time, roles, who, .. } = self;
         let description = stream.map(|at| &query.streams[at]);
-        let position = stream.map_or(0, |at| at + 1);
-        if layouts.len() <= position {
-            layouts.resize(position + 1, None);
-        }
-        let layout = layouts[position].get_or_insert_with(|| {
-            Layout::new(fields.iter().map(|slot| &slot.field), description, query.is_described())
-        });
+        let layout = layout_of(layouts, query, fields, stream);
         let mut seen = Seen::default();
         let read = version.whole_value().and_then(|value| {
-            layout.paths.read(value, *words != 0, &mut |at, text| {
-                let words = if text.is_embedded { 0 } else { *words };
+            // Most events do not contain a word at all, and then their scalars need no test for it.
+            if *words != 0 && !value.contains(&b'\\') {
+                let is_absent = |word: &usize| !query.filter.terms[*word].may_be_within(value);
+                seen.absent_words =
+                    members((*words).into()).filter(is_absent).fold(0, |set, word| set | 1 << word);
+            }
+            let words = *words & !seen.absent_words;
+            layout.paths.read(value, words != 0, &mut |at, text| {
+                let words = if text.is_embedded { 0 } else { words };
                 let terms = members(at).fold(words, |terms, at| terms | fields[at].terms);
                 seen.text(query, terms, text.text.as_bytes(), !text.is_string);
                 for at in members(at & *who) {
@@ -304,21 +393,8 @@ impl Judge {
                 seen.unknown_terms |= *words;
             }
         }
+        seen.complete(layout, fields, *time, read, matches!(version.content, Content::Value(..)));
         let mut found = read.unwrap_or_default();
-        seen.unknown_fields = layout.undescribed
-            | match (read, version.content) {
-                (Some(found), _) => found.in_string,
-                (None, Content::Value(..)) => layout.needing_json,
-                (None, _) => layout.needing_value,
-            };
-        for at in members(seen.unknown_fields) {
-            seen.unknown_terms |= fields[at].terms;
-        }
-        for at in members(found.below) {
-            seen.true_terms |= fields[at].looking_below;
-        }
-        // A string that could not be entered may hold a further time.
-        seen.times.no_time |= found.in_string & *time != 0 && !seen.times.has_outer;
         for (at, field) in &layout.of_entry {
             let Some(text) = field.of_entry(version) else { continue };
             if *roles >> at & 1 == 1 && is_blank(text) {
@@ -337,7 +413,7 @@ impl Judge {
     }
 
     /// Counts an event as lacking these roles, unless the filter would exclude it whatever they were. Returns the first.
-    fn count_lacking(&mut self, roles: PathSet, seen: &Seen) -> Option<Role> {
+    fn count_lacking(&mut self, roles: PathSet, seen: &Seen, count: u64) -> Option<Role> {
         let Field::Role(first) = self.fields[members(roles).next()?].field else { return None };
         let unknown =
             members(roles).fold(seen.unknown_terms, |terms, at| terms | self.fields[at].terms);
@@ -345,21 +421,20 @@ impl Judge {
             return None;
         }
         for counted in members(roles).filter_map(|at| self.fields[at].counted) {
-            self.tally.fields[counted].objects += 1;
+            self.tally.fields[counted].objects += count;
         }
         Some(first)
     }
 
-    fn count_event(&mut self, found: Found, is_zoneless: bool) {
-        self.tally.events += 1;
-        self.tally.zoneless += u64::from(is_zoneless);
+    fn count_event(&mut self, found: Found, count: u64) {
+        self.tally.events += count;
         for at in members(found.at | found.below & !self.roles) {
             let Slot { counted: Some(counted), may_be_object, .. } = self.fields[at] else {
                 continue;
             };
             match found.at >> at & 1 == 1 || may_be_object {
-                true => self.tally.fields[counted].events += 1,
-                false => self.tally.fields[counted].objects += 1,
+                true => self.tally.fields[counted].events += count,
+                false => self.tally.fields[counted].objects += count,
             }
         }
     }

@@ -8,7 +8,6 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::store::segment::format::SealedSegment;
 use crate::world::disk::{Unreadable, is_unreadable};
 
 /// Bytes on disk that are not what was written.
@@ -67,8 +66,8 @@ impl From<CheckError> for io::Error {
 pub(crate) struct Suspects {
     pub(crate) waiting: watch::Sender<BTreeSet<u32>>,
     pub(crate) damaged: Mutex<BTreeMap<u32, String>>,
-    /// The segments that are being fetched, as long as their repairs exist. An evicted segment is fetched without being damaged.
-    fetched: Mutex<Vec<Weak<SealedSegment>>>,
+    /// The numbers of the segments that are being fetched. An evicted segment is fetched without being damaged.
+    fetched: Mutex<Vec<Weak<u32>>>,
 }
 
 impl Suspects {
@@ -85,19 +84,19 @@ impl Suspects {
         self.damaged.lock().contains_key(&number) || self.waiting.borrow().contains(&number)
     }
 
-    pub(crate) fn note_fetch(&self, segment: &Arc<SealedSegment>) {
-        let mut fetched = self.fetched.lock();
+    /// The segment counts as being fetched while the result exists.
+    pub(crate) fn note_fetch(&self, number: u32) -> Arc<u32> {
+        let (number, mut fetched) = (Arc::new(number), self.fetched.lock());
         fetched.retain(|earlier| earlier.strong_count() > 0);
-        fetched.push(Arc::downgrade(segment));
+        fetched.push(Arc::downgrade(&number));
+        number
     }
 
     /// The segments whose part files must stay: those that are damaged, wait for a check, or are being fetched.
     pub(crate) fn with_needed_parts(&self) -> BTreeSet<u32> {
         let mut all = self.waiting.borrow().clone();
         all.extend(self.damaged.lock().keys());
-        all.extend(
-            self.fetched.lock().iter().filter_map(Weak::upgrade).map(|segment| segment.number),
-        );
+        all.extend(self.fetched.lock().iter().filter_map(Weak::upgrade).map(|number| *number));
         all
     }
 

@@ -102,7 +102,7 @@ impl Store {
         let inner = &*self.0;
         inner.remove_copy()?;
         self.remove_old_parts()?;
-        self.drop_stale_summaries()?;
+        self.refresh_summaries()?;
         let _held = inner.working()?;
         let disk = inner.log.disk();
         for folder in [INCOMING_DIR, DAMAGED_DIR] {

@@ -270,11 +270,17 @@ mod tests {
                 );
                 continue;
             };
-            let shown = found["rows"].as_array().unwrap().iter().map(|row| row["index"].clone());
-            assert!(
-                shown.eq(entries.iter().take(ROWS_MAX).map(|row| row["index"].to_string())),
-                "{name}"
-            );
+            let shown = found["rows"].as_array().unwrap().iter();
+            let mut shown =
+                Vec::from_iter(shown.map(|row| row["index"].as_str().unwrap().to_owned()));
+            let mut listed =
+                Vec::from_iter(entries.iter().take(ROWS_MAX).map(|row| row["index"].to_string()));
+            // Described rows are in the order of their event times.
+            if name.as_str().unwrap().starts_with("described") {
+                shown.sort();
+                listed.sort();
+            }
+            assert_eq!(shown, listed, "{name}");
             assert_eq!(found["listed"], entries.len().to_string(), "{name}");
             assert_eq!(found["signed"]["open"], case["open"], "{name}");
         }

@@ -111,6 +111,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         rooms(&node).members.stand_when_lease_ends();
     }
     node.scrub_archive(config.archive_scrub());
+    node.keep_query_columns(config.query_columns());
     if config.http_tls_auto {
         // Only now: a node joins with an empty key directory.
         http_options.tls = Some(own_certificate(&config, &http_options.http_addr)?);

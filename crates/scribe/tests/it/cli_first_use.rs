@@ -5,7 +5,7 @@ use crate::cli_files::expect;
 use crate::cli_node::Served;
 
 const MAIN_COMMANDS: &str =
-    "serve demo put get delete history list watch append query prove verify";
+    "serve demo put get delete history list watch append query describe prove verify";
 
 #[test]
 fn short_help_fits_one_screen_and_its_examples_parse() {

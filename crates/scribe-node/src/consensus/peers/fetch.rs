@@ -14,7 +14,7 @@ use futures::{StreamExt as _, stream};
 use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::VoteOf;
 use prost::Message as _;
-use scribe_store::internal::DivergentSegment;
+use scribe_store::internal::{DivergentSegment, make_room};
 use tokio::time::Instant;
 
 use super::judge::{AnswerError, Judge, failed};
@@ -271,8 +271,13 @@ impl ConsensusNode {
     }
 
     async fn expect_room(&self, needed: u64) -> Result<(), AnswerError> {
-        let free = self.store.log().free_bytes();
-        if needed == 0 || free >= needed.saturating_add(limits::DISK_RESERVE_BYTES) {
+        let (store, wanted) =
+            (self.store.clone(), needed.saturating_add(limits::DISK_RESERVE_BYTES));
+        if needed == 0 || store.log().free_bytes() >= wanted {
+            return Ok(());
+        }
+        let free = blocking(move || Ok(make_room(&store, wanted))).await?;
+        if free >= wanted {
             return Ok(());
         }
         // Deletes what was fetched before: the log needs the room.

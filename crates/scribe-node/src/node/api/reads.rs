@@ -8,6 +8,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use tokio::sync::watch;
 
+use crate::node::reading::columns::KeepColumns;
 use crate::node::{At, Consistency, Node, ReadError};
 use crate::store::{Applied, Entry, ScanRange, Version};
 
@@ -21,6 +22,12 @@ pub struct VersionSummary {
 }
 
 impl Node {
+    /// Makes this node build the columns that speed up queries, until it stops. `setting` is that of `query_columns`, with `None`
+    /// for `auto`. Call it once. Until then, queries use no columns.
+    pub fn keep_query_columns(&self, setting: Option<bool>) {
+        self.start_in(|node| &node.inner.reading, KeepColumns::new(&self.inner.reading, setting));
+    }
+
     /// The newest version of a key. `None` if the key has no version, or is deleted. The read sees every write that any
     /// node has acknowledged before. A copy that follows an archive sees what it has fetched.
     ///

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{ensure_summary, segment_bytes_max, spawn, stored_length};
+use scribe_store::internal::{prepare_eviction, segment_bytes_max, spawn, stored_length};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -246,7 +246,7 @@ impl Evictor {
             }
         }
         let store = self.store.clone();
-        let summarize = blocking::io(move || ensure_summary(&store, &segment));
+        let summarize = blocking::io(move || prepare_eviction(&store, &segment));
         if let Some(Err(error)) = self.run(is_late, summarize).await {
             tracing::warn!(segment = number, %error, "a segment has no summary; the first query makes it from the archive");
         }

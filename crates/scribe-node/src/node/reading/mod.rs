@@ -1,5 +1,6 @@
 //! Reads with the ledger's rules: nothing acknowledged is missed, and no read sees half of a transaction.
 
+pub(crate) mod columns;
 pub(crate) mod descriptions;
 mod past_time;
 pub(crate) mod query;

@@ -8,14 +8,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use scribe_client::internal::names::OPERATION;
-use scribe_proof::description::Description;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
 use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyValues, Undecided};
-use scribe_store::internal::{CompactErasures as _, Selected, Selection, Stretch, Visitor, select};
+use scribe_store::internal::{
+    ColumnsDisagree, CompactErasures as _, Counted, Selected, Selection, Stretch, Visitor, select,
+};
 use tokio::time::Instant;
 
 use super::stream_gaps::StreamGaps;
@@ -88,7 +89,6 @@ impl PageWanted {
         let outcome =
             Judge::new(&self.query).judge(&self.any_erased(Content::Erased, false)).outcome;
         fields.any(|field| matches!(field, Field::Key | Field::Author))
-            || self.query.streams.iter().any(Description::is_ignored)
             || outcome == Outcome::Result
             || self.lists(outcome)
     }
@@ -248,33 +248,58 @@ fn leaves_of(
 
 /// Blocks.
 pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<Page, QueryError> {
-    let (query, mut page) = (&wanted.query, Page::default());
+    let (query, mut is_empty) = (&wanted.query, false);
     let leaves = match start {
         Start::Later(leaves) => leaves,
         Start::First { leaves, appended_since_ms } => {
-            page.is_empty = has_no_version(store, wanted.keys(), store.applied_size())
+            is_empty = has_no_version(store, wanted.keys(), store.applied_size())
                 .map_err(ReadError::from)?;
-            if page.is_empty { 0..0 } else { leaves_of(store, query, leaves, appended_since_ms)? }
+            if is_empty { 0..0 } else { leaves_of(store, query, leaves, appended_since_ms)? }
         }
     };
-    page.leaves_before = leaves.end - leaves.start;
-    let mut left = Stretch { leaves, newest_first: wanted.newest_first };
-    let mut builder = PageBuilder::new(store, wanted, page);
-    let expected = if wanted.limit == 0 { usize::MAX } else { wanted.limit };
-    let selection =
-        Selection { keys: &wanted.keys(), query, expected, reads_erased: wanted.reads_erased() };
-    select(store, &selection, &mut left, &mut builder).map_err(ReadError::from)?;
+    // An erasure trusts one node, so it must not depend on that node's cache.
+    let uses_columns = wanted.listing != ListedVersions::Erasable;
+    let (builder, left) = match judge_leaves(store, wanted, leaves.clone(), uses_columns) {
+        Err(error) if ColumnsDisagree::is_cause_of(&error) => {
+            judge_leaves(store, wanted, leaves.clone(), false)
+        }
+        judged => judged,
+    }
+    .map_err(ReadError::from)?;
     let PageBuilder { mut page, judge, refusal, .. } = builder;
     page.tally.add(judge.tally());
-    page.left = left.leaves;
+    let page = Page { is_empty, leaves_before: leaves.end - leaves.start, left, ..page };
     refusal.map_or(Ok(page), |refusal| Err(refusal.into()))
+}
+
+/// Judges one page's versions from these leaves. Also returns the leaves that are left.
+fn judge_leaves<'a>(
+    store: &'a Store,
+    wanted: &'a PageWanted,
+    leaves: Range<u64>,
+    uses_columns: bool,
+) -> io::Result<(PageBuilder<'a>, Range<u64>)> {
+    let mut left = Stretch { leaves, newest_first: wanted.newest_first };
+    let mut builder = PageBuilder::new(store, wanted);
+    let selection = Selection {
+        keys: &wanted.keys(),
+        query: &wanted.query,
+        expected: if wanted.limit == 0 { usize::MAX } else { wanted.limit },
+        reads_erased: wanted.reads_erased(),
+        uses_columns,
+        lists: &|outcome| wanted.lists(outcome),
+        wants_times: wanted.has_chart,
+        noted_metadata: wanted.prefix.is_empty().then_some(OPERATION),
+    };
+    select(store, &selection, &mut left, &mut builder)?;
+    Ok((builder, left.leaves))
 }
 
 /// A page while its versions are judged.
 struct PageBuilder<'a> {
     store: &'a Store,
     wanted: &'a PageWanted,
-    /// Its tally has only what forks have counted.
+    /// Its tally has only what forks and columns have counted.
     page: Page,
     judge: Judge,
     refusal: Option<TooManyValues>,
@@ -286,12 +311,12 @@ struct PageBuilder<'a> {
 }
 
 impl<'a> PageBuilder<'a> {
-    fn new(store: &'a Store, wanted: &'a PageWanted, page: Page) -> Self {
+    fn new(store: &'a Store, wanted: &'a PageWanted) -> Self {
         let judge = Judge::new(&wanted.query);
         Self {
             store,
             wanted,
-            page,
+            page: Page::default(),
             judge,
             refusal: None,
             listed_bytes: 0,
@@ -318,15 +343,19 @@ impl Visitor for PageBuilder<'_> {
             })
         };
         let gone = |ground| if ground == Ground::Lost { Content::Lost } else { Content::Erased };
-        let entry = match selected {
-            Selected::Entry(entry) => entry.with_value()?,
-            Selected::Erased { index, by } => {
-                let end = match *early_end {
-                    Some(end) => end,
-                    None => *early_end.insert(size_before(store, query.early_before_ms())?),
+        let (entry, by_columns) = match selected {
+            Selected::Entry(entry, by_columns) => (entry.with_value()?, by_columns),
+            Selected::Erased { index, by, ledger_ms } => {
+                let is_early = match (ledger_ms, *early_end) {
+                    (Some(ms), _) => ms < query.early_before_ms(),
+                    (None, Some(end)) => index.get() < end,
+                    (None, None) => {
+                        index.get()
+                            < *early_end.insert(size_before(store, query.early_before_ms())?)
+                    }
                 };
                 let ground = ground_of(by)?;
-                let judged = judge.judge(&wanted.any_erased(gone(ground), index.get() < end));
+                let judged = judge.judge(&wanted.any_erased(gone(ground), is_early));
                 page.erased.count(ground, (judged.outcome != Outcome::LeftOut).into());
                 return Ok(true);
             }
@@ -346,6 +375,9 @@ impl Visitor for PageBuilder<'_> {
         };
         let version = Version::of(&leaf, content);
         let judged = judge.judge(&version);
+        if ground.is_none() && by_columns.is_some_and(|outcome| outcome != judged.outcome) {
+            return Err(io::Error::other(ColumnsDisagree(entry.index)));
+        }
         if query.is_described() {
             page.stream_gaps.add(&query.streams, version.key, &judged);
         }
@@ -375,8 +407,33 @@ impl Visitor for PageBuilder<'_> {
         Ok(self.has_room_after(0, 0) && self.refusal.is_none())
     }
 
+    fn add_counts(&mut self, counted: Counted) -> bool {
+        let page = &mut self.page;
+        page.tally.add(&counted.tally);
+        page.groups.without += counted.without_group;
+        let added =
+            counted.groups.into_iter().try_for_each(|(value, count)| page.groups.add(value, count));
+        self.refusal = self.refusal.take().or(added.err());
+        counted.result_times.into_iter().for_each(|ms| page.bars.add(ms, 1));
+        for (key, judged) in &counted.gaps {
+            page.stream_gaps.add(&self.wanted.query.streams, key, judged);
+        }
+        page.connector_names.extend(
+            counted
+                .keys_with_metadata
+                .iter()
+                .filter_map(|key| connector_in(key))
+                .map(str::to_owned),
+        );
+        self.refusal.is_none()
+    }
+
+    fn listed(&self) -> usize {
+        self.page.listed.len()
+    }
+
     fn fork(&self) -> Self {
-        Self { early_end: self.early_end, ..Self::new(self.store, self.wanted, Page::default()) }
+        Self { early_end: self.early_end, ..Self::new(self.store, self.wanted) }
     }
 
     fn join(&mut self, fork: Self) -> bool {
@@ -405,7 +462,12 @@ impl Visitor for PageBuilder<'_> {
 fn connector_of<'a>(version: &Version<'a>) -> Option<&'a str> {
     let Content::Value(_, metadata) = version.content else { return None };
     metadata.get(OPERATION)?;
-    Some(str::from_utf8(version.key).ok()?.split_once('/')?.0)
+    connector_in(version.key)
+}
+
+/// The connector's name in the key of a row.
+fn connector_in(key: &[u8]) -> Option<&str> {
+    Some(str::from_utf8(key).ok()?.split_once('/')?.0)
 }
 
 /// An entry from the store holds its neighbours in memory, and a copy does not.

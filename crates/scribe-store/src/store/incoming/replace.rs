@@ -65,6 +65,8 @@ pub struct Repair {
     inner: Arc<View>,
     segment: Arc<SealedSegment>,
     transfer: Arc<Mutex<Transfer>>,
+    /// Keeps the part file from being removed as a leftover.
+    _fetching: Arc<u32>,
 }
 
 impl Store {
@@ -198,11 +200,10 @@ impl Store {
                 format!("there is no sealed segment {number}"),
             ));
         };
-        let segment = Arc::new(segment.clone());
-        inner.log.suspects().note_fetch(&segment);
+        let fetching = inner.log.suspects().note_fetch(number);
         let transfer = {
             let _held = inner.working()?;
-            resume(inner.log.disk(), &inner.make_incoming()?, &segment)?
+            resume(inner.log.disk(), &inner.make_incoming()?, segment)?
         };
         let (free, needed) = (inner.log.free_bytes(), segment.file_length - transfer.have);
         if free < needed.saturating_add(limits::REPAIR_RESERVE_BYTES) {
@@ -216,7 +217,12 @@ impl Store {
                 ),
             ));
         }
-        Ok(Repair { inner: self.0.clone(), segment, transfer: Arc::new(Mutex::new(transfer)) })
+        Ok(Repair {
+            inner: self.0.clone(),
+            segment: Arc::new(segment.clone()),
+            _fetching: fetching,
+            transfer: Arc::new(Mutex::new(transfer)),
+        })
     }
 
     /// Removes the part files of sealed segments that are not damaged, waiting for a check or being fetched. Those of unsealed

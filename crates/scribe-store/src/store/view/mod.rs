@@ -87,7 +87,7 @@ pub(crate) struct View {
     pub(crate) mask: Mask,
     /// The system entries that name keys, as far as they were read.
     pub(crate) key_entries: Mutex<Arc<KeyEntries>>,
-    summaries: Mutex<selecting::summaries::Summaries>,
+    summaries: selecting::summaries::Summaries,
     pub(crate) scan_cores: selecting::cores::ScanCores,
     /// For [`limits::ENTRY_READERS_MAX`] reads at once.
     entry_readers: Semaphore,

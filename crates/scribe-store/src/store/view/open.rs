@@ -131,7 +131,7 @@ impl Store {
             caches: Caches::new(options.caches),
             mask: Mask::default(),
             key_entries: Mutex::default(),
-            summaries: Mutex::default(),
+            summaries: Default::default(),
             scan_cores: ScanCores::of_machine(),
             entry_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
             evicted_readers: Semaphore::new(limits::ENTRY_READERS_MAX),

@@ -55,6 +55,7 @@ macro_rules! settings {
         impl Config {
             pub(super) fn read(mut values: Values) -> Result<Self, ConfigError> {
                 values.archive_scrub_ms()?;
+                values.flag_or_auto("query_columns")?;
                 Ok(Self {
                     $($($field: values.$read($name)?,)?)*
                     test_segments: None,
@@ -191,6 +192,9 @@ settings! {
          that could not be repaired from an archive or another node",
         /// Whether files are packed; `None`: those that can be repaired.
         pack_files: Option<bool> = flag_or_auto;
+    "query_columns", Kind::Text, "auto",
+        "keep columns of sealed segments, which make queries much faster: true, false, or auto, which drops those of \
+         evicted segments if the archive is encrypted",;
     "disk_reserve", Kind::Bytes(0, u64::MAX), "256MiB",
         "reject writes with status 507 while free disk space is below this amount; reads are not affected",
         disk_reserve_bytes: u64 = number;
@@ -220,6 +224,13 @@ settings! {
 }
 
 impl Config {
+    /// From the setting `query_columns`; `None` for `auto`.
+    pub fn query_columns(&self) -> Option<bool> {
+        let values = Values { settings: SETTINGS, resolved: self.resolved.clone() };
+        let is_set = values.resolved.iter().any(|one| one.name == "query_columns");
+        is_set.then(|| values.flag_or_auto("query_columns").ok().flatten()).flatten()
+    }
+
     /// From the setting `archive_scrub`; zero if it is off.
     pub fn archive_scrub(&self) -> Duration {
         let mut values = Values { settings: SETTINGS, resolved: self.resolved.clone() };

@@ -1,7 +1,10 @@
 //! Finds the versions of some keys in the order of the ledger, for a query or a watch.
 
 pub(crate) mod backlog;
+pub(crate) mod columns;
 pub(crate) mod cores;
+mod counting;
+pub(crate) mod keeping;
 pub(crate) mod page;
 pub(crate) mod picker;
 pub(crate) mod select;

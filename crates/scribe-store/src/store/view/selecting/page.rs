@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::LeafKind;
-use scribe_proof::query::Query;
+use scribe_proof::query::{Outcome, Query};
 
+use super::columns::evaluate::Counted;
 use super::picker::Picked;
 use crate::limits::MIB;
 use crate::store::damage::corrupt;
@@ -20,11 +21,13 @@ const PAGE_VERSIONS: u64 = if cfg!(any(test, feature = "simulation")) { 24 } els
 const PAGE_BYTES: u64 = 32 * MIB as u64;
 /// So many versions that are not read count as one.
 const UNREAD_AS_ONE: u64 = 16;
+/// Most entries that are asked for at once.
+pub(super) const BATCH_MAX: usize = 8_192;
 /// Fewest leaves for one core: about two milliseconds of work.
 const CHUNK_MIN: usize = 512;
 
 /// What a page asks for.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Selection<'a> {
     /// The keys.
     pub keys: &'a Keys,
@@ -34,19 +37,41 @@ pub struct Selection<'a> {
     pub expected: usize,
     /// Whether the caller needs the leaf of an erased version.
     pub reads_erased: bool,
+    /// Whether versions may be counted from columns, without being read. The remaining fields matter only then.
+    pub uses_columns: bool,
+    /// Whether the caller needs the entries of versions with an outcome.
+    pub lists: &'a (dyn Fn(Outcome) -> bool + Sync),
+    /// Whether it needs the time of each result.
+    pub wants_times: bool,
+    /// It needs the keys of the versions that have this metadata.
+    pub noted_metadata: Option<&'a str>,
+}
+
+/// The error of a visitor that judges a version differently than the columns have. The page must be read again without columns.
+#[derive(Debug, thiserror::Error)]
+#[error("entry {0} is judged differently than its columns say")]
+pub struct ColumnsDisagree(pub LeafIndex);
+
+impl ColumnsDisagree {
+    /// Whether an error is this one.
+    pub fn is_cause_of(error: &io::Error) -> bool {
+        error.get_ref().is_some_and(|cause| cause.is::<ColumnsDisagree>())
+    }
 }
 
 /// A version of the keys.
 #[derive(Debug)]
 pub enum Selected {
-    /// It was read.
-    Entry(Entry),
+    /// It was read. The columns may have given it an outcome, which the visitor must check unless it is erased by now.
+    Entry(Entry, Option<Outcome>),
     /// It is erased, and was not read.
     Erased {
         /// The version.
         index: LeafIndex,
         /// The entry that erases it.
         by: LeafIndex,
+        /// When it was appended, if the columns have told that.
+        ledger_ms: Option<u64>,
     },
 }
 
@@ -57,6 +82,12 @@ pub trait Visitor: Send + Sized {
     /// # Errors
     /// They end the page.
     fn visit(&mut self, selected: Selected) -> io::Result<bool>;
+
+    /// Takes the counts of versions that were not read. Returns `false` if the page ends with them.
+    fn add_counts(&mut self, counted: Counted) -> bool;
+
+    /// The number of versions that it has listed.
+    fn listed(&self) -> usize;
 
     /// A visitor that has seen nothing, for later versions on another core.
     fn fork(&self) -> Self;
@@ -75,7 +106,11 @@ pub(super) struct Used {
 }
 
 impl Used {
-    fn is_all(&self) -> bool {
+    pub(super) fn with_unread(self, versions: u64) -> Used {
+        Used { unread: self.unread + versions, ..self }
+    }
+
+    pub(super) fn is_all(&self) -> bool {
         self.versions + self.unread / UNREAD_AS_ONE >= PAGE_VERSIONS || self.bytes >= PAGE_BYTES
     }
 
@@ -101,8 +136,11 @@ impl Used {
 #[derive(Clone, Copy)]
 pub(super) struct Candidate {
     pub(super) picked: Picked,
-    /// A summary puts it outside the period.
+    /// A summary puts it outside the period, or its description ignores it.
     pub(super) is_ruled_out: bool,
+    /// What the columns have made of it.
+    pub(super) outcome: Option<Outcome>,
+    pub(super) ledger_ms: Option<u64>,
 }
 
 /// How far a visitor has come in some candidates.
@@ -127,6 +165,10 @@ impl<'a> PageReader<'a> {
         Self { store, selection, has_ended: AtomicBool::new(false) }
     }
 
+    pub(super) fn first_batch_length(&self) -> usize {
+        self.selection.expected.clamp(128, BATCH_MAX)
+    }
+
     /// Visits candidates until the page ends. It has `used` so much before them.
     fn visit(
         &self,
@@ -142,7 +184,7 @@ impl<'a> PageReader<'a> {
             self.store.0.many(wanted.map(|it| (it.picked.index, it.picked.version))).scanning();
         let mut visited =
             VisitProgress { count: 0, used, were_wanted: Vec::new(), has_ended_page: false };
-        for candidate @ Candidate { picked, is_ruled_out } in candidates {
+        for candidate @ Candidate { picked, is_ruled_out, outcome, ledger_ms } in candidates {
             let selected = if is_read(candidate) {
                 let entry = entries.next().transpose()?.flatten();
                 let entry =
@@ -152,11 +194,11 @@ impl<'a> PageReader<'a> {
                 visited.were_wanted.extend(picked.version.is_none().then_some(is_own));
                 visited.used.versions += u64::from(is_own);
                 visited.used.bytes += if is_own { entry.byte_length() as u64 } else { 0 };
-                is_own.then_some(Selected::Entry(entry))
+                is_own.then_some(Selected::Entry(entry, *outcome))
             } else {
                 visited.used.unread += u64::from(picked.version.is_some());
                 let by = picked.erased_by.filter(|_| !is_ruled_out);
-                by.map(|by| Selected::Erased { index: picked.index, by })
+                by.map(|by| Selected::Erased { index: picked.index, by, ledger_ms: *ledger_ms })
             };
             visited.count += 1;
             let goes_on = selected.map_or(Ok(true), |selected| visitor.visit(selected))?;
@@ -233,7 +275,7 @@ impl<'a> PageReader<'a> {
 }
 
 impl VisitProgress {
-    fn append(&mut self, later: VisitProgress) {
+    pub(super) fn append(&mut self, later: VisitProgress) {
         self.count += later.count;
         self.used = later.used;
         self.were_wanted.extend(later.were_wanted);

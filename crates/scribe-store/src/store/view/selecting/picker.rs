@@ -20,7 +20,7 @@ use crate::store::view::types::Version;
 /// Steps that the first search of the index may take in vain.
 const FIRST_PATIENCE: u64 = if cfg!(any(test, feature = "simulation")) { 32 } else { 4_096 };
 /// Most versions that one search keeps.
-const FOUND_MAX: usize = 1 << 17;
+const FOUND_MAX: u64 = 1 << 17;
 /// The log is the shorter way while one of so many entries is wanted.
 const DENSE: u64 = 8;
 /// Keys of a segment in memory that are read under one lock.
@@ -68,6 +68,8 @@ pub(in crate::store::view) struct Picked {
     pub(in crate::store::view) erased_by: Option<LeafIndex>,
     /// The field with its event time, if that is known and summaries can serve it.
     pub(super) time_tag: Option<PathTag>,
+    /// Whether its key is known, and has a description that ignores it.
+    pub(super) is_ignored: bool,
 }
 
 #[derive(Debug)]
@@ -80,6 +82,9 @@ pub(in crate::store::view) struct Picker<'a> {
     pub(in crate::store::view) found: VecDeque<Picked>,
     /// Leaves that the next search of the index covers.
     width: u64,
+    /// Set after a search has found too many. Its leaves are then halved until the versions among them are reached, because a
+    /// search that has grown across a gap would otherwise pass them again and again.
+    is_bisecting: bool,
     patience: u64,
     /// Entries of other keys that the log may still yield.
     credit: u64,
@@ -109,9 +114,20 @@ impl<'a> Picker<'a> {
             unsearched,
             found,
             width: 1,
+            is_bisecting: false,
             patience: FIRST_PATIENCE,
             credit,
         }
+    }
+
+    /// Drops these leaves, and all that come before them.
+    pub(super) fn pass(&mut self, leaves: Range<u64>) {
+        let is_passed = |picked: &Picked| match self.unsearched.newest_first {
+            true => picked.index.get() >= leaves.start,
+            false => picked.index.get() < leaves.end,
+        };
+        self.found.drain(..self.found.partition_point(is_passed));
+        self.unsearched.pass(leaves);
     }
 
     /// Learns whether an entry from the log was wanted.
@@ -124,6 +140,7 @@ impl<'a> Picker<'a> {
 
     /// Searches once, for about `count` versions. It may find none.
     pub(in crate::store::view) fn search(&mut self, count: u64) -> io::Result<()> {
+        self.is_bisecting &= self.width > count;
         self.width = self.width.max(count);
         let window = self.unsearched.nearest(if self.credit > 0 { count } else { self.width });
         let unknown = |index| Picked {
@@ -131,15 +148,18 @@ impl<'a> Picker<'a> {
             version: None,
             erased_by: None,
             time_tag: self.time_tags.shared,
+            is_ignored: false,
         };
         let searched = match self.credit {
-            0 => self.search_index(&window)?,
+            0 => self.search_index(&window, count)?,
             _ => Searched::Found(window.clone().map(unknown).collect()),
         };
         match searched {
             Searched::Found(mut found) => {
-                if (found.len() as u64) < count / 2 {
-                    self.width = self.width.saturating_mul(4);
+                match ((found.len() as u64) < count / 2, self.is_bisecting) {
+                    (true, true) => self.width /= 2,
+                    (true, false) => self.width = self.width.saturating_mul(4),
+                    (false, _) => self.is_bisecting = false,
                 }
                 found.sort_unstable_by_key(|picked| picked.index);
                 if self.unsearched.newest_first {
@@ -148,7 +168,9 @@ impl<'a> Picker<'a> {
                 self.found.extend(found);
                 self.unsearched.pass(window);
             }
-            Searched::TooMany => self.width = (window.end - window.start) / 4,
+            Searched::TooMany => {
+                (self.width, self.is_bisecting) = ((window.end - window.start) / 2, true)
+            }
             Searched::InVain => {
                 self.credit = self.patience / 4;
                 self.patience = self.patience.saturating_mul(4);
@@ -159,8 +181,10 @@ impl<'a> Picker<'a> {
         Ok(())
     }
 
-    fn search_index(&self, leaves: &Range<u64>) -> io::Result<Searched> {
+    fn search_index(&self, leaves: &Range<u64>, count: u64) -> io::Result<Searched> {
         let (view, mut found, mut in_vain) = (&*self.store.0, Vec::new(), 0);
+        // A search that has passed many keys in vain is costly to repeat, so it keeps more.
+        let found_max = |in_vain: u64| (4 * count + 4 * DENSE * in_vain).min(FOUND_MAX) as usize;
         let mut add = |key: &[u8], version: Option<Version>| {
             match version {
                 Some(Version { index, kind, .. }) => {
@@ -174,11 +198,12 @@ impl<'a> Picker<'a> {
                         version,
                         erased_by,
                         time_tag: self.time_tags.of_key(key),
+                        is_ignored: self.time_tags.is_ignored(key),
                     });
                 }
                 None => in_vain += 1,
             }
-            Ok(in_vain <= self.patience && found.len() <= FOUND_MAX)
+            Ok(in_vain <= self.patience && found.len() <= found_max(in_vain))
         };
         // What is not in memory here is in the index: a segment leaves memory only after that.
         let (mut unread, mut goes_on) = (leaves.clone(), true);
@@ -194,7 +219,7 @@ impl<'a> Picker<'a> {
         }
         // A segment that was sealed during its search is searched twice.
         found.sort_unstable_by_key(|picked| picked.index);
-        let is_too_many = found.len() > FOUND_MAX;
+        let is_too_many = found.len() > found_max(in_vain);
         found.dedup_by_key(|picked| picked.index);
         Ok(match goes_on {
             true => Searched::Found(found),

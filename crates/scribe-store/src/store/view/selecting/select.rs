@@ -1,20 +1,26 @@
 //! Reads one page of a query: the versions of some keys, in the order of the ledger. The picker names them, the summaries
-//! rule out those of other days, and [`PageReader`] reads the rest.
+//! rule out those of other days, and [`PageReader`] reads the rest. Where a segment has columns and enough of these versions,
+//! [`ColumnCounter`] takes it over.
 
 use std::io;
 
 use scribe_proof::index::LeafIndex;
 
-use super::page::{Candidate, PageReader, Selection, Used, Visitor};
+use super::counting::ColumnCounter;
+use super::page::{BATCH_MAX, Candidate, PageReader, Selection, Used, Visitor};
 use super::picker::{Picked, Picker, Stretch};
 use super::summaries::Sieved;
 use super::summary::PathTag;
 use super::time_tags::TimeTags;
 use crate::store::segment::format::SealedSegment;
 use crate::store::view::Store;
+use crate::store::view::types::Covered;
 
-/// Most entries that are asked for at once.
-const BATCH_MAX: usize = 8_192;
+/// Columns take over a segment that has so many versions of the keys. Reading fewer is cheaper, unless they are evicted.
+const COLUMNS_FROM: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 256 };
+const EVICTED_COLUMNS_FROM: usize = if cfg!(any(test, feature = "simulation")) { 1 } else { 8 };
+/// A page keeps scanning local segments while it lists one of so many versions.
+const PRODUCTIVE: usize = 8;
 /// A query makes the missing summary of a segment if it wants one of so many entries there.
 const DENSE: u64 = 8;
 
@@ -22,6 +28,7 @@ const DENSE: u64 = 8;
 struct Sieve<'a> {
     store: &'a Store,
     tags: &'a TimeTags<'a>,
+    stale: &'a Covered,
     /// The last segment, and what its summary says of each field that was asked about.
     segment: Option<SealedSegment>,
     answers: Vec<(PathTag, Sieved)>,
@@ -37,7 +44,11 @@ impl Sieve<'_> {
         let segment = self.segment.as_ref()?;
         let at = self.answers.iter().position(|(known, _)| *known == tag).unwrap_or_else(|| {
             let misses = |first_ms, last_ms| self.tags.misses(first_ms, last_ms);
-            self.answers.push((tag, self.store.sieve(segment, tag, misses)));
+            let is_stale = self.stale.any_in(leaves_of(segment));
+            self.answers.push((
+                tag,
+                if is_stale { Sieved::Unknown } else { self.store.sieve(segment, tag, misses) },
+            ));
             self.answers.len() - 1
         });
         Some((segment, &self.answers[at].1))
@@ -48,7 +59,8 @@ impl Sieve<'_> {
     }
 
     fn rules_out(&mut self, picked: &Picked) -> bool {
-        matches!(self.of_picked(picked), Some((_, Sieved::Outside(set))) if set.contains(picked.index.get()))
+        picked.is_ignored
+            || matches!(self.of_picked(picked), Some((_, Sieved::Outside(set))) if set.contains(picked.index.get()))
     }
 
     /// Passes the next segments while they are wholly outside the period.
@@ -84,6 +96,55 @@ fn leaves_of(segment: &SealedSegment) -> std::ops::Range<u64> {
     segment.footer.start_size.get()..segment.footer.end_size.get()
 }
 
+/// Decides for each segment whether its columns or its entries are read.
+struct Switch<'a> {
+    store: &'a Store,
+    counter: ColumnCounter<'a>,
+    /// Whether the page lists enough of what it reads for columns to save little. It is assumed of a listing's first batch.
+    is_scan_productive: bool,
+    /// Whether the last segment had many versions of the keys. The next one then needs no search of the key index.
+    is_dense: bool,
+    /// A segment whose columns have proved unusable in this page.
+    failed: Option<u32>,
+}
+
+enum Choice {
+    Columns(Box<SealedSegment>),
+    /// It depends on leaves that are not searched yet.
+    Search,
+    Entries,
+}
+
+impl Switch<'_> {
+    /// The segment of a leaf, if its columns may be used, and how many versions that takes.
+    fn served(&self, index: u64) -> Option<(SealedSegment, usize)> {
+        let segment = self.store.0.sealed_segment_of(LeafIndex::new(index))?;
+        let is_evicted = self.store.log().is_evicted(segment.number);
+        let is_usable =
+            (is_evicted || !self.is_scan_productive) && self.failed != Some(segment.number);
+        (is_usable && self.counter.serves(&segment))
+            .then_some((segment, if is_evicted { EVICTED_COLUMNS_FROM } else { COLUMNS_FROM }))
+    }
+
+    fn choose(&self, picker: &Picker<'_>) -> Choice {
+        let Some(front) = picker.found.front() else {
+            let served = picker
+                .unsearched
+                .front()
+                .filter(|_| self.is_dense)
+                .and_then(|index| self.served(index));
+            return served.map_or(Choice::Search, |(segment, _)| Choice::Columns(segment.into()));
+        };
+        let Some((segment, least)) = self.served(front.index.get()) else { return Choice::Entries };
+        let is_inside = |index: u64| leaves_of(&segment).contains(&index);
+        match picker.found.get(least - 1) {
+            Some(last) if is_inside(last.index.get()) => Choice::Columns(segment.into()),
+            None if picker.unsearched.front().is_some_and(is_inside) => Choice::Search,
+            _ => Choice::Entries,
+        }
+    }
+}
+
 /// Visits the next versions of some keys, from the front of `left`, and takes their leaves off. Ends when the visitor
 /// says so, or after one page's work; that takes at least one leaf off. Blocks.
 ///
@@ -98,13 +159,32 @@ pub fn select(
     let Selection { keys, query, expected, .. } = *selection;
     let reader = PageReader::new(store, selection);
     let _own_core = store.0.scan_cores.take_one();
-    let mut tags = TimeTags::new(query, keys);
-    if !tags.is_empty() && store.drop_stale_summaries().is_err() {
-        tags = TimeTags::none(query);
-    }
-    let mut sieve = Sieve { store, tags: &tags, segment: None, answers: Vec::new() };
+    let stale = store.stale_leaves().ok();
+    let tags = if stale.is_some() { TimeTags::new(query, keys) } else { TimeTags::none(query) };
+    let no_leaves = Covered::default();
+    let mut sieve = Sieve {
+        store,
+        tags: &tags,
+        stale: stale.as_deref().unwrap_or(&no_leaves),
+        segment: None,
+        answers: Vec::new(),
+    };
+    let counter =
+        stale.as_deref().and_then(|stale| ColumnCounter::new(store, selection, &tags, stale));
+    let mut switch = counter.map(|counter| Switch {
+        store,
+        counter,
+        is_scan_productive: expected != usize::MAX,
+        is_dense: false,
+        failed: None,
+    });
     let (mut picker, mut used) = (Picker::new(store, keys, &tags, left.clone()), Used::default());
-    let mut count = expected.clamp(128, BATCH_MAX);
+    // A long search of the key index is wasted if columns take over.
+    let mut count = reader.first_batch_length().min(if switch.is_some() {
+        2 * COLUMNS_FROM.max(64)
+    } else {
+        BATCH_MAX
+    });
     loop {
         if picker.found.is_empty() {
             sieve.trim(&mut picker.unsearched);
@@ -112,18 +192,56 @@ pub fn select(
             if left.leaves.is_empty() {
                 return Ok(());
             }
-            picker.search(count as u64)?;
-            continue;
+        }
+        let default = if picker.found.is_empty() { Choice::Search } else { Choice::Entries };
+        match (switch.as_ref().map_or(default, |switch| switch.choose(&picker)), &mut switch) {
+            (Choice::Search, _) => {
+                picker.search(count as u64)?;
+                continue;
+            }
+            (Choice::Columns(segment), Some(switch)) => {
+                let Some(passed) = switch.counter.pass(&segment, left, &reader, used, visitor)?
+                else {
+                    switch.failed = Some(segment.number);
+                    continue;
+                };
+                (used, switch.is_dense) = (passed.used, passed.versions >= COLUMNS_FROM as u64);
+                left.pass(passed.leaves.clone());
+                picker.pass(passed.leaves);
+                if passed.has_ended_page {
+                    return Ok(());
+                }
+                continue;
+            }
+            _ => {}
         }
         let (mut batch, mut has_summarized) = (Vec::new(), false);
+        let mut segment_leaves = 0..0;
         while let Some(next) = picker.found.front().copied().filter(|_| batch.len() < count) {
+            if let Some(switch) =
+                switch.as_ref().filter(|_| !segment_leaves.contains(&next.index.get()))
+            {
+                if !batch.is_empty() && !matches!(switch.choose(&picker), Choice::Entries) {
+                    break;
+                }
+                segment_leaves = store
+                    .0
+                    .sealed_segment_of(next.index)
+                    .map_or(store.sealed_applied().tree_size.get()..u64::MAX, |it| leaves_of(&it));
+            }
             if has_summarized && matches!(sieve.of_picked(&next), Some((_, Sieved::Missing))) {
                 break;
             }
             has_summarized |= sieve.complete(&picker.found);
-            batch.push(Candidate { picked: next, is_ruled_out: sieve.rules_out(&next) });
+            batch.push(Candidate {
+                picked: next,
+                is_ruled_out: sieve.rules_out(&next),
+                outcome: None,
+                ledger_ms: None,
+            });
             picker.found.pop_front();
         }
+        let listed = visitor.listed();
         let visited = reader.visit_in_parallel(&batch, used, visitor)?;
         used = visited.used;
         visited.were_wanted.iter().for_each(|was_wanted| picker.has_read(*was_wanted));
@@ -133,6 +251,9 @@ pub fn select(
         // A summary is a page's work.
         if visited.has_ended_page || has_summarized {
             return Ok(());
+        }
+        if let Some(switch) = &mut switch {
+            switch.is_scan_productive = (visitor.listed() - listed) * PRODUCTIVE >= visited.count;
         }
         count = (4 * count).min(BATCH_MAX);
     }

@@ -21,14 +21,14 @@ const ROW_LENGTH: usize = 16 + 3 * 4;
 pub(in crate::store::view) const HEAD_LENGTH_MAX: usize = START_LENGTH + PATHS_MAX * ROW_LENGTH + 4;
 
 /// Stands for a field in a summary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::store::view) struct PathTag([u8; 16]);
 
 impl PathTag {
     /// Of no field.
     pub(in crate::store::view) const NONE: PathTag = PathTag([0; 16]);
 
-    fn new(is_metadata: bool, path: &str) -> PathTag {
+    pub(super) fn new(is_metadata: bool, path: &str) -> PathTag {
         let hash = sha256(&[&[u8::from(is_metadata)], path.as_bytes()].concat());
         PathTag(hash.as_bytes().first_chunk().copied().unwrap_or_default())
     }
@@ -46,7 +46,7 @@ impl PathTag {
 
 /// The segment that a summary is about. A restored ledger may have another one under the same number.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::store::view) struct About {
+pub(crate) struct About {
     pub(in crate::store::view) leaves: Range<u64>,
     pub(in crate::store::view) end_root: Hash,
 }
@@ -56,7 +56,7 @@ impl About {
         (self.leaves.end - self.leaves.start).div_ceil(8) as usize
     }
 
-    fn encode(&self) -> Vec<u8> {
+    pub(super) fn encode(&self) -> Vec<u8> {
         let Range { start, end } = self.leaves;
         [&MAGIC[..], &start.to_be_bytes(), &end.to_be_bytes(), self.end_root.as_bytes()].concat()
     }
@@ -117,11 +117,11 @@ pub(in crate::store::view) struct LeafSet {
 }
 
 impl LeafSet {
-    fn empty(about: &About) -> LeafSet {
+    pub(super) fn empty(about: &About) -> LeafSet {
         LeafSet { leaves: about.leaves.clone(), bits: vec![0; about.set_length()] }
     }
 
-    fn insert(&mut self, index: u64) {
+    pub(super) fn insert(&mut self, index: u64) {
         let at = (index - self.leaves.start) as usize;
         self.bits[at / 8] |= 1 << (at % 8);
     }
@@ -151,7 +151,7 @@ struct Followed {
     is_spoiled: bool,
 }
 
-fn widen(days: &mut Option<(u32, u32)>, (first, last): (u32, u32)) {
+pub(super) fn widen(days: &mut Option<(u32, u32)>, (first, last): (u32, u32)) {
     *days = Some(days.map_or((first, last), |known| (known.0.min(first), known.1.max(last))));
 }
 
@@ -235,26 +235,44 @@ impl Builder {
         })
     }
 
-    pub(in crate::store::view) fn finish(mut self) -> Vec<u8> {
-        self.followed.retain(|path| path.days.is_some());
-        self.followed.sort_by_cached_key(|path| std::cmp::Reverse(path.leaves.count()));
-        self.followed.truncate(PATHS_MAX);
-        let (mut file, mut sets) = (self.about.encode(), Vec::new());
-        file.extend((self.followed.len() as u32).to_be_bytes());
-        for Followed { tag, days, leaves, .. } in &self.followed {
-            let (start, (first, last)) = (sets.len(), days.unwrap_or_default());
-            sets.extend(
-                leaves.bits.iter().zip(&self.system.bits).map(|(own, system)| own | system),
-            );
-            file.extend(tag.0);
-            file.extend(
-                [first, last, crc32c::crc32c(&sets[start..])].map(u32::to_be_bytes).concat(),
-            );
-        }
-        file.extend(crc32c::crc32c(&file).to_be_bytes());
-        file.append(&mut sets);
-        file
+    pub(in crate::store::view) fn finish(self) -> Vec<u8> {
+        let paths =
+            self.followed.into_iter().filter_map(|Followed { tag, days, leaves, .. }| {
+                Some(PathDays { tag, days: days?, leaves })
+            });
+        encode(&self.about, paths.collect(), &self.system)
     }
+}
+
+/// The leaves that have only times at one path, and the first and last day of those times.
+pub(super) struct PathDays {
+    pub(super) tag: PathTag,
+    pub(super) days: (u32, u32),
+    pub(super) leaves: LeafSet,
+}
+
+/// The summary of the paths with the most leaves. Each set also gets the `system` entries.
+pub(super) fn encode(about: &About, mut paths: Vec<PathDays>, system: &LeafSet) -> Vec<u8> {
+    paths.sort_by_cached_key(|path| std::cmp::Reverse(path.leaves.count()));
+    paths.truncate(PATHS_MAX);
+    let (mut file, mut sets) = (about.encode(), Vec::new());
+    file.extend((paths.len() as u32).to_be_bytes());
+    for PathDays { tag, days: (first, last), leaves } in paths {
+        let start = sets.len();
+        sets.extend(leaves.bits.iter().zip(&system.bits).map(|(own, system)| own | system));
+        file.extend(tag.0);
+        file.extend([first, last, crc32c::crc32c(&sets[start..])].map(u32::to_be_bytes).concat());
+    }
+    file.extend(crc32c::crc32c(&file).to_be_bytes());
+    file.append(&mut sets);
+    file
+}
+
+/// The length of the summary that begins with this head. `None` if the head is damaged, or of another segment.
+pub(super) fn length_of(head: &[u8], about: &About) -> Option<u64> {
+    Row::find(head, about, PathTag::NONE)?;
+    let paths = usize::from(*head.get(START_LENGTH - 1)?);
+    Some((START_LENGTH + paths * (ROW_LENGTH + about.set_length()) + 4) as u64)
 }
 
 #[cfg(test)]

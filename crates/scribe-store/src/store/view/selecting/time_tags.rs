@@ -1,5 +1,7 @@
 //! Which row of a segment's summary speaks of the event times of a query.
 
+use std::collections::BTreeSet;
+
 use scribe_proof::description::Description;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::DAY_MS;
@@ -41,8 +43,15 @@ impl<'a> TimeTags<'a> {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.shared.is_none() && self.by_stream.iter().all(Option::is_none)
+    /// Each tag that a key can have, once.
+    pub(super) fn distinct(&self) -> impl Iterator<Item = PathTag> + use<> {
+        BTreeSet::from_iter(self.by_stream.iter().chain([&self.shared]).flatten().copied())
+            .into_iter()
+    }
+
+    pub(super) fn is_ignored(&self, key: &[u8]) -> bool {
+        !self.query.streams.is_empty()
+            && self.query.streams.of(key).is_some_and(Description::is_ignored)
     }
 
     pub(super) fn of_key(&self, key: &[u8]) -> Option<PathTag> {

@@ -1,0 +1,112 @@
+//! Builds the columns of sealed segments in the background, and removes those that must give way.
+
+use std::time::Duration;
+
+use scribe_proof::description::Descriptions;
+use scribe_proof::filter::{Field, Role};
+use scribe_store::internal::{
+    ColumnPolicy, build_columns, next_for_columns, segment_bytes_max, set_column_policy,
+    set_whole_fields, tidy_columns,
+};
+use tokio::time::Instant;
+
+use super::Reading;
+use super::descriptions::DescriptionsError;
+use crate::node::base::duty::{Duty, Step, Wake};
+
+const IDLE_PAUSE: Duration = Duration::from_secs(1);
+/// Above so many writes a second, a build is followed by a rest that is so many times as long. It then takes 3 % of a core.
+const BUSY_WRITES: f64 = 1_000.0;
+const REST_FACTOR: u32 = 32;
+
+pub(crate) struct KeepColumns {
+    /// The setting `query_columns`; `None` for `auto`.
+    setting: Option<bool>,
+    /// The time of the last step, and the tree size then.
+    last_step: (Instant, u64),
+    /// While the ledger is busy, no build begins before this time.
+    rested_at: Instant,
+}
+
+impl KeepColumns {
+    /// Applies the setting at once.
+    pub(crate) fn new(reading: &Reading, setting: Option<bool>) -> KeepColumns {
+        let options = &reading.base.options;
+        let bucket = options
+            .archive
+            .as_ref()
+            .map(|it| &it.bucket)
+            .or(options.follow.as_ref().map(|it| &it.bucket));
+        // Those who encrypt their archive expect an evicted value to be readable nowhere else.
+        let keeps_evicted = setting.unwrap_or(bucket.is_none_or(|bucket| bucket.keys().is_none()));
+        set_column_policy(
+            &reading.base.store,
+            ColumnPolicy { is_enabled: setting != Some(false), keeps_evicted },
+        );
+        let now = Instant::now();
+        KeepColumns { setting, last_step: (now, reading.base.applied_size().get()), rested_at: now }
+    }
+
+    /// Whether the ledger has been busy since the last call.
+    fn is_busy(&mut self, size: u64) -> bool {
+        let (before, size_before) = std::mem::replace(&mut self.last_step, (Instant::now(), size));
+        size.saturating_sub(size_before) as f64 > BUSY_WRITES * before.elapsed().as_secs_f64()
+    }
+}
+
+/// A described query needs every event's time, and looks for its names inside every actor, so no hash can stand in for these.
+fn whole_fields(descriptions: &Descriptions) -> Vec<Field> {
+    descriptions
+        .iter()
+        .flat_map(|it| it.time().into_iter().chain(it.fields(Role::Who)))
+        .cloned()
+        .collect()
+}
+
+impl Duty<Reading> for KeepColumns {
+    const NAME: &'static str = "columns";
+
+    async fn step(&mut self, reading: &Reading) -> Step {
+        let base = &reading.base;
+        let descriptions = match reading.descriptions("", None).await {
+            Ok((_, descriptions)) => Some(descriptions),
+            // The list may be evicted, and the archive unreachable.
+            Err(DescriptionsError::Read(_)) => None,
+            Err(_) => Some(Descriptions::default()),
+        };
+        descriptions.iter().for_each(|all| set_whole_fields(&base.store, whole_fields(all)));
+        // Columns leave room for writes, for the indexes, and for the copy of a segment that an erasure or a repair makes.
+        let free_min = base
+            .options
+            .disk_reserve_bytes
+            .saturating_add(segment_bytes_max(base.store.log()))
+            .saturating_mul(2);
+        // Reading the archive costs money, so the operator must have asked for it.
+        let reads_archive =
+            self.setting == Some(true) || descriptions.is_some_and(|all| !all.is_empty());
+        let next = base.slowly(move |store| {
+            tidy_columns(store, free_min)?;
+            Ok(next_for_columns(store, reads_archive, free_min))
+        });
+        let next = next.await?;
+        let must_rest = self.is_busy(base.applied_size().get()) && Instant::now() < self.rested_at;
+        let Some(segment) = next.filter(|_| !must_rest) else {
+            return Ok(Wake::after(IDLE_PAUSE));
+        };
+        let (began, length) = (Instant::now(), segment.file_length);
+        let is_evicted = base.store.log().is_evicted(segment.number);
+        base.slowly(move |store| build_columns(store, &segment)).await?;
+        self.rested_at = Instant::now() + REST_FACTOR * began.elapsed();
+        if is_evicted {
+            base.keep_pace(began, length).await;
+        }
+        Ok(Wake::now())
+    }
+
+    fn log(problem: &str) {
+        tracing::warn!(
+            problem,
+            "cannot build or remove the columns of queries now, will retry; queries scan instead"
+        );
+    }
+}

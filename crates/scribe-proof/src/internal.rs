@@ -1,0 +1,6 @@
+//! What the ledger's store needs to answer queries from columns. No release promises these names.
+
+pub use crate::query::column_name::{ColumnName, TokenKind, each_token};
+pub use crate::query::judge::columns::{
+    ByteSet, Clues, ColumnJudge, Reach, RowShape, RowTimes, Token,
+};

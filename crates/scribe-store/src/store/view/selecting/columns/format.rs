@@ -1,0 +1,376 @@
+//! Between a table and its bytes. `docs/format-index.md` has the byte map.
+//!
+//! A directory names each column, and the lengths and CRCs of its sections, so that a query reads only the columns that it needs.
+//! The decoder checks every length and number before it is used, and returns `None` for anything else: the file is only a cache.
+
+use scribe_proof::filter::Field;
+use scribe_proof::internal::{ByteSet, TokenKind};
+
+use super::table::{
+    COLUMNS_MAX, Column, Dictionary, Mark, NAME_LENGTH_MAX, Source, Status, TOKENS_MAX, Table,
+    Values,
+};
+use crate::limits::{MIB, SEGMENT_LEAVES_MAX};
+
+const MAGIC: &[u8; 8] = b"SCRCOL1\n";
+/// The magic, and the length of the directory's entries.
+const START_LENGTH: usize = 8 + 4;
+/// A section's stored length, plain length and CRC.
+const SECTION_LENGTH: usize = 3 * 4;
+const ENTRIES_LENGTH_MAX: usize = (COLUMNS_MAX + 4) * (NAME_LENGTH_MAX + 35 + 3 * SECTION_LENGTH);
+/// The most that one section unpacks to. A segment whose tokens would need more gets no columns.
+const PLAIN_LENGTH_MAX: usize = 128 * MIB;
+const ZSTD_LEVEL: i32 = 3;
+
+/// Fills a buffer from an offset within the columns' part of a file.
+pub(crate) type ReadAt<'a> = &'a dyn Fn(&mut [u8], u64) -> Option<()>;
+
+fn push_number(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+#[inline]
+fn take_number(bytes: &mut &[u8]) -> Option<u64> {
+    let first = *bytes.split_off_first()?;
+    let mut number = u64::from(first & 0x7f);
+    if first >= 0x80 {
+        for shift in (7..64).step_by(7) {
+            let byte = *bytes.split_off_first()?;
+            number |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some(number);
+            }
+        }
+        return None;
+    }
+    Some(number)
+}
+
+/// Each number as its difference from the one before.
+fn differences(numbers: impl Iterator<Item = u64>) -> Vec<u8> {
+    let (mut out, mut before) = (Vec::new(), 0);
+    numbers.for_each(|number| {
+        push_number(&mut out, number.wrapping_sub(std::mem::replace(&mut before, number)))
+    });
+    out
+}
+
+/// The dictionary, the rows, and the codes or marks.
+fn plain_sections(column: &Column) -> [Vec<u8>; 3] {
+    let (mut tokens, mut values) = (Vec::new(), Vec::new());
+    match &column.values {
+        Values::Whole { dictionary, codes } => {
+            push_number(&mut tokens, dictionary.len() as u64);
+            dictionary.iter().for_each(|token| push_number(&mut tokens, token.len() as u64));
+            tokens.extend_from_slice(&dictionary.bytes);
+            // A token's first occurrence is written as 0, so a column of distinct tokens needs almost no codes.
+            let mut next = 0;
+            for code in codes {
+                push_number(&mut values, if *code == next { 0 } else { u64::from(*code) + 1 });
+                next += u32::from(*code == next);
+            }
+        }
+        Values::Thinned { marks, .. } => {
+            tokens.extend(marks.iter().map(|mark| mark.kind as u8));
+            values.extend(marks.iter().flat_map(|mark| mark.hash.to_be_bytes()));
+        }
+    }
+    [tokens, differences(column.rows.iter().map(|row| u64::from(*row))), values]
+}
+
+/// The bytes that a column's sections would take, or an upper bound if that is small.
+pub(super) fn stored_length(column: &Column) -> usize {
+    let packed = |plain: &Vec<u8>| {
+        zstd::bulk::compress(plain, ZSTD_LEVEL).map_or(plain.len(), |packed| packed.len())
+    };
+    plain_sections(column)
+        .iter()
+        .map(|plain| if plain.len() < 64 { plain.len() } else { packed(plain) })
+        .sum()
+}
+
+fn with_entries(segment: &[u8], entries: &[u8]) -> Vec<u8> {
+    let mut out = [&MAGIC[..], &(entries.len() as u32).to_be_bytes(), entries].concat();
+    out.extend(crc32c::crc32c_append(crc32c::crc32c(segment), &out).to_be_bytes());
+    out
+}
+
+/// Puts a directory with valid lengths and CRCs before any sections, so that a fuzzer reaches the decoders behind those checks.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(super) fn with_any_sections(segment: &[u8], head_of_column: &[u8], plain: &[&[u8]]) -> Vec<u8> {
+    let (mut entries, mut sections) = (Vec::new(), Vec::new());
+    for (at, plain) in plain.iter().enumerate() {
+        let stored = zstd::bulk::compress(plain, 1).unwrap_or_default();
+        if at == 2 {
+            entries.extend_from_slice(head_of_column);
+        }
+        entries.extend(
+            [stored.len() as u32, plain.len() as u32, crc32c::crc32c(&stored)]
+                .map(u32::to_be_bytes)
+                .concat(),
+        );
+        sections.extend(stored);
+    }
+    [with_entries(segment, &entries), sections].concat()
+}
+
+/// Records that a segment gets no columns. `segment` identifies it, and is part of the directory's CRC.
+pub(crate) fn encode_none(segment: &[u8]) -> Vec<u8> {
+    with_entries(segment, &[])
+}
+
+/// Returns `None` if the columns of the values and the metadata would take more than `values_length_max` bytes.
+pub(crate) fn encode(table: &Table, segment: &[u8], values_length_max: u64) -> Option<Vec<u8>> {
+    let mut packer = zstd::bulk::Compressor::new(ZSTD_LEVEL).ok()?;
+    let (mut entries, mut sections, mut values_length) = (Vec::new(), Vec::new(), 0);
+    let mut add = |entries: &mut Vec<u8>, plain: &[u8]| {
+        let stored = packer.compress(plain).ok().filter(|_| plain.len() <= PLAIN_LENGTH_MAX)?;
+        entries.extend(
+            [stored.len() as u32, plain.len() as u32, crc32c::crc32c(&stored)]
+                .map(u32::to_be_bytes)
+                .concat(),
+        );
+        sections.extend_from_slice(&stored);
+        Some(stored.len())
+    };
+    add(&mut entries, &Vec::from_iter(table.statuses.iter().map(|status| *status as u8)))?;
+    add(&mut entries, &differences(table.ledger_ms.iter().copied()))?;
+    for column in &table.columns {
+        let start = entries.len();
+        entries.extend((column.name.len() as u16).to_be_bytes());
+        entries.extend_from_slice(&column.name);
+        match &column.values {
+            Values::Whole { .. } => entries.push(0),
+            Values::Thinned { bytes, .. } => entries.extend([1].iter().chain(&bytes.0)),
+        }
+        let stored: usize = plain_sections(column)
+            .iter()
+            .map(|plain| add(&mut entries, plain))
+            .sum::<Option<_>>()?;
+        values_length +=
+            if column.source().is_of_leaf() { 0 } else { stored + entries.len() - start };
+    }
+    (values_length as u64 <= values_length_max)
+        .then(|| [with_entries(segment, &entries), sections].concat())
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Section {
+    offset: u64,
+    stored_length: u32,
+    plain_length: u32,
+    crc: u32,
+}
+
+/// What the directory says of one column.
+#[derive(Debug)]
+pub(crate) struct ColumnEntry {
+    name: Vec<u8>,
+    /// Set if the column is thinned.
+    bytes: Option<ByteSet>,
+    sections: [Section; 3],
+}
+
+impl ColumnEntry {
+    pub(super) fn source(&self) -> Source<'_> {
+        // The decoder admits only valid names.
+        Source::of(&self.name).unwrap_or(Source::Metadata(&[]))
+    }
+}
+
+/// The columns of one file, which are read on demand.
+pub(crate) struct ColumnReader<'a> {
+    read_at: ReadAt<'a>,
+    rows: usize,
+    /// The statuses and the ledger times; `None` if the segment gets no columns.
+    of_rows: Option<[Section; 2]>,
+    pub(super) entries: Vec<ColumnEntry>,
+}
+
+thread_local! {
+    /// A context costs more to create than a small section does to unpack.
+    static UNPACKER: std::cell::RefCell<Option<zstd::bulk::Decompressor<'static>>> = const { std::cell::RefCell::new(None) };
+}
+
+impl<'a> ColumnReader<'a> {
+    /// Reads the directory of a part with `length` bytes, for a segment with so many `rows`.
+    pub(crate) fn open(
+        read_at: ReadAt<'a>,
+        length: u64,
+        segment: &[u8],
+        rows: u64,
+    ) -> Option<ColumnReader<'a>> {
+        let mut head = vec![0; START_LENGTH];
+        read_at(&mut head, 0)?;
+        let entries_length = u32::from_be_bytes(*head.strip_prefix(MAGIC)?.first_chunk()?) as usize;
+        let mut offset = (START_LENGTH + entries_length + 4) as u64;
+        (entries_length <= ENTRIES_LENGTH_MAX && offset <= length && rows <= SEGMENT_LEAVES_MAX)
+            .then_some(())?;
+        head.resize(offset as usize, 0);
+        read_at(&mut head[START_LENGTH..], START_LENGTH as u64)?;
+        let mut rest = &head[START_LENGTH..][..entries_length];
+        (with_entries(segment, rest) == head).then_some(())?;
+        let mut section = |rest: &mut &[u8]| {
+            let numbers = rest.split_off(..SECTION_LENGTH)?.as_chunks().0;
+            let [stored_length, plain_length, crc] =
+                [0, 1, 2].map(|at| u32::from_be_bytes(numbers[at]));
+            let section = Section { offset, stored_length, plain_length, crc };
+            offset += u64::from(stored_length);
+            (plain_length as usize <= PLAIN_LENGTH_MAX).then_some(section)
+        };
+        let of_rows =
+            if rest.is_empty() { None } else { Some([section(&mut rest)?, section(&mut rest)?]) };
+        let mut entries = Vec::<ColumnEntry>::new();
+        while !rest.is_empty() {
+            let name_length = u16::from_be_bytes(*rest.split_off(..2)?.first_chunk()?);
+            let name = rest.split_off(..usize::from(name_length))?.to_vec();
+            let bytes = match rest.split_off_first()? {
+                0 => None,
+                1 if !Source::of(&name)?.is_of_leaf() => {
+                    Some(ByteSet(*rest.split_off(..32)?.first_chunk()?))
+                }
+                _ => return None,
+            };
+            let is_valid = match Source::of(&name)? {
+                Source::Value(steps) => name.len() <= NAME_LENGTH_MAX && steps.strings() <= 3,
+                _ => true,
+            };
+            (is_valid && entries.last().is_none_or(|last| last.name < name)).then_some(())?;
+            entries.push(ColumnEntry {
+                name,
+                bytes,
+                sections: [section(&mut rest)?, section(&mut rest)?, section(&mut rest)?],
+            });
+        }
+        (offset == length).then_some(ColumnReader {
+            read_at,
+            rows: rows as usize,
+            of_rows,
+            entries,
+        })
+    }
+
+    pub(crate) fn has_columns(&self) -> bool {
+        self.of_rows.is_some()
+    }
+
+    pub(crate) fn thinned_fields(&self) -> impl Iterator<Item = Field> {
+        self.entries
+            .iter()
+            .filter(|entry| entry.bytes.is_some())
+            .filter_map(|entry| entry.source().field())
+    }
+
+    fn section(&self, section: Section) -> Option<Vec<u8>> {
+        let mut stored = vec![0; section.stored_length as usize];
+        (self.read_at)(&mut stored, section.offset)?;
+        (crc32c::crc32c(&stored) == section.crc).then_some(())?;
+        let plain = UNPACKER.with_borrow_mut(|unpacker| {
+            if unpacker.is_none() {
+                *unpacker = zstd::bulk::Decompressor::new().ok();
+            }
+            unpacker.as_mut()?.decompress(&stored, section.plain_length as usize).ok()
+        });
+        plain.filter(|plain| plain.len() == section.plain_length as usize)
+    }
+
+    pub(super) fn statuses(&self) -> Option<Vec<Status>> {
+        let numbers = self.section(self.of_rows?[0])?;
+        let is_valid = numbers.len() == self.rows
+            && numbers.iter().max().is_none_or(|most| usize::from(*most) < Status::ALL.len());
+        is_valid
+            .then(|| numbers.into_iter().map(|number| Status::ALL[usize::from(number)]).collect())
+    }
+
+    pub(super) fn ledger_ms(&self) -> Option<Vec<u64>> {
+        let plain = self.section(self.of_rows?[1])?;
+        let (mut rest, mut all, mut ms) = (&plain[..], vec![0; self.rows], 0_u64);
+        for slot in &mut all {
+            ms = ms.wrapping_add(take_number(&mut rest)?);
+            *slot = ms;
+        }
+        rest.is_empty().then_some(all)
+    }
+
+    fn rows_of(&self, section: Section) -> Option<Vec<u32>> {
+        // The key and the author are added even to a full table.
+        let plain = self.section(section).filter(|plain| plain.len() <= 3 * TOKENS_MAX)?;
+        let (mut rest, mut rows, mut row) = (&plain[..], Vec::with_capacity(plain.len()), 0_u64);
+        while !rest.is_empty() {
+            row = row.saturating_add(take_number(&mut rest)?);
+            rows.push(row as u32);
+        }
+        (row < self.rows as u64).then_some(rows)
+    }
+
+    pub(super) fn column(&self, entry: &ColumnEntry) -> Option<Column> {
+        let rows = self.rows_of(entry.sections[1])?;
+        let (tokens, values) = (self.section(entry.sections[0])?, self.section(entry.sections[2])?);
+        let values = match entry.bytes {
+            Some(bytes) => {
+                let (hashes, []) = values.as_chunks() else { return None };
+                (tokens.len() == rows.len() && hashes.len() == rows.len()).then_some(())?;
+                tokens
+                    .iter()
+                    .max()
+                    .is_none_or(|most| usize::from(*most) < TokenKind::ALL.len())
+                    .then_some(())?;
+                let mark = |(kind, hash): (&u8, &[u8; 2])| Mark {
+                    kind: TokenKind::ALL[usize::from(*kind)],
+                    hash: u16::from_be_bytes(*hash),
+                };
+                Values::Thinned { bytes, marks: tokens.iter().zip(hashes).map(mark).collect() }
+            }
+            None => {
+                let dictionary = decode_dictionary(tokens, rows.len())?;
+                Values::Whole {
+                    codes: decode_codes(&values, rows.len(), dictionary.len())?,
+                    dictionary,
+                }
+            }
+        };
+        Some(Column { name: entry.name.clone(), rows, values })
+    }
+
+    /// All of it, for a rewrite.
+    pub(crate) fn table(&self) -> Option<Table> {
+        let mut tokens = 0;
+        let columns = self.entries.iter().map(|entry| {
+            let column = self.column(entry)?;
+            tokens += column.rows.len();
+            (tokens <= 2 * TOKENS_MAX).then_some(column)
+        });
+        Some(Table {
+            columns: columns.collect::<Option<_>>()?,
+            statuses: self.statuses()?,
+            ledger_ms: self.ledger_ms()?,
+        })
+    }
+}
+
+fn decode_dictionary(mut plain: Vec<u8>, count_max: usize) -> Option<Dictionary> {
+    let mut rest = &plain[..];
+    let count = take_number(&mut rest).filter(|count| *count <= count_max as u64)?;
+    let (mut ends, mut end) = (vec![0; count as usize], 0_u64);
+    for slot in &mut ends {
+        end = end.saturating_add(take_number(&mut rest)?);
+        *slot = end as u32;
+    }
+    (end == rest.len() as u64).then_some(())?;
+    plain.drain(..plain.len() - end as usize);
+    Some(Dictionary { bytes: plain, ends })
+}
+
+fn decode_codes(mut plain: &[u8], count: usize, dictionary_length: usize) -> Option<Vec<u32>> {
+    let (mut codes, mut next) = (vec![0; count], 0);
+    for slot in &mut codes {
+        let number = take_number(&mut plain).filter(|number| *number <= next)?;
+        *slot = if number == 0 { next } else { number - 1 } as u32;
+        next += u64::from(number == 0);
+    }
+    (plain.is_empty() && next == dictionary_length as u64).then_some(codes)
+}

@@ -1,0 +1,94 @@
+//! Which segments have columns, and which may get them. Pure.
+
+use std::collections::BTreeMap;
+
+use scribe_proof::filter::Field;
+
+/// What is known of one segment's columns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kept {
+    /// It has none, and may get them.
+    Missing,
+    /// Its file records that its values do not suit columns, or its build has failed since the node started.
+    Unsuited,
+    /// It has columns of so many bytes. `needs_rebuild` is set if they are damaged, or if a field that must be whole is thinned.
+    Present { bytes: u64, needs_rebuild: bool },
+}
+
+/// The setting `query_columns`, as it applies to one node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ColumnPolicy {
+    /// Whether segments have columns at all.
+    pub is_enabled: bool,
+    /// Whether they keep them after their eviction.
+    pub keeps_evicted: bool,
+}
+
+/// The columns of a node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ColumnStats {
+    /// The sealed segments that have columns.
+    pub segments: u64,
+    /// The size of those columns.
+    pub bytes: u64,
+    /// The sealed segments that have none yet, although their values may suit them.
+    pub missing: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Inventory {
+    pub(crate) policy: ColumnPolicy,
+    /// The segment that is being evicted, and must not get columns meanwhile.
+    pub(crate) leaving: Option<u32>,
+    /// The fields that must not be thinned.
+    whole_fields: Vec<Field>,
+    /// A segment has no entry until its file has been looked at.
+    segments: BTreeMap<u32, Kept>,
+    /// Counts the changes, so that a look at a file cannot overwrite what a later change has recorded.
+    pub(crate) changes: u64,
+}
+
+impl Inventory {
+    pub(crate) fn get(&self, segment: u32) -> Option<Kept> {
+        self.segments.get(&segment).copied()
+    }
+
+    pub(crate) fn set(&mut self, segment: u32, kept: Kept) {
+        self.segments.insert(segment, kept);
+        self.changes += 1;
+    }
+
+    /// The segment's file has changed, and must be looked at again.
+    pub(crate) fn forget(&mut self, segment: u32) {
+        self.segments.remove(&segment);
+        self.changes += 1;
+    }
+
+    pub(crate) fn whole_fields(&self) -> &[Field] {
+        &self.whole_fields
+    }
+
+    pub(crate) fn set_whole_fields(&mut self, fields: Vec<Field>) {
+        if fields != self.whole_fields {
+            self.whole_fields = fields;
+            self.segments.clear();
+            self.changes += 1;
+        }
+    }
+
+    /// The segments with columns and their bytes, oldest first.
+    pub(crate) fn present(&self) -> impl Iterator<Item = (u32, u64)> {
+        self.segments.iter().filter_map(|(number, kept)| match kept {
+            Kept::Present { bytes, .. } => Some((*number, *bytes)),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn stats(&self) -> ColumnStats {
+        ColumnStats {
+            segments: self.present().count() as u64,
+            bytes: self.present().map(|(_, bytes)| bytes).sum(),
+            missing: self.segments.values().filter(|kept| **kept == Kept::Missing).count() as u64,
+        }
+    }
+}

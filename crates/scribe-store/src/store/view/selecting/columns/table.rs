@@ -1,0 +1,187 @@
+//! The columns of one segment in memory. A *row* is a leaf, counted from the segment's first.
+
+use scribe_proof::filter::Field;
+use scribe_proof::internal::{ByteSet, ColumnName, Token, TokenKind};
+
+/// Beyond these three limits, a row overflows. Some logs use IDs as member names.
+pub(super) const COLUMNS_MAX: usize = 4_096;
+pub(super) const NAME_LENGTH_MAX: usize = 1_024;
+pub(super) const TOKENS_MAX: usize = 8 << 20;
+
+/// What a row holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Status {
+    /// The ledger's own entry, which no query reads.
+    System,
+    Delete,
+    /// A JSON value, all of whose tokens are in the columns.
+    Json,
+    /// Any other value, or a piece. Only its metadata is in the columns.
+    Opaque,
+    /// A put without a value. Only the erasure mask says why.
+    NoValue,
+    /// A row that the columns describe incompletely, so it must be read.
+    Overflow,
+}
+
+impl Status {
+    /// In the order of their numbers in a file.
+    pub(super) const ALL: [Status; 6] = [
+        Status::System,
+        Status::Delete,
+        Status::Json,
+        Status::Opaque,
+        Status::NoValue,
+        Status::Overflow,
+    ];
+}
+
+/// Where the tokens of a column come from. It is stored as one byte before the rest of the name.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Source<'a> {
+    Key,
+    Author,
+    Metadata(&'a [u8]),
+    Value(ColumnName<'a>),
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn of(name: &'a [u8]) -> Option<Source<'a>> {
+        Some(match name {
+            b"k" => Source::Key,
+            b"a" => Source::Author,
+            [b'm', name @ ..] => Source::Metadata(name),
+            [b'v', steps @ ..] => Source::Value(ColumnName(steps)),
+            _ => return None,
+        })
+    }
+
+    pub(super) fn write(self, name: &mut Vec<u8>) {
+        let (first, rest) = match self {
+            Source::Key => (b'k', &[][..]),
+            Source::Author => (b'a', &[][..]),
+            Source::Metadata(rest) => (b'm', rest),
+            Source::Value(steps) => (b'v', steps.0),
+        };
+        name.push(first);
+        name.extend_from_slice(rest);
+    }
+
+    /// Whether it is part of the leaf, which an erasure keeps.
+    pub(super) fn is_of_leaf(self) -> bool {
+        matches!(self, Source::Key | Source::Author)
+    }
+
+    /// The field that names it in a filter, without array positions.
+    pub(super) fn field(self) -> Option<Field> {
+        Some(match self {
+            Source::Key => Field::Key,
+            Source::Author => Field::Author,
+            Source::Metadata(name) => Field::Metadata(String::from_utf8_lossy(name).into_owned()),
+            Source::Value(steps) => Field::Path(steps.path()?),
+        })
+    }
+
+    /// Returns a function that decodes an entry of the column's dictionary.
+    pub(super) fn token_reader(self) -> impl for<'b> Fn(&'b [u8]) -> Token<'b> + use<> {
+        let strings = if let Source::Value(steps) = self { Some(steps.strings()) } else { None };
+        move |written| {
+            strings.map_or_else(
+                || Token::of_entry(written),
+                |strings| Token::of_json(written, strings),
+            )
+        }
+    }
+}
+
+/// Distinct tokens, numbered in the order in which they first occur.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Dictionary {
+    pub(super) bytes: Vec<u8>,
+    pub(super) ends: Vec<u32>,
+}
+
+impl Dictionary {
+    pub(super) fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub(super) fn get(&self, code: u32) -> &[u8] {
+        let start = (code as usize).checked_sub(1).map_or(0, |before| self.ends[before]);
+        &self.bytes[start as usize..self.ends[code as usize] as usize]
+    }
+
+    pub(super) fn push(&mut self, token: &[u8]) -> u32 {
+        self.bytes.extend_from_slice(token);
+        self.ends.push(self.bytes.len() as u32);
+        self.ends.len() as u32 - 1
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        (0..self.len() as u32).map(|code| self.get(code))
+    }
+}
+
+/// All that a thinned column keeps of a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Mark {
+    pub(super) kind: TokenKind,
+    pub(super) hash: u16,
+}
+
+/// The hash of a decoded text, which ignores ASCII case.
+pub(super) fn hash_of(text: &[u8]) -> u16 {
+    xxhash_rust::xxh3::xxh3_64(&text.to_ascii_lowercase()) as u16
+}
+
+/// One token or mark for each of a column's rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Values {
+    Whole {
+        dictionary: Dictionary,
+        codes: Vec<u32>,
+    },
+    /// Random IDs and tokens would make the columns a second copy of the log.
+    Thinned {
+        bytes: ByteSet,
+        marks: Vec<Mark>,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Column {
+    /// See [`Source`].
+    pub(super) name: Vec<u8>,
+    /// Ascending. A row occurs once for each of its tokens.
+    pub(super) rows: Vec<u32>,
+    pub(super) values: Values,
+}
+
+impl Column {
+    pub(super) fn source(&self) -> Source<'_> {
+        // Both the builder and the decoder admit only valid names.
+        Source::of(&self.name).unwrap_or(Source::Metadata(&[]))
+    }
+
+    /// Replaces the tokens by their marks.
+    pub(super) fn thin(&mut self) {
+        let Values::Whole { dictionary, codes } = &self.values else { return };
+        let (read, mut bytes) = (self.source().token_reader(), ByteSet::default());
+        let by_code = Vec::from_iter(dictionary.iter().map(read).map(|token| {
+            bytes.add(&token);
+            Mark { kind: token.kind, hash: hash_of(&token.text) }
+        }));
+        self.values = Values::Thinned {
+            bytes,
+            marks: codes.iter().map(|code| by_code[*code as usize]).collect(),
+        };
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Table {
+    pub(super) statuses: Vec<Status>,
+    pub(super) ledger_ms: Vec<u64>,
+    /// Sorted by name. None is empty.
+    pub(super) columns: Vec<Column>,
+}

@@ -1,0 +1,397 @@
+//! Columns must judge and count exactly as a scan does, and must keep nothing of an erased value.
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use scribe_proof::description::Descriptions;
+use scribe_proof::erasure::Keys;
+use scribe_proof::filter::{Content, Field, Filter, Version};
+use scribe_proof::leaf::Metadata;
+use scribe_proof::query::{Groups, Judge, Outcome, Query, Tally};
+
+use super::build::TableBuilder;
+use super::evaluate::Counted;
+use super::format::encode;
+use super::fuzzing::{SEGMENT, evaluate, with_reader};
+use super::table::{COLUMNS_MAX, Status, Table, Values};
+
+const NAMES: &[&str] = &["a", "b", "t", "a.b", "0", "Word", r"\u0061", ""];
+#[rustfmt::skip]
+const SCALARS: &[&str] = &[
+    "1", "1.0", "1e0", "-2", "10", "true", "null", "[]", "{}", r#""""#, r#"" ""#, r#""1""#, r#""ann""#, r#""Ann""#, r#""\u0061nn""#,
+    r#""role/ann""#, r#""joann""#, r#""a word, too""#, r#""ann@example.com""#, r#""{""#, r#""[bot]""#, r#""x\ny""#, r#""é""#,
+    r#""2026-03-02T00:00:00Z""#, r#""2026-03-31 23:00:00""#, r#""2026-04-01""#, r#""2026-05-01T00:00:00+02:00""#, r#""2.3.2026""#,
+    "1772409600", r#""2099-01-01T00:00:00Z""#,
+];
+const FIELDS: &[&str] = &[
+    "a",
+    "b",
+    "t",
+    "a.b",
+    "a.0",
+    "a.4",
+    "a.a.b",
+    "b.t",
+    "0",
+    "@key",
+    "@kind",
+    "@author",
+    "@meta.note",
+];
+const ROLES: &[&str] = &["@who", "@who", "@what", "@time"];
+#[rustfmt::skip]
+const TESTS: &[&str] = &[
+    ":1", "=1", ":1.00", ":ann", "=Ann", ":*", ":*ann*", ":a*", ">0", "<=1", ":(ann OR 10)", r#":"""#, ":true", ":put", ":e/1", r#":"[bot]""#, ":2026*",
+];
+const WORDS: &[&str] = &[
+    "ann",
+    "word",
+    "example.com",
+    "10",
+    "true",
+    "null",
+    "u0061",
+    r#""a word""#,
+    r#""d, t""#,
+    "é",
+    "a*n",
+    "zzz",
+];
+const STREAMS: &str = r#"[{"keys":"e/","time":"t","who":["a","@meta.note"],"what":["b"]},{"keys":"e/2","ignore":true},
+    {"keys":"e/3","time":"b.t","format":"%d.%m.%Y","zone":{"name":"UTC","offsets":[[0,0]]},"who":["a.b","b"]}]"#;
+const MARCH_MS: (u64, u64) = (1_772_323_200_000, 1_775_001_600_000);
+
+struct Row {
+    key: &'static str,
+    author: &'static str,
+    ledger_ms: u64,
+    /// `None` for a delete.
+    value: Option<String>,
+    metadata: Metadata,
+}
+
+impl Row {
+    fn of(value: String) -> Row {
+        Row {
+            key: "e/1",
+            author: "",
+            ledger_ms: 1,
+            value: Some(value),
+            metadata: Metadata::default(),
+        }
+    }
+
+    fn version(&self) -> Version<'_> {
+        let content = self
+            .value
+            .as_ref()
+            .map_or(Content::Delete, |value| Content::Value(value.as_bytes(), &self.metadata));
+        Version::new(self.key.as_bytes(), self.author.as_bytes(), self.ledger_ms, content)
+    }
+}
+
+fn pick(dice: &mut StdRng, all: &[&'static str]) -> &'static str {
+    all.choose(dice).unwrap()
+}
+
+fn object(dice: &mut StdRng, depth: u32) -> String {
+    let members = (0..dice.random_range(1..5)).map(|_| {
+        let names = if dice.random_bool(0.8) { &NAMES[..3] } else { NAMES };
+        format!("\"{}\": {}", pick(dice, names), json(dice, depth + 1))
+    });
+    format!("{{{}}}", Vec::from_iter(members).join(","))
+}
+
+fn json(dice: &mut StdRng, depth: u32) -> String {
+    match dice.random_range(0..if depth < 4 { 14 + 6 * depth } else { 1 }) {
+        1 | 2 => object(dice, depth),
+        3 => format!(
+            "[{}]",
+            Vec::from_iter((0..dice.random_range(1..7)).map(|_| json(dice, depth + 1))).join(",")
+        ),
+        4 => serde_json::to_string(&object(dice, depth)).unwrap(),
+        5 => serde_json::to_string(&json(dice, depth + 1)).unwrap(),
+        _ => pick(dice, SCALARS).to_owned(),
+    }
+}
+
+fn row(dice: &mut StdRng) -> Row {
+    let value = match dice.random_range(0..30) {
+        0 => None,
+        1 => Some("ann has a word".to_owned()),
+        2 => Some(object(dice, 0).trim_end_matches('}').to_owned()),
+        3 => Some(json(dice, 0)),
+        _ => Some(object(dice, 0)),
+    };
+    let mut metadata = Metadata::default();
+    match dice.random_range(0..30) {
+        0 => metadata.pairs.push(("piece".into(), "1".into())),
+        1..6 => metadata
+            .pairs
+            .push(("note".into(), pick(dice, &["ann", "1", "", "x/ann", "word"]).into())),
+        _ => {}
+    }
+    Row {
+        key: pick(dice, &["e/1", "e/1", "e/2", "e/3", "f"]),
+        author: pick(dice, &["", "ann"]),
+        ledger_ms: *[1, MARCH_MS.0, MARCH_MS.1].choose(dice).unwrap(),
+        value,
+        metadata,
+    }
+}
+
+fn filter(dice: &mut StdRng, is_described: bool, depth: u32) -> String {
+    match dice.random_range(0..if depth < 2 { 10 } else { 6 }) {
+        0 => pick(dice, WORDS).to_owned(),
+        1..3 if is_described => format!("{}{}", pick(dice, ROLES), pick(dice, TESTS)),
+        1..6 => format!("{}{}", pick(dice, FIELDS), pick(dice, TESTS)),
+        6 => format!("-({})", filter(dice, is_described, depth + 1)),
+        joined => {
+            let [one, other] = [(); 2].map(|()| filter(dice, is_described, depth + 1));
+            format!("({one}) {} ({other})", if joined == 7 { "OR" } else { "AND" })
+        }
+    }
+}
+
+/// `None` if the drawn filter is not valid.
+fn query(dice: &mut StdRng) -> Option<Query> {
+    let is_described = dice.random_bool(0.5);
+    let text = filter(dice, is_described, 0);
+    let mut query = Query::new(
+        if is_described { Filter::parse_described(&text) } else { Filter::parse(&text) }.ok()?,
+    );
+    if is_described {
+        query.streams = Descriptions::parse(STREAMS.as_bytes()).unwrap();
+    } else if dice.random_bool(0.5) {
+        query.time = Field::parse(pick(dice, &["t", "b.t", "a.0", "@meta.note"])).ok();
+    }
+    if dice.random_bool(0.5) {
+        (query.from_ms, query.until_ms) = (Some(MARCH_MS.0), Some(MARCH_MS.1));
+    }
+    if dice.random_bool(0.3) {
+        let fields = if is_described && dice.random_bool(0.5) { ROLES } else { FIELDS };
+        query.count_by = query.parse_field(pick(dice, fields)).ok();
+    }
+    Some(query)
+}
+
+fn table_of(rows: &[Row]) -> Table {
+    let mut builder = TableBuilder::default();
+    rows.iter().for_each(|row| builder.add(&row.version()));
+    builder.finish()
+}
+
+/// All that a page reports.
+#[derive(Debug, Default, PartialEq)]
+struct Answer {
+    listed: Vec<usize>,
+    tally: Tally,
+    groups: Groups,
+    times: Vec<u64>,
+    with_longer_actor: Vec<usize>,
+}
+
+/// Judges the rows at these `positions`, and adds what the columns have `counted`.
+fn answer(
+    rows: &[Row],
+    positions: impl Iterator<Item = usize>,
+    query: &Query,
+    counted: Counted,
+) -> Answer {
+    let (mut judge, mut all) =
+        (Judge::new(query), Answer { times: counted.result_times, ..Answer::default() });
+    for at in positions {
+        let judged = judge.judge(&rows[at].version());
+        all.with_longer_actor.extend(judged.has_longer_actor.then_some(at));
+        if judged.outcome == Outcome::Result {
+            all.listed.push(at);
+            all.times.extend(judged.event_ms);
+            query.count_by.iter().for_each(|field| {
+                all.groups.count(query.texts(field, &rows[at].version())).unwrap()
+            });
+        }
+    }
+    all.tally.add(judge.tally());
+    all.tally.add(&counted.tally);
+    all.groups.without += counted.without_group;
+    counted.groups.into_iter().for_each(|(value, count)| all.groups.add(value, count).unwrap());
+    all.times.sort_unstable();
+    all
+}
+
+/// Returns the number of rows that the columns had to read, or `None` if they do not serve this query.
+fn compare(
+    rows: &[Row],
+    bytes: &[u8],
+    keys: &Keys,
+    query: &Query,
+    lists_results: bool,
+) -> Option<usize> {
+    let (uncounted, counted) = evaluate(bytes, rows.len(), keys, query, lists_results)?;
+    let own = (0..rows.len()).filter(|at| keys.has(rows[*at].key.as_bytes()));
+    let mut scanned = answer(rows, own, query, Counted::default());
+    let mut by_columns =
+        answer(rows, uncounted.iter().map(|it| it.index.get() as usize), query, counted);
+    if !lists_results {
+        (scanned.listed, by_columns.listed) = Default::default();
+    }
+    if scanned != by_columns && rows.len() == 1 {
+        println!("{:?} {:?} {:?}", rows[0].key, rows[0].value, rows[0].metadata);
+    }
+    assert_eq!(by_columns, scanned, "{query:?}");
+    for (at, outcome) in
+        uncounted.iter().filter_map(|it| Some((it.index.get() as usize, it.outcome?)))
+    {
+        assert_eq!(
+            outcome,
+            Judge::new(query).judge(&rows[at].version()).outcome,
+            "{:?}",
+            rows[at].value
+        );
+    }
+    Some(uncounted.len())
+}
+
+#[test]
+fn random_queries_count_as_a_scan_does() {
+    let seeds = std::env::var("COLUMN_SEEDS").map_or(40, |count| count.parse().unwrap());
+    let (mut covered, mut read) = (0, 0);
+    for seed in 0..seeds {
+        let dice = &mut StdRng::seed_from_u64(seed);
+        // A single row shows the cause of a difference.
+        for length in [1, 1, 1, 60] {
+            let rows = Vec::from_iter((0..length).map(|_| row(dice)));
+            let mut table = table_of(&rows);
+            let share = f64::from(dice.random_range(0..3)) / 2.0;
+            table
+                .columns
+                .iter_mut()
+                .filter(|it| !it.source().is_of_leaf() && dice.random_bool(share))
+                .for_each(|it| it.thin());
+            let bytes = encode(&table, SEGMENT, u64::MAX).unwrap();
+            for _ in 0..30 {
+                let (keys, lists_results) =
+                    (Keys::of_name(pick(dice, &["", "", "e/", "e/1"])), dice.random_bool(0.5));
+                let compared = query(dice)
+                    .and_then(|query| compare(&rows, &bytes, &keys, &query, lists_results));
+                (covered, read) =
+                    compared.map_or((covered, read), |count| (covered + length, read + count));
+            }
+        }
+    }
+    assert!(
+        covered > 1_000 * seeds as usize && 3 * read < covered,
+        "{read} of {covered} rows were read"
+    );
+}
+
+#[test]
+fn thinned_column_reads_only_equal_hashes_and_numbers() {
+    let values = (0..1_000).map(|n| format!(r#"{{"id":"id-{n}","n":{n}.0}}"#));
+    let rows = Vec::from_iter(values.map(Row::of));
+    let mut table = table_of(&rows);
+    table.columns.iter_mut().filter(|it| !it.source().is_of_leaf()).for_each(|it| it.thin());
+    let bytes = encode(&table, SEGMENT, u64::MAX).unwrap();
+    let read = |filter| {
+        compare(
+            &rows,
+            &bytes,
+            &Keys::of_name(""),
+            &Query::new(Filter::parse(filter).unwrap()),
+            false,
+        )
+        .unwrap()
+    };
+    assert_eq!(
+        ["id:ID-7", "id:*", "ann@example.com", "n=7.0", "n:7", "id:id-7*"].map(read),
+        [1, 0, 0, 1, 1_000, 1_000]
+    );
+}
+
+#[test]
+fn row_with_too_many_members_is_read() {
+    let members = Vec::from_iter((0..COLUMNS_MAX).map(|n| format!(r#""m{n}":1"#))).join(",");
+    let rows =
+        [r#"{"a":1}"#.to_owned(), format!(r#"{{{members},"last":1}}"#), r#"{"a":2}"#.to_owned()]
+            .map(Row::of);
+    let table = table_of(&rows);
+    assert_eq!(table.statuses, [Status::Json, Status::Overflow, Status::Json]);
+    let (bytes, query) =
+        (encode(&table, SEGMENT, u64::MAX).unwrap(), Query::new(Filter::parse("last:1").unwrap()));
+    assert_eq!(compare(&rows, &bytes, &Keys::of_name(""), &query, false), Some(1));
+}
+
+#[test]
+fn erased_rows_leave_the_table_that_never_had_their_values() {
+    for seed in 0..50 {
+        let dice = &mut StdRng::seed_from_u64(seed);
+        let rows = Vec::from_iter((0..40).map(|_| row(dice)));
+        let is_erased = |key: &[u8], at: u32| key == b"e/1" && at % 3 != 0;
+        let mut builder = TableBuilder::default();
+        for (row, at) in rows.iter().zip(0..) {
+            let mut version = row.version();
+            if row.value.is_some() && is_erased(version.key, at) {
+                version.content = Content::Erased;
+            }
+            builder.add(&version);
+        }
+        let (mut table, mut expected) = (table_of(&rows), builder.finish());
+        let is_thinned = |name: &[u8]| name.starts_with(b"va");
+        table
+            .columns
+            .iter_mut()
+            .chain(&mut expected.columns)
+            .filter(|it| is_thinned(&it.name))
+            .for_each(|it| it.thin());
+        assert!(table.erase(is_erased));
+        // A thinned column keeps its set of bytes.
+        for column in table.columns.iter_mut().chain(&mut expected.columns) {
+            if let Values::Thinned { bytes, .. } = &mut column.values {
+                *bytes = Default::default();
+            }
+        }
+        assert_eq!(table, expected);
+    }
+}
+
+fn example() -> Vec<u8> {
+    let rows = [r#"{"id":"X1","user":"ann"}"#, r#"{"id":"x2","user":"ann"}"#, "no JSON"]
+        .map(|value| Row::of(value.to_owned()));
+    let mut table = table_of(&rows);
+    table.columns[1].thin();
+    encode(&table, SEGMENT, u64::MAX).unwrap()
+}
+
+#[test]
+fn stored_vector_has_the_documented_content() {
+    let stored =
+        std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../testdata/vectors/columns.bin"));
+    if std::env::var_os("REGENERATE").is_some() {
+        return std::fs::write(
+            concat!(env!("CARGO_MANIFEST_DIR"), "/../../testdata/vectors/columns.bin"),
+            example(),
+        )
+        .unwrap();
+    }
+    let [stored, built] = [stored.unwrap(), example()]
+        .map(|bytes| with_reader(&bytes, 3, |file| file.table()).unwrap());
+    assert_eq!(stored, built);
+    assert_eq!(
+        Vec::from_iter(stored.columns.iter().map(|it| &it.name[..])),
+        [&b"k"[..], b"vid\x01", b"vuser\x01"]
+    );
+}
+
+#[test]
+fn each_flipped_bit_and_each_truncation_is_noticed() {
+    let bytes = example();
+    let is_readable = |bytes: &[u8], rows| with_reader(bytes, rows, |file| file.table()).is_some();
+    assert!(is_readable(&bytes, 3) && !is_readable(&bytes, 4));
+    for bit in 0..8 * bytes.len() {
+        let mut flipped = bytes.clone();
+        flipped[bit / 8] ^= 1 << (bit % 8);
+        assert!(!is_readable(&flipped, 3) && !is_readable(&bytes[..bit / 8], 3), "bit {bit}");
+    }
+    let table = with_reader(&bytes, 3, |file| file.table()).unwrap();
+    assert!(!is_readable(&encode(&table, b"another segment", u64::MAX).unwrap(), 3));
+}

@@ -1,0 +1,229 @@
+//! Builds the [columns](super::columns) of sealed segments, and removes them when they must give way.
+//!
+//! Existing disks were not sized for columns. They are built only while they take less than half of the spare room, and the
+//! oldest are removed once they take more than all of it, or when other work needs their bytes.
+
+use std::io;
+
+use scribe_proof::filter::Field;
+
+use super::columns::build::{TableBuilder, is_whole_field};
+use super::columns::days::days_of;
+use super::columns::format;
+use super::columns::inventory::{ColumnPolicy, ColumnStats, Kept};
+use super::columns::table::Status;
+use super::summaries::{Summarized, about, summary_name};
+use crate::store::segment::format::SealedSegment;
+use crate::store::view::Store;
+use crate::world::disk::Open;
+
+/// The columns of the values may take one of so many bytes of a segment. The small segments of tests would never pass, because
+/// the names of their columns alone take more.
+const SEGMENT_SHARE: u64 = 10;
+const VALUES_LENGTH_ALWAYS_ALLOWED: u64 = 256 << 10;
+
+/// Applies the setting `query_columns`. Until then, the store uses no columns.
+pub fn set_column_policy(store: &Store, policy: ColumnPolicy) {
+    store.0.summaries.inventory.lock().policy = policy;
+}
+
+/// Sets the fields that must not be thinned. A segment that has thinned one of them needs new columns.
+pub fn set_whole_fields(store: &Store, fields: Vec<Field>) {
+    store.0.summaries.inventory.lock().set_whole_fields(fields);
+}
+
+/// What is known of the columns. [`tidy_columns`] completes it.
+pub fn column_stats(store: &Store) -> ColumnStats {
+    store.0.summaries.inventory.lock().stats()
+}
+
+/// Removes what the files must not hold: erased values, the columns that the policy forbids, and those that take more than the
+/// free bytes above `free_min`. Blocks.
+///
+/// # Errors
+/// The disk refuses, or the erasures are not known yet.
+pub fn tidy_columns(store: &Store, free_min: u64) -> io::Result<()> {
+    store.refresh_summaries()?;
+    for segment in store.log().sealed_records().iter() {
+        if matches!(store.columns_of(segment), Kept::Present { .. })
+            && !store.may_have_columns(segment.number)
+        {
+            store.drop_columns(segment)?;
+        }
+    }
+    store.drop_columns_while(|bytes| bytes > store.log().free_bytes().saturating_sub(free_min))
+}
+
+/// Removes columns, oldest first, until `needed` bytes are free. Returns the bytes that are free then. Blocks only if it removes any.
+pub fn make_room(store: &Store, needed: u64) -> u64 {
+    if let Err(error) = store.drop_columns_while(|_| store.log().free_bytes() < needed) {
+        tracing::warn!(%error, "cannot remove the columns of queries to free disk space");
+    }
+    store.log().free_bytes()
+}
+
+/// The newest segment that needs columns, if there is room for them. Evicted ones count only if the caller `reads_archive`.
+pub fn next_for_columns(
+    store: &Store,
+    reads_archive: bool,
+    free_min: u64,
+) -> Option<SealedSegment> {
+    let is_wanted = |segment: &&SealedSegment| {
+        let kept = store.0.summaries.inventory.lock().get(segment.number);
+        matches!(kept, Some(Kept::Missing | Kept::Present { needs_rebuild: true, .. }))
+            && store.may_have_columns(segment.number)
+            && (reads_archive || !store.log().is_evicted(segment.number))
+    };
+    let segment = store.log().sealed_records().iter().rfind(is_wanted).cloned()?;
+    let bytes = column_stats(store).bytes + segment.file_length / SEGMENT_SHARE;
+    (2 * bytes < store.log().free_bytes().saturating_sub(free_min)).then_some(segment)
+}
+
+/// Reads a segment, and stores its days and columns. Blocks.
+///
+/// # Errors
+/// The segment cannot be read, or the disk refuses. Unless the archive is only unreachable, the segment is not tried again
+/// before a restart.
+pub fn build_columns(store: &Store, segment: &SealedSegment) -> io::Result<()> {
+    store.build_columns(segment).inspect_err(|error| {
+        if !matches!(error.kind(), io::ErrorKind::HostUnreachable | io::ErrorKind::StorageFull) {
+            store.0.summaries.inventory.lock().set(segment.number, Kept::Unsuited);
+        }
+    })
+}
+
+/// Makes the days of a segment that is about to be evicted, and removes its columns unless it may keep them. Blocks.
+///
+/// # Errors
+/// The segment cannot be read, or the disk refuses.
+pub fn prepare_eviction(store: &Store, segment: &SealedSegment) -> io::Result<()> {
+    if !store.0.summaries.inventory.lock().policy.keeps_evicted {
+        let _writing = store.0.summaries.writing.lock();
+        store.0.summaries.inventory.lock().leaving = Some(segment.number);
+        store.truncate_to_days(segment)?;
+    }
+    store.ensure_summary(segment)
+}
+
+impl Store {
+    pub(super) fn may_have_columns(&self, segment: u32) -> bool {
+        let (policy, leaving) = {
+            let inventory = self.0.summaries.inventory.lock();
+            (inventory.policy, inventory.leaving)
+        };
+        policy.is_enabled
+            && (policy.keeps_evicted || leaving != Some(segment) && !self.log().is_evicted(segment))
+    }
+
+    /// Looks at the segment's file, unless that is done. Blocks.
+    pub(super) fn columns_of(&self, segment: &SealedSegment) -> Kept {
+        let inventory = self.0.summaries.inventory.lock();
+        if let Some(kept) = inventory.get(segment.number) {
+            return kept;
+        }
+        let (changes, whole_fields) = (inventory.changes, inventory.whole_fields().to_vec());
+        drop(inventory);
+        let file = self.open_summary(segment, Open::READ).filter(|file| file.columns_length > 0);
+        let kept = file.map_or(Kept::Missing, |file| {
+            let needs_rebuild = file.with_columns(|columns| {
+                Some(columns.has_columns().then(|| {
+                    columns.thinned_fields().any(|field| is_whole_field(&field, &whole_fields))
+                }))
+            });
+            match needs_rebuild {
+                Some(None) => Kept::Unsuited,
+                // Damaged columns may hold values too, so they count until they are replaced or removed.
+                found => Kept::Present {
+                    bytes: file.columns_length,
+                    needs_rebuild: found.flatten().unwrap_or(true),
+                },
+            }
+        });
+        let mut inventory = self.0.summaries.inventory.lock();
+        if inventory.changes == changes {
+            inventory.set(segment.number, kept);
+        }
+        kept
+    }
+
+    fn build_columns(&self, segment: &SealedSegment) -> io::Result<()> {
+        let (began, about, mut builder) =
+            (self.applied_size(), about(segment), TableBuilder::default());
+        let mut is_known = true;
+        self.each_summarized(segment, &mut |_, entry| match entry {
+            Summarized::System(ledger_ms) => builder.add_keyless(Status::System, ledger_ms),
+            Summarized::Version(version) => builder.add(&version),
+            Summarized::Unknown => {
+                builder.add_keyless(Status::Overflow, 0);
+                is_known = false;
+            }
+        })?;
+        let suits_columns = is_known && builder.has_events();
+        let mut table = builder.finish();
+        let mut bytes = days_of(&table, &about);
+        let columns = suits_columns.then(|| {
+            let whole_fields = self.0.summaries.inventory.lock().whole_fields().to_vec();
+            table.thin(&whole_fields);
+            format::encode(
+                &table,
+                &about.encode(),
+                (segment.file_length / SEGMENT_SHARE).max(VALUES_LENGTH_ALWAYS_ALLOWED),
+            )
+        });
+        drop(table);
+        let _writing = self.0.summaries.writing.lock();
+        if self.may_have_columns(segment.number) {
+            bytes.extend(columns.flatten().unwrap_or_else(|| format::encode_none(&about.encode())));
+        }
+        self.keep_summary(segment, began, &bytes)?;
+        self.columns_of(segment);
+        Ok(())
+    }
+
+    /// Removes the oldest columns while `must_drop` holds for the bytes of all columns.
+    fn drop_columns_while(&self, must_drop: impl Fn(u64) -> bool) -> io::Result<()> {
+        let present = Vec::from_iter(self.0.summaries.inventory.lock().present());
+        let (sealed, mut bytes) =
+            (self.log().sealed_records(), present.iter().map(|(_, bytes)| bytes).sum());
+        for (number, own_bytes) in present {
+            if !must_drop(bytes) {
+                break;
+            }
+            sealed.get(number as usize).map_or(Ok(()), |segment| self.drop_columns(segment))?;
+            bytes -= own_bytes;
+        }
+        Ok(())
+    }
+
+    fn drop_columns(&self, segment: &SealedSegment) -> io::Result<()> {
+        let _writing = self.0.summaries.writing.lock();
+        self.truncate_to_days(segment)
+    }
+
+    /// The caller holds `writing`. A file whose days are damaged is removed.
+    fn truncate_to_days(&self, segment: &SealedSegment) -> io::Result<()> {
+        let Some(summary) = self.open_summary(segment, Open::READ_WRITE) else {
+            return self.remove_summary(&summary_name(segment));
+        };
+        if summary.columns_length > 0 {
+            let _held = self.0.working()?;
+            summary.file.set_len(summary.days_length)?;
+            summary.file.sync_all()?;
+        }
+        self.0.summaries.inventory.lock().set(segment.number, Kept::Missing);
+        Ok(())
+    }
+
+    /// Removes a file that has proved to be wrong. It is built again later.
+    pub(super) fn discard_columns(&self, segment: &SealedSegment, reason: &str) {
+        tracing::warn!(
+            segment = segment.number,
+            reason,
+            "removing the columns of a segment; queries scan it until they are rebuilt"
+        );
+        let _writing = self.0.summaries.writing.lock();
+        if let Err(error) = self.remove_summary(&summary_name(segment)) {
+            tracing::warn!(segment = segment.number, %error, "cannot remove the columns of a segment");
+        }
+    }
+}
