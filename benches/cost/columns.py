@@ -19,6 +19,8 @@ from ledger import STREAM, Ledger
 from rig import Failed
 
 OpenLedger = Callable[[dict[str, str], str], contextlib.AbstractContextManager[Ledger]]
+# A clock of processor time, and the work to time with it, which returns its number of results.
+Worker = tuple[Callable[[], float], Callable[[], int]]
 PERSON, ADDRESS = "odile.quarrington@tenant-7.example", "198.18.250.77"
 BATCH = 400
 # One event in so many has another key.
@@ -40,9 +42,17 @@ class Shape:
 
 
 SHAPES = {
-    "invented": Shape(dict, "actor.email", "time", "outcome.reason", "action", "id", ("storage.", "client.geo.country", "US", "DE")),
+    "invented": Shape(
+        dict, "actor.email", "time", "outcome.reason", "action", "id", ("storage.", "client.geo.country", "US", "DE")
+    ),
     "CloudTrail": Shape(
-        invented.as_cloudtrail, "userIdentity.userName", "eventTime", "errorCode", "eventName", "eventID", ("Read", "awsRegion", "east-1", "west-1")
+        invented.as_cloudtrail,
+        "userIdentity.userName",
+        "eventTime",
+        "errorCode",
+        "eventName",
+        "eventID",
+        ("Read", "awsRegion", "east-1", "west-1"),
     ),
 }
 
@@ -55,7 +65,10 @@ def questions(shape: Shape, unique_id: str) -> dict[str, tuple[dict[str, str], s
     return {
         "a rare value": ({"filter": f"{shape.actor}={PERSON}"}, f"{counting}{{{shape.actor}}} = '{PERSON}'"),
         "a 1 % value": ({"filter": f"{shape.reason}=rate_limited"}, f"{counting}{{{shape.reason}}} = 'rate_limited'"),
-        "count-by": ({"count_by": shape.action}, f"SELECT sum(n) FROM (SELECT count(*) n FROM events GROUP BY {{{shape.action}}})"),
+        "count-by": (
+            {"count_by": shape.action},
+            f"SELECT sum(n) FROM (SELECT count(*) n FROM events GROUP BY {{{shape.action}}})",
+        ),
         "a wildcard with a negation": (
             {"filter": f"{shape.action}:{start}* -{other}:({first} OR {second})"},
             f"{counting}{{{shape.action}}} LIKE '{start}%' AND {{{other}}} NOT IN ('{first}', '{second}')",
@@ -77,7 +90,7 @@ def count(ledger: Ledger, parameters: dict[str, str]) -> int:
     parameters, results = {"prefix": STREAM, "limit": "0"} | parameters, 0
     while True:
         page = json.loads(ledger.ask("GET", f"/v1/query?{urlencode(parameters)}"))
-        results += page["counts"]["results"]
+        results += int(page["counts"]["results"])
         if not page.get("next") or parameters["limit"] != "0":
             return results
         parameters["cursor"] = page["next"]
@@ -96,12 +109,14 @@ def timed(clock: Callable[[], float], work: Callable[[], int]) -> tuple[float, i
 @contextlib.contextmanager
 def peers(lines: Path) -> Iterator[dict[str, tuple[Callable[[str], int], int]]]:
     """For each peer, a function that runs SQL on one thread of this process, and the bytes of its data."""
-    import duckdb  # noqa: PLC0415
-    from chdb.session import Session  # noqa: PLC0415
+    import duckdb
+    from chdb.session import Session
 
     parquet, duck = lines.with_suffix(".parquet"), duckdb.connect()
     duck.sql("SET threads = 1")
-    duck.sql(f"COPY (FROM read_json('{lines}', sample_size = -1, map_inference_threshold = -1)) TO '{parquet}' (COMPRESSION zstd)")
+    duck.sql(
+        f"COPY (FROM read_json('{lines}', sample_size = -1, map_inference_threshold = -1)) TO '{parquet}' (COMPRESSION zstd)"
+    )
     duck.sql(f"CREATE VIEW events AS FROM '{parquet}'")
 
     def ask_duckdb(sql: str) -> int:
@@ -132,7 +147,7 @@ def wait_for_columns(ledger: Ledger) -> None:
     ledger.rest()
 
 
-def compare(rounds: int, workers: dict[str, tuple[Callable[[], float], Callable[[], int]]]) -> str:
+def compare(rounds: int, workers: dict[str, Worker]) -> str:
     """Times each worker in turn. The first is this build."""
     turns = [{name: timed(*worker) for name, worker in workers.items()} for _ in range(rounds)]
     if len({results for turn in turns for _, results in turn.values()}) > 1:
@@ -142,7 +157,9 @@ def compare(rounds: int, workers: dict[str, tuple[Callable[[], float], Callable[
     return f"{turns[0][ours[0]][1]:,} results in {1_000 * ours[1]:.1f} ms; " + ", ".join(ratios)
 
 
-def measure_shape(options: argparse.Namespace, shape: Shape, open_ledger: OpenLedger, settle: Callable[[Ledger], None]) -> Iterator[str]:
+def measure_shape(
+    options: argparse.Namespace, shape: Shape, open_ledger: OpenLedger, settle: Callable[[Ledger], None]
+) -> Iterator[str]:
     # The last events nearly fill the open segment.
     events = map(shape.convert, itertools.islice(invented.events(1, 30_000), options.events + 50_000))
     lines = [json.dumps(event, separators=(",", ":")).encode() + b"\n" for event in events]
@@ -157,23 +174,30 @@ def measure_shape(options: argparse.Namespace, shape: Shape, open_ledger: OpenLe
         for ledger in (new, old):
             send(ledger, lines)
             for _ in range(70):
-                ledger.ask("POST", "/v1/streams/binary", b"".join(b"\0" + os.urandom(500).hex().encode() + b"\n" for _ in range(1_000)))
+                ledger.ask(
+                    "POST", "/v1/streams/binary", b"".join(b"\0" + os.urandom(500).hex().encode() + b"\n" for _ in range(1_000))
+                )
             settle(ledger)
         wait_for_columns(new)
         sizes = {"columns": new.metric("column_bytes")} | {name: stored for name, (_, stored) in others.items()}
-        yield f"{sum(map(len, lines)) / len(lines):.0f} bytes an event; stored: " + ", ".join(f"{name} {size / len(lines):.1f}" for name, size in sizes.items())
+        stored_sizes = ", ".join(f"{name} {size / len(lines):.1f}" for name, size in sizes.items())
+        yield f"{sum(map(len, lines)) / len(lines):.0f} bytes an event; stored: {stored_sizes}"
 
         def row(name: str) -> str:
             parameters, sql = asked[name]
             # The release has no descriptions, and gets the plain form of that question.
             plain = asked["a rare value with an event time"][0] if name == "--who" else parameters
-            workers = {"this build": (clock_of(new), partial(count, new, parameters)), "--old": (clock_of(old), partial(count, old, plain))}
+            workers: dict[str, Worker] = {
+                "this build": (clock_of(new), partial(count, new, parameters)),
+                "--old": (clock_of(old), partial(count, old, plain)),
+            }
             workers |= {peer: (time.process_time, partial(ask, sql)) for peer, (ask, _) in others.items() if sql}
             return f"{name}: {compare(options.rounds, workers)}"
 
         yield from map(row, asked)
-        others.clear()
         for ledger in (new, old):
             send(ledger, later)
         wait_for_columns(new)
+        # The peers do not have these events.
+        others.clear()
         yield f"with {len(later):,} more events, mostly in the open segment, {row('a rare value')}"

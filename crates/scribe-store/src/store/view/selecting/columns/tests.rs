@@ -326,7 +326,7 @@ fn erased_rows_leave_the_table_that_never_had_their_values() {
     for seed in 0..50 {
         let dice = &mut StdRng::seed_from_u64(seed);
         let rows = Vec::from_iter((0..40).map(|_| row(dice)));
-        let is_erased = |key: &[u8], at: u32| key == b"e/1" && at % 3 != 0;
+        let is_erased = |key: &[u8], at: u32| key == b"e/1" && !at.is_multiple_of(3);
         let mut builder = TableBuilder::default();
         for (row, at) in rows.iter().zip(0..) {
             let mut version = row.version();
