@@ -25,7 +25,9 @@ class Auditor:
         self.page.choose("receipt", path)
         said: str = self.page.expect(name, verdict, says)
         rows = [] if name == "one delete" else [entry["index"] for entry in case.get("entries", [])]
-        expect(f"{name}: the rows", self.page.browser.run(ROWS), rows)
+        # Described rows are in the order of their event times, which their own check compares.
+        order = sorted if name.startswith("described") else list
+        expect(f"{name}: the rows", order(self.page.browser.run(ROWS)), order(rows))
         expect(f"{name}: “no others”", "no others" in said.lower(), verdict == "valid" and "open" in case)
         return said
 
@@ -81,6 +83,22 @@ def check_queries(auditor: Auditor, shots: Callable[[str], None]) -> None:
     shots("15-too-few-signers")
 
 
+def check_described(auditor: Auditor, shots: Callable[[str], None]) -> None:
+    page, give = auditor.page, auditor.give
+    give("described: several pages", "valid", "4 events under log/ match “@who:ann”", "log/: 4 results", "who “user”")
+    shots("17-described")
+    (auditor.directory / "results.csv").unlink()
+    head, *table = saved_table(page, auditor.directory / "results.csv")
+    times = [row[head.index("event_time")] or "untimed" for row in table]
+    expect("the order of the saved times", times, sorted(times))
+    expect("the order of the rows", page.browser.run(ROWS), [int(row[0]) for row in table])
+    expect("the saved actors", {row[head.index("who")].lower() for row in table}, {"ann"})
+    give("described: a stream without a description", "open")
+    give("described: an event lacks the role", "open", "@who")
+    page.browser.run("document.querySelector('#absent input').click()")
+    page.expect("an accepted role", "valid", ["@who"])
+
+
 def check_one_value(auditor: Auditor, shots: Callable[[str], None]) -> None:
     page, path = auditor.page, auditor.directory / "8.value"
     auditor.give("one delete", "valid", "DELETED")
@@ -99,5 +117,6 @@ def check(page: Any, directory: pathlib.Path, shots: Callable[[str], None]) -> N
     page.open()
     auditor = Auditor(page, directory)
     check_queries(auditor, shots)
+    check_described(auditor, shots)
     check_one_value(auditor, shots)
     print("browser: a signed result is green only if it is conclusive; the page saves its table, and one value")
