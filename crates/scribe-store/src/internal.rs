@@ -23,7 +23,7 @@ pub use crate::store::directory::{is_directory_gone, probe_disk};
 pub use crate::store::floors::{Floors, has_floors, load_floors, log_id_of, save_floors};
 pub use crate::store::log::history::{
     DivergentSegment, FrameMatch, awaits_install, can_share_log, chain_of, compare_frame,
-    forget_commit, has_frame, has_new_leaves,
+    forget_commit, has_frame, has_new_leaves, has_other_content, is_within_sealed, read_chain,
 };
 pub use crate::store::log::packed::{plain_bytes_here, stored_length};
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};

@@ -68,7 +68,7 @@ impl ConsensusNode {
             kind::APPEND => {
                 let (request, extras) = messages::decode_append(body)?;
                 judge.append(&request)?;
-                self.expect_append_of_same_history(sender, &request, extras.prev_chain)?;
+                self.expect_append_of_same_history(sender, &request, extras.prev_chain).await?;
                 if request.vote.leader_id.term >= judge.term {
                     self.note_leader_message(sender);
                 }

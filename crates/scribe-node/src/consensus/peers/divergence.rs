@@ -7,10 +7,13 @@
 use std::time::Instant;
 
 use openraft::raft::AppendEntriesRequest;
-use scribe_store::internal::{FrameMatch, can_share_log, chain_of, compare_frame};
+use scribe_store::internal::{
+    FrameMatch, can_share_log, chain_of, compare_frame, has_other_content,
+};
 
 use super::judge::{AnswerError, failed};
-use crate::consensus::raft::log_store::to_store_id;
+use crate::consensus::raft::chain::find_chain;
+use crate::consensus::raft::log_store::{frame_of, to_store_id};
 use crate::consensus::standing::{MANUAL, RejectedLeader};
 use crate::consensus::{ConsensusNode, NodeId, TypeConfig};
 use crate::store::segment::frame::LogId;
@@ -23,8 +26,8 @@ impl ConsensusNode {
     }
 
     /// Copies have forgotten their votes, so they often elect a leader for a term that has had one. Both histories then have
-    /// the same log ids, and only the chain CRC of the previous frame tells them apart.
-    pub(super) fn expect_append_of_same_history(
+    /// the same log ids, and only chain CRCs tell them apart: that of the previous frame, and those of the frames that both have.
+    pub(super) async fn expect_append_of_same_history(
         &self,
         leader: NodeId,
         request: &AppendEntriesRequest<TypeConfig>,
@@ -34,8 +37,18 @@ impl ConsensusNode {
         let ids = request.entries.iter().map(|entry| &entry.log_id);
         let ids = ids.chain(previous).chain(&request.leader_commit);
         self.expect_same_history(leader, term, ids.map(to_store_id))?;
-        let own_chain = previous.and_then(|id| chain_of(self.store.log(), to_store_id(id)));
-        let differs = prev_chain.zip(own_chain).is_some_and(|(theirs, own)| theirs != own);
+        let log = self.store.log();
+        let own_chain = match previous.map(to_store_id) {
+            Some(id) if prev_chain.is_some() => find_chain(log, id).await,
+            Some(id) => chain_of(log, id),
+            None => Some(0),
+        };
+        let differs = prev_chain.zip(own_chain).is_some_and(|(theirs, own)| theirs != own)
+            || has_other_content(
+                log,
+                prev_chain.or(own_chain),
+                request.entries.iter().map(frame_of),
+            );
         match self.last_committed().filter(|_| differs) {
             Some(committed) => Err(self.reject_leader(leader, term, committed)),
             None => Ok(()),

@@ -130,7 +130,7 @@ struct AppendHead {
 /// The fields of an append that the Raft core does not know.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct AppendExtras {
-    /// The chain CRC of the previous frame, if the leader has it in memory.
+    /// The chain CRC of the previous frame, if the leader has it at hand.
     pub prev_chain: Option<u32>,
     /// Whether the leader has proof that it is an older copy.
     pub is_halted: bool,

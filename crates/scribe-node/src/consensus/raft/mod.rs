@@ -2,6 +2,7 @@
 
 pub(crate) mod acknowledged;
 mod alone;
+pub(crate) mod chain;
 pub(crate) mod log_store;
 pub mod membership;
 pub(crate) mod network;

@@ -32,6 +32,7 @@ use prost::Message as _;
 use scribe_store::internal::chain_of;
 
 use super::acknowledged::{Acknowledged, missed_floor};
+use super::chain::find_chain;
 use super::pipeline::{Outcome, Pipeline, Reply, WaitingReads};
 use super::state_machine::SnapshotManifest;
 use super::type_config::TypeConfig;
@@ -338,8 +339,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let results = Pipeline::new(input, this.factory.reads(), move |request, overlaps| {
             let parts = this.encode(&request);
             let bytes = parts.iter().map(Bytes::len).sum();
-            match std::mem::take(&mut is_first) && bytes > PROBE_BYTES_MAX {
-                true => (bytes, this.probe(request, parts, timeout).boxed()),
+            match std::mem::take(&mut is_first) && this.lane == Lane::Replication {
+                true => (bytes, this.probe(request, bytes, timeout).boxed()),
                 false => (bytes, this.append(request, parts, timeout, overlaps).boxed()),
             }
         });
@@ -417,41 +418,59 @@ impl RaftNetworkV2<TypeConfig> for Network {
 }
 
 impl Network {
+    /// Sends the first append of a stream, which has so many `bytes`.
+    ///
     /// A new leader searches for the end of a follower's log with appends of megabytes, which the follower mostly has. So
     /// this first leaves out the entries of earlier terms. A follower that has the last of them has them all.
     async fn probe(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
-        parts: Vec<Bytes>,
+        bytes: usize,
         timeout: Duration,
     ) -> Result<Reply, RPCError<TypeConfig>> {
         let term = request.vote.leader_id.term;
         let earlier = request
             .entries
             .partition_point(|entry| super::log_store::to_store_id(&entry.log_id).term < term);
-        if let Some(last) = request.entries[..earlier].last() {
+        if let Some(last) = request.entries[..earlier].last().filter(|_| bytes > PROBE_BYTES_MAX) {
             let short = AppendEntriesRequest {
                 prev_log_id: Some(last.log_id),
                 entries: request.entries[earlier..].to_vec(),
                 ..request
             };
-            let parts = self.encode(&short);
+            let parts = self.encode_first(&short).await;
             // As if it overlapped, so that a conflict is an error, and says nothing about the follower's log.
             match self.append(short, parts, timeout, true).await {
                 Err(RPCError::Network(_) | RPCError::Unreachable(_)) => {}
                 result => return result,
             }
         }
+        let parts = self.encode_first(&request).await;
         self.append(request, parts, timeout, false).await
+    }
+
+    /// The first append of a stream has the chain CRC of its previous frame even if that takes a read. The later ones continue
+    /// the log that the follower has then accepted, and a read would let them overtake each other.
+    async fn encode_first(&self, request: &AppendEntriesRequest<TypeConfig>) -> Vec<Bytes> {
+        let prev_chain = match request.prev_log_id.as_ref().map(super::log_store::to_store_id) {
+            Some(previous) => find_chain(&self.factory.log, previous).await,
+            None => None,
+        };
+        self.encode_with(request, prev_chain)
     }
 
     fn encode(&self, request: &AppendEntriesRequest<TypeConfig>) -> Vec<Bytes> {
         let previous = request.prev_log_id.as_ref().map(super::log_store::to_store_id);
-        let extras = AppendExtras {
-            prev_chain: previous.and_then(|id| chain_of(&self.factory.log, id)),
-            is_halted: self.factory.transport.standing.halted().is_some(),
-        };
-        messages::encode_append(request, extras)
+        self.encode_with(request, previous.and_then(|id| chain_of(&self.factory.log, id)))
+    }
+
+    fn encode_with(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+        prev_chain: Option<u32>,
+    ) -> Vec<Bytes> {
+        let is_halted = self.factory.transport.standing.halted().is_some();
+        messages::encode_append(request, AppendExtras { prev_chain, is_halted })
     }
 
     /// Sends one append, encoded as `parts`. It `overlaps` if earlier ones are unanswered.

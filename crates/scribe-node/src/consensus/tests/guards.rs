@@ -288,6 +288,48 @@ async fn membership_stays_until_the_leader_has_committed_in_its_term() {
     store.shutdown();
 }
 
+/// Sends a follower with these frames the first append of a leader whose log differs from index 4 on, under the same log ids.
+async fn meet_reused_term(own_frames: usize, offered: std::ops::Range<usize>) {
+    let (own, mut others) = (a_long_log(), a_long_log());
+    others[4] = entry(1, 4, entries_proposal(1, 6, &["x", "y"]));
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let store = open_small(directories[0].path());
+    append(&mut LogStore::new(store.log().clone()), own[..own_frames].to_vec()).await;
+    apply(&mut StateMachine::new(store.clone()), own[..own_frames].to_vec()).await.unwrap();
+    store.all_sealed().await;
+    let (last, follower) = (store.log().last(), Follower::start(&store).await);
+
+    let (leader, _) = a_leader(directories[1].path(), &others).await;
+    let transport = Transport::new(Some(follower.leader_pool.clone()), String::new());
+    let mut factory = NetworkFactory::new(2, transport, Default::default(), leader.log().clone());
+    let mut network = factory.new_client(1, &follower.address).await;
+    let request = Append {
+        vote: Vote::new_committed(9, 2),
+        prev_log_id: Some(others[offered.start - 1].log_id),
+        entries: others[offered].to_vec(),
+        leader_commit: None,
+    };
+    let results = network.stream_append(stream::iter([request]), RPCOption::new(TIMEOUT)).await;
+    let error = results.unwrap().next().await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("does not follow node 2"), "{error}");
+    assert_eq!(store.log().last(), last);
+    follower.stop().await;
+    store.shutdown();
+    leader.shutdown();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_compares_the_frames_that_it_seems_to_have() {
+    meet_reused_term(6, 4..9).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_compares_a_previous_frame_that_is_sealed() {
+    // It is sealed only on the leader, and then on both nodes.
+    meet_reused_term(6, 6..9).await;
+    meet_reused_term(12, 6..7).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_that_ends_inside_the_log_holds_up_no_later_entry() {
     let entries = a_long_log();

@@ -7,7 +7,7 @@ use std::io;
 
 use super::Log;
 use crate::store::damage::corrupt;
-use crate::store::segment::frame::{self, LogId, LogIndex};
+use crate::store::segment::frame::{self, Frame, LogId, LogIndex};
 
 /// What a log has at the index of a given frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,10 +52,41 @@ pub fn compare_frame(log: &Log, id: LogId, chain: Option<u32>) -> FrameMatch {
 /// # Errors
 /// The frame cannot be read.
 pub fn has_frame(log: &Log, id: LogId, chain: u32) -> io::Result<bool> {
-    let Some(at) = log.inner.sealed_position(id.index)? else { return Ok(false) };
+    Ok(read_chain(log, id)? == Some(chain))
+}
+
+/// Reads the chain CRC of the frame `id` from its segment. `None` if the log has another frame there, or none. Blocks.
+///
+/// # Errors
+/// The frame cannot be read.
+pub fn read_chain(log: &Log, id: LogId) -> io::Result<Option<u32>> {
+    let Some(at) = log.inner.sealed_position(id.index)? else { return Ok(None) };
     let found = frame::parse(&log.read_raw(at.segment, at.offset, at.length)?)
         .map_err(|error| corrupt(format!("frame at {at:?}: {error}")))?;
-    Ok(found.frame.log_id == id && found.chain == chain)
+    Ok((found.frame.log_id == id).then_some(found.chain))
+}
+
+/// Whether this index lies within a sealed segment, so that only [`read_chain`] can find the chain CRC of its frame.
+pub fn is_within_sealed(log: &Log, index: LogIndex) -> bool {
+    let state = log.inner.state.lock();
+    state.sealed.last().is_some_and(|last| index < last.last_log_id.index)
+}
+
+/// Whether the log has other content under the log id of one of these consecutive frames. Raft would take such a frame for
+/// one that the log already has. `chain` is the chain CRC of the frame before them, if that is known.
+pub fn has_other_content(
+    log: &Log,
+    mut chain: Option<u32>,
+    frames: impl Iterator<Item = Frame>,
+) -> bool {
+    let last = log.last().map(|last| last.index);
+    frames.take_while(|frame| Some(frame.log_id.index) <= last).any(|frame| {
+        // The chain does not cover the private CRC.
+        let offered = chain.map(|previous| frame::encode_header_with(&frame, previous, 0).1);
+        let own = chain_of(log, frame.log_id);
+        chain = offered.or(own);
+        own.is_some() && own != chain
+    })
 }
 
 /// The chain CRC of the frame `id`, if the log has that frame unsealed or as its last sealed one.
