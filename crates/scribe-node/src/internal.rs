@@ -105,6 +105,8 @@ pub mod forget {
 /// The pages of a query.
 pub mod query {
     pub use crate::node::reading::descriptions::DescriptionsError;
+    #[cfg(feature = "simulation")]
+    pub use crate::node::reading::query::simulated_page;
     pub use crate::node::reading::query::{
         Bars, ListedVersions, Page, PageWanted, QueryError, Start,
     };

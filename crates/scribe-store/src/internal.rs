@@ -32,13 +32,13 @@ pub use crate::store::pass::Pass;
 pub use crate::store::view::masking::sweeps::{is_sweep_due, may_have_forgotten};
 pub use crate::store::view::running_root::running_root_confirms;
 pub use crate::store::view::selecting::backlog::Backlog;
-pub use crate::store::view::selecting::columns::evaluate::Counted;
+pub use crate::store::view::selecting::columns::evaluate::ColumnCounts;
 #[cfg(feature = "fuzzing")]
 pub use crate::store::view::selecting::columns::fuzzing::fuzz as column_bytes;
 pub use crate::store::view::selecting::columns::inventory::{ColumnPolicy, ColumnStats};
 pub use crate::store::view::selecting::keeping::{
-    build_columns, column_stats, make_room, next_for_columns, prepare_eviction, set_column_policy,
-    set_whole_fields, tidy_columns,
+    build_columns, column_stats, evicted_bytes_for_columns, make_room, next_for_columns,
+    prepare_eviction, set_column_policy, set_whole_fields, tidy_columns,
 };
 pub use crate::store::view::selecting::page::ColumnsDisagree;
 pub use crate::store::view::selecting::page::{Selected, Selection, Visitor};

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use memchr::memmem;
 use parking_lot::{Mutex, MutexGuard};
+use scribe_node::internal::store_of;
 use scribe_node::node::Entry;
 use scribe_oracle::{
     ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, packed, segment,
@@ -202,11 +203,18 @@ impl Erasing {
     /// Searches the disk of each member, also of one that is down, and the store.
     pub fn search_files(&self, cluster: &Cluster) -> Result<(), String> {
         let objects = cluster.store.as_ref().map(|store| store.segments()).unwrap_or_default();
+        let done = self.known().erasures.done();
+        // A member that copies an object from before an erasure cannot know that, until it has caught up with the erasure.
+        let is_excused = |machine: &Machine| {
+            cluster.store.as_ref().is_some_and(|store| store.has_served_stale(machine.id))
+                && machine.node().is_none_or(|node| store_of(&node).carried_out().0.get() < done)
+        };
+        let searched = Vec::from_iter(cluster.machines.iter().filter(|machine| {
+            matches!(machine.presence(), Presence::Member | Presence::Coming)
+                && !is_excused(machine)
+        }));
         let mut known = self.known();
-        for machine in &cluster.machines {
-            if !matches!(machine.presence(), Presence::Member | Presence::Coming) {
-                continue;
-            }
+        for machine in searched {
             let (disk, damaged) = (machine.disk.lock().clone(), machine.damaged.load(Relaxed));
             for path in disk.files() {
                 // What is still on its way may have holes.

@@ -193,6 +193,7 @@ pub const FEATURES: [Feature; 4] = [
             ("erasures_done", "erasures done", 10),
             ("values_erased", "values served as erased", 200),
             ("marks_checked", "marks checked in files", 1_000),
+            ("columns_compared", "queries by columns compared with scans", 20),
         ],
         under_faults: &[],
     },

@@ -11,6 +11,7 @@ mod archive;
 mod chance;
 mod clients;
 mod cluster;
+mod columns;
 mod court;
 mod erasing;
 mod faults;

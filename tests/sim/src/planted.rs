@@ -8,7 +8,7 @@ use crate::real_time::RealTime;
 use crate::{Outcome, PlantedArgs};
 
 /// Name and effect of each bug in `planted/bugs.patch`.
-const BUGS: [(&str, &str); 66] = [
+const BUGS: [(&str, &str); 69] = [
     ("steps-down-for-any-voter", "a faulty leader hands over to a voter with a worse fault"),
     ("vote-not-synced", "a vote is given before it is on disk"),
     ("ack-before-sync", "entries are acknowledged before they are on disk"),
@@ -76,6 +76,9 @@ const BUGS: [(&str, &str); 66] = [
     ("filtered-frame-sent", "a frame with marks travels as a log entry"),
     ("done-without-a-member", "an erasure is done although a member does not answer"),
     ("done-before-the-archive", "an erasure is done before the archive is rewritten"),
+    ("erased-rows-kept", "an erasure leaves the columns of its values as they are"),
+    ("stale-columns-believed", "a query counts erased values until their columns are rewritten"),
+    ("codes-shifted", "a rewritten column drops its last rows instead of the erased ones"),
     (
         "repeat-without-barrier",
         "a deposed leader acknowledges a plain write that equals its own newest version",
@@ -105,7 +108,10 @@ const FAULTS: [(&str, &[Fault]); 13] = [
 const OF_ARCHIVE: [&str; 3] =
     ["evicted-unread", "archived-before-stored", "done-before-the-archive"];
 /// Bugs that need an erasure.
-const OF_ERASURE: [&str; 7] = [
+const OF_ERASURE: [&str; 10] = [
+    "erased-rows-kept",
+    "stale-columns-believed",
+    "codes-shifted",
     "erases-one-too-many",
     "fingerprint-left",
     "refusal-left",

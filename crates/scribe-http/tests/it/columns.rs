@@ -3,22 +3,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use scribe_client::wire::QueryPage;
-use scribe_node::node::{Node, NodeOptions, metrics};
+use scribe_node::node::{AppendError, Change, Node, NodeOptions, metrics};
 use scribe_proof::description::LIST_KEY;
+use scribe_proof::erasure::Action;
 use scribe_proof::query::Tally;
 use scribe_store::archive::keyring::{ArchiveKey, Keyring};
+use scribe_store::store::view::index::IndexKind;
 use scribe_store::world::World;
+use scribe_store::world::disk::simulated::SimDisk;
 use serde_json::json;
 
-use crate::archive_erasure_support::{archive_all, erase};
+use crate::archive_erasure_support::{archive_all, erase, start_copy, wait_done};
 use crate::archive_support::{archive, store};
-use crate::erasure_support::{files_in, files_with};
+use crate::clocks::{DAY_MS, move_clock, with_clock};
+use crate::erasure_support::{files_in, files_with, set_rule};
+use crate::signed_results::{all_announced, signed};
 use crate::support::TestServer;
-use crate::test_cluster::eventually;
-use crate::test_ledger::{TestLedger, append_all, delete, put};
+use crate::test_cluster::{TestCluster, eventually};
+use crate::test_ledger::{TestLedger, append_all, delete, options, put};
 
 const QUESTIONS: [&str; 12] = [
     "prefix=e/&filter=user:rare",
@@ -86,7 +92,7 @@ async fn with_columns(node: &Node, setting: Option<bool>, expected: impl Fn() ->
 
 fn summaries(ledger: &TestLedger) -> Vec<PathBuf> {
     let mut files = files_in(&ledger.options.data_dir.join("summaries"));
-    files.retain(|path| !path.ends_with("checked"));
+    files.retain(|path| !path.ends_with("checked") && !path.ends_with("new"));
     files
 }
 
@@ -94,19 +100,28 @@ fn has_in_summaries(ledger: &TestLedger, text: &str) -> bool {
     !files_with(&ledger.options.data_dir.join("summaries"), &[text.into()]).is_empty()
 }
 
-/// Three logs and a few odd events, in five sealed segments or more.
+fn with_larger_segments(options: &mut NodeOptions) {
+    (options.segment_leaves_max, options.segment_bytes_max) = (600, 1 << 20);
+}
+
 async fn filled(change: impl FnOnce(&mut NodeOptions)) -> TestLedger {
     let ledger = TestLedger::start_with(|options| {
-        (options.segment_leaves_max, options.segment_bytes_max) = (600, 1 << 20);
+        with_larger_segments(options);
         change(options);
     })
     .await;
+    fill(&ledger.node).await;
+    ledger
+}
+
+/// Three logs and a few odd events, in five sealed segments or more.
+async fn fill(node: &Node) {
     let list = json!([
         { "keys": "e/", "time": "at", "who": ["user"] },
         { "keys": "e/inner", "time": "data.at", "format": "%d.%m.%Y", "zone": { "name": "UTC", "offsets": [[0, 0]] }, "who": ["data.user"] },
         { "keys": "e/few", "ignore": true },
     ]);
-    ledger.put(LIST_KEY, &list.to_string()).await;
+    node.append(put(LIST_KEY, &list.to_string())).await.unwrap();
     let event = |n: u64| {
         let (day, user) =
             (1 + n / 300, if n % 997 == 5 { "rare".to_owned() } else { format!("u{}", n % 3) });
@@ -131,10 +146,9 @@ async fn filled(change: impl FnOnce(&mut NodeOptions)) -> TestLedger {
         }
     };
     for hundred in 0..36 {
-        append_all(&ledger.node, (100 * hundred..100 * hundred + 100).map(event)).await;
+        append_all(node, (100 * hundred..100 * hundred + 100).map(event)).await;
     }
-    eventually("five segments are sealed", async || ledger.node.sealed_segments() >= 5).await;
-    ledger
+    eventually("five segments are sealed", async || node.sealed_segments() >= 5).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -247,4 +261,150 @@ async fn binary_values_get_no_columns() {
     };
     eventually("each segment is looked at", is_settled).await;
     assert_eq!(column_metric(&ledger.node, "bytes"), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn read_replica_erases_in_its_columns() {
+    let objects = store();
+    let ledger = filled(|options| options.archive = archive(&objects)).await;
+    archive_all(&ledger.node).await;
+    let mut copy_options = options(&ledger.directory.path().join("replica"));
+    with_larger_segments(&mut copy_options);
+    let replica = start_copy(&mut copy_options, &archive(&objects).unwrap().bucket).await;
+    with_columns(&replica, None, || ledger.node.sealed_segments()).await;
+    let holds_secret = || {
+        !files_with(&copy_options.data_dir.join("summaries"), &["confidential".into()]).is_empty()
+    };
+    assert!(holds_secret());
+
+    erase(&ledger.node, "e/secret").await;
+    let size = ledger.node.applied_size();
+    eventually("the replica erases", async || replica.applied_size() >= size && !holds_secret())
+        .await;
+    assert!(column_metric(&replica, "segments") >= 5);
+    let (question, copy) =
+        ("prefix=e/&filter=user:*&limit=0&count_by=user", TestServer::over(&replica).await);
+    let counted = ask(&copy, &format!("{question}&consistency=stale")).await;
+    let scanned = ask(&TestServer::over(&ledger.node).await, question).await;
+    assert_eq!((&counted.tally, &counted.groups), (&scanned.tally, &scanned.groups));
+    assert_eq!(counted.tally.erased, 2);
+    replica.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn daily_retention_keeps_the_columns_and_held_events_are_still_found() {
+    let (mut ledger, ahead) = with_clock().await;
+    set_rule(&ledger.node, Action::Hold { age_ms: 0 }, "e/held/").await;
+    set_rule(&ledger.node, Action::Retain { age_ms: 5 * DAY_MS / 2 }, "e/").await;
+    for day in 0..5_u64 {
+        let event = |n: u64| match n % 2 {
+            0 => put("e/held/a", &json!({ "user": format!("held-{day}") }).to_string()),
+            _ => put("e/free", &json!({ "user": format!("expiring-{day}") }).to_string()),
+        };
+        for hundred in 0..7 {
+            append_all(&ledger.node, (100 * hundred..100 * hundred + 100).map(event)).await;
+        }
+        ledger.node.keep_query_columns(None);
+        let has_all = async || {
+            let sealed = ledger.node.sealed_segments();
+            sealed as u64 >= 2 * (day + 1)
+                && column_metric(&ledger.node, "segments") >= 2 * (day as usize + 1)
+        };
+        eventually("the day has columns", has_all).await;
+        let files = summaries(&ledger);
+        assert!(has_in_summaries(&ledger, &format!("expiring-{day}")));
+        move_clock(&mut ledger, &ahead, 1).await;
+        let Some(expired) = day.checked_sub(2) else { continue };
+        eventually("the rule runs", async || {
+            !has_in_summaries(&ledger, &format!("expiring-{expired}"))
+        })
+        .await;
+        wait_erasures(&ledger.node).await;
+        assert_eq!(files.iter().find(|path| !path.exists()), None);
+        assert!(has_in_summaries(&ledger, "held-0"));
+    }
+    let question = "prefix=e/&filter=user:*&limit=0&count_by=user";
+    let scanned = ask(&TestServer::over(&ledger.node).await, question).await;
+    ledger.node.keep_query_columns(None);
+    eventually("the columns are known", async || column_metric(&ledger.node, "segments") >= 10)
+        .await;
+    let counted = ask(&TestServer::over(&ledger.node).await, question).await;
+    assert_eq!(
+        (counted.groups["held-0"], counted.groups.len(), counted.tally.erased),
+        (350, 7, 1_050)
+    );
+    assert_eq!(counted, scanned);
+}
+
+async fn wait_erasures(node: &Node) {
+    let is_done = async || node.with_erasures(|all| all.oldest_pending().is_none()).unwrap();
+    eventually("the erasures are done", is_done).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disk_that_is_full_only_of_columns_takes_writes_and_erasures() {
+    let (directory, disk) = (tempfile::tempdir().unwrap(), SimDisk::new());
+    let mut options = NodeOptions { disk_reserve_bytes: 8 << 20, ..options(directory.path()) };
+    with_larger_segments(&mut options);
+    let node = Node::start_on(options, Arc::new(disk.clone()), IndexKind::Memory).await.unwrap();
+    fill(&node).await;
+    with_columns(&node, None, || node.sealed_segments()).await;
+    let bytes = column_metric(&node, "bytes") as u64;
+    disk.set_capacity(Some(disk.used_bytes() + (8 << 20) - bytes / 4));
+    eventually("the columns give way", async || column_metric(&node, "bytes") == 0).await;
+    let is_accepted = async || match node.append(put("later", "value")).await {
+        Err(AppendError::DiskFull { .. }) => false,
+        appended => appended.map(|_| true).unwrap(),
+    };
+    eventually("a write is accepted", is_accepted).await;
+    crate::erasure_support::erase(&node, "e/secret").await;
+    wait_erasures(&node).await;
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replaced_voter_signs_a_described_result_without_reading_evicted_segments() {
+    let objects = store();
+    let evicting = |options: &mut NodeOptions| {
+        with_larger_segments(options);
+        options.archive = archive(&objects);
+        options.archive.iter_mut().for_each(|it| it.keep_bytes = Some(1));
+    };
+    let mut cluster = TestCluster::with(3, evicting).await;
+    let leader = cluster.leader().await;
+    let (gone, other) = (cluster.all_but(leader)[0], cluster.all_but(leader)[1]);
+    fill(cluster.node(leader)).await;
+    wait_done(cluster.node(leader)).await;
+    cluster.stop(gone).await;
+    let new = cluster.join_with(leader, evicting).await;
+    cluster.same_sealed().await;
+    let replace = async || {
+        cluster.node(leader).administer(Change::Replace { old: gone, by: new }).await.is_ok()
+    };
+    eventually("the voter is replaced", replace).await;
+    let policy = all_announced(&cluster).await;
+    // Only the new voter can complete the majority.
+    cluster.stop(other).await;
+    let voters = [cluster.node(leader), cluster.node(new)];
+    for node in voters {
+        eventually("segments are evicted", async || node.evicted().unwrap().0 >= 3).await;
+        with_columns(node, None, || node.sealed_segments()).await;
+    }
+
+    let server = TestServer::over(voters[0]).await;
+    let reads = || voters.map(|node| node.evicted().unwrap().1.reads.load(Relaxed));
+    let reads_for = async |person: &str| {
+        let (question, before) = (
+            format!("prefix=e/inner&described=true&filter=@who:{person}&from=2026-03-01"),
+            reads(),
+        );
+        let results = signed(&server, &question, &policy).await.tally.results;
+        (results, reads()[1] - before[1])
+    };
+    // The first result also proves the descriptions and the bounds of its range.
+    reads_for("absent").await;
+    let (none, without_results) = reads_for("absent").await;
+    let (all, by_scan) = reads_for("u*").await;
+    assert!(none == 0 && all > 800, "{none} {all}");
+    assert!(without_results == 0 && by_scan > 0, "{without_results} {by_scan}");
 }

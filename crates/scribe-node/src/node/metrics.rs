@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use scribe_store::internal::column_stats;
+use scribe_store::internal::{column_stats, evicted_bytes_for_columns};
 
 use super::health::Ability;
 use super::{Node, OutsideStats};
@@ -111,6 +111,11 @@ pub fn render(node: &Node) -> String {
         out,
         "scribe_column_missing_segments Sealed segments that have no columns yet, so that queries scan them",
         columns.missing,
+    );
+    metric(
+        out,
+        "scribe_column_evicted_bytes Size of the evicted segments that building columns may have to read from the archive",
+        evicted_bytes_for_columns(&node.base().store),
     );
     archive(out, node);
     erasures(out, node);

@@ -141,6 +141,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if new.as_ref().is_some_and(|it| !it.ignore) {
         let list = stored.with(&keys, new.as_ref())?;
         notes = checks::check(&client, &keys, &list).await?;
+        stored::note_archive_reads(&client).await;
     }
     let (former, list) = stored.replace(&client, &keys, new.as_ref()).await?;
     let own = list.iter().find(|it| it.keys() == keys);

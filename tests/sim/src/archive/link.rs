@@ -109,6 +109,9 @@ impl Link {
             Some(range) => range.as_range(size).map_err(error)?,
             None => 0..size,
         };
+        if !options.head {
+            state.note_reader(self.machine, name);
+        }
         if options.range.is_none() && !options.head {
             state.note_read(self.machine, name);
         }

@@ -67,6 +67,8 @@ pub(super) struct State {
     changed: BTreeSet<Place>,
     /// Pieces that came from an old copy or from an ended process, after erasures began. No node can know of them.
     stale: BTreeSet<Place>,
+    /// The machines that have read such a piece.
+    readers_of_stale: BTreeSet<u64>,
     /// How often each object was written.
     versions: BTreeMap<String, u64>,
     /// Whether an object was lost or changed since the operator last looked.
@@ -182,6 +184,13 @@ impl State {
         self.pieces.get(place).map(|plain| self.packed.get(place).unwrap_or(plain))
     }
 
+    /// Notes that a machine has got any bytes of an object.
+    pub(super) fn note_reader(&mut self, by: u64, name: &str) {
+        if Place::parse(name).is_some_and(|place| self.stale.contains(&place)) {
+            self.readers_of_stale.insert(by);
+        }
+    }
+
     /// Notes that a machine has got a whole object.
     pub(super) fn note_read(&mut self, by: u64, name: &str) {
         let Some(place) = Place::parse(name).filter(|place| !self.changed.contains(place)) else {
@@ -213,6 +222,7 @@ impl Store {
             accepted: Accepted::default(),
             changed: BTreeSet::new(),
             stale: BTreeSet::new(),
+            readers_of_stale: BTreeSet::new(),
             versions: BTreeMap::new(),
             unmended: false,
             read_back: BTreeMap::new(),
@@ -383,6 +393,11 @@ impl Store {
     /// The most entries that a node has called archived.
     pub fn called(&self) -> TreeSize {
         self.lock().called
+    }
+
+    /// Whether a machine has read a piece that may have erased values again.
+    pub fn has_served_stale(&self, machine: u64) -> bool {
+        self.lock().readers_of_stale.contains(&machine)
     }
 
     /// Bytes from the start of a segment on that a machine has read back unchanged.

@@ -203,6 +203,11 @@ impl World {
                 self.observe(&self.cluster.machine(id));
             }
             self.count_leader_change();
+            let (turn, ids) = (now / OBSERVE_EVERY_MS, self.cluster.ids());
+            if turn.is_multiple_of(2) && !ids.is_empty() {
+                let machine = self.cluster.machine(ids[turn as usize / 2 % ids.len()]);
+                self.compare_columns(&machine, turn / 2 / ids.len() as u64, false);
+            }
             let (done, (then, before)) =
                 (self.court.erasing().known().erasures.done(), self.searched);
             if done > before || (done > 0 && now >= then + SEARCH_EVERY_MS) {
@@ -218,6 +223,16 @@ impl World {
             && let Err(violation) = check(self.court.erasing(), &self.cluster)
         {
             self.court.violated(violation);
+        }
+    }
+
+    fn compare_columns(&mut self, machine: &Machine, turn: u64, reads_archive: bool) {
+        match machine.node().map(|node| crate::columns::compare(&node, turn, reads_archive)) {
+            Some(Ok(true)) => self.cluster.count("columns_compared"),
+            Some(Err(wrong)) => {
+                self.court.violated(format!("columns of {}: {wrong}", machine.name))
+            }
+            _ => {}
         }
     }
 
@@ -458,6 +473,9 @@ impl World {
             self.judge(Erasing::search_files);
         }
         self.judge(Erasing::compare_files);
+        for machine in self.cluster.machines.clone() {
+            self.compare_columns(&machine, 0, true);
+        }
         let mut longest = Vec::new();
         for machine in &self.cluster.machines {
             let damaged = machine.damaged.load(Relaxed);

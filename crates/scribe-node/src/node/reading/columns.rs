@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{Field, Role};
+use scribe_proof::index::LeafIndex;
 use scribe_store::internal::{
     ColumnPolicy, build_columns, next_for_columns, segment_bytes_max, set_column_policy,
     set_whole_fields, tidy_columns,
@@ -22,6 +23,8 @@ const REST_FACTOR: u32 = 32;
 pub(crate) struct KeepColumns {
     /// The setting `query_columns`; `None` for `auto`.
     setting: Option<bool>,
+    /// The version of the descriptions that the store knows of, and whether it describes any stream.
+    descriptions: Option<(LeafIndex, bool)>,
     /// The time of the last step, and the tree size then.
     last_step: (Instant, u64),
     /// While the ledger is busy, no build begins before this time.
@@ -44,7 +47,27 @@ impl KeepColumns {
             ColumnPolicy { is_enabled: setting != Some(false), keeps_evicted },
         );
         let now = Instant::now();
-        KeepColumns { setting, last_step: (now, reading.base.applied_size().get()), rested_at: now }
+        KeepColumns {
+            setting,
+            descriptions: None,
+            last_step: (now, reading.base.applied_size().get()),
+            rested_at: now,
+        }
+    }
+
+    /// Tells the store of a new version of the descriptions. One that cannot be read now is tried again at the next step.
+    async fn follow_descriptions(&mut self, reading: &Reading) {
+        let Ok(Some(newest)) = reading.newest_list().await else { return };
+        if self.descriptions.is_some_and(|(known, _)| known == newest) {
+            return;
+        }
+        let all = match reading.descriptions("", Some(newest)).await {
+            Ok((_, all)) => all,
+            Err(DescriptionsError::Read(_)) => return,
+            Err(_) => Descriptions::default(),
+        };
+        set_whole_fields(&reading.base.store, whole_fields(&all));
+        self.descriptions = Some((newest, !all.is_empty()));
     }
 
     /// Whether the ledger has been busy since the last call.
@@ -68,13 +91,7 @@ impl Duty<Reading> for KeepColumns {
 
     async fn step(&mut self, reading: &Reading) -> Step {
         let base = &reading.base;
-        let descriptions = match reading.descriptions("", None).await {
-            Ok((_, descriptions)) => Some(descriptions),
-            // The list may be evicted, and the archive unreachable.
-            Err(DescriptionsError::Read(_)) => None,
-            Err(_) => Some(Descriptions::default()),
-        };
-        descriptions.iter().for_each(|all| set_whole_fields(&base.store, whole_fields(all)));
+        self.follow_descriptions(reading).await;
         // Columns leave room for writes, for the indexes, and for the copy of a segment that an erasure or a repair makes.
         let free_min = base
             .options
@@ -83,7 +100,7 @@ impl Duty<Reading> for KeepColumns {
             .saturating_mul(2);
         // Reading the archive costs money, so the operator must have asked for it.
         let reads_archive =
-            self.setting == Some(true) || descriptions.is_some_and(|all| !all.is_empty());
+            self.setting == Some(true) || self.descriptions.is_some_and(|(_, has_any)| has_any);
         let next = base.slowly(move |store| {
             tidy_columns(store, free_min)?;
             Ok(next_for_columns(store, reads_archive, free_min))

@@ -54,7 +54,7 @@ impl Reading {
         })
     }
 
-    async fn newest_list(&self) -> Result<Option<LeafIndex>, ReadError> {
+    pub(super) async fn newest_list(&self) -> Result<Option<LeafIndex>, ReadError> {
         let store = self.base.store.clone();
         let newest = blocking::io(move || store.latest(LIST_KEY.as_bytes(), store.applied_size()));
         Ok(newest.await?.map(|version| version.index))

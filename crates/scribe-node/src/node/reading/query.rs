@@ -15,7 +15,8 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
 use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyValues, Undecided};
 use scribe_store::internal::{
-    ColumnsDisagree, CompactErasures as _, Counted, Selected, Selection, Stretch, Visitor, select,
+    ColumnCounts, ColumnsDisagree, CompactErasures as _, Selected, Selection, Stretch, Visitor,
+    select,
 };
 use tokio::time::Instant;
 
@@ -272,6 +273,23 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
     refusal.map_or(Ok(page), |refusal| Err(refusal.into()))
 }
 
+/// One page of these leaves, without the retry that hides wrong columns. Blocks.
+///
+/// # Errors
+/// An entry cannot be read, or is judged differently than its columns say.
+#[cfg(feature = "simulation")]
+pub fn simulated_page(
+    store: &Store,
+    wanted: &PageWanted,
+    leaves: Range<u64>,
+    uses_columns: bool,
+) -> io::Result<Page> {
+    let (PageBuilder { mut page, judge, .. }, left) =
+        judge_leaves(store, wanted, leaves, uses_columns)?;
+    page.tally.add(judge.tally());
+    Ok(Page { left, ..page })
+}
+
 /// Judges one page's versions from these leaves. Also returns the leaves that are left.
 fn judge_leaves<'a>(
     store: &'a Store,
@@ -407,7 +425,7 @@ impl Visitor for PageBuilder<'_> {
         Ok(self.has_room_after(0, 0) && self.refusal.is_none())
     }
 
-    fn add_counts(&mut self, counted: Counted) -> bool {
+    fn add_counts(&mut self, counted: ColumnCounts) -> bool {
         let page = &mut self.page;
         page.tally.add(&counted.tally);
         page.groups.without += counted.without_group;

@@ -1,5 +1,6 @@
 //! Tests of the whole store, compared with a simple model.
 
+mod columns;
 mod crash;
 mod damage;
 mod erasing;

@@ -54,8 +54,18 @@ pub enum FrameOp {
 
 #[derive(Debug, Clone)]
 pub enum EntryOp {
-    Put { key: u8, length: u16, remember: bool },
-    Delete { key: u8 },
+    Put {
+        key: u8,
+        length: u16,
+        remember: bool,
+    },
+    /// A put of a JSON object.
+    Event {
+        key: u8,
+    },
+    Delete {
+        key: u8,
+    },
     System,
 }
 
@@ -240,6 +250,9 @@ impl Model {
                     }
                     let value = (0..*length).map(|i| (i as u8).wrapping_mul(31) ^ number as u8);
                     (key_bytes(*key), value.collect::<Vec<u8>>())
+                }
+                EntryOp::Event { key } => {
+                    (key_bytes(*key), format!(r#"{{"of {key}":"event {number}"}}"#).into_bytes())
                 }
                 EntryOp::Delete { key } => (key_bytes(*key), Vec::new()),
                 EntryOp::System => (Vec::new(), Vec::new()),

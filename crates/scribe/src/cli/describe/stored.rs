@@ -154,3 +154,18 @@ pub(super) async fn warn_of_retention(client: &Client) {
         ));
     }
 }
+
+/// Says what the nodes may fetch for a new description, because reading an archive can cost money.
+pub(super) async fn note_archive_reads(client: &Client) {
+    let metrics = client.metrics().await.unwrap_or_default();
+    let evicted = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("scribe_column_evicted_bytes ")?.parse::<u64>().ok());
+    if let Some(bytes) = evicted.filter(|bytes| *bytes > 0) {
+        say(format_args!(
+            "note: each node will read the evicted segments that lack columns for this description from the archive, \
+             once: at most {} before compression",
+            indicatif::HumanBytes(bytes)
+        ));
+    }
+}

@@ -6,8 +6,8 @@ use std::ops::Range;
 
 use scribe_proof::internal::ColumnJudge;
 
-use super::columns::evaluate::{Evaluation, Question, Uncounted};
-use super::columns::inventory::Kept;
+use super::columns::evaluate::{Evaluation, Question, UncountedVersion};
+use super::columns::inventory::ColumnState;
 use super::page::{
     BATCH_MAX, Candidate, ColumnsDisagree, PageReader, Selection, Used, VisitProgress, Visitor,
 };
@@ -29,7 +29,7 @@ pub(super) struct ColumnCounter<'a> {
 }
 
 /// How far a page has come in a segment.
-pub(super) struct Passed {
+pub(super) struct SegmentProgress {
     pub(super) leaves: Range<u64>,
     pub(super) used: Used,
     pub(super) has_ended_page: bool,
@@ -52,7 +52,7 @@ impl<'a> ColumnCounter<'a> {
     /// Blocks the first time for each segment.
     pub(super) fn serves(&self, segment: &SealedSegment) -> bool {
         self.store.may_have_columns(segment.number)
-            && matches!(self.store.columns_of(segment), Kept::Present { .. })
+            && matches!(self.store.columns_of(segment), ColumnState::Present { .. })
     }
 
     /// Passes the front of `left` that lies in this segment. Returns `None`, and has visited nothing, if its columns are unusable.
@@ -63,7 +63,7 @@ impl<'a> ColumnCounter<'a> {
         reader: &PageReader<'_>,
         used: Used,
         visitor: &mut V,
-    ) -> io::Result<Option<Passed>> {
+    ) -> io::Result<Option<SegmentProgress>> {
         let (store, all) = (self.store, about(segment).leaves);
         let leaves = all.start.max(left.leaves.start)..all.end.min(left.leaves.end);
         let is_stale = self.stale.any_in(all.clone());
@@ -101,14 +101,14 @@ impl<'a> ColumnCounter<'a> {
         let Some(file) =
             store.open_summary(segment, Open::READ).filter(|file| file.columns_length > 0)
         else {
-            store.0.summaries.inventory.lock().set(segment.number, Kept::Missing);
+            store.0.summaries.inventory.lock().forget(segment.number);
             return Ok(None);
         };
         let Some(mut evaluation) =
             file.with_columns(|columns| Evaluation::new(columns, &question, &mut self.judge))
         else {
             if self.store.may_have_columns(segment.number)
-                && matches!(store.columns_of(segment), Kept::Present { .. })
+                && matches!(store.columns_of(segment), ColumnState::Present { .. })
             {
                 store.discard_columns(segment, "the file is damaged");
             }
@@ -138,7 +138,7 @@ impl<'a> ColumnCounter<'a> {
         let versions = evaluation.own_rows;
         let goes_on = visitor.add_counts(evaluation.count(passed.clone()));
         let used = visited.used.with_unread(versions);
-        Ok(Some(Passed {
+        Ok(Some(SegmentProgress {
             leaves: passed,
             used,
             has_ended_page: visited.has_ended_page || !goes_on || used.is_all(),
@@ -149,21 +149,27 @@ impl<'a> ColumnCounter<'a> {
 
 /// Visits versions in batches until the page ends.
 fn visit(
-    versions: &[Uncounted],
+    versions: &[UncountedVersion],
     reader: &PageReader<'_>,
     used: Used,
     visitor: &mut impl Visitor,
 ) -> io::Result<VisitProgress> {
-    let candidate = |Uncounted { index, erased_by, ledger_ms, outcome }: &Uncounted| {
-        let picked = Picked {
-            index: *index,
-            version: None,
-            erased_by: *erased_by,
-            time_tag: None,
-            is_ignored: false,
+    let candidate =
+        |UncountedVersion { index, erased_by, ledger_ms, outcome }: &UncountedVersion| {
+            let picked = Picked {
+                index: *index,
+                version: None,
+                erased_by: *erased_by,
+                time_tag: None,
+                is_ignored: false,
+            };
+            Candidate {
+                picked,
+                is_ruled_out: false,
+                outcome: *outcome,
+                ledger_ms: Some(*ledger_ms),
+            }
         };
-        Candidate { picked, is_ruled_out: false, outcome: *outcome, ledger_ms: Some(*ledger_ms) }
-    };
     let mut all = VisitProgress { count: 0, used, were_wanted: Vec::new(), has_ended_page: false };
     let mut count = reader.first_batch_length();
     while all.count < versions.len() && !all.has_ended_page {

@@ -10,9 +10,9 @@ use scribe_proof::filter::Field;
 use super::columns::build::{TableBuilder, is_whole_field};
 use super::columns::days::days_of;
 use super::columns::format;
-use super::columns::inventory::{ColumnPolicy, ColumnStats, Kept};
+use super::columns::inventory::{ColumnPolicy, ColumnState, ColumnStats};
 use super::columns::table::Status;
-use super::summaries::{Summarized, about, summary_name};
+use super::summaries::{SummaryEntry, about, summary_name};
 use crate::store::segment::format::SealedSegment;
 use crate::store::view::Store;
 use crate::world::disk::Open;
@@ -37,25 +37,37 @@ pub fn column_stats(store: &Store) -> ColumnStats {
     store.0.summaries.inventory.lock().stats()
 }
 
+/// The size of the evicted segments that may have columns, which is the most that building them reads from the archive.
+pub fn evicted_bytes_for_columns(store: &Store) -> u64 {
+    let is_counted = |segment: &&SealedSegment| {
+        store.log().is_evicted(segment.number) && store.may_have_columns(segment.number)
+    };
+    store.log().sealed_records().iter().filter(is_counted).map(|segment| segment.file_length).sum()
+}
+
 /// Removes what the files must not hold: erased values, the columns that the policy forbids, and those that take more than the
 /// free bytes above `free_min`. Blocks.
 ///
 /// # Errors
 /// The disk refuses, or the erasures are not known yet.
 pub fn tidy_columns(store: &Store, free_min: u64) -> io::Result<()> {
-    store.refresh_summaries()?;
     for segment in store.log().sealed_records().iter() {
-        if matches!(store.columns_of(segment), Kept::Present { .. })
+        if matches!(store.columns_of(segment), ColumnState::Present { .. })
             && !store.may_have_columns(segment.number)
         {
             store.drop_columns(segment)?;
         }
     }
-    store.drop_columns_while(|bytes| bytes > store.log().free_bytes().saturating_sub(free_min))
+    store.drop_columns_while(|bytes| bytes > store.log().free_bytes().saturating_sub(free_min))?;
+    store.refresh_summaries()
 }
 
 /// Removes columns, oldest first, until `needed` bytes are free. Returns the bytes that are free then. Blocks only if it removes any.
 pub fn make_room(store: &Store, needed: u64) -> u64 {
+    let free = store.log().free_bytes();
+    if free >= needed {
+        return free;
+    }
     if let Err(error) = store.drop_columns_while(|_| store.log().free_bytes() < needed) {
         tracing::warn!(%error, "cannot remove the columns of queries to free disk space");
     }
@@ -69,9 +81,14 @@ pub fn next_for_columns(
     free_min: u64,
 ) -> Option<SealedSegment> {
     let is_wanted = |segment: &&SealedSegment| {
-        let kept = store.0.summaries.inventory.lock().get(segment.number);
-        matches!(kept, Some(Kept::Missing | Kept::Present { needs_rebuild: true, .. }))
-            && store.may_have_columns(segment.number)
+        let inventory = store.0.summaries.inventory.lock();
+        let state =
+            inventory.get(segment.number).filter(|_| !inventory.failed.contains(&segment.number));
+        drop(inventory);
+        matches!(
+            state,
+            Some(ColumnState::Missing | ColumnState::Present { needs_rebuild: true, .. })
+        ) && store.may_have_columns(segment.number)
             && (reads_archive || !store.log().is_evicted(segment.number))
     };
     let segment = store.log().sealed_records().iter().rfind(is_wanted).cloned()?;
@@ -87,7 +104,7 @@ pub fn next_for_columns(
 pub fn build_columns(store: &Store, segment: &SealedSegment) -> io::Result<()> {
     store.build_columns(segment).inspect_err(|error| {
         if !matches!(error.kind(), io::ErrorKind::HostUnreachable | io::ErrorKind::StorageFull) {
-            store.0.summaries.inventory.lock().set(segment.number, Kept::Unsuited);
+            store.0.summaries.inventory.lock().failed.insert(segment.number);
         }
     })
 }
@@ -116,34 +133,40 @@ impl Store {
     }
 
     /// Looks at the segment's file, unless that is done. Blocks.
-    pub(super) fn columns_of(&self, segment: &SealedSegment) -> Kept {
+    pub(super) fn columns_of(&self, segment: &SealedSegment) -> ColumnState {
         let inventory = self.0.summaries.inventory.lock();
-        if let Some(kept) = inventory.get(segment.number) {
-            return kept;
+        if let Some(state) = inventory.get(segment.number) {
+            return state;
         }
         let (changes, whole_fields) = (inventory.changes, inventory.whole_fields().to_vec());
         drop(inventory);
-        let file = self.open_summary(segment, Open::READ).filter(|file| file.columns_length > 0);
-        let kept = file.map_or(Kept::Missing, |file| {
-            let needs_rebuild = file.with_columns(|columns| {
-                Some(columns.has_columns().then(|| {
-                    columns.thinned_fields().any(|field| is_whole_field(&field, &whole_fields))
-                }))
-            });
-            match needs_rebuild {
-                Some(None) => Kept::Unsuited,
-                // Damaged columns may hold values too, so they count until they are replaced or removed.
-                found => Kept::Present {
-                    bytes: file.columns_length,
-                    needs_rebuild: found.flatten().unwrap_or(true),
-                },
-            }
-        });
+        let state = self.read_state(segment, &whole_fields);
         let mut inventory = self.0.summaries.inventory.lock();
         if inventory.changes == changes {
-            inventory.set(segment.number, kept);
+            inventory.set(segment.number, state);
         }
-        kept
+        state
+    }
+
+    /// A damaged file may hold values too, so it counts as having columns until it is replaced or removed.
+    fn read_state(&self, segment: &SealedSegment, whole_fields: &[Field]) -> ColumnState {
+        let damaged = |bytes| ColumnState::Present { bytes, needs_rebuild: true };
+        let Some(file) = self.open_summary(segment, Open::READ) else {
+            return self.summary_length(segment).map_or(ColumnState::Missing, damaged);
+        };
+        let bytes = file.columns_length;
+        if bytes == 0 {
+            return ColumnState::Missing;
+        }
+        let state = file.with_columns(|columns| {
+            let needs_rebuild =
+                columns.thinned_fields().any(|field| is_whole_field(&field, whole_fields));
+            Some(match columns.has_columns() {
+                true => ColumnState::Present { bytes, needs_rebuild },
+                false => ColumnState::Unsuited,
+            })
+        });
+        state.unwrap_or(damaged(bytes))
     }
 
     fn build_columns(&self, segment: &SealedSegment) -> io::Result<()> {
@@ -151,9 +174,9 @@ impl Store {
             (self.applied_size(), about(segment), TableBuilder::default());
         let mut is_known = true;
         self.each_summarized(segment, &mut |_, entry| match entry {
-            Summarized::System(ledger_ms) => builder.add_keyless(Status::System, ledger_ms),
-            Summarized::Version(version) => builder.add(&version),
-            Summarized::Unknown => {
+            SummaryEntry::System(ledger_ms) => builder.add_keyless(Status::System, ledger_ms),
+            SummaryEntry::Version(version) => builder.add(&version),
+            SummaryEntry::Unknown => {
                 builder.add_keyless(Status::Overflow, 0);
                 is_known = false;
             }
@@ -210,7 +233,7 @@ impl Store {
             summary.file.set_len(summary.days_length)?;
             summary.file.sync_all()?;
         }
-        self.0.summaries.inventory.lock().set(segment.number, Kept::Missing);
+        self.0.summaries.inventory.lock().set(segment.number, ColumnState::Missing);
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::query::{Outcome, Query};
 
-use super::columns::evaluate::Counted;
+use super::columns::evaluate::ColumnCounts;
 use super::picker::Picked;
 use crate::limits::MIB;
 use crate::store::damage::corrupt;
@@ -84,7 +84,7 @@ pub trait Visitor: Send + Sized {
     fn visit(&mut self, selected: Selected) -> io::Result<bool>;
 
     /// Takes the counts of versions that were not read. Returns `false` if the page ends with them.
-    fn add_counts(&mut self, counted: Counted) -> bool;
+    fn add_counts(&mut self, counted: ColumnCounts) -> bool;
 
     /// The number of versions that it has listed.
     fn listed(&self) -> usize;

@@ -18,7 +18,7 @@ use scribe_proof::leaf::LeafKind;
 
 use super::columns::days::days_of;
 use super::columns::format::{self, ColumnReader};
-use super::columns::inventory::{Inventory, Kept};
+use super::columns::inventory::{ColumnState, Inventory};
 use super::summary::{About, Builder, HEAD_LENGTH_MAX, LeafSet, PathTag, Row, length_of};
 use crate::limits::MIB;
 use crate::store::damage::corrupt;
@@ -77,7 +77,7 @@ impl SummaryFile {
 }
 
 /// An entry of a segment, as a summary sees it.
-pub(super) enum Summarized<'a> {
+pub(super) enum SummaryEntry<'a> {
     /// With its ledger time.
     System(u64),
     /// A put whose value is gone has the content `Erased`.
@@ -122,6 +122,11 @@ impl Store {
         let days_length = length_of(&head[..length], &about)?;
         let columns_length = file.len().ok()?.checked_sub(days_length)?;
         Some(SummaryFile { file, about, days_length, columns_length })
+    }
+
+    /// The length of the segment's file, whatever it holds. `None` if there is none.
+    pub(super) fn summary_length(&self, segment: &SealedSegment) -> Option<u64> {
+        self.log().disk().open(&self.summary_path(segment), Open::READ).ok()?.len().ok()
     }
 
     /// Only for a segment that is not [stale](Self::stale_leaves). `misses` says whether a span of time lies outside the period.
@@ -244,7 +249,7 @@ impl Store {
         let removed = self.log().disk().remove(&self.summaries_path(name));
         name.parse()
             .into_iter()
-            .for_each(|number| self.0.summaries.inventory.lock().set(number, Kept::Missing));
+            .for_each(|number| self.0.summaries.inventory.lock().set(number, ColumnState::Missing));
         removed.or_else(
             |error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) },
         )
@@ -315,8 +320,8 @@ impl Store {
     fn summarize(&self, segment: &SealedSegment) -> io::Result<()> {
         let (began, mut builder) = (self.applied_size(), Builder::new(about(segment)));
         self.each_summarized(segment, &mut |index, entry| match entry {
-            Summarized::System(_) => builder.add_system(index),
-            Summarized::Version(version @ Version { content: Content::Value(..), .. }) => {
+            SummaryEntry::System(_) => builder.add_system(index),
+            SummaryEntry::Version(version @ Version { content: Content::Value(..), .. }) => {
                 builder.add(index, &version)
             }
             _ => {}
@@ -329,7 +334,7 @@ impl Store {
     pub(super) fn each_summarized(
         &self,
         segment: &SealedSegment,
-        visit: &mut dyn FnMut(u64, Summarized<'_>),
+        visit: &mut dyn FnMut(u64, SummaryEntry<'_>),
     ) -> io::Result<()> {
         let leaves = about(segment).leaves;
         let mut next = leaves.start;
@@ -340,24 +345,24 @@ impl Store {
             next = last.index.get() + 1;
             for entry in page {
                 let Ok(leaf) = entry.parsed() else {
-                    visit(entry.index.get(), Summarized::Unknown);
+                    visit(entry.index.get(), SummaryEntry::Unknown);
                     continue;
                 };
                 let is_erased = || self.with_erasures(|all| all.erased_by(leaf.key, entry.index));
                 let metadata;
                 let summarized = match (leaf.kind, &entry.private) {
-                    (LeafKind::System, _) => Summarized::System(leaf.timestamp_ms),
+                    (LeafKind::System, _) => SummaryEntry::System(leaf.timestamp_ms),
                     (LeafKind::Delete, _) => {
-                        Summarized::Version(Version::of(&leaf, Content::Delete))
+                        SummaryEntry::Version(Version::of(&leaf, Content::Delete))
                     }
                     (_, Some(private)) if is_erased()?.is_none() => {
                         metadata = entry.metadata()?;
-                        Summarized::Version(Version::of(
+                        SummaryEntry::Version(Version::of(
                             &leaf,
                             Content::Value(&private.value, &metadata),
                         ))
                     }
-                    _ => Summarized::Version(Version::of(&leaf, Content::Erased)),
+                    _ => SummaryEntry::Version(Version::of(&leaf, Content::Erased)),
                 };
                 visit(entry.index.get(), summarized);
             }

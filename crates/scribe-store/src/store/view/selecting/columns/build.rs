@@ -16,7 +16,7 @@ const TIME_SAMPLE: usize = 64;
 
 /// A column while it is built.
 #[derive(Debug, Default)]
-struct Growing {
+struct ColumnDraft {
     name: Vec<u8>,
     rows: Vec<u32>,
     dictionary: Dictionary,
@@ -28,7 +28,7 @@ struct Growing {
 #[derive(Debug, Default)]
 pub(crate) struct TableBuilder {
     table: Table,
-    columns: Vec<Growing>,
+    columns: Vec<ColumnDraft>,
     /// Positions in `columns`, by the hashes of their names.
     positions: HashTable<usize>,
     hasher: ahash::RandomState,
@@ -81,13 +81,13 @@ impl TableBuilder {
             return false;
         }
         let at = known.unwrap_or_else(|| {
-            columns.push(Growing { name: name.clone(), ..Growing::default() });
+            columns.push(ColumnDraft { name: name.clone(), ..ColumnDraft::default() });
             positions.insert_unique(hash, columns.len() - 1, |at| {
                 hasher.hash_one(&columns[*at].name[..])
             });
             columns.len() - 1
         });
-        let Growing { rows, dictionary, codes, known, .. } = &mut columns[at];
+        let ColumnDraft { rows, dictionary, codes, known, .. } = &mut columns[at];
         let repeated = codes.last().copied().filter(|last| dictionary.get(*last) == token);
         codes.push(repeated.unwrap_or_else(|| {
             let hash = hasher.hash_one(token);
@@ -110,7 +110,7 @@ impl TableBuilder {
     /// The table, with no column thinned.
     pub(crate) fn finish(mut self) -> Table {
         self.columns.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-        let column = |Growing { name, rows, dictionary, codes, .. }| Column {
+        let column = |ColumnDraft { name, rows, dictionary, codes, .. }| Column {
             name,
             rows,
             values: Values::Whole { dictionary, codes },

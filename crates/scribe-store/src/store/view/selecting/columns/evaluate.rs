@@ -43,13 +43,13 @@ pub(crate) struct Question<'a> {
     /// Whether the caller needs the entries of versions with an outcome.
     pub(crate) lists: &'a dyn Fn(Outcome) -> bool,
     pub(crate) wants_times: bool,
-    /// See [`Counted::keys_with_metadata`].
+    /// See [`ColumnCounts::keys_with_metadata`].
     pub(crate) noted_metadata: Option<&'a str>,
 }
 
 /// A version that the columns have not counted.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Uncounted {
+pub(crate) struct UncountedVersion {
     pub(crate) index: LeafIndex,
     pub(crate) erased_by: Option<LeafIndex>,
     pub(crate) ledger_ms: u64,
@@ -59,7 +59,7 @@ pub(crate) struct Uncounted {
 
 /// What the columns have counted without reading a version.
 #[derive(Debug, Default)]
-pub struct Counted {
+pub struct ColumnCounts {
     /// The counts.
     pub tally: Tally,
     /// With `count_by`: the results by their value, and the number of those without one.
@@ -82,16 +82,16 @@ struct Class {
 }
 
 /// Numbers distinct values from 0.
-struct Numbering<T> {
+struct Interner<T> {
     all: Vec<T>,
     numbers: HashMap<T, u32, ahash::RandomState>,
     /// Neighbours mostly repeat a value, and comparing is cheaper than hashing.
     last: u32,
 }
 
-impl<T: Copy + Eq + std::hash::Hash> Numbering<T> {
+impl<T: Copy + Eq + std::hash::Hash> Interner<T> {
     fn new() -> Self {
-        Numbering { all: Vec::new(), numbers: HashMap::default(), last: 0 }
+        Interner { all: Vec::new(), numbers: HashMap::default(), last: 0 }
     }
 
     fn number(&mut self, value: T) -> u32 {
@@ -106,8 +106,8 @@ impl<T: Copy + Eq + std::hash::Hash> Numbering<T> {
 }
 
 struct Classes {
-    classes: Numbering<Class>,
-    clues: Numbering<Clues>,
+    classes: Interner<Class>,
+    clues: Interner<Clues>,
     /// The class that a class becomes with some clues. It is a small cache, which may forget.
     moves: Vec<(u32, u32, u32)>,
 }
@@ -117,8 +117,8 @@ impl Classes {
 
     fn new() -> Classes {
         Classes {
-            classes: Numbering::new(),
-            clues: Numbering::new(),
+            classes: Interner::new(),
+            clues: Interner::new(),
             moves: vec![(SKIPPED, 0, 0); Self::MOVES],
         }
     }
@@ -152,7 +152,7 @@ impl Classes {
 
 /// What one entry of a dictionary has shown.
 #[derive(Clone, Copy)]
-struct Tested {
+struct TokenResult {
     /// The position of the reach that it was tested for.
     reach: u32,
     clues: u32,
@@ -178,7 +178,7 @@ pub(crate) struct Evaluation<'a> {
     classes: Classes,
     class_of: Vec<u32>,
     /// The distinct descriptions of the covered rows, and a position among them for each row.
-    streams: Numbering<Option<usize>>,
+    streams: Interner<Option<usize>>,
     stream_of: Vec<u16>,
     keys: Dictionary,
     key_of: Vec<u32>,
@@ -209,7 +209,7 @@ impl<'a> Evaluation<'a> {
             rows: row_of(question.leaves.start)..row_of(question.leaves.end),
             classes: Classes::new(),
             class_of: vec![SKIPPED; length],
-            streams: Numbering::new(),
+            streams: Interner::new(),
             stream_of: vec![0; length],
             keys: Dictionary::default(),
             key_of: vec![0; length],
@@ -334,7 +334,8 @@ impl<'a> Evaluation<'a> {
 
     /// Adds the clues of a column's tokens to their rows.
     fn apply(&mut self, column: &Column, (reaches, by_stream): (Vec<Reach>, Vec<Option<u32>>)) {
-        let untested = Tested { reach: u32::MAX, clues: 0, event_ms: NO_TIME, group: NO_GROUP };
+        let untested =
+            TokenResult { reach: u32::MAX, clues: 0, event_ms: NO_TIME, group: NO_GROUP };
         match &column.values {
             Values::Whole { dictionary, codes } => {
                 let read = column.source().token_reader();
@@ -378,7 +379,7 @@ impl<'a> Evaluation<'a> {
                         );
                         let group =
                             if all.judge.is_counted_by(&clues) { UNKNOWN_GROUP } else { NO_GROUP };
-                        Tested {
+                        TokenResult {
                             reach,
                             clues: all.classes.clues.number(clues),
                             event_ms: NO_TIME,
@@ -390,14 +391,14 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    fn test(&mut self, reach: &Reach, number: u32, token: &Token<'_>) -> Tested {
+    fn test(&mut self, reach: &Reach, number: u32, token: &Token<'_>) -> TokenResult {
         let (clues, event_ms) = self.judge.clues_of(reach, token);
         let mut group = NO_GROUP;
         if self.judge.is_counted_by(&clues) {
             group = self.groups.len() as u32;
             self.groups.push(String::from_utf8_lossy(&token.text).into_owned());
         }
-        Tested {
+        TokenResult {
             reach: number,
             clues: self.classes.clues.number(clues),
             event_ms: event_ms.unwrap_or(NO_TIME),
@@ -411,9 +412,9 @@ impl<'a> Evaluation<'a> {
         &mut self,
         rows: &[u32],
         by_stream: &[Option<u32>],
-        mut tested: Vec<Tested>,
+        mut tested: Vec<TokenResult>,
         code_of: impl Fn(usize, u32) -> usize,
-        mut test: impl FnMut(&mut Self, usize, u32) -> Tested,
+        mut test: impl FnMut(&mut Self, usize, u32) -> TokenResult,
     ) {
         let [first, end] = [self.rows.start, self.rows.end]
             .map(|bound| rows.partition_point(|row| (*row as usize) < bound));
@@ -428,7 +429,7 @@ impl<'a> Evaluation<'a> {
             if tested[code].reach != reach {
                 tested[code] = test(self, code, reach);
             }
-            let Tested { clues, event_ms, group, .. } = tested[code];
+            let TokenResult { clues, event_ms, group, .. } = tested[code];
             self.class_of[row] = self.classes.with(class, clues);
             if event_ms != NO_TIME {
                 self.event_ms[row] = self.event_ms[row].min(event_ms);
@@ -450,7 +451,7 @@ impl<'a> Evaluation<'a> {
 
     /// Decides each class. Returns the versions that the caller must visit itself, ascending. From then on, `class_of` has a
     /// position in `verdicts` for each row that the columns count.
-    pub(crate) fn decide(&mut self) -> Vec<Uncounted> {
+    pub(crate) fn decide(&mut self) -> Vec<UncountedVersion> {
         self.verdicts = vec![
             None;
             (FIRST_CLASS as usize + self.classes.classes.all.len())
@@ -485,7 +486,12 @@ impl<'a> Evaluation<'a> {
                     (None, outcome)
                 }
             };
-            uncounted.push(Uncounted { index, erased_by, ledger_ms: self.ledger_ms[row], outcome });
+            uncounted.push(UncountedVersion {
+                index,
+                erased_by,
+                ledger_ms: self.ledger_ms[row],
+                outcome,
+            });
         }
         uncounted
     }
@@ -502,12 +508,12 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Counts the other versions among these leaves. Call [`Self::decide`] first.
-    pub(crate) fn count(mut self, leaves: Range<u64>) -> Counted {
+    pub(crate) fn count(mut self, leaves: Range<u64>) -> ColumnCounts {
         let rows = (leaves.start - self.question.first_leaf) as usize
             ..(leaves.end - self.question.first_leaf) as usize;
         let mut counts = vec![0; self.verdicts.len()];
         self.class_of[rows.clone()].iter().for_each(|at| counts[*at as usize] += 1);
-        let (mut counted, mut needs_rows) = (Counted::default(), vec![false; counts.len()]);
+        let (mut counted, mut needs_rows) = (ColumnCounts::default(), vec![false; counts.len()]);
         for (at, (verdict, count)) in self.verdicts.iter().zip(counts).enumerate() {
             let Some(Verdict { times, judged: Some(judged), .. }) = verdict.filter(|_| count > 0)
             else {
@@ -542,7 +548,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Adds what differs between the rows of one verdict: their groups, times and keys.
-    fn count_rows(&mut self, rows: Range<usize>, needs_rows: &[bool], counted: &mut Counted) {
+    fn count_rows(&mut self, rows: Range<usize>, needs_rows: &[bool], counted: &mut ColumnCounts) {
         let mut by_group = vec![0; self.groups.len()];
         let mut gaps = hashbrown::HashSet::<_, ahash::RandomState>::default();
         for row in rows {

@@ -6,7 +6,7 @@ use scribe_proof::internal::ColumnJudge;
 use scribe_proof::query::{Outcome, Query};
 
 use super::build::TableBuilder;
-use super::evaluate::{Counted, Evaluation, Question, Uncounted};
+use super::evaluate::{ColumnCounts, Evaluation, Question, UncountedVersion};
 use super::format::{ColumnReader, encode, with_any_sections};
 use super::table::Table;
 
@@ -31,7 +31,7 @@ pub(super) fn evaluate(
     keys: &Keys,
     query: &Query,
     lists_results: bool,
-) -> Option<(Vec<Uncounted>, Counted)> {
+) -> Option<(Vec<UncountedVersion>, ColumnCounts)> {
     let question = Question {
         keys,
         query,

@@ -1,15 +1,15 @@
 //! Which segments have columns, and which may get them. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_proof::filter::Field;
 
 /// What is known of one segment's columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kept {
+pub(crate) enum ColumnState {
     /// It has none, and may get them.
     Missing,
-    /// Its file records that its values do not suit columns, or its build has failed since the node started.
+    /// Its file records that its values do not suit columns.
     Unsuited,
     /// It has columns of so many bytes. `needs_rebuild` is set if they are damaged, or if a field that must be whole is thinned.
     Present { bytes: u64, needs_rebuild: bool },
@@ -40,21 +40,23 @@ pub(crate) struct Inventory {
     pub(crate) policy: ColumnPolicy,
     /// The segment that is being evicted, and must not get columns meanwhile.
     pub(crate) leaving: Option<u32>,
+    /// The segments whose build has failed. They are not tried again before a restart.
+    pub(crate) failed: BTreeSet<u32>,
     /// The fields that must not be thinned.
     whole_fields: Vec<Field>,
     /// A segment has no entry until its file has been looked at.
-    segments: BTreeMap<u32, Kept>,
+    segments: BTreeMap<u32, ColumnState>,
     /// Counts the changes, so that a look at a file cannot overwrite what a later change has recorded.
     pub(crate) changes: u64,
 }
 
 impl Inventory {
-    pub(crate) fn get(&self, segment: u32) -> Option<Kept> {
+    pub(crate) fn get(&self, segment: u32) -> Option<ColumnState> {
         self.segments.get(&segment).copied()
     }
 
-    pub(crate) fn set(&mut self, segment: u32, kept: Kept) {
-        self.segments.insert(segment, kept);
+    pub(crate) fn set(&mut self, segment: u32, state: ColumnState) {
+        self.segments.insert(segment, state);
         self.changes += 1;
     }
 
@@ -78,8 +80,8 @@ impl Inventory {
 
     /// The segments with columns and their bytes, oldest first.
     pub(crate) fn present(&self) -> impl Iterator<Item = (u32, u64)> {
-        self.segments.iter().filter_map(|(number, kept)| match kept {
-            Kept::Present { bytes, .. } => Some((*number, *bytes)),
+        self.segments.iter().filter_map(|(number, state)| match state {
+            ColumnState::Present { bytes, .. } => Some((*number, *bytes)),
             _ => None,
         })
     }
@@ -88,7 +90,8 @@ impl Inventory {
         ColumnStats {
             segments: self.present().count() as u64,
             bytes: self.present().map(|(_, bytes)| bytes).sum(),
-            missing: self.segments.values().filter(|kept| **kept == Kept::Missing).count() as u64,
+            missing: self.segments.values().filter(|state| **state == ColumnState::Missing).count()
+                as u64,
         }
     }
 }

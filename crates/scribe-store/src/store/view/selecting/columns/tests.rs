@@ -10,7 +10,7 @@ use scribe_proof::leaf::Metadata;
 use scribe_proof::query::{Groups, Judge, Outcome, Query, Tally};
 
 use super::build::TableBuilder;
-use super::evaluate::Counted;
+use super::evaluate::ColumnCounts;
 use super::format::encode;
 use super::fuzzing::{SEGMENT, evaluate, with_reader};
 use super::table::{COLUMNS_MAX, Status, Table, Values};
@@ -196,7 +196,7 @@ fn answer(
     rows: &[Row],
     positions: impl Iterator<Item = usize>,
     query: &Query,
-    counted: Counted,
+    counted: ColumnCounts,
 ) -> Answer {
     let (mut judge, mut all) =
         (Judge::new(query), Answer { times: counted.result_times, ..Answer::default() });
@@ -229,7 +229,7 @@ fn compare(
 ) -> Option<usize> {
     let (uncounted, counted) = evaluate(bytes, rows.len(), keys, query, lists_results)?;
     let own = (0..rows.len()).filter(|at| keys.has(rows[*at].key.as_bytes()));
-    let mut scanned = answer(rows, own, query, Counted::default());
+    let mut scanned = answer(rows, own, query, ColumnCounts::default());
     let mut by_columns =
         answer(rows, uncounted.iter().map(|it| it.index.get() as usize), query, counted);
     if !lists_results {

@@ -1,0 +1,78 @@
+"""A release opens a directory with columns, erases in it, and signs results beside nodes that count from theirs."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+from rig import Node, make_leader, start_cluster, wait_for
+
+from comparison.described import signers, size_of, wait_for_checkpoint
+from comparison.trial import Trial
+
+SECRET = "a-person-to-forget"
+# Two segments of 65,536 entries.
+EVENTS, BATCH = 140_000, 10_000
+QUESTION = "/v1/query?prefix=audit/&filter=user:*&limit=0&count_by=user"
+
+
+def fill(node: Node) -> None:
+    node.require("PUT", "/v1/keys/audit%2Fsecret", {"user": SECRET})
+    for first in range(0, EVENTS, BATCH):
+        events = ({"user": "ann" if number % 9_001 == 0 else f"u{number % 7}"} for number in range(first, first + BATCH))
+        lines = "".join(json.dumps(event) + "\n" for event in events).encode()
+        node.require("POST", "/v1/streams/audit%2Fapp", lines, {"Content-Type": "application/x-ndjson"})
+
+
+def counts(node: Node) -> dict[str, int]:
+    """The events of each person, and the erased ones."""
+    found: dict[str, int] = {}
+    page: Any = {}
+    while not page or page.get("next"):
+        page = node.require("GET", QUESTION + (f"&cursor={page['next']}" if page else "")).json()
+        for group in [*page["groups"]["values"], {"value": "(erased)", "count": page["counts"]["erased"]}]:
+            found[group["value"]] = found.get(group["value"], 0) + group["count"]
+    return found
+
+
+def files_with_columns(node: Node) -> set[str]:
+    return {path.name for path in node.directory.glob("**/summaries/0*") if b"SCRCOL1" in path.read_bytes()}
+
+
+def compare(trial: Trial, work: Path) -> None:
+    old, new = trial.old, trial.new
+    nodes = start_cluster(old, work)
+    fill(nodes[0])
+    wanted = counts(nodes[0])
+    for node in nodes:
+        node.stop()
+        node.start(new)
+    wait_for("each node has columns", lambda: all(len(files_with_columns(node)) == 2 for node in nodes))
+    trial.expect("columns: they give the release's counts", counts(nodes[0]), wanted)
+
+    back = nodes[2]
+    back.stop()
+    back.start(old)
+    make_leader(nodes, back)
+    trial.expect("columns: the release counts the same in their directory", counts(back), wanted)
+    back.ask(old, "erase", "audit/secret", "--yes", "--wait", "2m")
+    wanted |= {"(erased)": wanted.pop(SECRET)}
+    trial.expect("columns: the release removes those that had the value", files_with_columns(back), {"0000000001"})
+    trial.expect("columns: today's nodes keep both files", [len(files_with_columns(node)) for node in nodes[:2]], [2, 2])
+    trial.expect("columns: each node counts the erasure", [counts(node) for node in nodes], [wanted] * 3)
+
+    if old.has("vkey"):
+        size = size_of(back.publish())
+        for node in nodes:
+            wait_for_checkpoint(node, size)
+        (work / "policy").write_text(back.ask(old, "policy", "show"))
+        for node in (nodes[0], back):
+            file = work / f"{node.directory.name}.evidence"
+            node.ask(node.binary, "query", "audit/", "user=ann", "--out", str(file), "--policy", "../policy")
+            trial.expect(f"columns: all voters sign the result of {node.directory.name}", signers(file), {1, 2, 3})
+    else:
+        wait_for("all voters cosign a checkpoint", lambda: back.publish().count(b"/node/") == 3)
+
+    back.stop()
+    back.start(new)
+    wait_for("the columns are built again", lambda: len(files_with_columns(back)) == 2)
+    trial.expect("columns: they count the release's erasure", counts(back), wanted)

@@ -1,0 +1,70 @@
+//! Asks a node one query twice, with its columns and by a scan, at any moment of a run. Both must give the same answer.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use scribe_node::internal::query::{ListedVersions, PageWanted, simulated_page};
+use scribe_node::internal::{store_of, without_archive};
+use scribe_node::node::Node;
+use scribe_proof::filter::{Field, Filter};
+use scribe_proof::query::{Query, Tally};
+use scribe_store::internal::{ColumnsDisagree, column_stats};
+
+use crate::searches::{FIELD, PREFIX};
+
+/// Each filter, with the field to count by and the most results on a page.
+const QUESTIONS: [(&str, Option<&str>, usize); 4] = [
+    ("write>0", Some(FIELD), 0),
+    ("client:1 OR write<20", None, 0),
+    ("client=0", None, 10),
+    ("-client:2 write:*", Some("@key"), 0),
+];
+
+/// All that the pages of a query report together.
+#[derive(Debug, Default, PartialEq)]
+struct Answer {
+    listed: Vec<u64>,
+    tally: Tally,
+    groups: BTreeMap<String, u64>,
+}
+
+fn answer(node: &Node, wanted: &PageWanted, uses_columns: bool) -> io::Result<Answer> {
+    let (mut all, mut leaves) = (Answer::default(), 0..node.applied_size().get());
+    while !leaves.is_empty() {
+        let page = simulated_page(store_of(node), wanted, leaves, uses_columns)?;
+        all.listed.extend(page.listed.iter().map(|(entry, ..)| entry.index.get()));
+        all.tally.add(&page.tally);
+        for (value, count) in page.groups.sorted() {
+            *all.groups.entry(value.to_owned()).or_default() += count;
+        }
+        leaves = page.left;
+    }
+    Ok(all)
+}
+
+/// Compares the answers to the question of this `turn`. Returns `false` if the node has no columns, or cannot read its entries.
+/// Unless it `reads_archive`, that includes evicted ones.
+pub fn compare(node: &Node, turn: u64, reads_archive: bool) -> Result<bool, String> {
+    if column_stats(store_of(node)).segments == 0 {
+        return Ok(false);
+    }
+    let (filter, count_by, limit) = QUESTIONS[turn as usize % QUESTIONS.len()];
+    let mut query = Query::new(Filter::parse(filter).map_err(|error| error.to_string())?);
+    query.count_by = count_by.and_then(|field| Field::parse(field).ok());
+    let wanted = PageWanted {
+        prefix: PREFIX.to_owned(),
+        query,
+        limit,
+        listing: ListedVersions::Results,
+        has_chart: false,
+        newest_first: turn.is_multiple_of(3),
+    };
+    let ask = || Some((answer(node, &wanted, false).ok()?, answer(node, &wanted, true)));
+    match if reads_archive { ask() } else { without_archive(ask).flatten() } {
+        Some((scanned, Ok(counted))) if counted != scanned => {
+            Err(format!("`{filter}` gives {counted:?}, but a scan gives {scanned:?}"))
+        }
+        Some((_, Err(error))) if ColumnsDisagree::is_cause_of(&error) => Err(error.to_string()),
+        both => Ok(both.is_some_and(|(_, counted)| counted.is_ok())),
+    }
+}
