@@ -30,7 +30,7 @@ use super::fetch::remove_all_but;
 use crate::limits;
 use crate::pack::file::plain;
 use crate::store::damage::{CheckError, invalid, is_damage};
-use crate::store::paths::{INCOMING_DIR, LOG_DIR, file_path};
+use crate::store::paths::{INCOMING_DIR, LOG_DIR, file_path, parse_file_name};
 use crate::store::segment::check::{check_footer, check_frames, header_of};
 use crate::store::segment::footer::read_footer;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SealedSegment, sealed_path};
@@ -225,8 +225,8 @@ impl Store {
         })
     }
 
-    /// Removes the part files of sealed segments that are not damaged, waiting for a check or being fetched. Those of unsealed
-    /// segments stay: this node may go on fetching them.
+    /// Removes the part files of sealed segments that are not damaged, waiting for a check or being fetched, and each checked
+    /// copy of a segment that this node has since sealed itself. Those of unsealed segments stay: this node may go on fetching them.
     ///
     /// # Errors
     /// When the disk refuses.
@@ -239,6 +239,17 @@ impl Store {
             if !needed.contains(&segment.number) {
                 inner.log.disk().remove(&part_path(&inner.incoming(), &segment))?;
             }
+        }
+        // A new leader may send as entries what its predecessor had offered as a file. An install renames its files before
+        // their segments count as sealed, so the list is read first.
+        let (sealed, disk, directory) =
+            (inner.log.sealed_records(), inner.log.disk(), inner.incoming());
+        let Some(last) = sealed.last().filter(|_| disk.exists(&directory).unwrap_or(false)) else {
+            return Ok(());
+        };
+        let copies = disk.list(&directory)?.into_iter().filter_map(|name| parse_file_name(&name));
+        for first in copies.filter(|first| *first <= last.first_log_index) {
+            disk.remove(&file_path(&directory, first))?;
         }
         Ok(())
     }

@@ -197,6 +197,19 @@ fn node_far_behind_installs_segments() {
 }
 
 #[test]
+fn fetched_segments_that_then_arrive_as_entries_hold_up_no_erasure() {
+    let leader = Leader::new(Model::of(&some_ops(60)));
+    let follower = open_sim(&SimDisk::new());
+    assert!(ship(&leader, &follower, 4_000, usize::MAX).unwrap());
+    assert!(follower.files_erased(follower.applied_size()).is_err());
+    feed(&follower, &leader.model.frames).unwrap();
+    settle(&follower);
+    follower.files_erased(follower.applied_size()).unwrap();
+    leader.model.compare(&follower);
+    follower.shutdown();
+}
+
+#[test]
 fn segments_that_wait_for_the_sealer_are_installed_instead() {
     let leader = Leader::new(Model::of(&some_ops(120)));
     for round in 0..8 {
