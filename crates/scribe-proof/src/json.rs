@@ -305,7 +305,7 @@ fn code_unit(bytes: &[u8]) -> Option<u32> {
 
 /// Decodes the escapes of a string that a [`Scanner`] has read. A lone surrogate becomes U+FFFD.
 #[inline]
-pub(crate) fn decode(raw: &str) -> Cow<'_, str> {
+pub fn decode(raw: &str) -> Cow<'_, str> {
     if plain_end(raw.as_bytes(), 0) == raw.len() { raw.into() } else { without_escapes(raw).into() }
 }
 

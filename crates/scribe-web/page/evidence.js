@@ -1,15 +1,12 @@
-// Puts what the verifier says of an evidence file into words and a table. crates/scribe-web/src/check/evidence.rs has the fields.
+// Puts what the verifier says of an evidence file into words. crates/scribe-web/src/check/evidence.rs has the fields.
 
 /**
- * @typedef {{key: string, index: string, kind: string, time_ms?: string | null, author?: string, value?: string | null,
- *   is_cut?: boolean, length?: string, erased_by?: string, is_lost?: boolean, finer_ns?: string | null,
- *   undecided: string | null, roles?: string[]}} Row
  * @typedef {{proves: string, about: string, field: string, value: string, all: boolean, from_ms: string | null,
  *   until_ms: string | null}} Question
  * @typedef {{time_field: string | null, unreadable: string, erased: string, untimed: string, replaced: string,
  *   filter_time: string | null, open: string[]}} Search
  * @typedef {{results: string, undecided: string, time_field: string | null, open: string[], sentences: string[]}} Narrowed
- * @typedef {{question: Question, at: string, time_ms: string | null, results: string, rows: Row[],
+ * @typedef {{question: Question, at: string, time_ms: string | null, results: string,
  *   search: Search | null, narrowed: Narrowed | null, erased?: string, lost?: string}} Proved
  */
 
@@ -129,69 +126,4 @@ export function facts({ question, at, time_ms: time, results, search, narrowed, 
     ["As of", `the first ${grouped(at)} entries${time ? `, ${shortTime(time)} by the ledger’s clock` : ""}`],
     ["Cosigned by", cosigners.join(", ") || "nobody that you asked for"],
   ];
-}
-
-/** @param {Row} row */
-function valueText({ kind, value, is_cut: isCut, length = "0", erased_by: by, is_lost: isLost }) {
-  if (by) return ["", `${isLost ? "recorded as lost" : "erased"} by entry ${grouped(by)}`];
-  if (kind === "erased" || kind === "lost") return ["", `${kind}, as the signers state`];
-  if (kind === "delete") return ["", "deleted"];
-  if (typeof value !== "string") return ["", `${counted(length, "byte")}, not text`];
-  return [value, isCut ? `… cut here; it has ${counted(length, "byte")}` : value ? "" : "empty"];
-}
-
-/** @type {Record<string, string>} */
-const UNDECIDED = { lost: "lost", erased: "erased", unreadable: "the filter cannot read it", untimed: "no readable time" };
-
-/**
- * Fills the section of the results.
- * @param {HTMLElement} section
- * @param {Proved} proved
- * @param {boolean} listsUndecided
- */
-export function showRows(section, { question, results: inFile, rows, search, narrowed }, listsUndecided) {
-  const results = (listsUndecided ? narrowed?.undecided : narrowed?.results) ?? inFile;
-  // A file has the results of one millisecond in random order.
-  if (search) rows.sort((a, b) => Number(a.time_ms) - Number(b.time_ms) || Number(a.finer_ns) - Number(b.finer_ns) || Number(a.index) - Number(b.index));
-  showTable(section, rows, { results, about: question.about, timeField: narrowed?.time_field ?? search?.time_field, listsUndecided });
-}
-
-/**
- * @param {HTMLElement} section
- * @param {Row[]} rows the first of `results`
- * @param {{results: string, about: string, timeField?: string | null, listsUndecided: boolean}} table
- */
-export function showTable(section, rows, { results, about, timeField, listsUndecided }) {
-  /** @param {string} tag @param {string} className @param {(string | Node)[]} children */
-  const make = (tag, className, ...children) => {
-    const made = Object.assign(document.createElement(tag), { className });
-    made.append(...children);
-    return made;
-  };
-  const isOpened = rows.some((row) => row.time_ms !== undefined), hasRoles = rows.some((row) => row.roles);
-  /** @type {[string, (row: Row) => HTMLElement, boolean][]} */
-  const all = [
-    [timeField ?? "Written",
-      (row) => make("td", "time", row.time_ms ? timeText(row.time_ms) : "–", row.finer_ns === null ? " (written)" : ""), isOpened],
-    ["Undecided", (row) => make("td", "", UNDECIDED[row.undecided ?? ""] ?? row.undecided ?? ""), listsUndecided],
-    ["Key", (row) => make("td", "code", row.key), rows.some((row) => row.key !== about)],
-    ["Who", (row) => make("td", "code", row.roles?.[0] ?? ""), hasRoles],
-    ["What", (row) => make("td", "code", row.roles?.[1] ?? ""), hasRoles],
-    ["Object", (row) => make("td", "code", row.roles?.[2] ?? ""), hasRoles],
-    ["Entry", (row) => make("td", "number", grouped(row.index)), true],
-    ["Kind", (row) => make("td", "", row.kind), !isOpened],
-    ["Author", (row) => make("td", "code", row.author ?? ""), rows.some((row) => row.author)],
-    ["Value", (row) => {
-      const [text, remark] = valueText(row);
-      return make("td", "value", make("code", "", text), make("em", "", remark));
-    }, isOpened],
-  ];
-  const columns = all.filter(([, , isShown]) => isShown);
-  const head = columns.map(([name]) => Object.assign(make("th", "", name), { scope: "col" }));
-  section.querySelector("thead")?.replaceChildren(make("tr", "", ...head));
-  section.querySelector("tbody")?.replaceChildren(...rows.map((row) => make("tr", "", ...columns.map(([, cell]) => cell(row)))));
-  section.querySelector("#results-count")?.replaceChildren(rows.length === Number(results) ? `All ${grouped(results)}.`
-    : `Only the first ${grouped(String(rows.length))} of ${grouped(results)} are shown. All were verified, and the CSV file has them all.`);
-  section.querySelector("h2")?.replaceChildren(listsUndecided ? "The undecided versions" : "The results");
-  section.hidden = !rows.length;
 }

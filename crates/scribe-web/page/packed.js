@@ -70,6 +70,7 @@ export async function otherKind(file) {
   const [first, second] = new Uint8Array(await file.slice(0, 2).arrayBuffer());
   if (first + second === 0xff + 0xfe) return "is saved as UTF-16";
   const [line] = (await unpackedStart(file, 65536)).trimStart().split("\n", 1);
+  if (line.startsWith("index,key,kind,event_time,")) return "is a CSV table";
   const isErasures = /^\{.*"(erasure|leaf_base64)"\s*:/.test(line) && !line.includes('"scribe_evidence"');
   return isErasures ? "is a file of `scribe forget`, or a list of erasures" : undefined;
 }

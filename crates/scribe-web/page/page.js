@@ -1,10 +1,10 @@
 // The page: takes what the user drops, asks the verifier (WebAssembly, from crates/scribe-web/src), shows what it said.
-// crates/scribe-web/build-page puts evidence.js, signed.js and packed.js before it, in one module.
+// crates/scribe-web/build-page puts evidence.js, signed.js, table.js and packed.js before it, in one module.
 //
 // It judges nothing itself. Everything from outside is shown as text, never as markup. There is no way out of it: the
 // Content-Security-Policy above allows no connection, and the verifier imports no function.
 (() => {
-  const RECEIPT = 0, TRUST = 1, KEY = 2, PIECE = 3, MAY_LACK = 8, ERASURES = 9; // crates/scribe-web/src/check.rs, `Input`
+  const RECEIPT = 0, TRUST = 1, KEY = 2, PIECE = 3, MAY_LACK = 8, ERASURES = 9, SEARCH = 10, COLUMNS = 11; // crates/scribe-web/src/check.rs, `Input`
   const QUERY = { 4: "filter", 5: "filter-time", 6: "filter-from", 7: "filter-until" }; // likewise
   const PIECE_BYTES = 1024 * 1024;
   const at = (id) => document.getElementById(id);
@@ -29,6 +29,20 @@
     return JSON.parse(new TextDecoder().decode(bytes));
   }
 
+  const results = new ResultTable(at("results"), {
+    rows(first, search, columns) {
+      put(SEARCH, encode(search));
+      put(COLUMNS, encode(columns.join("\n")));
+      exports.table_rows(first);
+      return answer();
+    },
+    event(position) {
+      exports.table_event(position);
+      return answer().parts;
+    },
+  });
+  results.forgetFile();
+
   // --- What the user gave ---
 
   const files = {}; // field name -> File; text areas hold the rest
@@ -47,6 +61,7 @@
   // What the reader has accepted for one file does not count for the next.
   function forgetFile() {
     isValueForFile = false;
+    results.forgetFile();
     showAbsent(at("absent"), []);
     showErasures(at("erasures"), null);
     delete document.querySelector("main").dataset.proves;
@@ -323,6 +338,9 @@
     // The field is in sight as long as it holds something.
     at("value").closest(".field").toggleAttribute("data-filled", Boolean(valueFile));
     hide();
+    if (kind === "is a CSV table") {
+      return verdict("unreadable", "Not checked", "This is a CSV table, which has no proofs.", "Ask for the signed result: a file that ends in .evidence.");
+    }
     if (kind) return verdict("unreadable", "Not checked", `This ${kind}, which this page does not read.`, "Check it with `scribe verify`.");
     if (packed) return notUnpacked(files.receipt, packed);
     const mistake = evidence && readQuery();
@@ -437,6 +455,7 @@
   async function readEvidence({ file, hasKey, hasQuery, listsUndecided }, run, tell, table) {
     put(MAY_LACK, encode(acceptedFields(at("absent")).join("\n")));
     put(ERASURES, encode(at("erasures").querySelector(":checked")?.value ?? ""));
+    put(COLUMNS, encode(results.columns.join("\n")));
     exports.narrowed_begin(hasQuery, listsUndecided, Boolean(table));
     let found = answer(), told = 0;
     if (!found.ok) return found;
@@ -466,7 +485,7 @@
   const ENDINGS = new Map([["application/pdf", "pdf"], ["application/json", "json"], ["text/plain", "txt"], ["image/png", "png"],
     ["image/jpeg", "jpg"]]);
   let listed = null; // what the table of results is about
-  // The page keeps only the rows that it shows, so it verifies the file again.
+  // The table may lack rows of a large file, so the page verifies the file again.
   async function save(run) {
     const table = [], say = (text) => { at("save").textContent = text; };
     const found = await readEvidence(listed, run, (percent) => say(`Saving: ${percent} %`), table).finally(() => say("Save as CSV"));
@@ -489,8 +508,8 @@
     const listsUndecided = at("undecided").checked;
     const hasQuery = listsUndecided || Object.values(QUERY).some((id) => at(id).value.trim() !== "");
     listed = { file, hasKey, hasQuery, listsUndecided };
-    const found = await readEvidence(listed, run, (percent, results) =>
-      verdict("checking", "Checking", `${percent} % of the file is read${hasQuery ? "" : `: ${grouped(results)} results so far`}.`));
+    const found = await readEvidence(listed, run, (percent, count) =>
+      verdict("checking", "Checking", `${percent} % of the file is read${hasQuery ? "" : `: ${grouped(count)} results so far`}.`));
     if (!found) return;
     if (!found.ok) {
       if (found.unmet) return notCosigned(found.unmet);
@@ -524,7 +543,9 @@
     const cosigners = trust.witnesses.filter((_, place) => found.cosigned[place]).map((witness) => witness.name);
     showWarnings(warnings(found, cosigners));
     list("evidence", facts(found, cosigners));
-    showRows(at("results"), found, listsUndecided);
+    const { narrowed, search, question, fields } = found;
+    results.show({ total: (listsUndecided ? narrowed?.undecided : narrowed?.results) ?? found.results, about: question.about, listsUndecided,
+      timeName: narrowed?.time_field ?? search?.time_field ?? "Appended", columns: [], fields });
     verdict(...headline(found), verdictText(found),
       `As of the first ${grouped(found.at)} entries. Is this the question you mean? A true answer to another one would be valid, too.`);
   }
@@ -532,16 +553,19 @@
     at("warnings").querySelector("ul").replaceChildren(...texts.map((text) => element("li", text)));
     at("warnings").hidden = !texts.length;
   }
-  function showSigned({ signed, rows, listed: results }, hasFilter) {
+  function showSigned({ signed, fields, listed: total }, hasFilter) {
     showAbsent(at("absent"), signed.absent);
     showErasures(at("erasures"), signed.acceptable_erasures);
     showWarnings(signedWarnings(signed, hasFilter));
     list("evidence", signedFacts(signed));
-    showTable(at("results"), rows, { results, about: signed.prefix, timeField: signed.is_described ? "Time" : signed.time_field, listsUndecided: signed.lists_undecided });
-    verdict(...signedHeadline(signed), signed.sentences.join("\n"),
-      "Is this the question you mean? A true answer to another one would be valid, too.");
+    results.show({ total, about: signed.prefix, timeName: signed.is_described ? "Time" : signed.time_field ?? "Appended",
+      listsUndecided: signed.lists_undecided, columns: signed.columns, fields });
+    verdict(...signedHeadline(signed), "", `${signed.is_described ? "Whoever made this file chose its question and these descriptions. " : ""}`
+      + "Is this the question you mean? A true answer to another one would be valid, too.");
+    at("verdict-text").replaceChildren(...signed.sentences.map((text) =>
+      element("span", text.replace(/^- /, ""), { className: text.startsWith("- ") ? "description" : "sentence" })));
   }
-  async function showOneValue({ entry, metadata, rows }, hasKey, valueFile, valueHint, run) {
+  async function showOneValue({ entry, metadata }, hasKey, valueFile, valueHint, run) {
     const compared = valueFile && await checkValue(valueFile, run);
     if (run !== runs) return;
     showEntry(entry, metadata);
@@ -549,7 +573,7 @@
       return verdict("mismatch", "Does not match", sentence(compared.error), `The file is valid, but does not have the value you gave.${valueHint}`);
     }
     const isPut = entry.kind === "put";
-    showTable(at("results"), isPut ? rows : [], { results: "1", about: entry.key, listsUndecided: false });
+    results.show({ total: isPut ? "1" : "0", about: entry.key, timeName: "Appended", listsUndecided: false, columns: [], fields: [] });
     at("results").querySelector("h2").textContent = "The value";
     verdict("valid", isPut ? "Valid: in the ledger, with this value" : "Valid: this entry DELETED the key",
       `Entry ${entry.index} of ${entry.key}, ${isPut ? "with its value" : "which DELETED the key"}. A newer version may exist.`,

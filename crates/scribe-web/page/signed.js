@@ -5,7 +5,7 @@ import { counted, grouped, periodText, shortTime } from "./evidence.js";
  * @typedef {{name: string, shown: string, lacking: string | null}} AbsentField
  * @typedef {{prefix: string, filter: string, time_field: string | null, from_ms: string | null, until_ms: string | null,
  *   since: string | null, appended_since_ms: string | null, at: string, as_of_ms: string, limit: string | null,
- *   is_described: boolean, lists_undecided: boolean, skips_older: boolean, has_chosen_start: boolean,
+ *   columns: string[], is_described: boolean, lists_undecided: boolean, skips_older: boolean, has_chosen_start: boolean,
  *   results: string, undecided: string, signers: string, nodes: string,
  *   absent: AbsentField[], acceptable_erasures: string | null, exceptions: string | null,
  *   open: string[], sentences: string[]}} SignedResult

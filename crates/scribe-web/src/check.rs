@@ -2,7 +2,9 @@
 //!
 //! `scribe-proof` decides everything. Numbers are text, because JavaScript's are exact only up to 2^53.
 
+mod events;
 mod evidence;
+mod indent;
 mod query;
 mod signed;
 mod table;
@@ -45,6 +47,10 @@ pub enum Input {
     MayLack,
     /// The number of erased versions that the reader of a signed result accepts, in decimal.
     AcceptedErasures,
+    /// The words that a row of the table must have.
+    Search,
+    /// The fields that the table and the CSV file have as columns, one in each line.
+    Columns,
 }
 
 impl Input {
@@ -61,6 +67,8 @@ impl Input {
             7 => Some(Input::Until),
             8 => Some(Input::MayLack),
             9 => Some(Input::AcceptedErasures),
+            10 => Some(Input::Search),
+            11 => Some(Input::Columns),
             _ => None,
         }
     }
@@ -72,7 +80,11 @@ impl Input {
             Input::Trust => POLICY_LENGTH_MAX + 1,
             // In quotes, a control character takes six bytes.
             Input::EntryKey => 2 + 6 * KEY_LENGTH_MAX,
-            Input::Piece | Input::MayLack | Input::AcceptedErasures => PIECE_LENGTH_MAX,
+            Input::Piece
+            | Input::MayLack
+            | Input::AcceptedErasures
+            | Input::Search
+            | Input::Columns => PIECE_LENGTH_MAX,
             Input::Filter | Input::TimeField | Input::From | Input::Until => FILTER_LENGTH_MAX + 1,
         }
     }
@@ -81,12 +93,14 @@ impl Input {
 /// The inputs, and what the last calls found.
 #[derive(Debug, Default)]
 pub struct Session {
-    inputs: [Vec<u8>; 10],
+    inputs: [Vec<u8>; 12],
     trust: Option<Trusted>,
     query: Option<Query>,
     entry: Option<Included<Entry>>,
     hasher: Option<CommitmentHasher>,
     reading: Option<evidence::Reading>,
+    /// It is set only when a whole file is valid.
+    table: Option<events::EventTable>,
     answer: String,
 }
 

@@ -37,7 +37,7 @@ fn with<T>(act: impl FnOnce(&mut Session) -> T) -> T {
 /// Makes a buffer for `length` bytes of an input and returns its address; 0 if the input may not be that long.
 ///
 /// `which`: 0 receipt, 1 ledger key or policy, 2 entry key, 3 piece of the value or evidence file, 4 filter, 5 time field,
-/// 6 and 7 beginning and end of the period, 8 fields that may be absent. An input stays until the next one.
+/// 6 and 7 beginning and end of the period, 8 fields that may be absent, 9 accepted erasures, 10 search words, 11 columns. An input stays until the next one.
 #[expect(unsafe_code, reason = "called from the page by this name")]
 #[unsafe(no_mangle)]
 pub extern "C" fn reserve(which: u32, length: u32) -> *mut u8 {
@@ -129,6 +129,20 @@ pub extern "C" fn evidence_piece() {
 #[unsafe(no_mangle)]
 pub extern "C" fn evidence_end(has_key: u32) {
     with(|session| session.evidence_end(has_key != 0));
+}
+
+/// Answers up to 100 rows of the last valid file, from the `first` that has the search words, with a cell for each column.
+#[expect(unsafe_code, reason = "called from the page by this name")]
+#[unsafe(no_mangle)]
+pub extern "C" fn table_rows(first: u32) {
+    with(|session| session.table_rows(first as usize));
+}
+
+/// Answers the whole event of the row with this `position`, indented.
+#[expect(unsafe_code, reason = "called from the page by this name")]
+#[unsafe(no_mangle)]
+pub extern "C" fn table_event(position: u32) {
+    with(|session| session.table_event(position as usize));
 }
 
 /// The address of the last answer: JSON in UTF-8.

@@ -1,23 +1,20 @@
-//! Reads an evidence file in pieces. It keeps one line, and the rows that the page can show.
+//! Reads an evidence file in pieces. It keeps one line, and the versions for the page's table.
 
 use scribe_proof::evidence::signed::begins_signed_file;
 use scribe_proof::evidence::{
     Asked, Erased, EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Reason, Verifier,
 };
-use scribe_proof::field::FieldPath;
 use scribe_proof::field_index::TIME_END;
-use scribe_proof::query::{Narrowed, Narrowing, NoValues, Outcome, Undecided, field_of_index};
-use scribe_proof::{Policy, readable};
+use scribe_proof::filter::{Content, Version};
+use scribe_proof::query::{Narrowed, Narrowing, NoValues, Outcome, Query, field_of_index};
+use scribe_proof::{LeafKind, Policy, readable};
 
+use super::events::{Event, EventTable, Events};
 use super::signed::SignedFile;
 use super::table::Table;
 use super::{Input, Session, Trusted, describe_checkpoint, kind_name, query};
 use crate::json::Json;
 
-/// Most rows that the page shows. All results are verified. Some vectors have more rows than tests keep.
-pub(super) const ROWS_MAX: usize = if cfg!(test) { 12 } else { 5_000 };
-/// Most characters that it shows of a value.
-const VALUE_CHARACTERS_MAX: usize = 1_000;
 /// A line of this length is too long, with any line end and byte order mark.
 const LINE_LENGTH_REFUSED: usize = LINE_LENGTH_MAX + 6;
 
@@ -33,6 +30,8 @@ pub(super) struct Reading {
     line: Vec<u8>,
     narrowing: Option<Narrowing>,
     lists_undecided: bool,
+    /// The added columns, if the page wants the CSV file.
+    saved_columns: Option<String>,
     read: Read,
 }
 
@@ -40,7 +39,7 @@ pub(super) struct Reading {
 #[derive(Debug, Default)]
 struct Read {
     /// The page gets them only when the whole file is valid.
-    rows: Vec<Json>,
+    events: Events,
     /// The page gets it in parts, and saves it only when the whole file is valid.
     table: Option<Table>,
     results: u64,
@@ -69,7 +68,7 @@ impl Reading {
 
     fn end_line(&mut self) -> Result<(), Refused> {
         if let Some(policy) = self.policy.take().filter(|_| begins_signed_file(&self.line)) {
-            self.signed = Some(SignedFile::new(policy, self.read.table.take().is_some()));
+            self.signed = Some(SignedFile::new(policy, self.saved_columns.take()));
         }
         if let Some(signed) = &mut self.signed {
             return signed.line(&std::mem::take(&mut self.line)).map_err(Refused::Invalid);
@@ -98,17 +97,32 @@ impl Reading {
                 (event_ms, time) = (judged.event_ms, None);
             }
         }
-        if read.rows.len() < ROWS_MAX {
-            read.rows.push(row(hit, erased, event_ms, time, undecided));
-        }
-        if let Some(table) = &mut read.table {
-            let row = Table::row(hit, erased, event_ms, undecided, self.narrowing.is_some());
-            match self.verifier.asked() {
-                Some(Asked::Find { .. }) => {
-                    table.push_in_order(row, hit, self.verifier.time_field());
-                }
-                _ => table.push(&row),
-            }
+        let finer_ns =
+            time.zip(hit.opened.as_ref()).map(|(time, it)| time.nanoseconds_in(&it.value));
+        let is_untimed = finer_ns == Some(None);
+        let event = Event {
+            number: read.results,
+            event_ms,
+            undecided,
+            is_untimed,
+            ..event_of(hit, erased)
+        };
+        let is_search = matches!(self.verifier.asked(), Some(Asked::Find { .. }));
+        let Some(table) = &mut read.table else {
+            // A search has the results of one millisecond in random order.
+            let by_time = (event_ms.unwrap_or(0), finer_ns.flatten().unwrap_or(0), event.index);
+            read.events.add(if is_search { by_time } else { (0, 0, read.results) }, event);
+            return Ok(());
+        };
+        let kind = match erased {
+            Some(erased) if erased.is_lost() && self.narrowing.is_some() => "lost",
+            Some(_) => "erased",
+            None => event.kind,
+        };
+        let row = table.row(&event, kind);
+        match is_search {
+            true => table.push_in_order(row, hit, self.verifier.time_field()),
+            false => table.push(&row),
         }
         Ok(())
     }
@@ -136,6 +150,7 @@ impl Session {
     /// See [`crate::narrowed_begin`]. Answers `{ok}`, or an error with step `trust` or `filter`.
     pub fn narrowed_begin(&mut self, has_query: bool, lists_undecided: bool, writes_csv: bool) {
         self.reading = None;
+        self.table.take_if(|_| !writes_csv);
         let Some(trusted) = &self.trust else {
             return self.fail("trust", "say whom you trust first");
         };
@@ -147,7 +162,10 @@ impl Session {
             Err(error) => return self.fail("trust", error),
         };
         let lists_undecided = has_query && lists_undecided;
-        let table = writes_csv.then(|| Table::new(lists_undecided, false));
+        let columns = &self.inputs[Input::Columns as usize];
+        let saved_columns = writes_csv.then(|| String::from_utf8_lossy(columns).into_owned());
+        let table =
+            saved_columns.as_ref().map(|it| Table::new(lists_undecided, &Query::default(), it));
         self.reading = Some(Reading {
             verifier: Verifier::new(trusted.clone()),
             policy: Some(policy),
@@ -155,6 +173,7 @@ impl Session {
             line: Vec::new(),
             narrowing: self.query.as_ref().filter(|_| has_query).map(Narrowing::new),
             lists_undecided,
+            saved_columns,
             read: Read { table, ..Read::default() },
         });
         self.tell(vec![("ok", Json::Flag(true))]);
@@ -178,7 +197,7 @@ impl Session {
         self.tell(vec![("ok", Json::Flag(true)), ("results", Json::text(results)), ("csv", csv)]);
     }
 
-    /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, lost, rows, csv, search, narrowed, checkpoint,
+    /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, lost, rows, fields, csv, search, narrowed, checkpoint,
     /// cosigned}`, or an error as [`Session::evidence_piece`] does. `signed.rs` has the answer for its files.
     pub fn evidence_end(&mut self, has_key: bool) {
         let Some(mut reading) = self.reading.take() else {
@@ -231,7 +250,7 @@ impl Session {
                 .collect(),
             _ => Vec::new(),
         };
-        self.tell(vec![
+        let mut members = vec![
             ("ok", Json::Flag(true)),
             ("question", question),
             ("at", Json::text(proved.at)),
@@ -241,12 +260,15 @@ impl Session {
             ("erased", Json::text(read.erased)),
             ("lost", Json::text(read.lost)),
             ("csv", read.csv()),
-            ("rows", Json::List(read.rows)),
             ("search", search),
             ("narrowed", narrowed.as_ref().map_or(Json::Null, query::describe)),
             ("checkpoint", describe_checkpoint(&proved.state)),
             ("cosigned", Json::List(cosigned)),
-        ]);
+        ];
+        if read.table.is_none() {
+            members.extend(self.keep_table(EventTable::new(read.events, Query::default())));
+        }
+        self.tell(members);
     }
 
     /// Answers with an error if the file is about another key or prefix than the user gave.
@@ -301,53 +323,27 @@ fn describe_question(asked: &Asked) -> (&[u8], Json) {
     (about, Json::Object(members))
 }
 
-fn row(
-    Hit { version, opened, .. }: &Hit,
-    erased: Option<&Erased>,
-    event_ms: Option<u64>,
-    time: Option<&FieldPath>,
-    undecided: Option<Undecided>,
-) -> Json {
-    let mut members = vec![
-        ("key", Json::text(readable::show_key(&version.key))),
-        ("index", Json::text(version.index)),
-        ("kind", Json::text(kind_name(version.kind, None))),
-        ("undecided", Json::maybe(undecided.map(Undecided::name))),
-    ];
-    if let Some(Erased { entry, erasure_receipt, .. }) = erased {
-        members.extend([
-            ("time_ms", Json::maybe(event_ms)),
-            ("author", Json::text(readable::show_key(&entry.author))),
-            ("erased_by", Json::text(erasure_receipt.index)),
-            ("is_lost", Json::Flag(erased.is_some_and(Erased::is_lost))),
-        ]);
-    }
-    if let Some(opened) = opened {
-        members.extend(describe_value(&opened.value));
-        members.extend([
-            ("time_ms", Json::maybe(event_ms)),
+fn event_of(Hit { version, opened, .. }: &Hit, erased: Option<&Erased>) -> Event {
+    let (index, kind) = (version.index.get(), kind_name(version.kind, None));
+    let (entry, content) = match (opened, erased) {
+        (Some(opened), _) => {
+            // The verifier has checked the value, so this spares a second hash of it.
+            let metadata = opened.entry.check_commitment(opened.entry.commitment).ok();
+            let metadata = metadata.filter(|_| version.kind == LeafKind::Put);
             (
-                "finer_ns",
-                Json::maybe(time.map_or(Some(0), |time| time.nanoseconds_in(&opened.value))),
-            ),
-            ("author", Json::text(readable::show_key(&opened.entry.author))),
-        ]);
-    }
-    Json::Object(members)
-}
-
-pub(super) fn describe_value(value: &[u8]) -> [(&'static str, Json); 3] {
-    let text = str::from_utf8(value).ok();
-    let cut = text.and_then(|text| text.char_indices().nth(VALUE_CHARACTERS_MAX));
-    let shown = text.map(|text| {
-        let lines = text[..cut.map_or(text.len(), |(at, _)| at)].split('\n');
-        lines.map(readable::line).collect::<Vec<_>>().join("\n")
-    });
-    [
-        ("value", shown.map_or(Json::Null, Json::Text)),
-        ("is_cut", Json::Flag(cut.is_some())),
-        ("length", Json::text(value.len())),
-    ]
+                &opened.entry,
+                metadata.map_or(Content::Delete, |it| Content::Value(&opened.value, it)),
+            )
+        }
+        (None, Some(erased)) if erased.is_lost() => (&erased.entry, Content::Lost),
+        (None, Some(erased)) => (&erased.entry, Content::Erased),
+        (None, None) => {
+            return Event { index, key: version.key.to_vec(), kind, ..Event::default() };
+        }
+    };
+    let version = Version::new(&entry.key, &entry.author, entry.timestamp_ms, content);
+    let erased_by = erased.map(|erased| erased.erasure_receipt.index.get());
+    Event { erased_by, ..Event::of(index, kind, &version) }
 }
 
 #[cfg(test)]
@@ -408,13 +404,14 @@ mod tests {
                 let time = if row["erased_by"].is_null() { "time_ms" } else { "erased_by" };
                 [row["index"].clone(), row[time].clone()]
             });
-            assert!(
-                rows.eq(results.iter().take(ROWS_MAX).map(|row| [
-                    text(&row["index"]),
-                    text(row.get("erased_by").unwrap_or(&row["event_ms"]))
-                ])),
-                "{name}"
-            );
+            let mut ordered = Vec::from_iter(results);
+            if case["asked"]["proves"] == "find" {
+                ordered.sort_by_key(|row| (row["event_ms"].as_u64(), row["index"].as_u64()));
+            }
+            let wanted = ordered.iter().map(|row| {
+                [text(&row["index"]), text(row.get("erased_by").unwrap_or(&row["event_ms"]))]
+            });
+            assert!(rows.eq(wanted), "{name}");
             assert_eq!(found["results"], results.len().to_string(), "{name}");
             let erased = results.iter().filter(|row| row.get("erased_by").is_some());
             assert_eq!(found["erased"], erased.count().to_string(), "{name}");

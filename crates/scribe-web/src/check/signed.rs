@@ -1,15 +1,12 @@
 //! Reads the lines of a signed result, or of the file of one value, and tells the page what they say.
 
-use std::collections::BTreeMap;
-
-use scribe_proof::description::Roles;
 use scribe_proof::evidence::EvidenceError;
 use scribe_proof::evidence::signed::{Row, SignedResult, Statement, Verifier};
-use scribe_proof::filter::Content;
-use scribe_proof::query::{Timeline, Undecided};
+use scribe_proof::filter::{Content, Field};
+use scribe_proof::query::{Query, Timeline};
 use scribe_proof::{Policy, PolicyReport, readable};
 
-use super::evidence::{ROWS_MAX, describe_value};
+use super::events::{Event, EventTable, Events};
 use super::table::Table;
 use super::{Input, Session, describe_checkpoint, describe_entry, kind_name};
 use crate::json::Json;
@@ -21,45 +18,44 @@ type Members = Vec<(&'static str, Json)>;
 pub(super) struct SignedFile {
     policy: Policy,
     verifier: Verifier,
-    /// Whether the page wants the table, or the one value.
-    is_saving: bool,
+    /// The added columns, if the page wants the CSV file or the one value.
+    saved_columns: Option<String>,
     table: Option<Table>,
-    /// The first rows: those of a described result by event time and leaf index, others by their position.
-    rows: BTreeMap<(u64, u64), Json>,
+    events: Events,
     pub(super) listed: u64,
 }
 
 impl SignedFile {
-    pub(super) fn new(policy: Policy, is_saving: bool) -> SignedFile {
+    pub(super) fn new(policy: Policy, saved_columns: Option<String>) -> SignedFile {
         let verifier = Verifier::new(policy.clone());
-        SignedFile { policy, verifier, is_saving, table: None, rows: BTreeMap::new(), listed: 0 }
+        SignedFile {
+            policy,
+            verifier,
+            saved_columns,
+            table: None,
+            events: Events::default(),
+            listed: 0,
+        }
     }
 
     pub(super) fn line(&mut self, line: &[u8]) -> Result<(), EvidenceError> {
         let row = self.verifier.line(line)?;
-        if self.is_saving && self.table.is_none() {
-            self.table = self
-                .verifier
-                .asked()
-                .map(|asked| Table::new(asked.undecided, asked.query.is_described()));
+        let asked = self.verifier.asked();
+        if let Some((columns, asked)) = self.saved_columns.as_ref().zip(asked) {
+            self.table.get_or_insert_with(|| Table::new(asked.undecided, &asked.query, columns));
         }
         let Some(row) = row else { return Ok(()) };
         self.listed += 1;
-        let roles = self.verifier.asked().and_then(|asked| asked.query.roles(&row.version()));
-        let place = match roles {
-            Some(_) => (row.event_ms.unwrap_or(u64::MAX), row.entry.index().get()),
-            None => (0, self.listed),
+        let (event_ms, undecided) = (row.event_ms, row.undecided);
+        let event = Event::of(row.entry.index().get(), kind_of(&row), &row.version());
+        let event = Event { number: self.listed, event_ms, undecided, ..event };
+        let place = match asked.is_some_and(|asked| asked.query.is_described()) {
+            true => (event_ms.unwrap_or(u64::MAX), 0, event.index),
+            false => (0, 0, self.listed),
         };
-        if self.rows.len() < ROWS_MAX
-            || self.rows.last_key_value().is_some_and(|(last, _)| place < *last)
-        {
-            self.rows.insert(place, describe_row(&row, roles.as_ref()));
-        }
-        if self.rows.len() > ROWS_MAX {
-            self.rows.pop_last();
-        }
-        if let Some(table) = &mut self.table {
-            table.push_signed(&row, kind_of(&row), roles.as_ref());
+        match &mut self.table {
+            Some(table) => table.push_signed(&event),
+            None => self.events.add(place, event),
         }
         Ok(())
     }
@@ -71,7 +67,7 @@ impl SignedFile {
 }
 
 impl Session {
-    /// Answers `{ok, proves, rows, listed, csv, csv_note, checkpoint, cosigned}`. A query adds `signed`. One value adds `entry`, `metadata`
+    /// Answers `{ok, proves, rows, fields, listed, csv, csv_note, checkpoint, cosigned}`. A query adds `signed`. One value adds `entry`, `metadata`
     /// and `value_hex`, and [`Session::value_begin`] may follow.
     pub(super) fn signed_end(
         &mut self,
@@ -84,9 +80,9 @@ impl Session {
             ("ok", Json::Flag(true)),
             ("csv", file.csv()),
             ("csv_note", Json::maybe(is_unsorted.then_some(Timeline::UNSORTED))),
-            ("rows", Json::List(file.rows.into_values().collect())),
             ("listed", Json::text(file.listed)),
         ];
+        let (is_saving, mut query) = (file.saved_columns.is_some(), Query::default());
         match file.verifier.finish()? {
             Statement::Query(mut result) => {
                 if has_key && self.refuses_key(result.asked.prefix.as_bytes()) {
@@ -100,18 +96,22 @@ impl Session {
                 let count = String::from_utf8_lossy(&self.inputs[Input::AcceptedErasures as usize]);
                 result.accepted_erasures = count.parse().unwrap_or(0);
                 members.extend(describe_query(&result, &file.policy));
+                query = result.asked.query;
             }
             Statement::Entry(row) => {
                 if has_key && self.refuses_key(&row.entry.key) {
                     return Ok(());
                 }
-                members.extend(describe_one_value(&row, &file.policy, file.is_saving));
+                members.extend(describe_one_value(&row, &file.policy, is_saving));
                 self.entry = Some(row.entry);
             }
             _ => {
                 self.fail("evidence", "this page cannot show this kind of file");
                 return Ok(());
             }
+        }
+        if !is_saving {
+            members.extend(self.keep_table(EventTable::new(file.events, query)));
         }
         self.tell(members);
         Ok(())
@@ -145,11 +145,17 @@ fn describe_result(result: &SignedResult) -> Json {
             ("lacking", Json::maybe(asked.query.role_of(field).map(|_| field.objects))),
         ])
     });
+    let query = &asked.query;
+    let is_of_event = |field: &&Field| {
+        matches!(field, Field::Path(_) | Field::Metadata(_)) && Some(*field) != query.time.as_ref()
+    };
+    let columns = query.filter.fields().iter().filter(is_of_event).map(|it| query.name_of(it));
     let has_chosen_start = asked.since.or(asked.appended_since_ms).is_some();
     Json::Object(vec![
         ("prefix", Json::text(readable::show_key(asked.prefix.as_bytes()))),
         ("filter", Json::text(asked.query.filter.as_str())),
         ("time_field", Json::maybe(asked.query.time.as_ref())),
+        ("columns", Json::List(columns.map(Json::Text).collect())),
         ("is_described", Json::Flag(asked.query.is_described())),
         ("from_ms", Json::maybe(asked.query.from_ms)),
         ("until_ms", Json::maybe(asked.query.until_ms)),
@@ -210,22 +216,6 @@ fn kind_of(row: &Row) -> &'static str {
     }
 }
 
-fn describe_row(row: &Row, roles: Option<&Roles>) -> Json {
-    let mut members = vec![
-        ("key", Json::text(readable::show_key(&row.entry.key))),
-        ("index", Json::text(row.entry.index())),
-        ("kind", Json::text(kind_of(row))),
-        ("undecided", Json::maybe(row.undecided.map(Undecided::name))),
-        ("time_ms", Json::maybe(row.event_ms)),
-        ("author", Json::text(readable::show_key(&row.entry.author))),
-    ];
-    members.extend(
-        roles.map(|roles| ("roles", Json::List(roles.cells().iter().map(Json::text).collect()))),
-    );
-    members.extend(row.value.as_deref().into_iter().flat_map(describe_value));
-    Json::Object(members)
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -273,8 +263,7 @@ mod tests {
             let shown = found["rows"].as_array().unwrap().iter();
             let mut shown =
                 Vec::from_iter(shown.map(|row| row["index"].as_str().unwrap().to_owned()));
-            let mut listed =
-                Vec::from_iter(entries.iter().take(ROWS_MAX).map(|row| row["index"].to_string()));
+            let mut listed = Vec::from_iter(entries.iter().map(|row| row["index"].to_string()));
             // Described rows are in the order of their event times.
             if name.as_str().unwrap().starts_with("described") {
                 shown.sort();

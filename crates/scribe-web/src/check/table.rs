@@ -1,14 +1,12 @@
 //! The table that the page saves. It has the columns and the order of `scribe verify --csv`.
 
-use scribe_proof::description::Roles;
-use scribe_proof::evidence::signed::Row;
-use scribe_proof::evidence::{Erased, Hit};
+use scribe_proof::evidence::Hit;
 use scribe_proof::field::{FieldPath, show_time};
-use scribe_proof::filter::Role;
-use scribe_proof::query::{ENTRY_COLUMNS, Timeline, Undecided, csv_row, value_cell};
+use scribe_proof::filter::{Field, Role};
+use scribe_proof::query::{ENTRY_COLUMNS, Query, Timeline, Undecided, csv_row, value_cell};
 use scribe_proof::readable::show_key;
 
-use super::kind_name;
+use super::events::{Event, fields_of};
 
 /// Most bytes that are sorted at once. More rows of one millisecond are sorted in parts.
 const WAITING_LENGTH_MAX: usize = 64 << 20;
@@ -16,6 +14,8 @@ const WAITING_LENGTH_MAX: usize = 64 << 20;
 /// Rows that the page has not fetched yet.
 #[derive(Debug)]
 pub(super) struct Table {
+    query: Query,
+    fields: Vec<Field>,
     text: String,
     /// The rows of one millisecond, each after its nanoseconds and leaf index. A search has them in random order.
     waiting: Vec<(u64, u64, String)>,
@@ -26,11 +26,16 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn new(lists_undecided: bool, is_described: bool) -> Table {
-        let roles = Role::ALL.iter().filter(|_| is_described).map(|role| role.name());
-        let names = ENTRY_COLUMNS.into_iter().chain(roles).chain(["value"]);
-        let text = csv_row(names.chain(lists_undecided.then_some("undecided")));
+    /// `query` reads the `columns`, which are the names of fields.
+    pub(super) fn new(lists_undecided: bool, query: &Query, columns: &str) -> Table {
+        let fields = fields_of(columns, query);
+        let roles = Role::ALL.iter().filter(|_| query.is_described()).map(|role| role.name());
+        let added = Vec::from_iter(fields.iter().map(|field| query.name_of(field)));
+        let names = ENTRY_COLUMNS.into_iter().chain(roles).chain(added.iter().map(String::as_str));
+        let text = csv_row(names.chain(["value"]).chain(lists_undecided.then_some("undecided")));
         Table {
+            query: query.clone(),
+            fields,
             text,
             waiting: Vec::new(),
             waiting_ms: 0,
@@ -39,55 +44,30 @@ impl Table {
         }
     }
 
-    /// The row of a version.
-    pub(super) fn row(
-        Hit { version, opened, .. }: &Hit,
-        erased: Option<&Erased>,
-        event_ms: Option<u64>,
-        undecided: Option<Undecided>,
-        has_query: bool,
-    ) -> String {
-        let entry =
-            opened.as_ref().map(|opened| &opened.entry).or(erased.map(|erased| &erased.entry));
-        let cells: [&str; 7] = [
-            &version.index.to_string(),
-            &show_key(&version.key),
-            // In this column, no value can pass for an erased one.
-            match erased {
-                Some(erased) if erased.is_lost() && has_query => "lost",
-                Some(_) => "erased",
-                None => kind_name(version.kind, None),
-            },
-            &event_ms.map(with_milliseconds).unwrap_or_default(),
-            &entry.map(|entry| with_milliseconds(entry.timestamp_ms)).unwrap_or_default(),
-            &entry.map(|entry| String::from_utf8_lossy(&entry.author)).unwrap_or_default(),
-            &opened.as_ref().map(|opened| value_cell(&opened.value)).unwrap_or_default(),
+    /// The row of a version. In the column `kind`, no value can pass for an erased one.
+    pub(super) fn row(&self, event: &Event, kind: &str) -> String {
+        let facts = [
+            event.index.to_string(),
+            show_key(&event.key),
+            kind.to_owned(),
+            event.event_ms.map(with_milliseconds).unwrap_or_default(),
+            event.ledger_ms.map(with_milliseconds).unwrap_or_default(),
+            String::from_utf8_lossy(&event.author).into_owned(),
         ];
-        csv_row(cells.into_iter().chain(undecided.map(|reason| reason.name())))
+        let roles =
+            self.query.roles(&event.version()).map(|roles| roles.cells()).unwrap_or_default();
+        let value = event.content.as_ref().map(|(value, _)| value_cell(value)).unwrap_or_default();
+        let cells = [&facts[..], &roles, &event.cells(&self.query, &self.fields)].concat();
+        let reason = event.undecided.map(Undecided::name);
+        csv_row(cells.iter().map(String::as_str).chain([&*value]).chain(reason))
     }
 
-    /// Adds a version of a signed result. `roles` is `None` unless the result is described.
-    pub(super) fn push_signed(&mut self, row: &Row, kind: &str, roles: Option<&Roles>) {
-        let facts: [&str; 6] = [
-            &row.entry.index().to_string(),
-            &show_key(&row.entry.key),
-            kind,
-            &row.event_ms.map(with_milliseconds).unwrap_or_default(),
-            &with_milliseconds(row.entry.timestamp_ms),
-            &String::from_utf8_lossy(&row.entry.author),
-        ];
-        let (cells, value) =
-            (roles.map(Roles::cells).unwrap_or_default(), row.value.as_deref().map(value_cell));
-        let cells = facts
-            .into_iter()
-            .chain(cells.iter().map(String::as_str))
-            .chain([value.as_deref().unwrap_or_default()]);
-        let text = csv_row(cells.chain(row.undecided.map(|reason| reason.name())));
-        match roles {
-            Some(_) => {
-                self.text.extend(self.timeline.push(row.event_ms, row.entry.index().get(), text))
-            }
-            None => self.push(&text),
+    /// Adds a version of a signed result.
+    pub(super) fn push_signed(&mut self, event: &Event) {
+        let text = self.row(event, event.kind);
+        match self.query.is_described() {
+            true => self.text.extend(self.timeline.push(event.event_ms, event.index, text)),
+            false => self.push(&text),
         }
     }
 

@@ -218,7 +218,7 @@ fn long_and_malformed_inputs_are_refused() {
         assert!(session.reserve(input, input.longest()).is_some());
         assert!(session.reserve(input, input.longest() + 1).is_none());
     }
-    assert!(Input::from_number(10).is_none());
+    assert!(Input::from_number(12).is_none());
     let cases = cases();
     let policy = cases[0]["policy"].as_str().unwrap();
     for garbage in [&b""[..], b"\xff\xfe", b"hello", b"\n\n\n", &[0; 70_000]] {

@@ -24,12 +24,18 @@ fn asking(asked: Asked<'_>) -> Session {
 
 /// The last answer, and the table.
 fn read(name: &str, asked: Asked<'_>, lists_undecided: bool) -> (Value, String) {
+    let [(found, _), (_, table)] =
+        [false, true].map(|saves| read_once(name, asked, lists_undecided, saves));
+    (found, table)
+}
+
+fn read_once(name: &str, asked: Asked<'_>, lists_undecided: bool, saves: bool) -> (Value, String) {
     let cases = read_cases("evidence.json");
     let case = cases.iter().find(|case| case["name"] == name).unwrap();
     let (mut session, mut table) = (asking(asked), String::new());
     put(&mut session, Input::Trust, case["policy"].as_str().unwrap().as_bytes());
     session.read_trust();
-    session.narrowed_begin(true, lists_undecided, true);
+    session.narrowed_begin(true, lists_undecided, saves);
     for piece in case["evidence"].as_str().unwrap().as_bytes().chunks(5_000) {
         put(&mut session, Input::Piece, piece);
         session.evidence_piece();
@@ -37,7 +43,7 @@ fn read(name: &str, asked: Asked<'_>, lists_undecided: bool) -> (Value, String) 
         if found["ok"] == false {
             return (found, table);
         }
-        table += found["csv"].as_str().unwrap();
+        table += found["csv"].as_str().unwrap_or_default();
     }
     session.evidence_end(false);
     let found = answer(&session);
