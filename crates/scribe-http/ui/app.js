@@ -1,7 +1,7 @@
 // The console: reads the address, shows its page, and keeps what all pages need.
 import { button, count, date, getHashes, html, isStaff, json, learnRights, link, me, note, nothing, problem, remember, render, sleep, token, trust,
   visible } from "./lib/common.js";
-import { claimsOf, finishSignIn, session, signInAgain, signOut, takeLink } from "./lib/sign-in.js";
+import { claimsOf, finishSignIn, noteAccepted, session, signInAgain, signOut, takeLink } from "./lib/sign-in.js";
 import { Access } from "./pages/access.js";
 import { Append } from "./pages/append.js";
 import { Cluster } from "./pages/cluster.js";
@@ -25,6 +25,8 @@ const CUSTOMER_MENU = ["Search", "Keys", "Live", "Ledger"];
 const BELOW = { key: "keys", append: "keys", entry: "entries", erasures: "entries" };
 const EVERY = 1000;
 
+const productName = () => visible(session.get().title ?? "Scribe Ledger");
+
 const app = {
   /** The newest answer of `GET /v1/ledger`. */
   ledger: null,
@@ -41,7 +43,7 @@ const app = {
       const ledger = await getHashes("v1/ledger");
       await learnRights(ledger.origin);
       Object.assign(app, { ledger, error: null });
-      if (me.identity && !session.get().wasAccepted) session.set({ ...session.get(), wasAccepted: true });
+      if (me.identity) noteAccepted();
       // The first answer, or another ledger took this one's place, or the last comparison got no answer.
       if (trust.origin !== app.ledger.origin || trust.state === "uncompared") remember(app.ledger);
     } catch (error) {
@@ -51,6 +53,7 @@ const app = {
       if (app.refused) {
         app.page?.close();
         app.page = app.route = null;
+        app.name();
         gate.open();
       }
     }
@@ -86,8 +89,11 @@ const app = {
     }
     app.route = route;
     app.page.open(route);
-    document.title = `${app.page.title} – Scribe Ledger`;
+    app.name();
     app.refresh();
+  },
+  name() {
+    document.title = [app.page?.title, productName()].filter(Boolean).join(" – ");
   },
 };
 const gate = new Access(app);
@@ -117,7 +123,9 @@ function reader() {
 function head({ ledger, route, refused }) {
   const current = BELOW[route?.name] ?? route?.name;
   const menu = refused ? [] : me.identity?.customer ? CUSTOMER_MENU : MENU.filter((word) => word !== "Cluster" || me.rights.status);
-  return html`<header><a class="brand" href="#/"><b>Scribe Ledger</b> <span>${ledger?.origin}</span></a>
+  const { wayBack } = session.get();
+  return html`<header>${wayBack ? html`<a class="back" href=${wayBack}>← ${new URL(wayBack).host}</a>` : nothing}
+    <a class="brand" href="#/"><b>${productName()}</b> <span>${ledger?.origin}</span></a>
     <nav aria-label="Pages">${menu.map((word) => html`<a href="#/${word.toLowerCase()}"
       aria-current=${word.toLowerCase() === current ? "page" : nothing}>${word}</a>`)}</nav>
     ${ledger && !refused && isStaff() ? html`<ol class="counters" aria-label="How far the ledger is"><li>appended <b>${count(ledger.tree_size)}</b></li>

@@ -36,7 +36,9 @@ POLICY = {
     "default-src 'none'", "script-src 'self'", "style-src 'self'", "connect-src 'self'", "img-src 'self' data:", "form-action 'none'",
     "base-uri 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'", "trusted-types lit-html",
 }
-LARGEST, LARGEST_GZIPPED = 350_000, 112_000
+LARGEST, LARGEST_GZIPPED = 370_000, 120_000
+# The console learns from this response that no log is described.
+NO_DESCRIPTIONS = re.compile(r"/v1/query\?\S*described=true.* 404 ")
 ENTER = "\ue007"
 HOSTILE = "<img src=x onerror=alert(1)>"
 VERDICT = "document.querySelector('.verdict')?.dataset.kind"
@@ -118,7 +120,8 @@ class Page:
         if self.screenshots:
             self.screenshots.mkdir(parents=True, exist_ok=True)
             self.browser.screenshot(self.screenshots / f"{name}.png")
-        errors = [line["message"] for line in self.browser.messages("browser") if not any(text in line["message"] for text in allowed)]
+        errors = [line["message"] for line in self.browser.messages("browser")
+                  if not any(text in line["message"] for text in allowed) and not NO_DESCRIPTIONS.search(line["message"])]
         if errors:
             fail(f"{name}: the browser's console says {errors}")
         self.asked.update(self.browser.requests())

@@ -34,6 +34,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     found = call("evidence_piece");
   }
   const { ok, step, at, reach, search, rows = [] } = found.ok ? call("evidence_end") : found;
-  const indexes = rows.map((/** @type {{index: string}} */ row) => row.index).join() || "-";
+  const inFileOrder = /** @type {{number: string, index: string}[]} */ (rows).toSorted((a, b) => Number(a.number) - Number(b.number));
+  const indexes = inFileOrder.map((row) => row.index).join() || "-";
   console.log(ok ? `valid ${at} ${reach} ${search?.unreadable ?? 0} ${search?.erased ?? 0} ${indexes}` : step);
 }

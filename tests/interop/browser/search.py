@@ -212,9 +212,9 @@ def signed_result(page: Page, scribe: str, directory: Path, contents: str, print
     page.browser.wait("document.querySelector('.saving .command, [role=alert]')")
     expect("a verdict", page.browser.run("return document.querySelector('[role=alert], [data-kind=good]')?.innerText"), None)
     page.shows(f".evidence with {contents},")
-    if "--policy" in shown_command(page):
-        page.button("Save policy.txt")
-        saved(place, "policy.txt")
+    for name in {"policy.txt", "descriptions.json"} & set(shown_command(page).split()):
+        page.button(f"Save {name}")
+        saved(place, name)
     return run_command(page, scribe, place, prints)
 
 
@@ -237,7 +237,7 @@ def same_csv(page: Page, scribe: str, directory: Path, *arguments: str) -> str:
 def run_command(page: Page, scribe: str, place: Path, prints: str) -> Path:
     """Gives the command that the page shows to a shell, and returns the file that it has verified."""
     file = saved(place, "*.evidence")
-    files = {file, *place.glob("policy.txt")}
+    files = {file, *place.glob("policy.txt"), *place.glob("descriptions.json")}
     command = shown_command(page)
     script = f'scribe() {{ "$SCRIBE" "$@"; }}; {command}'
     variables = os.environ | {"SCRIBE": scribe}
@@ -251,10 +251,11 @@ def run_command(page: Page, scribe: str, place: Path, prints: str) -> Path:
 def from_newest_to_evidence(page: Page, scribe: str, told: dict[str, str], directory: Path) -> None:
     page.browser.open(told["console"])
     page.browser.wait("document.querySelector('.results')")
-    everything = query(page, limit="1000")
+    everything = query(page, prefix=told["prefix"], limit="1000")
     events = [json.loads(entry["value"]) for entry in everything]
     page.open()
-    page.browser.wait("location.hash.includes('time=stageTimestamp') && document.querySelector('.bars div:nth-child(80)')")
+    page.browser.wait("location.hash.includes('described=true') && document.querySelector('.bars div:nth-child(80)')")
+    page.open(address(prefix=told["prefix"], time="stageTimestamp"))
     headline(page, f"{len(events):,} events")
     expect("the first rows", entries(page), [entry["index"] for entry in everything[:50]])
     heads = cells(page, "thead tr")[0]
@@ -271,7 +272,7 @@ def from_newest_to_evidence(page: Page, scribe: str, told: dict[str, str], direc
     page.browser.type(".results tbody .unfold", ARROW_DOWN + ARROW_RIGHT + ENTER)
     hers = [event for event in events if event["user"]["username"] == user]
     headline(page, f"{len(hers):,} events match")
-    expect("the box", page.browser.run("return document.activeElement.value"), f"user.username={user}")
+    expect("the box", page.browser.run("return document.activeElement.value"), f'user.username="{user}"')
     page.button("verb")
     expect("the counts of a column", counted(page), collections.Counter(event["verb"] for event in hers))
     after(page, "document.querySelector('[aria-label=\"Leave out verb=get\"]').click()")
@@ -284,12 +285,10 @@ def from_newest_to_evidence(page: Page, scribe: str, told: dict[str, str], direc
     page.click(".chooser [value=auditID]")
     page.open(page.browser.run("return location.hash"))
     headline(page, f"{len(march):,} events match")
-    expect("the reloaded box", search_box(page), f"user.username={user} -verb=get")
+    expect("the reloaded box", search_box(page), f'user.username="{user}" -verb=get')
     expect("the reloaded counts", counted(page), collections.Counter(event["verb"] for event in march))
     expect("the reloaded column", cells(page, "tbody tr")[0][cells(page, "thead tr")[0].index("auditID")], march[0]["auditID"])
     expect("what is green", page.browser.run("return document.querySelector('[data-kind=good]')"), None)
-    signed_result(page, scribe, directory, f"{len(march):,} results", f"{len(march):,} events")
-    submit(page, prefix=told["prefix"])
     signed_result(page, scribe, directory, f"{len(march):,} results", f"{len(march):,} events")
     expect("the command's question", shlex.split(shown_command(page))[5:],
            ["--prefix", told["prefix"], "--query", search_box(page), "--time", "stageTimestamp",

@@ -1,13 +1,13 @@
 // The table of a search: which columns it has, and its rows.
 import { author, authorOf, count, given, html, keyLink, nothing, shown, size, visible, when } from "./common.js";
-import { namesOf } from "./events.js";
+import { namesOf, ROLE_LABELS } from "./events.js";
 import { termOf } from "./terms.js";
 
 /**
  * @typedef {import("./events.js").Row} Row
  * @typedef {{show: string[], column: string[]}} Choice facts of the entry, and fields
  * @typedef {{add(term: string, event: MouseEvent): void, count(name: string): void, counted: string, unfolded: Set<number>,
- *   refresh(): void}} Actions what a click does
+ *   around(row: Row): string, mark: number | null, refresh(): void}} Actions what a click does
  */
 
 /** The label of each fact, its name in a filter, and its text there. @type {Record<string, [string, string, (row: Row) => unknown]>} */
@@ -41,6 +41,14 @@ export function termButton(actions, name, text, label = /** @type {unknown} */ (
       && actions.add(event.shiftKey ? `-${term}` : term, event)}><bdi>${label}</bdi></button>`;
 }
 
+/** Closes a `details` element, and gives the focus back to its summary. */
+export function closeOnEscape(/** @type {KeyboardEvent} */ { key, currentTarget }) {
+  const details = /** @type {HTMLDetailsElement} */ (currentTarget);
+  if (key !== "Escape") return;
+  details.open = false;
+  details.querySelector("summary")?.focus();
+}
+
 /**
  * @param {Row[]} rows
  * @param {Choice} choice
@@ -52,7 +60,7 @@ export function chooser(rows, choice, choose) {
     .checked=${choice[list].includes(name)} @change=${() => choose({
       ...choice, [list]: choice[list].includes(name) ? choice[list].filter((other) => other !== name) : [...choice[list], name],
     })}> ${visible(label)}</label>`;
-  return html`<details class="chooser"><summary>Columns</summary><div>${Object.entries(FACTS).map(([name, [label]]) => box("show", name, label))}
+  return html`<details class="chooser" @keydown=${closeOnEscape}><summary>Columns</summary><div>${Object.entries(FACTS).map(([name, [label]]) => box("show", name, label))}
     ${[...new Set([...namesOf(rows), ...choice.column])].map((path) => box("column", path, path))}</div></details>`;
 }
 
@@ -77,8 +85,10 @@ function arrows(/** @type {KeyboardEvent} */ event) {
  * @param {string | undefined} timeField
  * @param {Actions | null} actions
  */
-export function resultTable(rows, { show, column }, timeField, actions = null) {
-  const facts = Object.keys(FACTS).filter((name) => show.includes(name)), hasReasons = rows.some((row) => row.undecided);
+export function resultTable(rows, { show, column: chosen }, timeField, actions = null) {
+  const isTimeline = rows.some((row) => row.roles), column = [...isTimeline ? Object.keys(ROLE_LABELS) : [], ...chosen];
+  const labelOf = (/** @type {string} */ name) => (isTimeline && ROLE_LABELS[/** @type {"@who"} */ (name)]) || visible(name);
+  const facts = Object.keys(FACTS).filter((name) => show.includes(name) && !(isTimeline && name === "key")), hasReasons = rows.some((row) => row.undecided);
   /** @type {(label: string, name: string) => unknown} */
   const head = (label, name) => html`<th scope="col">${!actions || !name ? label : html`<button class="bare head"
     title="Count each value of ${label}" aria-pressed=${actions.counted === name} @click=${() => actions.count(name)}>${label.split(".")
@@ -96,20 +106,23 @@ export function resultTable(rows, { show, column }, timeField, actions = null) {
       actions?.refresh();
     };
     const time = row.event_ms === undefined ? html`<span class="soft">no time</span>` : when(row.event_ms);
-    return html`<tr><td>${actions ? html`<button class="bare unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button>` : time}</td>
+    return html`<tr aria-current=${actions?.mark === row.index || nothing}><td>${actions ? html`<button class="bare unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button>` : time}</td>
       ${hasReasons ? html`<td class="unsearched">${REASONS[row.undecided ?? ""]}</td>` : nothing}
+      ${isTimeline ? html`<td class="source">${factOf(row, "key")}</td>` : nothing}
       ${column.some((name) => row.fields.has(name)) ? column.map((name) => html`<td class=${widthClass(String(row.fields.get(name)))}>${terms(name, row.fields.get(name))}</td>`)
         : html`<td class="peek" colspan=${column.length || 1}><bdi>${glance(row)}</bdi></td>`}
       ${facts.map((fact) => html`<td>${factOf(row, fact)}</td>`)}
       <td class="right"><a href=${address} title="Open and verify">${count(row.index)}</a></td></tr>
-      ${!isUnfolded ? nothing : html`<tr class="unfolded"><td colspan=${(column.length || 1) + facts.length + 2 + Number(hasReasons)}><dl>
+      ${!isUnfolded ? nothing : html`<tr class="unfolded"><td colspan=${(column.length || 1) + facts.length + 2 + Number(hasReasons) + Number(isTimeline)}>
+        <p class="row">${actions && row.event_ms !== undefined ? html`<a href=${actions.around(row)}>5 minutes around this event</a>` : nothing}
+          <a href=${address}>Open entry ${count(row.index)}, and verify it</a></p><dl>
         ${["key", "author"].map((fact) => html`<div><dt>${FACTS[fact][1]}</dt><dd>${factOf(row, fact)}</dd></div>`)}
-        ${namesOf([row]).map((name) => html`<div><dt><bdi>${visible(name)}</bdi></dt><dd>${terms(name, row.fields.get(name), 0)}</dd></div>`)}</dl>
-        <a href=${address}>Open entry ${count(row.index)}, and verify it</a></td></tr>`}`;
+        ${namesOf([row]).map((name) => html`<div><dt><bdi>${visible(name)}</bdi></dt><dd>${terms(name, row.fields.get(name), 0)}</dd></div>`)}</dl></td></tr>`}`;
   };
   return html`<div class="scrolls results" tabindex="0" role="region" aria-label="Results" @keydown=${arrows}><table><thead><tr>
-      <th scope="col" title=${timeField ? `The field ${visible(timeField)}` : nothing}>${timeField || !actions ? "Time" : "Appended"}</th>
-      ${hasReasons ? head("Undecided", "") : nothing}${column.length ? column.map((name) => head(visible(name), name)) : head("Value", "")}
+      <th scope="col" title=${timeField ? `The field ${visible(timeField)}` : nothing}>${timeField || isTimeline || !actions ? "Time" : "Appended"}</th>
+      ${hasReasons ? head("Undecided", "") : nothing}${isTimeline ? head("Log", "@key") : nothing}
+      ${column.length ? column.map((name) => head(labelOf(name), name)) : head("Value", "")}
       ${facts.map((fact) => head(FACTS[fact][0], FACTS[fact][1]))}<th scope="col" class="right">Entry</th></tr></thead>
     <tbody>${rows.map(line)}</tbody></table></div>`;
 }

@@ -1,6 +1,6 @@
 // All results of a search as the table that `scribe query --csv` writes.
 import { authorOf, given, html, many, shown } from "./common.js";
-import { withFields } from "./events.js";
+import { ROLE_LABELS, withFields } from "./events.js";
 import { nameOfSearch } from "./signed.js";
 
 const ENTRY_COLUMNS = ["index", "key", "kind", "event_time", "ledger_time", "author"];
@@ -30,14 +30,22 @@ function cellsOf(row, columns) {
 
 /** @type {(columns: string[]) => import("./saving.js").FileMaker} */
 export const csvTable = (columns) => async (scan, signal, report) => {
-  let file = new Blob([line([...ENTRY_COLUMNS, ...columns, "value", ...scan.fixed.undecided ? ["undecided"] : []])]);
+  const { described, undecided } = scan.fixed, roles = described ? Object.keys(ROLE_LABELS) : [];
+  const head = line([...ENTRY_COLUMNS, ...roles.map((name) => name.slice(1)), ...columns, "value", ...undecided ? ["undecided"] : []]);
+  /** @type {Blob[]} */
+  const pages = [];
+  /** The lines of a timeline wait until all can be sorted. @type {{ms: number, index: number, text: string}[]} */
+  const timeline = [];
   let rows = 0;
   report("Downloading the table.");
   for await (const entries of scan.allResults(signal)) {
-    file = new Blob([file, entries.map((entry) => line(cellsOf(withFields(entry), columns))).join("")]);
+    const lines = entries.map((entry) => ({ ms: entry.event_ms ?? Number.MAX_VALUE, index: entry.index, text: line(cellsOf(withFields(entry), [...roles, ...columns])) }));
+    if (described) timeline.push(...lines);
+    else pages.push(new Blob(lines.map(({ text }) => text)));
     rows += entries.length;
     report(`Downloading the table: ${many(rows, "row")}.`);
   }
+  const file = new Blob([head, ...pages, timeline.sort((a, b) => a.ms - b.ms || a.index - b.index).map(({ text }) => text).join("")]);
   return { name: `${nameOfSearch(scan)}.csv`, file, contents: many(rows, "row"),
-    more: html`<p class="soft">The table is unverified. Its rows are in the order of appending, newest first.</p>` };
+    more: html`<p class="soft">The table is unverified. Its rows are in the order of ${described ? "their times, oldest" : "appending, newest"} first.</p>` };
 };

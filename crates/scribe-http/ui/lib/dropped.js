@@ -1,5 +1,6 @@
 // The verdict on an evidence file that a user has dropped on the Ledger page.
-import { byWhat, command, doubtful, entries, html, many, quoted, remember, shown, trusted, verdict, visible } from "./common.js";
+import { byWhat, command, doubtful, entries, html, many, quoted, rememberFile, shown, trustedForFiles, verdict, visible } from "./common.js";
+import { verifierOffer } from "./conclusive.js";
 import { checkEvidence, evidenceVerdict } from "./handover.js";
 import { verifyHistory } from "./history.js";
 import { VerificationError } from "../verify.js";
@@ -12,8 +13,9 @@ const FIRST_LINE_MAX = 64 * 1024;
  */
 async function historyVerdict(app, file) {
   try {
-    const { key, hasValues, at, versions, erased, checkpoint } = await verifyHistory(new Uint8Array(await file.arrayBuffer()), trusted());
-    const state = await remember(app.ledger, checkpoint.note);
+    const { key, hasValues, at, versions, erased, checkpoint } =
+      await verifyHistory(new Uint8Array(await file.arrayBuffer()), await trustedForFiles(app.ledger));
+    const state = await rememberFile(app.ledger, checkpoint.note);
     const values = !hasValues ? "The file has no values." : erased ? `${many(erased, "value is", "values are")} erased or lost.` : "Each version has its value.";
     return () => doubtful(state, "") || verdict(erased || !versions ? "wait" : "good", `Valid: the file proves a history of ${many(versions, "version")}`, html`
       <p>These are all versions of <b class="code">${shown(key)}</b> in the first ${entries(at)}. Newer ones may exist.
@@ -37,9 +39,9 @@ export async function verdictOnFile(app, file, signal) {
   const version = /"scribe_evidence":\s*(\d+)/.exec(firstLine)?.[1];
   if (version === "1" && /"proves":\s*"history"/.test(firstLine)) return historyVerdict(app, file);
   if (version === "2") {
-    return () => verdict("wait", "Not verified here", html`<p>Open this file in <code>verify.html</code>, which comes with each release, or run this command with the ledger’s policy:</p>
+    return () => verdict("wait", "Not verified here", html`${verifierOffer()}<p>Or run this command with the ledger’s policy:</p>
       ${command(`scribe verify ${quoted(`./${file.name}`)} --policy policy.txt`)}`);
   }
-  const checked = await checkEvidence(app, file, { signal });
+  const checked = await checkEvidence(app, file, { signal, isDropped: true });
   return () => evidenceVerdict(checked);
 }

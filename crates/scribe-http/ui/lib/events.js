@@ -5,9 +5,14 @@ import { nameOfPath } from "./terms.js";
 
 /**
  * `fields` has the texts of each field, by the name that a filter gives it.
- * @typedef {import("./log.js").Entry & {key?: string, fields: Map<string, string[]>, metadata?: Record<string, string>, undecided?: string}} Row
+ * @typedef {import("./log.js").Entry & {key?: string, fields: Map<string, string[]>, metadata?: Record<string, string>, undecided?: string,
+ *   roles?: Record<string, string[]>}} Row
  */
 
+/** The label of each role, by its name in the filter of a described search. */
+export const ROLE_LABELS = { "@who": "Who", "@what": "What", "@object": "Object" };
+/** A described search reads the JSON inside so many strings. */
+const STRINGS_MAX = 3;
 const OFFERED = 200;
 const COLUMNS = 6;
 /** A day, a time in a form that a filter reads, or seconds to nanoseconds from 2001 to 2033. */
@@ -32,21 +37,31 @@ const KNOWN_LOGS = [
 export function withFields(entry) {
   /** @type {Map<string, string[]>} */
   const fields = new Map();
-  const { value, metadata = {} } = entry;
-  const isRead = !("piece" in metadata) && eachField(value, (parts, token) => {
+  const { value, metadata = {}, roles } = entry;
+  /** @type {(json: string | undefined, above: string[], strings: number) => boolean} */
+  const read = (json, above, strings) => eachField(json, (parts, token) => {
     // Without positions, a name stands for every element of an array.
-    const name = !/^([[{]|null)/.test(token) && nameOfPath(parts.filter((part) => typeof part === "string").join(".").toWellFormed());
+    const path = [...above, ...parts.filter((part) => typeof part === "string")];
+    if (/^([[{]|null)/.test(token) || (roles && strings < STRINGS_MAX && read(textOf(token), path, strings + 1))) return;
+    const name = nameOfPath(path.join(".").toWellFormed());
     if (name && !fields.get(name)?.push(textOf(token))) fields.set(name, [textOf(token)]);
   });
+  const isRead = !("piece" in metadata) && read(value, [], 0);
   if (!isRead) fields.clear();
   for (const [name, text] of Object.entries(metadata)) fields.set(`@meta.${name}`, [text]);
+  for (const name of roles ? Object.keys(ROLE_LABELS) : []) {
+    const texts = roles?.[name.slice(1)] ?? [];
+    if (texts.length) fields.set(name, texts);
+    else fields.delete(name);
+  }
   return { ...entry, fields };
 }
 
 /** @type {(texts: string[], form: RegExp) => boolean} */
 const areMost = (texts, form) => texts.filter((text) => form.test(text)).length > texts.length / 2;
 /** @param {Row[]} rows */
-export const namesOf = (rows) => [...new Set(rows.flatMap((row) => [...row.fields.keys()].slice(0, OFFERED)))].slice(0, OFFERED);
+export const namesOf = (rows) => [...new Set(rows.flatMap((row) => [...row.fields.keys()].filter((name) => !(row.roles && name in ROLE_LABELS))
+  .slice(0, OFFERED)))].slice(0, OFFERED);
 /** @type {(rows: Row[], name: string) => string[]} */
 const textsOf = (rows, name) => rows.flatMap((row) => row.fields.get(name)?.join(", ") ?? []);
 /** @type {(rows: Row[], name: string) => boolean} */

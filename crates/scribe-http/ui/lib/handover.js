@@ -1,6 +1,7 @@
 // Downloads the evidence file of an indexed value, verifies it here, and says what it proves.
 import { authorOf, button, byWhat, canVerify, command, count, doubtful, download, entries, fileName, given, html, many, moment, NO_CRYPTOGRAPHY,
-  note, nothing, option, problem, remember, send, sentence, shown, size, sleep, Task, textOf, tooOld, trust, trusted, verdict, visible } from "./common.js";
+  note, nothing, option, problem, remember, rememberFile, send, sentence, shown, size, sleep, Task, textOf, tooOld, trust, trusted,
+  trustedForFiles, verdict, visible } from "./common.js";
 import { verifyEvidence } from "../evidence.js";
 import { NeedsNewerVersion, VerificationError } from "../verify.js";
 
@@ -38,11 +39,11 @@ export async function part(path, query, signal) {
  * Verifies the file of a search, and compares its checkpoint with what this browser remembers. A fault of the file is `failed`.
  * @param {import("./who.js").App} app
  * @param {Blob} file
- * @param {Parameters<typeof verifyEvidence>[2] & {signal?: AbortSignal, passed?: (bytes: number) => void, known?: number}} options
+ * @param {Parameters<typeof verifyEvidence>[2] & {signal?: AbortSignal, passed?: (bytes: number) => void, known?: number, isDropped?: boolean}} options
  *   `known`: the file must not be older than this number of entries
  * @returns {Promise<Checked>}
  */
-export async function checkEvidence(app, file, { signal, passed, known = 0, ...options }) {
+export async function checkEvidence(app, file, { signal, passed, known = 0, isDropped = false, ...options }) {
   // The page is drawn between two slices.
   async function* slices() {
     for (let at = 0; at < file.size; at += SLICE) {
@@ -52,9 +53,9 @@ export async function checkEvidence(app, file, { signal, passed, known = 0, ...o
     }
   }
   try {
-    const proved = await verifyEvidence(slices(), trusted(), options);
+    const proved = await verifyEvidence(slices(), isDropped ? await trustedForFiles(app.ledger) : trusted(), options);
     if (proved.reach < known) throw tooOld(proved.at, known);
-    return { proved, state: await remember(app.ledger, proved.checkpoint.note) };
+    return { proved, state: await (isDropped ? rememberFile : remember)(app.ledger, proved.checkpoint.note) };
   } catch (failed) {
     if (failed instanceof VerificationError) return { failed };
     throw failed;

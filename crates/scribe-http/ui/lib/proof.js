@@ -1,6 +1,6 @@
 // Verifies one version here, again after each change, and says what holds up to where.
-import { button, byWhat, canVerify, count, doubtful, entries, entryLink, facts, html, isStaff, keyLink, keyPath, many, moment, NO_CRYPTOGRAPHY, note,
-  nothing, problem, rememberProof, send, sentence, size, toBytes, trusted, verdict, visible } from "./common.js";
+import { button, byWhat, canVerify, checkpointOf, count, doubtful, entries, entryLink, facts, html, isStaff, keyLink, keyPath, many, moment, NO_CRYPTOGRAPHY, note,
+  nothing, problem, rememberFile, rememberProof, send, sentence, size, toBytes, trusted, trustedForFiles, verdict, visible } from "./common.js";
 import { HISTORY, LATEST, questionOf, verifyAnswer } from "../answer.js";
 import { GROUNDS, provedErasure } from "../erasure.js";
 import { latest } from "./answers.js";
@@ -79,7 +79,7 @@ export class Proof {
       if (!this.file && index !== this.index) throw new Error("the receipt is for another version");
       Object.assign(result, { ms: performance.now() - begun, value });
       if (!result.failed) {
-        if (this.file) this.state = await rememberProof(this.app.ledger, this.receipt);
+        if (this.file) this.state = await rememberFile(this.app.ledger, checkpointOf(this.receipt));
         result.differs = this.told ? differences(this.told, result, Boolean(value)) : [];
         this.entry = result;
       }
@@ -93,14 +93,14 @@ export class Proof {
   }
   /** A file may also be an answer. That speaks of its own question, and proves the value of a latest version. */
   async verify(receipt, key, value) {
-    const question = this.file && questionOf(receipt);
+    const question = this.file && questionOf(receipt), keys = this.file ? await trustedForFiles(this.app.ledger) : trusted();
     if (!question) {
-      const entry = await verifyReceipt(receipt, trusted(), { key, value });
+      const entry = await verifyReceipt(receipt, keys, { key, value });
       return { ...entry, hashes: parseReceipt(receipt).hashes.length, erasure: this.told?.isErased && await this.erasure(entry) };
     }
-    const answer = await verifyAnswer(receipt, trusted(), question, { at: question.at });
+    const answer = await verifyAnswer(receipt, keys, question, { at: question.at });
     if (value && !answer.latest) throw new Error("this answer proves no value: drop it alone");
-    if (value) await verifyReceipt(answer.latest.receipt, trusted(), { value });
+    if (value) await verifyReceipt(answer.latest.receipt, keys, { value });
     return { answer, question };
   }
   /** Without an erasure that covers it, a missing value is lost. */

@@ -1,6 +1,6 @@
 // Reads the pages of one query, and adds up their counts.
 import { get, json, link, sleep } from "./api.js";
-import { withFields } from "./events.js";
+import { ROLE_LABELS, withFields } from "./events.js";
 import { written } from "./format.js";
 import { toBytes } from "./keys.js";
 import { Task } from "./parts.js";
@@ -9,7 +9,7 @@ import { pace } from "./who.js";
 /**
  * @typedef {{name: string, events: number, objects: number}} FieldCount
  * @typedef {{results: number, events: number, erased: number, lost: number, unreadable: number, untimed: number, zoneless: number,
- *   early: number, ahead: number}} Counts
+ *   early: number, ahead: number, in_names: number}} Counts
  */
 
 const ROWS = 50;
@@ -34,7 +34,7 @@ async function pageOf(query, signal) {
       return page;
     } catch (/** @type {any} */ error) {
       status = error.status;
-      if (status === 404) throw new Error("this node is too old for this search: it has no `/v1/query`", { cause: error });
+      if (status === 404 && error.code !== "not_found") throw new Error("this node is too old for this search: it has no `/v1/query`", { cause: error });
       if (attempt === ATTEMPTS || ![429, 503].includes(status)) throw error;
       await sleep(500 * attempt);
     }
@@ -42,14 +42,17 @@ async function pageOf(query, signal) {
 }
 
 export class Scan extends Task {
-  /** The first page, without its entries. @type {{tree_size: number, from_ms?: number, until_ms?: number, empty: boolean} | null} */
+  /**
+   * The first page, without its entries.
+   * @type {{tree_size: number, from_ms?: number, until_ms?: number, empty: boolean, streams?: import("./timeline.js").Description[]} | null}
+   */
   first = null;
   /** @type {Set<string>} */
   notes = new Set();
   /** @type {import("./events.js").Row[]} */
   rows = [];
   /** @type {Counts} */
-  counts = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0 };
+  counts = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0, in_names: 0 };
   /** @type {FieldCount[]} */
   fields = [];
   /** The results with each text of `count_by`, and those without one. @type {Map<string, number>} */
@@ -83,15 +86,25 @@ export class Scan extends Task {
     const { erased, lost, unreadable, untimed } = this.counts;
     return erased + lost + unreadable + untimed;
   }
+  /** Whether the undecided versions were all appended long before the period. An event that is dated ahead may be on any page. */
+  get hasOnlyEarly() {
+    return this.isWhole && this.counts.early === this.undecided && !this.counts.ahead;
+  }
+  /** The fields that no event has, and the roles that some events lack. For a role, `objects` is their number. */
+  get missing() {
+    const isRole = (/** @type {string} */ name) => Boolean(this.query.described) && name in ROLE_LABELS;
+    const named = this.counts.events ? this.fields.filter(({ name }) => !(this.query.described && name === "@time")) : [];
+    return { fields: named.filter(({ name, events }) => !isRole(name) && !events), roles: named.filter(({ name, objects }) => isRole(name) && objects) };
+  }
   /** How many rows the counts have found. */
   get total() {
     return this.query.undecided ? this.undecided : this.counts.results;
   }
   /** The question as its first page has fixed it: an age is a time, and later entries stay out. */
   get fixed() {
-    const { prefix, filter, time, undecided } = this.query;
+    const { prefix, filter, time, described, undecided } = this.query;
     const { tree_size: at, from_ms: from = null, until_ms: until = null } = this.first ?? {};
-    return { prefix, filter, time, undecided, at, from: written(from), until: written(until) };
+    return { prefix, filter, time, described, undecided, at, from: written(from), until: written(until) };
   }
   /**
    * Reads the results again, from the first page to the last.

@@ -9,9 +9,10 @@ import { encode, fromBase64, sha256 } from "../verify.js";
  *   token_endpoint: string | null, returns_iss: boolean, redirect_uri: string}} Provider
  * @typedef {{provider: Provider, state: string, nonce: string, verifier: string, address: string}} PendingSignIn
  * @typedef {{isLink?: boolean, provider?: string, wasAccepted?: boolean, hasSignedOut?: boolean, failure?: string,
- *   pending?: PendingSignIn}} Session `provider` names the issuer of the token
+ *   pending?: PendingSignIn, title?: string, wayBack?: string}} Session `provider` names the issuer of the token
  */
 const PLACE = "scribe-sign-in";
+const TITLE_MAX = 80;
 const HOME = new URL("ui/", BASE).href;
 
 export const session = {
@@ -31,13 +32,22 @@ export function useToken(text, origin = {}) {
   session.set(origin);
 }
 
-/** Takes the token of a link out of the address. Returns whether there was one. */
+/** Takes the token of a link out of the address, and leaves the search that follows it. Returns whether there was one. */
 export function takeLink() {
-  const text = /^#\/?token=([^&]*)/.exec(location.hash)?.[1];
+  const [, text, search] = /^#\/?token=([^&]*)&?(.*)/.exec(location.hash) ?? [];
   if (text === undefined) return false;
-  history.replaceState(null, "", `${location.pathname}#/`);
+  history.replaceState(null, "", `${location.pathname}#/${search && `search?${search}`}`);
   useToken(text, { isLink: true });
   return true;
+}
+
+/** The node has accepted this tab's JWT, so its claims are the application's. They stay when the token expires. */
+export function noteAccepted() {
+  if (session.get().wasAccepted) return;
+  const { scribe_title: title, scribe_return: address } = claimsOf(token.get());
+  const wayBack = typeof address === "string" ? URL.parse(address) : null;
+  session.set({ ...session.get(), wasAccepted: true, ...typeof title === "string" && title.trim() && { title: title.slice(0, TITLE_MAX) },
+    ...wayBack?.protocol === "https:" && { wayBack: wayBack.href } });
 }
 
 /**

@@ -1,5 +1,6 @@
 // Downloads the signed result of a search. It checks the file's question, count and end, and verifies no signature.
 import { button, command, count, download, fileName, html, many, nothing, option, pace, shown, size, trust, written } from "./common.js";
+import { verifierOffer } from "./conclusive.js";
 import { part } from "./handover.js";
 
 /** @typedef {import("./scan.js").Scan} Scan */
@@ -37,9 +38,10 @@ class FileCheck {
   }
   /** @param {Record<string, any>} line */
   checkQuestion(line) {
-    const { prefix, filter, time, from, until, at, undecided } = this.scan.fixed;
+    const { prefix, filter, time, described, from, until, at, undecided } = this.scan.fixed;
     // The node may write the name of the time field with other quotes. The command insists on that name.
-    this.hasQuestion = line.proves === "query" && line.prefix === prefix && line.filter?.trim() === filter.trim() && !line.time === !time
+    this.hasQuestion = line.proves === "query" && line.prefix === prefix && line.filter?.trim() === filter.trim()
+      && !line.time === !(time || described) && !line.streams === !described
       && written(line.from_ms) === from && written(line.until_ms) === until && line.at === at && line.undecided === Boolean(undecided)
       && (line.since ?? line.appended_since_ms ?? line.limit) === null;
     if (!this.hasQuestion) throw refusal("it is about another search");
@@ -63,17 +65,20 @@ export const nameOfSearch = (/** @type {Scan} */ { fixed: { prefix, filter, from
  * @param {string} name
  * @param {Scan} scan
  */
-function howToVerify(name, { app: { ledger }, fixed: { prefix, filter, time, from, until, undecided } }) {
+function howToVerify(name, { app: { ledger }, first, fixed: { prefix, filter, time, described, from, until, undecided } }) {
   // Each member has the ledger's key. Only the policy demands a majority.
   const isCluster = ledger.announcements?.length > 1;
-  const signers = isCluster ? "--policy policy.txt" : option("vkey", trust.record?.vkey ?? ledger.verifier_keys[0]);
+  const vkey = trust.record?.vkey ?? ledger.verifier_keys[0], signers = isCluster ? "--policy policy.txt" : option("vkey", vkey);
   // `--query` refuses a list of undecided versions.
   const question = undecided ? [] : [option("prefix", prefix && shown(prefix)), option("query", filter), time && option("time", time),
-    from && option("from", from), until && option("until", until)];
-  return html`<p><b>This page has not verified it.</b> Anyone can, without this node, in <code>verify.html</code>, which comes with each release, or with this command:</p>
-    ${command(["scribe verify", name, signers, ...question].filter(Boolean).join(" "))}
-    <p class="soft">An auditor should get the ${isCluster ? "policy" : "key"} separately from the file.
-      ${isCluster ? button("Save policy.txt", () => download("policy.txt", ledger.policy)) : nothing}</p>`;
+    from && option("from", from), until && option("until", until), described && "--described --descriptions descriptions.json"];
+  const [signersName, signersText] = isCluster ? ["policy.txt", ledger.policy] : ["ledger.vkey", `${vkey}\n`];
+  return html`<p><b>This page has not verified it.</b> Anyone can, without this node.</p>${verifierOffer()}
+    <p>${button(`Save ${signersName}`, () => download(signersName, signersText))}
+      <span class="soft">An auditor should get the ${isCluster ? "policy" : "key"} separately from the file.</span></p>
+    <p>This command also verifies the file, and checks that it answers this search.
+      ${described ? button("Save descriptions.json", () => download("descriptions.json", JSON.stringify(first?.streams))) : nothing}</p>
+    ${command(["scribe verify", name, signers, ...question].filter(Boolean).join(" "))}`;
 }
 
 /** @type {import("./saving.js").FileMaker} */

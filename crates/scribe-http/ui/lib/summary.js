@@ -2,10 +2,11 @@
 import { button, count, html, many, note, nothing, problem, toBytes, typed, visible } from "./common.js";
 import { termButton } from "./columns.js";
 import { termOf } from "./terms.js";
+import { isAboutDescribing } from "./timeline.js";
 
 /**
  * @typedef {import("./scan.js").Scan} Scan
- * @typedef {{prefix: string, filter: string, time: string, from: string, until: string, undecided: string}} Asked
+ * @typedef {{prefix: string, filter: string, time: string, described: string, from: string, until: string, undecided: string}} Asked
  */
 
 const VALUES = 100;
@@ -29,14 +30,14 @@ export function mistake(filter, error) {
  * @param {Scan} scan
  * @param {Asked} asked
  */
-export function headline({ counts: { results }, undecided, isWhole, busy, first }, { prefix, filter, time, from: age, undecided: isListing }) {
+export function headline({ counts: { results }, undecided, isWhole, busy, first }, { prefix, filter, time, described, from: age, undecided: isListing }) {
   const number = isListing ? undecided : results, what = isListing ? "undecided version" : "event";
   const { from_ms: from, until_ms: until } = first ?? {};
   const period = [from !== undefined && `from ${typed(/^\d+\w$/.test(age) ? from - from % 1000 : from)}`, until !== undefined && `until ${typed(until)}`].filter(Boolean).join(" ");
   const found = number ? `${isWhole ? "" : "At least "}${many(number, what)}` : `No ${what}`;
   return html`<h2>${found}${filter.trim() && !isListing ? (number > 1 ? " match" : " matches") : ""}${isWhole || number ? "" : " so far"}
       ${isWhole || busy ? nothing : html`<span class="tag">partial</span>`}</h2>
-    <p class="soft">${where(prefix)}, ${period ? html`with ${time ? named(time) : "the time of appending"} ${period} UTC` : "at any time"}</p>`;
+    <p class="soft">${where(prefix)}, ${period ? html`with ${described ? "each log’s own time" : time ? named(time) : "the time of appending"} ${period} UTC` : "at any time"}</p>`;
 }
 
 /**
@@ -45,19 +46,16 @@ export function headline({ counts: { results }, undecided, isWhole, busy, first 
  * @param {Asked} asked
  * @param {(changes: Partial<Asked>) => string} address
  */
-export function leftOpen({ counts, fields, undecided, bars, isWhole, notes }, asked, address) {
+export function leftOpen({ counts, fields, undecided, bars, isWhole, notes, hasOnlyEarly, missing }, asked, address) {
   const reasons = /** @type {const} */ ([["lost", "lost"], ["erased", "erased"], ["unreadable", "that the filter cannot read"], ["untimed", "without a readable time"]])
     .filter(([name]) => counts[name]).map(([name, words]) => `${count(counts[name])} ${words}`).join(", ");
-  // An event that is dated ahead may be on any page, so only whole counts allow the milder sentence.
-  const hasOnlyEarly = isWhole && counts.early === undecided && !counts.ahead;
   const couldMatch = hasOnlyEarly
     ? `${many(undecided, "older version is", "older versions are")} erased or undecided. ${undecided === 1 ? "It" : "They"} could match only if timestamped over a day ahead.`
     : `${isWhole ? "" : "At least "}${count(undecided)} ${counts.results ? "more " : ""}could match: ${reasons}.`;
   const none = `No event ${isWhole ? "of this period" : "read so far"} has`;
-  const missing = counts.events ? fields.filter(({ events }) => !events) : [];
-  const rare = fields.filter(({ events }) => events && events < counts.events);
+  const rare = fields.filter(({ name, events }) => events && events < counts.events && !(asked.described && name.startsWith("@")));
   const untimed = [...bars.values()].reduce((rest, number) => rest - number, counts.results);
-  return html`${[...notes].map((text) => note("wait", text))}${missing.map(({ name, objects }) => (objects
+  return html`${[...notes].filter((text) => !isAboutDescribing(text)).map((text) => note("wait", text))}${missing.fields.map(({ name, objects }) => (objects
     ? note("wait", html`${none} a scalar value for ${named(name)}.`, `In ${many(objects, "event")} it is an object; specify one of its fields.`)
     : note("wait", html`${none} ${named(name)}.`, "Field names are case-sensitive.")))}
     ${!undecided && !asked.undecided ? nothing : html`<p class="undecided ${hasOnlyEarly ? "soft" : "unsearched"}">${asked.undecided

@@ -4,8 +4,14 @@ import { toBytes } from "./keys.js";
 
 const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
 const TOKENS = new RegExp(String.raw`(?:${QUOTED}|[^ \t\n\r()"])+|[()]`, "g");
+const NAME = new RegExp(String.raw`^(?:${QUOTED}|[^=])+`);
+const WORDS = new RegExp(String.raw`${QUOTED}|".*|[\p{L}\p{N}_][\p{L}\p{M}\p{N}_.@-]*`, "gu");
 const RESERVED = /^(and|or|not|null)$/i;
 const OF_ENTRY = /^@(key|author|kind|meta)(\.|$)/;
+/** Any other value is quoted, because it may look like a network, a range or a pattern, which makes a signed result inconclusive. */
+const PLAIN = /^\w[\w@-]*(\.\w[\w@-]*)*$/;
+/** The filter of the first page, which leaves out what sources and connectors record about themselves. */
+const OF_BOOKKEEPING = /^-@key:\(?(sources\/\*|scribe\/descriptions|"[\w-]+\/~"\*)/;
 /** Half of what a filter may have. */
 const TERM_BYTES = 2048;
 
@@ -33,7 +39,7 @@ export const nameOfIndexed = (path = "") => nameOfPath(parsePath(path)?.join("."
  */
 export function termOf(name, text) {
   if (text.length > TERM_BYTES) return null;
-  const term = `${name}=${/^[\w.@/+:-]+$/.test(text) && !RESERVED.test(text) ? text : inQuotes(text)}`;
+  const term = `${name}=${PLAIN.test(text) && !RESERVED.test(text) ? text : inQuotes(text).replaceAll("*", "\\u002a")}`;
   return toBytes(term).length > TERM_BYTES ? null : term;
 }
 
@@ -66,5 +72,20 @@ const isNot = (part = "") => /^-*not$/i.test(part);
 export function withTerm(filter, term) {
   const parts = partsOf(filter);
   if (parts.some(isOr)) return `(${filter.trim()}) ${term}`;
-  return parts.some((part, at) => part === term && !isNot(parts[at - 1])) ? filter : `${filter.trim()} ${term}`.trim();
+  if (parts.some((part, at) => part === term && !isNot(parts[at - 1]))) return filter;
+  const opposite = term.startsWith("-") ? term.slice(1) : `-${term}`, isReplaced = (part = "", at = 0) => part === opposite && !isNot(parts[at - 1]);
+  if (parts.some(isReplaced)) return parts.map((part, at) => (isReplaced(part, at) ? term : part)).join(" ");
+  // Two values of one field with only a space between them are taken for a list that lacks its OR.
+  const name = term.slice(0, NAME.exec(term)?.[0].length), isRepeated = parts.some((part) => [`${name}=`, `${name}:`].some((start) => part.startsWith(start)));
+  return `${filter.trim()}${isRepeated && !term.startsWith("-") ? " AND " : " "}${term}`.trim();
 }
+
+/** The filter without the term that the first page has added. With it, a signed result that finds nothing is inconclusive. */
+export function withoutOpening(/** @type {string} */ filter) {
+  const parts = partsOf(filter), rest = parts.filter((part) => !OF_BOOKKEEPING.test(part));
+  return rest.length === parts.length ? filter : rest.join(" ").replace(/^and /i, "");
+}
+
+/** A filter has letters outside ASCII only between quotes, which a user who types a name does not expect. */
+export const withQuotedWords = (/** @type {string} */ filter) => filter.replace(WORDS,
+  (word) => (word.startsWith('"') || /^[ -~]*$/.test(word) ? word : inQuotes(word)));

@@ -54,51 +54,78 @@ export async function provedLeaf(index, size = trust.record.size, rootHash = fro
 }
 
 /**
- * Follows the ledger to its newest key: the trusted key must have signed for the next one, in an entry that is in the ledger.
+ * The rotations that both keys have signed, as a chain that begins at the trusted key. With `isBackward`, it ends there instead.
+ * @returns {Promise<{text: string, old: string, next: string, index: number}[]>}
  */
-async function followRotations(ledger, { size, rootHash }) {
-  for (const text of ledger.rotations) {
-    const [, , old, next, place] = text.split("\n");
-    const [note, index] = [parseNote(text), Number(place)];
-    // A new replacement counts at the next visit, under a checkpoint that covers it.
-    if (old !== trust.record.vkey || index >= size) continue;
-    const signed = await new Key(old, 1).find(note) !== null && await new Key(next, 1).find(note) !== null;
-    const { body } = await provedLeaf(index, size, rootHash);
-    if (!signed || textOf(body) !== text) throw new Error("the new key is not signed for by the old one");
-    newKey(next, false);
+async function signedRotations({ rotations }, isBackward = false) {
+  const chain = [];
+  let key = trust.record.vkey;
+  for (const text of isBackward ? rotations.toReversed() : rotations) {
+    const [, , old, next, place] = text.split("\n"), note = parseNote(text);
+    if (key !== (isBackward ? next : old)) continue;
+    if (await new Key(old, 1).find(note) === null || await new Key(next, 1).find(note) === null) {
+      throw new Error("the new key is not signed for by the old one");
+    }
+    chain.push({ text, old, next, index: Number(place) });
+    key = isBackward ? old : next;
   }
+  return chain;
 }
+const anyOf = (keys) => parseTrust(`${keys.map((key) => `log ${key}\n`).join("")}quorum none\n`);
 
-/** Compares a checkpoint with the one that this browser remembers, and remembers the larger of them. */
-async function compare(ledger, note) {
-  const now = await verifyCheckpoint(note, trusted());
+/** The trusted key and those that it has replaced, which may have signed a file that the user has kept. */
+export const trustedForFiles = async (ledger) => anyOf([trust.record.vkey, ...(await signedRotations(ledger, true)).map(({ old }) => old)]);
+
+/** Whether two checkpoints are of one history: `consistent`, `fork`, or `behind` if the node cannot tell. */
+async function relate(now) {
   const known = { size: trust.record.size, rootHash: fromHex(trust.record.root || "") };
   const [old, next] = known.size <= now.size ? [known, now] : [now, known];
-  if (old.size) {
-    let hashes = [];
-    if (old.size !== next.size) {
-      const answer = await getHashes("v1/proofs/consistency", { query: { old: old.size, new: next.size } }).catch((error) => error);
-      // The node has less than this browser saw: it lags, or it lost entries. Nothing can be compared yet.
-      if (next === known && answer.status >= 400 && answer.status < 500) return "behind";
-      if (answer instanceof Error) throw answer;
-      hashes = Array.from(answer.hashes ?? [], (hash) => fromHex(String(hash)));
-    }
-    try {
-      verifyConsistency(old.size, old.rootHash, next.size, next.rootHash, hashes);
-    } catch {
-      trust.other = note;
-      return "fork";
-    }
+  if (!old.size) return "consistent";
+  let hashes = [];
+  if (old.size !== next.size) {
+    const answer = await getHashes("v1/proofs/consistency", { query: { old: old.size, new: next.size } }).catch((error) => error);
+    // The node has less than this browser saw: it lags, or it lost entries. Nothing can be compared yet.
+    if (next === known && answer.status >= 400 && answer.status < 500) return "behind";
+    if (answer instanceof Error) throw answer;
+    hashes = Array.from(answer.hashes ?? [], (hash) => fromHex(String(hash)));
   }
-  if (next === now) {
-    await followRotations(ledger, now);
-    store({ size: now.size, root: toHex(now.rootHash), note, last: Date.now() });
+  try {
+    verifyConsistency(old.size, old.rootHash, next.size, next.rootHash, hashes);
+    return "consistent";
+  } catch {
+    return "fork";
   }
-  return "consistent";
 }
 
-/** As `remember`, with the checkpoint of a receipt or answer: it stands behind the first empty line. */
-export const rememberProof = (ledger, text) => remember(ledger, text.slice(text.indexOf("\n\n") + 2));
+/**
+ * Compares a checkpoint with the one that this browser remembers, and remembers the larger of them. The old key signs only for
+ * a while after a rotation, so a successor may have signed. It is trusted once this checkpoint is proved to contain its rotation.
+ */
+async function compare(ledger, note) {
+  // A rotation that the checkpoint does not cover yet counts at the next visit.
+  const size = Number(note.split("\n")[1]), chain = (await signedRotations(ledger)).filter(({ index }) => index < size);
+  const now = await verifyCheckpoint(note, anyOf([trust.record.vkey, ...chain.map(({ next }) => next)]));
+  const state = await relate(now);
+  if (state === "fork") trust.other = note;
+  if (state !== "consistent") return state;
+  for (const { text, index } of chain) {
+    if (textOf((await provedLeaf(index, now.size, now.rootHash)).body) !== text) throw new Error("the ledger does not contain the change of its key");
+  }
+  if (chain.length) newKey(chain.at(-1).next, false);
+  if (now.size >= trust.record.size) store({ size: now.size, root: toHex(now.rootHash), note, last: Date.now() });
+  return state;
+}
+
+/** As `remember`, with the checkpoint of a file. One that only a former key has signed changes nothing that the browser remembers. */
+export async function rememberFile(ledger, note) {
+  if (await verifyCheckpoint(note, trusted()).catch(() => null)) return remember(ledger, note);
+  const [state, then] = [await remember(ledger), await verifyCheckpoint(note, await trustedForFiles(ledger))];
+  return state !== "consistent" ? state : then.size > trust.record.size ? "uncompared" : relate(then).catch(() => "uncompared");
+}
+
+/** The checkpoint of a receipt or answer stands behind the first empty line. */
+export const checkpointOf = (text) => text.slice(text.indexOf("\n\n") + 2);
+export const rememberProof = (ledger, text) => remember(ledger, checkpointOf(text));
 
 export const tooOld = (size, known) => new VerificationError("stale", `it is as of ${size} entries, and this browser has seen ${known}`);
 

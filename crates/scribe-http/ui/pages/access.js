@@ -29,8 +29,9 @@ function actAs(/** @type {string | null} */ name) {
 const choice = (/** @type {string[]} */ all) => html`<div class="start"><h1>Choose what you are here for</h1>
   <p class="lead">Your sign-in matches several principals. Their permissions are never combined.</p>
   <p class="row">${all.map((name) => button(name, () => actAs(name), "main"))} ${button("Sign out", signOut)}</p></div>`;
-const endedLink = (/** @type {Error} */ refusal) => html`<div class="start"><h1>This link does not open the log</h1>
-  ${note("wait", sentence(refusal.message), "Go back to the application that gave you the link, and open the log from there.")}</div>`;
+const endedLink = (/** @type {Error} */ refusal, wayBack = "") => html`<div class="start"><h1>This link does not open the log</h1>
+  ${note("wait", sentence(refusal.message), "Go back to the application that gave you the link, and open the log from there.")}
+  ${wayBack ? html`<p><a class="button main" href=${wayBack}>Back to ${new URL(wayBack).host}</a></p>` : nothing}</div>`;
 
 function signInButtons(/** @type {import("../lib/sign-in.js").Provider[]} */ all) {
   const away = all.filter((provider) => !provider.authorization_endpoint || !provider.token_endpoint);
@@ -62,9 +63,9 @@ export class Access extends Page {
     const { value } = this.task;
     const has = token.get();
     const refusal = this.task.error || reason;
-    const { isLink, failure } = session.get();
+    const { isLink, failure, wayBack } = session.get();
     if (refusal?.principals) return choice(refusal.principals);
-    if (isLink && refusal?.status === 401) return endedLink(refusal);
+    if (isLink && refusal?.status === 401) return endedLink(refusal, wayBack);
     const offered = value?.identity && !refusal ? [] : this.providers.value ?? [];
     const next = offered.length ? "Sign in, or paste a token." : has ? "Paste another one." : "Paste the one that an operator gave you.";
     const isJwt = has?.includes(".");
@@ -77,6 +78,8 @@ export class Access extends Page {
       ${ask(has ? "Another token" : offered.length ? "Or use a token" : "Token", "token", "scribe_…", "Use it", (text) => this.use(text))}
       <p class="soft">It stays in this tab, and is sent to this node only.
         ${isJwt ? button("Sign out", signOut) : has ? button("Forget it", () => this.use(null)) : nothing}</p>
+      ${reason && !has ? html`<p class="soft">If an application’s link has opened this log, it works only in its own tab. Return to that tab, or
+        open the log from the application again.</p>` : nothing}
       ${reason || !isStaff() ? nothing : html`<section class="commands"><h2>On the node’s machine</h2>${commands([
         ["Admit an application, and print its token", "scribe access add shop --read orders/ --write orders/"],
         ["See who may do what", "scribe access list"],

@@ -1,16 +1,18 @@
 // The newest events, and those that match a filter in a period. The address holds the whole question.
-import { appendLink, button, count, html, json, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem,
-  readTime, submitted, Task, token, visible, written } from "../lib/common.js";
+import { appendLink, BASE, button, copy, count, html, json, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem,
+  readTime, submitted, token, visible, written } from "../lib/common.js";
 import { barsOf, Chart } from "../lib/chart.js";
-import { chooser, resultTable } from "../lib/columns.js";
+import { chooser, closeOnEscape, resultTable } from "../lib/columns.js";
+import { inconclusiveNote } from "../lib/conclusive.js";
 import { csvTable } from "../lib/csv.js";
-import { firstColumns, timesOf } from "../lib/events.js";
+import { firstColumns, namesOf, timesOf } from "../lib/events.js";
 import { FileDownload } from "../lib/saving.js";
 import { Scan } from "../lib/scan.js";
 import { signedResult } from "../lib/signed.js";
 import { TimeOrder } from "../lib/sorting.js";
 import { headline, leftOpen, mistake, valueCounts, where } from "../lib/summary.js";
-import { escaped, nameOfIndexed, withTerm } from "../lib/terms.js";
+import { escaped, withoutOpening, withQuotedWords, withTerm } from "../lib/terms.js";
+import { describing, survey, undescribedNote } from "../lib/timeline.js";
 
 /**
  * @typedef {import("../lib/summary.js").Asked} Asked
@@ -25,17 +27,27 @@ function lastMonths(/** @type {number} */ length) {
 /** The label, start and end of each period that has a button. */
 const periods = () => [["Any time", "", ""], ["Last hour", "1h", ""], ["24 hours", "24h", ""], ["7 days", "7d", ""],
   ["Last month", ...lastMonths(1)], ["Last quarter", ...lastMonths(3)]];
-const ORDERS = [["", "last appended"], ["newest", "newest event"], ["oldest", "oldest event"]];
+const ORDERS = [["appended", "last appended"], ["newest", "newest event"], ["oldest", "oldest event"]];
+/** The value of the Time control for a described search. No field has this name. */
+const DESCRIBED = "(described)";
+/** A timeline is sorted by itself if that takes no more than one page of results. */
+const SORTED_MAX = 1000;
+const AROUND_MS = 5 * 60000;
 /** Without a filter or a period nobody has asked for counts, so they end after this many events, or this time. */
 const GLANCE = { events: 100000, ms: 3000 };
 const EXAMPLES = [["user:ann", "equal; A to Z in any case"], ["user=Ann", "exactly equal"], ["action:team.*", "* is any text"],
   ["error:*", "has this field"], ["rows>10000", "numbers: > >= < <="], ["verb:(get OR list)", "one of them"], ["-country:DE", "not"],
-  ['"access denied"', "anywhere in the event"], ["@author:p3", "also @key, @kind, @meta.NAME"]];
+  ['"access denied"', "anywhere in the event"], ["@author:p3", "also @key, @kind, @meta.NAME"],
+  ["@who:ann", "with each log’s own time; also @what, @object"]];
 
-/** The search that the user left, to open an entry. @type {{id: number, bearer: string | null, scan: Scan, sorted?: TimeOrder} | null} */
+/**
+ * The search that the user left, to open an entry.
+ * @type {{id: number, bearer: string | null, scan: Scan, unfolded: Set<number>, sorted?: TimeOrder, scrolled?: number} | null}
+ */
 let kept = null;
 
-const hasKey = (/** @type {string} */ prefix, key = "") => prefix === key || (prefix.endsWith("/") && key.startsWith(prefix));
+const DESCRIPTIONS = "scribe/descriptions";
+const hasDescriptions = () => json("v1/keys", { query: { prefix: DESCRIPTIONS, limit: 1 } }).then(({ keys }) => keys.length > 0, () => false);
 const mayQuery = (/** @type {string} */ prefix) => (prefix ? mayRead(prefix, prefix.endsWith("/")) : me.rights.read_all);
 /** A time as the API takes it. The node reads ages, and says what is wrong with other text. */
 function forNode(/** @type {string} */ text) {
@@ -45,23 +57,33 @@ function forNode(/** @type {string} */ text) {
     return text.trim();
   }
 }
+const focus = (/** @type {string} */ selector) => /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus();
 /** A box for one line would drop line breaks, and hide other characters. */
 const inOneLine = (/** @type {string} */ filter) => escaped(filter.replace(/[\t\n\r]/g, " "));
 
 export class Search extends Page {
   title = "Search";
-  indexes = new Task(this.app);
   signed = new FileDownload(this.app);
   csv = new FileDownload(this.app);
   /** @type {Asked} */
-  asked = { prefix: "", filter: "", time: "", from: "", until: "", undecided: "" };
+  asked = { prefix: "", filter: "", time: "", described: "", from: "", until: "", undecided: "" };
+  /** Whether the user has chosen the time of appending, which the address then says with an empty `time`. */
+  wantsAppended = false;
+  /** What the newest events under the last prefix say. @type {{prefix: string, pending: ReturnType<typeof survey>} | null} */
+  surveyed = null;
+  /** @type {import("../lib/timeline.js").Survey | null} */
+  found = null;
+  /** Counts the addresses, so that a survey that ends late changes no later one. */
+  visits = 0;
+  /** The entry whose surroundings are shown. @type {number | null} */
+  mark = null;
   /** @type {Scan | null} */
   scan = null;
   /** The field whose values are counted, and the scan that does it. */
   counted = "";
   /** @type {Scan | null} */
   tally = null;
-  /** One of `ORDERS`, and the rows in that order. */
+  /** One of `ORDERS`, or empty until the user chooses; and the rows in that order. */
   sort = "";
   /** @type {TimeOrder | null} */
   sorted = null;
@@ -81,83 +103,109 @@ export class Search extends Page {
   /** @param {{query: URLSearchParams}} route */
   async open({ query }) {
     const asked = /** @type {Asked} */ (Object.fromEntries(Object.keys(this.asked).map((name) => [name, query.get(name) ?? ""])));
+    const visit = this.visits += 1, isKept = kept && kept.id === history.state?.search && kept.bearer === token.get() && !kept.scan.error;
     if (!me.rights.read_all) asked.prefix ||= me.rights.read?.[0] ?? "";
     if (asked.undecided !== "true") asked.undecided = "";
+    if (asked.described !== "true" || asked.time) asked.described = "";
     const [show, column] = [query.getAll("show"), query.getAll("column")], counted = query.get("count_by") ?? "";
     const isSame = this.scan && !this.scan.error && JSON.stringify(asked) === JSON.stringify(this.asked);
     if (counted !== this.counted) {
       this.tally?.halt();
       this.tally = null;
     }
-    const [sort] = ORDERS.find(([name]) => asked.time && name === query.get("sort")) ?? [""];
-    if (sort !== this.sort) {
+    const [sort] = ORDERS.find(([name]) => name === query.get("sort")) ?? [""];
+    const mark = /^\d{1,15}$/.test(query.get("mark") ?? "") ? Number(query.get("mark")) : null;
+    if (sort !== this.sort || mark !== this.mark) {
       this.sorted?.halt();
       this.sorted = null;
     }
-    Object.assign(this, { asked, counted, sort, choice: show.length || column.length ? { show, column } : null });
-    if (isSame) return this.countAndSort();
-    this.end();
-    this.isOwnPeriod = !periods().some(([, from, until]) => from === asked.from && until === asked.until);
-    // What was typed and never sent is no part of this question. A box that keeps its text also keeps its caret.
-    const box = /** @type {HTMLInputElement | null} */ (document.querySelector("[name=filter]"));
-    if (box) box.defaultValue = box.value = inOneLine(asked.filter);
-    box?.form?.reset();
-    if (!mayQuery(asked.prefix)) return;
-    const listed = this.indexes.run(async (signal) => (await json("v1/indexes", { signal })).indexes);
-    if (kept && kept.id === history.state?.search && kept.bearer === token.get() && !kept.scan.error) {
-      this.scan = kept.scan;
-      if (kept.sorted?.order === sort) this.sorted = kept.sorted;
+    const wantsAppended = query.get("time") === "" && !asked.described;
+    Object.assign(this, { asked, counted, sort, mark, wantsAppended, choice: show.length || column.length ? { show, column } : null });
+    this.name();
+    if (isSame) {
+      history.replaceState({ search: kept?.id }, "");
       return this.countAndSort();
     }
-    let scan = this.begin();
-    if (query.size) return;
-    const [filter] = await Promise.all([this.withoutBookkeeping(scan), listed]);
-    if (filter && scan === this.scan) {
-      asked.filter = this.openingFilter = filter;
-      scan = this.begin();
-      await this.firstPage;
+    this.end();
+    this.isOwnPeriod = !periods().some(([, from, until]) => from === asked.from && until === asked.until);
+    this.resetForm();
+    if (!mayQuery(asked.prefix)) return;
+    if (kept && isKept) {
+      const { scan, unfolded, sorted, scrolled = 0 } = kept;
+      Object.assign(this, { scan, unfolded, sorted: sorted?.order === this.orderOf(scan) ? sorted : null });
+      this.app.refresh();
+      setTimeout(() => scrollTo(0, scrolled));
+      return this.countAndSort();
     }
-    if (scan !== this.scan || !scan.rows.length) return;
-    // An operator has said which field has the time of these events.
-    const declared = this.indexes.value?.find((/** @type {{prefix: string, time_field?: string}} */ { prefix, time_field: time }) =>
-      time && scan.rows.every((row) => hasKey(prefix, row.key)));
-    const time = declared && nameOfIndexed(declared.time_field);
-    if (time) location.replace(this.address({ time }));
-    else history.replaceState(history.state, "", this.address());
+    // With a period, another time would give an existing bookmark other results.
+    const hasTime = query.has("time") || asked.described || asked.from || asked.until || asked.undecided;
+    const opening = query.size ? asked.filter : await this.withoutBookkeeping();
+    if (!query.size && visit === this.visits) asked.filter = this.openingFilter = opening;
+    const pending = this.survey(asked.prefix), choice = !hasTime && (await pending).choice;
+    if (visit !== this.visits) return;
+    if (choice || !query.size) {
+      Object.assign(asked, choice);
+      history.replaceState(null, "", this.address({ mark }));
+      this.resetForm();
+      this.name();
+    }
+    this.begin();
   }
-  /**
-   * The filter that leaves out what sources and connectors record about themselves. It is empty if they have recorded nothing.
-   * @param {Scan} scan of all events
-   */
-  async withoutBookkeeping(scan) {
+  /** The title makes a bookmark a saved search. */
+  name() {
+    const { filter, prefix } = this.asked, asked = withoutOpening(filter).trim();
+    this.title = visible([asked, asked && prefix && "in", prefix].filter(Boolean).join(" ")).slice(0, 200) || "Search";
+    this.app.name();
+  }
+  /** What was typed and never sent is no part of the question. A box that keeps its text also keeps its caret. */
+  resetForm() {
+    const box = /** @type {HTMLInputElement | null} */ (document.querySelector("[name=filter]"));
+    if (box) box.defaultValue = box.value = inOneLine(this.asked.filter);
+    box?.form?.reset();
+  }
+  /** Looks at the newest events under a prefix, once for each choice of keys. */
+  async survey(/** @type {string} */ prefix) {
+    if (this.surveyed?.prefix !== prefix) {
+      this.found = null;
+      this.surveyed = { prefix, pending: survey(this.app, prefix, prefix === this.asked.prefix ? this.openingFilter : "") };
+    }
+    const { surveyed } = this, found = await surveyed.pending;
+    for (const place of [...found.indexed, ...found.streams.filter(({ ignore }) => !ignore).map(({ keys }) => keys)]) this.places.add(place);
+    if (surveyed === this.surveyed) this.set({ found });
+    return found;
+  }
+  /** The filter that leaves out what sources and connectors record about themselves. It is empty if they have recorded nothing. */
+  async withoutBookkeeping() {
+    const newest = new Scan(this.app, this.asked);
     const asksForSources = !this.asked.prefix && json("v1/keys", { query: { prefix: "sources/", limit: 1 } }).catch(() => null);
-    const [sources] = await Promise.all([asksForSources, this.firstPage]);
-    const connectors = new Set(scan.rows.flatMap(({ key = "" }) => /^([\w-]+)\/~position\//.exec(key)?.[1] ?? []));
+    const [sources] = await Promise.all([asksForSources, newest.read(() => true)]);
+    const connectors = new Set(newest.rows.flatMap(({ key = "" }) => /^([\w-]+)\/~position\//.exec(key)?.[1] ?? []));
     const keys = [...connectors].flatMap((name) => [`"${name}/~"*`, `${name}/position`, `${name}/schema`, `${name}/compared`]);
     if (sources?.keys?.length) keys.unshift("sources/*");
+    if (!this.asked.prefix && await hasDescriptions()) keys.push(DESCRIPTIONS);
     return keys.length > 1 ? `-@key:(${keys.join(" OR ")})` : keys.map((key) => `-@key:${key}`).join("");
   }
   begin() {
     this.end();
     const { asked } = this, scan = this.scan = new Scan(this.app, { ...asked, from: forNode(asked.from), until: forNode(asked.until), chart: true });
     const isGlance = ["", this.openingFilter].includes(asked.filter.trim()) && !asked.from && !asked.until && !asked.undecided;
-    kept = { id: Math.random(), bearer: token.get(), scan };
+    kept = { id: Math.random(), bearer: token.get(), scan, unfolded: this.unfolded };
     history.replaceState({ search: kept.id }, "");
-    this.firstPage = new Promise((arrived) => {
-      scan.read(() => {
-        arrived(null);
-        this.countAndSort();
-        return isGlance && scan.rows.length && (scan.counts.events >= GLANCE.events || Date.now() - scan.began > GLANCE.ms);
-      }).then(arrived);
+    scan.read(() => {
+      this.countAndSort();
+      return isGlance && scan.rows.length && (scan.counts.events >= GLANCE.events || Date.now() - scan.began > GLANCE.ms);
     });
-    return scan;
+  }
+  orderOf(/** @type {Scan} */ scan) {
+    return this.sort || (this.asked.described && scan.isWhole && scan.total <= SORTED_MAX ? "newest" : "appended");
   }
   /** Counts and sorts among the same entries, and in the same period, as the table. */
   countAndSort() {
     if (!this.scan?.first) return;
-    if (this.sort && !this.sorted) {
-      this.sorted = new TimeOrder(this.scan, this.sort);
-      this.sorted.read();
+    const order = this.orderOf(this.scan);
+    if (order !== "appended" && !this.sorted) {
+      this.sorted = new TimeOrder(this.scan, order, this.mark);
+      this.sorted.read().then(() => setTimeout(() => document.querySelector(".results [aria-current]")?.scrollIntoView({ block: "center" })));
       if (kept) kept.sorted = this.sorted;
     }
     if (!this.counted || this.tally || this.asked.undecided) return;
@@ -179,31 +227,50 @@ export class Search extends Page {
     Object.assign(this, { scan: null, tally: null, sorted: null, unfolded: new Set() });
   }
   close() {
+    if (kept?.scan === this.scan) kept.scrolled = scrollY;
+    this.visits += 1;
     this.end();
     super.close();
   }
-  /** @param {Partial<Asked & {count_by: string, sort: string}>} changes */
+  /** @param {Partial<Asked & {count_by: string, sort: string, mark: number | null, wantsAppended: boolean}>} changes */
   address(changes = {}) {
-    const { prefix, ...rest } = { ...this.asked, count_by: this.counted, sort: this.sort, ...changes };
-    return pageLink("search", { prefix: [prefix], ...rest, ...prefix === this.asked.prefix && this.choice });
+    // A mark belongs to one period of one search.
+    const keepsMark = Object.keys(this.asked).every((name) => !(name in changes));
+    const { prefix, wantsAppended, mark, ...rest } =
+      { ...this.asked, count_by: this.counted, sort: this.sort, mark: keepsMark ? this.mark : null, wantsAppended: this.wantsAppended, ...changes };
+    const time = rest.time || (wantsAppended && !rest.described ? [""] : "");
+    return pageLink("search", { prefix: [prefix], ...rest, time, mark: mark === null ? "" : String(mark), ...prefix === this.asked.prefix && this.choice });
+  }
+  /** The address with absolute times, so that it means the same period later. */
+  link(/** @type {Scan} */ { fixed: { from, until }, began }) {
+    const isAge = /^\d+\w$/.test(this.asked.from);
+    return new URL(`ui/${this.address({ from, until: until || (isAge ? written(began) : ""), mark: this.mark, wantsAppended: true })}`, BASE).href;
   }
   /** @param {Record<string, string>} fields of the form */
-  ask({ prefix, filter, time, from = this.asked.from, until = this.asked.until }) {
-    const { asked } = this;
+  async ask({ prefix, filter, time, from = this.asked.from, until = this.asked.until }) {
+    const { asked } = this, isDescribed = time === DESCRIBED;
     // A prefix can have characters that its box cannot hold.
-    const changes = { prefix: prefix === visible(asked.prefix) ? asked.prefix : prefix, filter: filter.trim(), time, from: forNode(from),
-      until: forNode(until), undecided: "" };
-    if (JSON.stringify(changes) === JSON.stringify(asked) && mayQuery(asked.prefix)) this.begin();
-    else this.app.go(this.address({ ...changes, count_by: changes.prefix === asked.prefix ? this.counted : "" }));
+    const changes = { prefix: prefix === visible(asked.prefix) ? asked.prefix : prefix, filter: withQuotedWords(filter.trim()), time: isDescribed ? "" : time,
+      described: isDescribed ? "true" : "", from: forNode(from), until: forNode(until), undecided: "" };
+    if (JSON.stringify(changes) === JSON.stringify(asked) && mayQuery(asked.prefix)) return this.begin();
+    const isSameTime = changes.time === asked.time && changes.described === asked.described;
+    if (changes.prefix === asked.prefix) return this.app.go(this.address({ ...changes, wantsAppended: !isSameTime || this.wantsAppended }));
+    // The time belongs to the keys, unless the user has just chosen it too.
+    const visit = this.visits += 1, choice = isSameTime && mayQuery(changes.prefix) && (await this.survey(changes.prefix)).choice;
+    if (visit !== this.visits) return;
+    this.openingFilter = "";
+    this.app.go(this.address({ ...changes, ...choice, filter: withoutOpening(changes.filter), count_by: "", wantsAppended: !isSameTime }));
   }
   /** @returns {import("../lib/columns.js").Actions} */
   get actions() {
     return {
-      counted: this.counted, unfolded: this.unfolded, refresh: this.app.refresh,
+      counted: this.counted, unfolded: this.unfolded, mark: this.mark, refresh: this.app.refresh,
+      around: ({ event_ms: ms = 0, index }) => this.address({ filter: "", from: written(Math.max(0, ms - AROUND_MS)), until: written(ms + AROUND_MS),
+        undecided: "", count_by: "", sort: "oldest", mark: index }),
       add: (term, { detail }) => {
         this.app.go(this.address({ filter: withTerm(this.asked.filter, term) }));
         // The button will be gone. A phone would open its keyboard, so only the keyboard moves the focus.
-        if (!detail) /** @type {HTMLElement} */ (document.querySelector("[name=filter]")).focus();
+        if (!detail) focus("[name=filter]");
         scrollTo(0, 0);
       },
       count: (name) => {
@@ -217,8 +284,10 @@ export class Search extends Page {
     const { rows = [], fields = [], wanted } = this.scan ?? {}, { prefix } = this.asked;
     if (!rows.length || rows === this.seen.rows || (!wanted && this.seen.rows)) return;
     const varies = (/** @type {"key" | "author"} */ fact) => rows.some((row) => row[fact] !== rows[0][fact]);
-    const column = firstColumns(rows, [this.counted, ...fields.map(({ name }) => name)]);
-    const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", varies("author") && "author"].filter((fact) => fact !== false);
+    const named = [this.counted, ...fields.map(({ name }) => name)];
+    // A timeline has its roles, and then only the fields of its filter.
+    const column = this.asked.described ? namesOf(rows).filter((name) => named.includes(name)) : firstColumns(rows, named);
+    const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", !this.asked.described && varies("author") && "author"].filter((fact) => fact !== false);
     this.seen = { rows, times: timesOf(rows), choice: { show, column } };
     for (const { key = "" } of rows) for (const place of [key.slice(0, key.indexOf("/") + 1), key.slice(0, key.lastIndexOf("/") + 1), key]) this.places.add(place);
   }
@@ -227,18 +296,20 @@ export class Search extends Page {
     const { asked, seen, scan, isOwnPeriod } = this;
     const fieldsOf = (/** @type {Event} */ { target }) => /** @type {any} */ (Object.fromEntries(new FormData(/** @type {any} */ (target).form)));
     const send = (/** @type {Event} */ event) => this.ask(fieldsOf(event));
-    const places = new Set([...me.rights.read ?? [], ...(this.indexes.value ?? []).map((/** @type {any} */ { prefix }) => prefix), ...this.places]);
-    const isWrong = Boolean(scan?.error?.filterAt);
+    const places = new Set([...me.rights.read ?? [], ...this.places]);
+    const isWrong = Boolean(scan?.error?.filterAt), time = asked.described ? DESCRIBED : asked.time;
     return html`<form class="ask" role="search" @submit=${submitted((fields) => this.ask(fields))}>
       <div class="box"><input name="filter" aria-label="Filter" autocomplete="off" enterkeyhint="search" value=${inOneLine(asked.filter)}
           placeholder="A word, or field:value" aria-invalid=${isWrong || nothing} aria-describedby=${isWrong ? "mistake" : nothing}>
-        <button class="main">Search</button></div>
+        <button class="main">Search</button>
+        ${scan?.rows.length ? button("Skip to the results", () => focus(".results tbody button"), "skip") : nothing}</div>
       <div class="scope"><label>Keys <input name="prefix" list="places" autocomplete="off" value=${visible(asked.prefix)}
           placeholder=${me.rights.read_all ? "all keys" : ""} @change=${send}></label>
         <datalist id="places">${[...places].filter((place) => place && place === visible(place) && mayQuery(place)).slice(0, 50)
           .map((place) => html`<option value=${place}></option>`)}</datalist>
-        <label>Time <select name="time" @change=${send}>${[...new Set(["", ...seen.times, asked.time])].map((name) =>
-          html`<option value=${name} ?selected=${name === asked.time}>${visible(name) || "when appended"}</option>`)}</select></label>
+        <label>Time <select name="time" @change=${send}>${[...new Set(["", DESCRIBED, ...seen.times, asked.time])].map((name) =>
+          html`<option value=${name} ?selected=${name === time} .selected=${name === time}>${
+            name === DESCRIBED ? "Each log’s own time" : visible(name) || "When appended"}</option>`)}</select></label>
         <div class="tabs" role="group" aria-label="Period">${periods().map(([label, from, until]) => html`<button type="button"
             aria-pressed=${!isOwnPeriod && from === asked.from && until === asked.until} @click=${(/** @type {Event} */ event) => {
               this.set({ isOwnPeriod: false });
@@ -246,7 +317,7 @@ export class Search extends Page {
             }}>${label}</button>`)}
           <button type="button" aria-pressed=${isOwnPeriod} @click=${() => this.set({ isOwnPeriod: true })}>Custom</button></div>
         ${isOwnPeriod ? html`<div class="own">${periodInputs(asked)}</div>` : nothing}
-        <details class="chooser help"><summary>Syntax</summary><div><dl>${EXAMPLES.map(([example, meaning]) => html`<dt class="code">${example}</dt><dd>${meaning}</dd>`)}</dl>
+        <details class="chooser help" @keydown=${closeOnEscape}><summary>Syntax</summary><div><dl>${EXAMPLES.map(([example, meaning]) => html`<dt class="code">${example}</dt><dd>${meaning}</dd>`)}</dl>
           <p class="soft">All terms must be true. A value with spaces or symbols needs "quotes".</p></div></details></div>
       ${this.isBusy ? html`<progress aria-label="Search" max=${scan?.progress.total || 1}
         value=${(scan?.busy ? scan : this.tally)?.progress.done || nothing}></progress>` : nothing}</form>`;
@@ -256,18 +327,24 @@ export class Search extends Page {
   results(scan) {
     const { asked, tally, seen } = this, { rows, first, error, isWhole, busy, progress } = scan;
     if (error?.filterAt) return mistake(asked.filter, error);
+    if (error?.code === "not_found" && asked.described) {
+      return note("wait", "No log has a description yet.", "A description says where a log’s events have their time, actor, action and object.",
+        describing(this.found?.keys[0] ?? (asked.prefix || "STREAM")));
+    }
     const control = this.isBusy ? button("Stop", this.stop, "") : isWhole ? nothing : button("Continue", () => scan.read(() => this.countAndSort()), "");
     if (!first) return error ? problem(error) : html`<div class="title found"><h2 role="status">${busy ? "Searching…" : "Stopped before the first result"}</h2>${control}</div>`;
     if (first.empty) return this.nothingWritten();
     const bars = !asked.undecided && barsOf(scan.bars, scan.step, first.from_ms, first.until_ms ?? (first.from_ms && scan.began));
-    const suggested = !asked.time && seen.times[0];
+    const suggested = !asked.time && !asked.described && seen.times[0];
     return html`<div class="title found"><div role="status" aria-live=${busy ? "off" : "polite"}>${headline(scan, asked)}</div>
         <div class="row">${isWhole ? nothing : html`<span class="soft">${busy ? "Searched" : "The counts cover the newest"}
           ${Math.floor(100 * progress.done / (progress.total || 1))} % of the ledger</span>`}${control}
+          ${copy("Copy link", this.link(scan))}
           ${button("Download signed result", () => this.signed.start(scan, signedResult), "sign")}</div></div>
-      ${problem(error)}${leftOpen(scan, asked, (changes) => this.address(changes))}
+      ${problem(error)}${inconclusiveNote(scan, (changes) => this.address(changes))}
+      ${undescribedNote(scan, this.found, this.address({ described: "true" }))}${leftOpen(scan, asked, (changes) => this.address(changes))}
       ${suggested ? html`<p class="soft facts">Times are those of appending.
-        <a href=${this.address({ time: suggested })}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
+        <a href=${this.address({ time: suggested })} @click=${() => focus("[name=time]")}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
       ${this.signed.view()}
       <div class="panels">${bars ? this.chart.view(bars, "event", first.from_ms, first.until_ms, !isWhole) : nothing}${tally ? valueCounts(tally, this.actions) : nothing}</div>
       ${rows.length ? this.table(scan) : this.noRows(scan)}`;
@@ -278,12 +355,12 @@ export class Search extends Page {
     const choice = this.choice ?? this.seen.choice;
     const rows = sorted?.rows.length ? sorted.rows : scan.rows;
     // An order by the event's time needs its field. The suggested one serves, unless it would change what a period means.
-    const time = asked.time || (asked.from || asked.until ? "" : this.seen.times[0]);
-    const reorder = (/** @type {any} */ { target }) => this.app.go(this.address({ sort: target.value, time }));
+    const time = asked.time || (asked.described || asked.from || asked.until ? "" : this.seen.times[0]), order = this.orderOf(scan);
+    const reorder = (/** @type {any} */ { target }) => this.app.go(this.address({ sort: target.value, time, mark: this.mark }));
     return html`<div class="above"><span class="soft">Unverified.
         <span class="wide">Click a value to search for it, or a column’s head to count.</span></span>
-      ${!time ? nothing : html`<label>Sort by <select name="sort" @change=${reorder}>${ORDERS.map(([name, label]) =>
-        html`<option value=${name} .selected=${name === this.sort}>${label}</option>`)}</select></label>`}
+      ${!time && !asked.described && !this.sort ? nothing : html`<label>Sort by <select name="sort" @change=${reorder}>${ORDERS.map(([name, label]) =>
+        html`<option value=${name} .selected=${name === order}>${label}</option>`)}</select></label>`}
       ${button("Download CSV", () => this.csv.start(scan, csvTable(choice.column)))}
       ${chooser(rows, choice, (chosen) => {
         this.set({ choice: chosen });
@@ -329,6 +406,6 @@ export class Search extends Page {
     this.learn();
     this.chart.restoreFocus();
     return html`<h1 class="unseen">Search</h1>${me.rights.read_all || me.rights.read?.length ? this.form() : nothing}
-      ${this.scan ? this.results(this.scan) : this.noRight()}`;
+      ${this.scan ? this.results(this.scan) : mayQuery(this.asked.prefix) ? html`<div class="title found"><h2 role="status">Searching…</h2></div>` : this.noRight()}`;
   }
 }

@@ -5,7 +5,7 @@
 //! from that directory: save, then reload the page.
 
 use bytes::Bytes;
-use http::header::{ACCEPT, LOCATION, REFERRER_POLICY};
+use http::header::{ACCEPT, CONTENT_DISPOSITION, LOCATION, REFERRER_POLICY};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
 use scribe_node::internal::rooms;
@@ -24,6 +24,11 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
      form-action 'none'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types lit-html";
 /// In [`POLICY`], and in the copy of it that `index.html` has.
 const CONNECT: &str = "connect-src 'self'";
+
+/// The offline verifier, if this is a release's build; see `build.rs`.
+const VERIFIER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/verify.html"));
+const VERIFIER_IN_MANUAL: &str =
+    concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/verifying.md#in-a-browser");
 
 macro_rules! files {
     ($($name:literal)*) => {
@@ -44,6 +49,7 @@ const FILES: &[(&str, &[u8])] = files![
     "lib/chart.js"
     "lib/columns.js"
     "lib/common.js"
+    "lib/conclusive.js"
     "lib/csv.js"
     "lib/diff.js"
     "lib/dropped.js"
@@ -65,6 +71,7 @@ const FILES: &[(&str, &[u8])] = files![
     "lib/summary.js"
     "lib/terms.js"
     "lib/tiles.js"
+    "lib/timeline.js"
     "lib/trust.js"
     "lib/who.js"
     "pages/access.js"
@@ -102,9 +109,12 @@ pub(crate) async fn answer(app: &App, request: Parts) -> Reply {
         return match path == "/" && !accepts_html(&request.headers) {
             true => Err(ApiError::no_such_path("/ is the web console; open it in a browser")
                 .hint("/openapi.json lists the routes; keys are at /v1/keys/{key}")),
-            false => Ok(see_console()),
+            false => Ok(see_other(PREFIX)),
         };
     };
+    if name == "verify.html" {
+        return Ok(verifier(&request.headers, VERIFIER));
+    }
     let name = if name.is_empty() { "index.html" } else { name };
     let Some(mut bytes) = read(name) else {
         return Err(ApiError::no_such_path(format!("the console has no file {name:?}"))
@@ -125,6 +135,18 @@ pub(crate) async fn answer(app: &App, request: Parts) -> Reply {
     Ok(reply)
 }
 
+/// The verifier is only a download: on the node's origin, it would seem independent of the node without being so.
+fn verifier(request: &HeaderMap, page: &'static [u8]) -> Response<ReplyBody> {
+    if page.is_empty() {
+        return see_other(VERIFIER_IN_MANUAL);
+    }
+    let (tag, kind) = (etag(&sha256(page)), HeaderValue::from_static("application/octet-stream"));
+    let mut reply = file(request, tag, headers::NO_CACHE, kind, || Bytes::from_static(page));
+    let saved_as = HeaderValue::from_static("attachment; filename=\"verify.html\"");
+    reply.headers_mut().insert(CONTENT_DISPOSITION, saved_as);
+    reply
+}
+
 /// Only this page redeems a code at a provider. It shows no entry, and then loads the console under the narrow policy.
 fn returns_from_provider(uri: &Uri) -> bool {
     uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("code=")))
@@ -143,10 +165,10 @@ fn accepts_html(fields: &HeaderMap) -> bool {
     accepted.is_some_and(|accepted| accepted.contains("text/html"))
 }
 
-fn see_console() -> Response<ReplyBody> {
+fn see_other(location: &'static str) -> Response<ReplyBody> {
     let mut reply = Response::new(ReplyBody::empty());
     *reply.status_mut() = StatusCode::SEE_OTHER;
-    reply.headers_mut().insert(LOCATION, HeaderValue::from_static(PREFIX));
+    reply.headers_mut().insert(LOCATION, HeaderValue::from_static(location));
     reply
 }
 
@@ -201,6 +223,14 @@ mod tests {
         served.sort();
         assert_eq!(served, found, "FILES must name each file of crates/scribe-http/ui");
         let total: u64 = found.iter().map(|(_, length)| length).sum();
-        assert!(total <= 350_000, "the console has {total} bytes, allowed are 350,000");
+        assert!(total <= 370_000, "the console has {total} bytes, allowed are 370,000");
+    }
+
+    #[test]
+    fn verifier_is_a_download_or_else_a_link_to_the_manual() {
+        let [page, none] = [&b"<!doctype html>"[..], b""].map(|it| verifier(&HeaderMap::new(), it));
+        assert_eq!((page.status(), none.status()), (StatusCode::OK, StatusCode::SEE_OTHER));
+        assert!(page.headers()[CONTENT_DISPOSITION].as_bytes().starts_with(b"attachment"));
+        assert!(none.headers()[LOCATION].to_str().unwrap().starts_with("https://"));
     }
 }

@@ -1,0 +1,66 @@
+// Puts several logs on one timeline: chooses the time of a search from their descriptions, and says which logs have none.
+import { command, html, isStaff, json, note, nothing, quoted, visible } from "./common.js";
+import { Scan } from "./scan.js";
+import { nameOfIndexed } from "./terms.js";
+
+/**
+ * @typedef {{keys: string, ignore?: boolean}} Description
+ * @typedef {{time: string, described: string}} TimeChoice
+ * @typedef {{choice: TimeChoice | null, streams: Description[], keys: string[], undescribed: string[]}} Survey
+ *   what the newest events of a prefix say: their `keys`, and those of them that no description covers
+ */
+
+const NAMED_MAX = 8;
+const UNDESCRIBED = /^(.*) has no description\.$/s;
+
+const covers = (/** @type {string} */ name, key = "") => name === key || (name.endsWith("/") && key.startsWith(name));
+/** The node's notes that `undescribedNote` replaces. */
+export const isAboutDescribing = (/** @type {string} */ text) => UNDESCRIBED.test(text) || text.startsWith("To describe a stream");
+
+/**
+ * Descriptions decide if they cover all of the newest events, and otherwise an index that covers them. `choice` is null if neither does.
+ * @param {import("./who.js").App} app
+ * @param {string} prefix
+ * @param {string} filter leaves out what is no event
+ * @returns {Promise<Survey & {indexed: string[]}>}
+ */
+export async function survey(app, prefix, filter) {
+  const newest = async (/** @type {string} */ described) => {
+    const scan = new Scan(app, { prefix, filter, described, time: "", from: "", until: "", undecided: "" });
+    await scan.read(() => scan.rows.length);
+    return scan;
+  };
+  /** @type {[Scan, {indexes: {prefix: string, time_field?: string}[]}]} */
+  const [described, { indexes }] = await Promise.all([newest("true"), json("v1/indexes").catch(() => ({ indexes: [] }))]);
+  const timed = indexes.filter((index) => index.time_field), streams = described.first?.streams ?? [];
+  const { rows } = described.first || !timed.length ? described : await newest("");
+  const keys = [...new Set(rows.map(({ key = "" }) => key))];
+  const undescribed = keys.filter((key) => !streams.some((stream) => covers(stream.keys, key)));
+  const time = nameOfIndexed(timed.find((index) => keys.every((key) => covers(index.prefix, key)))?.time_field);
+  const choice = !keys.length ? null : !undescribed.length ? { time: "", described: "true" } : time ? { time, described: "" } : null;
+  return { choice, streams, keys, undescribed, indexed: indexes.map((index) => index.prefix) };
+}
+
+/** The command that lists a log's fields, and suggests its description. */
+export const describing = (/** @type {string} */ key) => (isStaff()
+  ? html`<p>An operator can list its fields, and then describe it:</p>${command(`scribe describe ${quoted(key)}`)}` : nothing);
+
+/**
+ * Names the logs that cannot be placed on the timeline.
+ * @param {Scan} scan
+ * @param {Survey | null} found
+ * @param {string} address of the same search with descriptions
+ */
+export function undescribedNote({ query, first, rows, notes }, found, address) {
+  const lacks = (/** @type {string} */ key) => !first?.streams?.some((stream) => covers(stream.keys, key));
+  const named = [...notes].flatMap((text) => UNDESCRIBED.exec(text)?.[1] ?? []);
+  // A plain search mentions descriptions only if they nearly serve it.
+  const keys = query.described ? [...new Set([...rows.map(({ key = "" }) => key).filter(lacks), ...named])]
+    : found?.streams.some((stream) => !stream.ignore) && !query.time ? found.undescribed : [];
+  if (!keys.length) return nothing;
+  const names = keys.slice(0, NAMED_MAX).map((key, at) => html`${at ? ", " : ""}<bdi class="code">${visible(key)}</bdi>`);
+  const [has, its] = keys.length > 1 ? ["have", "Their"] : ["has", "Its"];
+  return note("wait", html`${names}${keys.length > NAMED_MAX ? " and others" : ""} ${has} no description.`,
+    query.described ? `${its} events have no time and no actor here, so they are not on the timeline.`
+      : html`The times below are therefore those of appending. <a href=${address}>Use each log’s own time anyway</a>`, describing(keys[0]));
+}
