@@ -72,7 +72,7 @@ def grow_to(ledger: Ledger, events: int) -> None:
     if not ledger.events:
         for key, flags in DESCRIPTIONS.items():
             ledger.run("describe", key, *flags)
-        (ledger.home / "policy").write_text(ledger.run("policy", "show"))
+        (ledger.home / "policy").write_text(json.loads(ledger.ask("GET", "/v1/ledger"))["policy"])
     ledger.events = events
     ledger.archive_all()
     ledger.rest()
@@ -98,13 +98,13 @@ def sign(ledger: Ledger, rounds: int) -> tuple[float, str]:
         after = [time.monotonic(), clock(), memory_mib(ledger, "VmHWM"), *map(ledger.metric, names)]
         runs.append([later - earlier for earlier, later in zip(before, after, strict=True)])
     seconds, processor_s, mib, reads, fetched = map(statistics.median, zip(*runs, strict=True))
-    verdict = json.loads(ledger.scribe.run("verify", str(file), "--policy=policy", "--output=json").splitlines()[-1])
+    verdict = json.loads(ledger.scribe.run("verify", str(file), "--policy=policy", "--output=json").splitlines()[0])
     sent = (stock()[number % 3][number // 3 * BATCH % STOCK :][:BATCH] for number in range(ledger.events // BATCH))
     if verdict["results"] != (due := sum(f'"{PERSON}'.encode() in line and is_actor(line) for lines in sent for line in lines)):
         raise Failed(f"the logs have {due} results, and the file has {verdict['results']}")
     return processor_s / ledger.events, (
-        f"{due} results in {seconds:.2f} s; the node's processor {processor_s:.2f} s, {1e9 * processor_s / ledger.events:.0f} ns "
-        f"an event; peak {mib:.0f} MiB above idle; {reads:.0f} reads of evicted segments fetch {fetched / 1e6:.1f} MB"
+        f"{due} results in {seconds:.2f} s; the node's processor {processor_s:.2f} s, {1e9 * processor_s / ledger.events:.0f} "
+        f"ns an event; peak {mib:.0f} MiB above idle; {reads:.0f} reads of evicted segments fetch {fetched / 1e6:.1f} MB"
     )
 
 
@@ -127,7 +127,8 @@ def measure_person(ledger: Ledger, sizes: list[int], rounds: int) -> Iterator[st
         grow_to(ledger, events)
         evicted, sealed, columns = map(ledger.metric, ("evicted_segments", "sealed_segments", "column_bytes"))
         stored = ledger.metric("archive_stored_bytes")
-        yield f"{events:,} events: {evicted} of {sealed} segments evicted; archive {stored / 1e6:,.0f} MB; columns {columns / events:.1f} bytes an event"
+        sizes_found = f"archive {stored / 1e6:,.0f} MB; columns {columns / events:.1f} bytes an event"
+        yield f"{events:,} events: {evicted} of {sealed} segments evicted; {sizes_found}"
         cost, text = sign(ledger, rounds)
         costs.append(cost)
         yield f"{events:,} events: {text}"

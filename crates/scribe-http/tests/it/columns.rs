@@ -281,7 +281,8 @@ async fn read_replica_erases_in_its_columns() {
     let size = ledger.node.applied_size();
     eventually("the replica erases", async || replica.applied_size() >= size && !holds_secret())
         .await;
-    assert!(column_metric(&replica, "segments") >= 5);
+    // A rewritten file is counted again at the next look.
+    eventually("the columns stay", async || column_metric(&replica, "segments") >= 5).await;
     let (question, copy) =
         ("prefix=e/&filter=user:*&limit=0&count_by=user", TestServer::over(&replica).await);
     let counted = ask(&copy, &format!("{question}&consistency=stale")).await;
@@ -344,13 +345,13 @@ async fn wait_erasures(node: &Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_that_is_full_only_of_columns_takes_writes_and_erasures() {
     let (directory, disk) = (tempfile::tempdir().unwrap(), SimDisk::new());
-    let mut options = NodeOptions { disk_reserve_bytes: 8 << 20, ..options(directory.path()) };
+    let mut options = NodeOptions { disk_reserve_bytes: 128 << 20, ..options(directory.path()) };
     with_larger_segments(&mut options);
     let node = Node::start_on(options, Arc::new(disk.clone()), IndexKind::Memory).await.unwrap();
     fill(&node).await;
     with_columns(&node, None, || node.sealed_segments()).await;
     let bytes = column_metric(&node, "bytes") as u64;
-    disk.set_capacity(Some(disk.used_bytes() + (8 << 20) - bytes / 4));
+    disk.set_capacity(Some(disk.used_bytes() + (128 << 20) - bytes / 4));
     eventually("the columns give way", async || column_metric(&node, "bytes") == 0).await;
     let is_accepted = async || match node.append(put("later", "value")).await {
         Err(AppendError::DiskFull { .. }) => false,

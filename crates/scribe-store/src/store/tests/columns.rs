@@ -9,6 +9,7 @@ use crate::internal::{
     ColumnPolicy, build_columns, column_stats, make_room, next_for_columns, set_column_policy,
     tidy_columns,
 };
+use crate::limits::REPAIR_RESERVE_BYTES;
 use crate::store::segment::frame::Frame;
 use crate::store::view::Store;
 use crate::world::disk::simulated::SimDisk;
@@ -104,6 +105,24 @@ fn columns_give_way_oldest_first_and_are_not_built_into_the_room() {
 
     tidy_columns(&store, 2 * all.bytes).unwrap();
     assert_eq!((column_stats(&store).bytes, store.log().free_bytes()), (0, 2 * all.bytes));
+}
+
+#[test]
+fn columns_give_way_to_the_copy_of_an_erasure_and_of_a_repair() {
+    for is_repair in [false, true] {
+        let (disk, frames, erasing) = with_columns();
+        let store = open_with_columns(&disk, &frames);
+        tidy_columns(&store, 0).unwrap();
+        feed(&store, &erasing).unwrap();
+        settle(&store);
+        let needed = store.log().sealed_records()[0].file_length + REPAIR_RESERVE_BYTES;
+        disk.set_capacity(Some(disk.used_bytes() + needed - 1));
+        if is_repair {
+            store.repair(0).unwrap();
+        } else {
+            assert!(store.erase_in_segment(0, store.applied_size()).unwrap().1);
+        }
+    }
 }
 
 #[test]
