@@ -12,6 +12,8 @@ import { counted, grouped, shortTime, timeText } from "./evidence.js";
  */
 
 const PAGE_ROWS = 100;
+/** About a hundred sheets. A browser would take minutes to lay out all rows of a large file. */
+const PRINTED_ROWS_MAX = 3000;
 /** @type {Record<string, string>} */
 const UNDECIDED = { lost: "lost", erased: "erased", unreadable: "the filter cannot read it", untimed: "no readable time" };
 
@@ -56,6 +58,8 @@ export class ResultTable {
       clearTimeout(this.timer);
       this.timer = setTimeout(() => this.turnTo(0), 150);
     });
+    addEventListener("beforeprint", () => this.draw(0, PRINTED_ROWS_MAX));
+    addEventListener("afterprint", () => this.turnTo(this.first));
     this.part("adding").addEventListener("submit", (event) => {
       event.preventDefault();
       this.addColumn();
@@ -111,10 +115,15 @@ export class ResultTable {
   }
 
   turnTo(/** @type {number} */ first) {
+    this.first = first;
+    this.draw(first, PAGE_ROWS);
+  }
+  /** @param {number} first @param {number} most more than a page when the table is printed */
+  draw(first, most) {
     if (this.section.hidden) return;
     const search = this.part("search").value, { kept, found, rows } = this.source.rows(first, search, this.columns);
-    const { total, about, timeName, listsUndecided } = this.contents, end = first + rows.length;
-    this.first = first;
+    while (rows.length < Math.min(most, Number(found) - first)) rows.push(...this.source.rows(first + rows.length, search, this.columns).rows);
+    const { total, about, timeName, listsUndecided } = this.contents, end = first + rows.length, isPrinted = most > PAGE_ROWS;
     const isDescribed = rows.some((row) => row.roles), hasTimes = rows.some((row) => row.ledger_ms !== null);
     const hasMilliseconds = rows.some((row) => Number(row.time_ms) % 1000);
     /** @type {[string, string, (row: Row) => string][]} */
@@ -129,6 +138,7 @@ export class ResultTable {
     // Without descriptions, the filter's fields say little, so the event's beginning stands beside them until the reader chooses.
     const hasPreview = !isDescribed && this.columns.every((name) => this.contents.columns.includes(name));
     if (hasPreview) names.push("Event");
+    this.part("rows").classList.toggle("wide", names.length > 3);
 
     const removal = (/** @type {string} */ name) => make("button", { type: "button", className: "remove", ariaLabel: `Remove the column ${name}`,
       title: "Remove this column", onclick: () => this.removeColumn(name) }, "×");
@@ -146,13 +156,15 @@ export class ResultTable {
       return this.line(row, facts.map(([, className, textOf]) => make("td", { className: `${className} ${widthOf(textOf(row))}` }, textOf(row))), cells);
     }));
 
-    const omitted = String(Number(total) - Number(kept)), isSearched = Boolean(search.trim());
+    const omitted = String(Number(total) - Number(kept)), isSearched = Boolean(search.trim()), isCut = isPrinted && end < Number(found);
     this.part("count").textContent = [
-      isSearched ? `${grouped(found)} of ${grouped(kept)} shown.` : omitted === "0" ? `All ${grouped(total)}.` : "",
+      isSearched ? `${grouped(found)} of ${grouped(kept)} shown${isPrinted ? `, which contain “${search.trim()}”` : ""}.`
+        : omitted === "0" && !isCut ? `All ${grouped(total)}.` : "",
+      isCut && `Only the first ${grouped(String(end))} of ${grouped(found)} are printed.`,
       omitted !== "0" && `The table and the search omit the last ${grouped(omitted)} of ${grouped(total)}, because the file is too large. All were verified.`,
-      (isSearched || omitted !== "0") && `The CSV file has all ${grouped(total)}.`,
+      (isSearched || isCut || omitted !== "0") && `The CSV file has all ${grouped(total)}.`,
     ].filter(Boolean).join(" ");
-    this.part("pages").hidden = Number(found) <= PAGE_ROWS;
+    this.part("pages").hidden = isPrinted || Number(found) <= PAGE_ROWS;
     this.part("page").textContent = `Rows ${grouped(String(first + 1))} to ${grouped(String(end))} of ${grouped(found)}`;
     this.part("previous").disabled = first === 0;
     this.part("next").disabled = end >= Number(found);

@@ -1,6 +1,6 @@
 // The table of a search: which columns it has, and its rows.
 import { author, authorOf, count, given, html, keyLink, nothing, shown, size, visible, when } from "./common.js";
-import { namesOf, ROLE_LABELS } from "./events.js";
+import { allNamesOf, namesOf, OFFERED, ROLE_LABELS } from "./events.js";
 import { termOf } from "./terms.js";
 
 /**
@@ -49,6 +49,9 @@ export function closeOnEscape(/** @type {KeyboardEvent} */ { key, currentTarget 
   details.querySelector("summary")?.focus();
 }
 
+const omittedNames = (/** @type {import("./events.js").Row[]} */ rows) =>
+  (allNamesOf(rows).length > OFFERED ? html`<p class="soft">Only the first ${OFFERED.toLocaleString("en")} fields are listed.</p>` : nothing);
+
 /**
  * @param {Row[]} rows
  * @param {Choice} choice
@@ -61,7 +64,7 @@ export function chooser(rows, choice, choose) {
       ...choice, [list]: choice[list].includes(name) ? choice[list].filter((other) => other !== name) : [...choice[list], name],
     })}> ${visible(label)}</label>`;
   return html`<details class="chooser" @keydown=${closeOnEscape}><summary>Columns</summary><div>${Object.entries(FACTS).map(([name, [label]]) => box("show", name, label))}
-    ${[...new Set([...namesOf(rows), ...choice.column])].map((path) => box("column", path, path))}</div></details>`;
+    ${[...new Set([...namesOf(rows), ...choice.column])].map((path) => box("column", path, path))}${omittedNames(rows)}</div></details>`;
 }
 
 /** What stands for a row that has none of the columns. */
@@ -117,7 +120,8 @@ export function resultTable(rows, { show, column: chosen }, timeField, actions =
         <p class="row">${actions && row.event_ms !== undefined ? html`<a href=${actions.around(row)}>5 minutes around this event</a>` : nothing}
           <a href=${address}>Open entry ${count(row.index)}, and verify it</a></p><dl>
         ${["key", "author"].map((fact) => html`<div><dt>${FACTS[fact][1]}</dt><dd>${factOf(row, fact)}</dd></div>`)}
-        ${namesOf([row]).map((name) => html`<div><dt><bdi>${visible(name)}</bdi></dt><dd>${terms(name, row.fields.get(name), 0)}</dd></div>`)}</dl></td></tr>`}`;
+        ${namesOf([row]).map((name) => html`<div><dt><bdi>${visible(name)}</bdi></dt><dd>${terms(name, row.fields.get(name), 0)}</dd></div>`)}</dl>
+        ${omittedNames([row])}</td></tr>`}`;
   };
   return html`<div class="scrolls results" tabindex="0" role="region" aria-label="Results" @keydown=${arrows}><table><thead><tr>
       <th scope="col" title=${timeField ? `The field ${visible(timeField)}` : nothing}>${timeField || isTimeline || !actions ? "Time" : "Appended"}</th>

@@ -1,5 +1,6 @@
 // What a user must know before downloading a signed result, and the way to its verifier. The console itself verifies no such file.
-import { BASE, html, many, note, nothing, visible, written } from "./common.js";
+import { BASE, count, html, many, note, nothing, visible, written } from "./common.js";
+import { withoutOpening } from "./terms.js";
 
 /**
  * Says what the search already shows to make its signed result inconclusive. Only the verifier can say that a file is conclusive.
@@ -25,7 +26,23 @@ export function inconclusiveNote({ query, first, counts, undecided, hasOnlyEarly
     hasNotEnded && from < now ? html` <a href=${address({ until: written(now) })}>End the period now</a>` : nothing)}</div>`;
 }
 
+/**
+ * A bare word matches inside longer ones, so a search for one address also finds its neighbours. Only the loaded rows are examined.
+ * @param {import("./scan.js").Scan} scan
+ */
+export function insideLongerWords({ query, rows }) {
+  const word = /^"?(\w[\w.@-]*)"?$/.exec(withoutOpening(query.filter).trim())?.[1].toLowerCase();
+  if (!word || query.undecided) return nothing;
+  const around = new RegExp(`[a-z\\d]*${word.replaceAll(".", "\\.")}[a-z\\d]*`, "g");
+  const matches = rows.map((row) => [...[...row.fields.values()].join("\n").toLowerCase().match(around) ?? []]);
+  const longer = matches.filter((found) => found.length && !found.includes(word));
+  // Whoever types the beginning of a word means the longer ones.
+  if (!longer.length || !matches.some((found) => found.includes(word))) return nothing;
+  return note("wait", `${count(longer.length)} of the loaded events ${longer.length > 1 ? "have" : "has"} “${word}” only inside a longer word,`,
+    `such as “${longer[0][0].slice(0, 80)}”. A signed result would include them. For the exact value, open a row and click it, or write FIELD=VALUE for each log, joined by OR.`);
+}
+
 /** A release's node sends the page as a download. Any other leads to the manual. */
 export const verifierOffer = () => html`<p>To verify it and read it as a table, <a href=${new URL("ui/verify.html", BASE).href} target="_blank"
   rel="noopener">get verify.html</a>, open that page from your disk, and give it the file and the ledger’s key or policy.
-  <span class="soft">An outside auditor should compare the page’s SHA-256 hash with the release’s, or get it from the release.</span></p>`;
+  <span class="soft">An outside auditor should compare that file’s SHA-256 hash with the release’s, or get it from the release.</span></p>`;

@@ -13,7 +13,7 @@ import { nameOfPath } from "./terms.js";
 export const ROLE_LABELS = { "@who": "Who", "@what": "What", "@object": "Object" };
 /** A described search reads the JSON inside so many strings. */
 const STRINGS_MAX = 3;
-const OFFERED = 200;
+export const OFFERED = 1000;
 const COLUMNS = 6;
 /** A day, a time in a form that a filter reads, or seconds to nanoseconds from 2001 to 2033. */
 const TIME = /^(\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d:\d\d([.,]\d+)?([Zz]| UTC| GMT| ?[+-]\d\d(:?\d\d)?)?)?|1\d{9}(\d{3}){0,3}(\.\d+)?)$/;
@@ -60,8 +60,9 @@ export function withFields(entry) {
 /** @type {(texts: string[], form: RegExp) => boolean} */
 const areMost = (texts, form) => texts.filter((text) => form.test(text)).length > texts.length / 2;
 /** @param {Row[]} rows */
-export const namesOf = (rows) => [...new Set(rows.flatMap((row) => [...row.fields.keys()].filter((name) => !(row.roles && name in ROLE_LABELS))
-  .slice(0, OFFERED)))].slice(0, OFFERED);
+export const allNamesOf = (rows) => [...new Set(rows.flatMap((row) => [...row.fields.keys()].filter((name) => !(row.roles && name in ROLE_LABELS))))];
+/** Events with generated names could have thousands. @param {Row[]} rows */
+export const namesOf = (rows) => allNamesOf(rows).slice(0, OFFERED);
 /** @type {(rows: Row[], name: string) => string[]} */
 const textsOf = (rows, name) => rows.flatMap((row) => row.fields.get(name)?.join(", ") ?? []);
 /** @type {(rows: Row[], name: string) => boolean} */

@@ -76,7 +76,7 @@ function howToVerify(name, { app: { ledger }, first, fixed: { prefix, filter, ti
   return html`<p><b>This page has not verified it.</b> Anyone can, without this node.</p>${verifierOffer()}
     <p>${button(`Save ${signersName}`, () => download(signersName, signersText))}
       <span class="soft">An auditor should get the ${isCluster ? "policy" : "key"} separately from the file.</span></p>
-    <p>This command also verifies the file, and checks that it answers this search.
+    <p>This command also verifies the file, and checks that it answers this search.${described ? " Only the command needs the descriptions." : ""}
       ${described ? button("Save descriptions.json", () => download("descriptions.json", JSON.stringify(first?.streams))) : nothing}</p>
     ${command(["scribe verify", name, signers, ...question].filter(Boolean).join(" "))}`;
 }

@@ -3,9 +3,9 @@ import { appendLink, BASE, button, copy, count, html, json, many, mayRead, me, n
   readTime, submitted, token, visible, written } from "../lib/common.js";
 import { barsOf, Chart } from "../lib/chart.js";
 import { chooser, closeOnEscape, resultTable } from "../lib/columns.js";
-import { inconclusiveNote } from "../lib/conclusive.js";
+import { inconclusiveNote, insideLongerWords } from "../lib/conclusive.js";
 import { csvTable } from "../lib/csv.js";
-import { firstColumns, namesOf, timesOf } from "../lib/events.js";
+import { firstColumns, timesOf } from "../lib/events.js";
 import { FileDownload } from "../lib/saving.js";
 import { Scan } from "../lib/scan.js";
 import { signedResult } from "../lib/signed.js";
@@ -286,7 +286,7 @@ export class Search extends Page {
     const varies = (/** @type {"key" | "author"} */ fact) => rows.some((row) => row[fact] !== rows[0][fact]);
     const named = [this.counted, ...fields.map(({ name }) => name)];
     // A timeline has its roles, and then only the fields of its filter.
-    const column = this.asked.described ? namesOf(rows).filter((name) => named.includes(name)) : firstColumns(rows, named);
+    const column = this.asked.described ? [...new Set(named)].filter((name) => name && !name.startsWith("@")) : firstColumns(rows, named);
     const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", !this.asked.described && varies("author") && "author"].filter((fact) => fact !== false);
     this.seen = { rows, times: timesOf(rows), choice: { show, column } };
     for (const { key = "" } of rows) for (const place of [key.slice(0, key.indexOf("/") + 1), key.slice(0, key.lastIndexOf("/") + 1), key]) this.places.add(place);
@@ -342,7 +342,7 @@ export class Search extends Page {
           ${copy("Copy link", this.link(scan))}
           ${button("Download signed result", () => this.signed.start(scan, signedResult), "sign")}</div></div>
       ${problem(error)}${inconclusiveNote(scan, (changes) => this.address(changes))}
-      ${undescribedNote(scan, this.found, this.address({ described: "true" }))}${leftOpen(scan, asked, (changes) => this.address(changes))}
+      ${undescribedNote(scan, this.found, this.address({ described: "true" }))}${insideLongerWords(scan)}${leftOpen(scan, asked, (changes) => this.address(changes))}
       ${suggested ? html`<p class="soft facts">Times are those of appending.
         <a href=${this.address({ time: suggested })} @click=${() => focus("[name=time]")}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
       ${this.signed.view()}

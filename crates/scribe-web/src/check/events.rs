@@ -99,7 +99,7 @@ impl Event {
         let time = self.event_ms.map(show_time).unwrap_or_default().replace('T', " ");
         let (key, author) = (show_key(&self.key), show_key(&self.author));
         let value = self.text().unwrap_or_default();
-        let mut all = [&time, &key, &author, value].join("\n");
+        let mut all = [&time, &key, &author, &self.index.to_string(), value].join("\n");
         if value.contains('\\') {
             each_token(value.as_bytes(), &mut |_, token| all.extend(["\n", &string_of(token)]));
         }
@@ -236,7 +236,9 @@ impl EventTable {
 
     fn search(&mut self, text: &str) {
         if self.search.0 != text {
-            let words = Vec::from_iter(text.split_whitespace().map(str::to_lowercase));
+            let words = Vec::from_iter(
+                text.split_whitespace().map(|word| word.trim_matches('"').to_lowercase()),
+            );
             let has_all = |at: &usize| {
                 let all = self.events[*at].searchable();
                 words.iter().all(|word| all.contains(word))
