@@ -26,6 +26,17 @@ pub(crate) struct Dialect {
     pub(crate) quotes: Option<bool>,
 }
 
+/// Which line names the columns.
+#[derive(Clone, Copy)]
+pub(crate) enum Header<'a> {
+    /// The first row, or the row below a title that has these names.
+    With(&'a [&'a str]),
+    /// The first row that has several names and as many fields as the next. If that lacks one of these, as `With`.
+    Including(&'a [&'a str]),
+    /// The first line, which the user has typed. It is not adapted to the rows.
+    Supplied,
+}
+
 pub(crate) struct Table<'a> {
     delimiter: u8,
     /// `None` until a field shows that the file uses quotes.
@@ -39,7 +50,14 @@ pub(crate) struct Table<'a> {
     /// The line of the next byte.
     line: u64,
     previous_byte: u8,
+    /// The names as the file has them.
+    pub(crate) header: Vec<String>,
+    /// The names in the objects. A column without one must stay empty.
     pub(crate) names: Vec<String>,
+    /// Whether the next row is the first, and may still adapt `names`.
+    adapts_names: bool,
+    /// The columns that have other names than in the file.
+    pub(crate) notes: Vec<String>,
     /// The bytes of the row that was read last, and whether they reach its line end.
     raw_row: Vec<u8>,
     has_line_end: bool,
@@ -51,12 +69,10 @@ pub(crate) struct Row {
 }
 
 impl<'a> Table<'a> {
-    /// The header is the first row, or the row below a title that has the columns `wanted`. Without any, it is the first
-    /// row that has several names and as many fields as the next.
     pub(crate) fn open(
         input: &'a mut dyn BufRead,
         dialect: Dialect,
-        wanted: &[&str],
+        header: Header<'_>,
     ) -> Result<Table<'a>> {
         let mut input = text::open(input)?;
         let mut start = Vec::new();
@@ -70,8 +86,8 @@ impl<'a> Table<'a> {
             _ => None,
         };
         let delimiter = dialect.delimiter.or(named);
-        let title: Vec<_> =
-            start.drain(..find_header(&start, delimiter, wanted).unwrap_or(0)).collect();
+        let adapts_names = !matches!(header, Header::Supplied);
+        let title: Vec<_> = start.drain(..header_offset(&start, delimiter, header)).collect();
         let lines = (0..title.len())
             .filter(|at| text::ends_line(title[..*at].last().copied().unwrap_or(0), title[*at]))
             .count() as u64;
@@ -90,25 +106,61 @@ impl<'a> Table<'a> {
             parser: csv_core::ReaderBuilder::new().delimiter(delimiter).quoting(quoting).build(),
             line: 1 + lines,
             previous_byte: 0,
+            header: Vec::new(),
             names: Vec::new(),
+            adapts_names,
+            notes: Vec::new(),
             raw_row: Vec::new(),
             has_line_end: false,
         };
         let header = table.read_filled()?.ok_or_else(|| {
             Error::input("CSV begins with the names of the columns, found an empty input")
         })?;
-        table.names = header.cells.iter().map(|name| name.trim().to_owned()).collect();
+        table.header = header.cells.iter().map(|name| name.trim().to_owned()).collect();
+        table.names.clone_from(&table.header);
         let mut seen = BTreeSet::new();
-        if let Some(name) = table.names.iter().find(|name| !name.is_empty() && !seen.insert(*name))
-        {
-            return Err(Error::input(format!(
-                "each column has its own name, found {} twice",
-                shown(name)
-            ))
-            .line(header.line)
-            .hint("the first row must name the columns"));
+        for (place, name) in table.header.clone().into_iter().enumerate() {
+            if name.is_empty() || seen.insert(name.clone()) {
+                continue;
+            }
+            let rule = format!("each column has its own name, found {} twice", shown(&name));
+            if !adapts_names {
+                return Err(Error::input(rule).line(header.line));
+            }
+            table.names[place] = table.free_name(&name, 2);
+            let new = shown(&table.names[place]);
+            table.notes.push(format!(
+                "the header repeats {}; column {} is stored as {new}",
+                shown(&name),
+                place + 1
+            ));
         }
         Ok(table)
+    }
+
+    /// `stem` with the first suffix from this number on that gives an unused name.
+    fn free_name(&self, stem: &str, first: usize) -> String {
+        let names = (first..).map(|number| format!("{stem}_{number}"));
+        names.take(self.names.len() + 1).find(|name| !self.names.contains(name)).unwrap_or_default()
+    }
+
+    /// The header and the first row together fix the columns. Empty fields at the end of either need no counterpart.
+    fn adapt_names(&mut self, first: &Row) {
+        let common = self.names.len().min(first.cells.len());
+        if self.names[common..].iter().chain(&first.cells[common..]).all(String::is_empty) {
+            self.names.resize(first.cells.len(), String::new());
+        }
+        if self.names.len() != first.cells.len() {
+            return;
+        }
+        for (place, cell) in first.cells.iter().enumerate() {
+            if self.names[place].is_empty() && !cell.is_empty() {
+                self.names[place] = self.free_name("column", place + 1);
+                let new = shown(&self.names[place]);
+                self.notes
+                    .push(format!("column {} has no name, and is stored as {new}", place + 1));
+            }
+        }
     }
 
     /// The next row. It has one cell for each name.
@@ -120,6 +172,9 @@ impl<'a> Table<'a> {
         let is_event_viewer = self.names.last().is_some_and(|name| name == "Task Category");
         if is_event_viewer && row.cells.len() == self.names.len() + 1 {
             self.names.push("Message".to_owned());
+        }
+        if std::mem::take(&mut self.adapts_names) {
+            self.adapt_names(&row);
         }
         let (allowed, found) = (self.names.len(), row.cells.len());
         let unnamed = |(name, cell): &(&String, &String)| name.is_empty() && !cell.is_empty();
@@ -262,6 +317,20 @@ fn check_quotes(raw: &[u8], cell: &[u8]) -> Result<()> {
     let found = shown(&String::from_utf8_lossy(raw));
     Err(Error::input(format!("a field in quotes ends at its closing quote, found {found}"))
         .hint(format!("close the quote, and write a quote inside the field twice; {QUOTES_HINT}")))
+}
+
+fn header_offset(start: &[u8], delimiter: Option<u8>, header: Header<'_>) -> usize {
+    match header {
+        Header::Supplied => find_header(start, delimiter, &[]).unwrap_or(0),
+        Header::With(wanted) => find_header(start, delimiter, wanted).unwrap_or(0),
+        Header::Including(wanted) => {
+            let usual = find_header(start, delimiter, &[]).unwrap_or(0);
+            // The search ends without a result if the first line has all the names.
+            let below =
+                (!wanted.is_empty()).then(|| find_header(&start[usual..], delimiter, wanted));
+            usual + below.flatten().unwrap_or(0)
+        }
+    }
 }
 
 /// Where the line with the columns `wanted` begins, if the lines above it have fewer fields.

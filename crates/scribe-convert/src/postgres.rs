@@ -15,7 +15,7 @@ pub use self::options::{ChangedFields, Options};
 use self::record::parse_record;
 use self::replay::{Event, Replay};
 use crate::conversion::Conversion;
-use crate::csv::{Dialect, Row, Table};
+use crate::csv::{Dialect, Header, Row, Table};
 use crate::error::{Error, Result};
 use crate::text::shown;
 
@@ -90,8 +90,11 @@ pub fn convert_with(
     options: &Options,
     conversion: &mut Conversion,
 ) -> Result<()> {
-    let mut table =
-        Table::open(input, Dialect { delimiter: None, quotes: Some(true) }, &["table_name"])?;
+    let mut table = Table::open(
+        input,
+        Dialect { delimiter: None, quotes: Some(true) },
+        Header::With(&["table_name"]),
+    )?;
     let has = |column: &str| table.names.iter().any(|name| name == column);
     let Some(layout) = LAYOUTS.iter().find(|layout| has(layout.old) && has(layout.event)) else {
         let found = shown(&table.names.join(","));

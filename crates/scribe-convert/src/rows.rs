@@ -2,7 +2,7 @@
 
 mod objects;
 mod order;
-mod strays;
+pub(crate) mod strays;
 
 use std::io::BufRead;
 use std::str::FromStr;
@@ -11,7 +11,7 @@ pub use self::objects::CsvObjects;
 use self::order::Times;
 use self::strays::Strays;
 use crate::conversion::{Conversion, Entry, JSON};
-use crate::csv::{Dialect, Table};
+use crate::csv::{Dialect, Header, Table};
 use crate::error::{Error, Result};
 use crate::json::{self, CLOUD_TRAIL, parse_object, plain};
 use crate::scratch::{Chain, Link};
@@ -118,7 +118,7 @@ pub fn csv_with(
     conversion.record("format", "csv");
     let key_fields: Vec<_> = mapping.key.parts.iter().map(|(name, _)| name.as_str()).collect();
     let dialect = Dialect { delimiter: options.delimiter, quotes: options.quotes };
-    let mut table = Table::open(input, dialect, &key_fields)?;
+    let mut table = Table::open(input, dialect, Header::With(&key_fields))?;
     if table.title_lines > 0 {
         conversion.note(format!("{} lines above the header were left out", table.title_lines));
     }
@@ -131,7 +131,9 @@ pub fn csv_with(
         rows.add(row.line, &table.object(&row))?;
     }
     strays.map_or(Ok(()), Strays::finish)?;
-    rows.finish()
+    rows.finish()?;
+    table.notes.into_iter().for_each(|note| conversion.note(note));
+    Ok(())
 }
 
 /// Converts JSON objects: one per line, or in an array. Values keep their bytes, so numbers keep their digits.

@@ -94,14 +94,41 @@ fn spreadsheet_dialects_give_the_same_entries() {
 }
 
 #[test]
+fn header_and_first_row_fix_the_columns() {
+    for (text, row_key, object, note) in [
+        ("id,v\n1,a,,\n", "", r#"{"id":"1","v":"a"}"#, ""),
+        ("id,v,\n1,a\n", "", r#"{"id":"1","v":"a"}"#, ""),
+        ("v,v,v_2\na,b,c\n", "", r#"{"v":"a","v_3":"b","v_2":"c"}"#, "column 2 is stored as `v_3`"),
+        (",v\n1,a\n", "", r#"{"column_1":"1","v":"a"}"#, "column 1 has no name"),
+        (
+            "Account,7\nBalance,9\n\nid,v,w\n1,a,b\n",
+            "id",
+            r#"{"id":"1","v":"a","w":"b"}"#,
+            "3 lines above",
+        ),
+    ] {
+        let (input, row_key) = (
+            &mut text.as_bytes(),
+            Vec::from_iter(row_key.split_terminator(',').map(str::to_owned)),
+        );
+        let mut objects =
+            crate::internal::open_objects(input, &Default::default(), &row_key, true).unwrap();
+        assert_eq!(objects.read().unwrap().unwrap(), object);
+        let notes = objects.take_notes().concat();
+        assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{text}: {notes}");
+    }
+}
+
+#[test]
 fn wrong_csv_is_refused_with_its_line() {
     refused(csv("id,v\r\n1,\"a\r\nb\"\r\n\r\n2\r\n"), "line 5: a row has as many fields");
     refused(csv("id,v\n1,\"a\n2,b\n"), "line 2: a field in quotes");
     refused(csv("id,v\n1,\"a\n2,\"b\"\n"), "line 2: a field in quotes");
     refused(csv("id,v\n1,\"a\"\""), "line 2: a field in quotes");
     refused(csv("id,v\n,a\n"), "line 2: `id` is in the key");
-    refused(csv("id,id\n1,2\n"), "`id` twice");
-    refused(csv("id,\n1,2\n"), "needs a name");
+    refused(csv("id,\n1,\n2,3\n"), "line 3: a column with values needs a name");
+    refused(csv("id,v\n1,a,\n2,b\n"), "line 3: a row has as many fields");
+    refused(csv("id,v\n1,a,b\n"), "line 2: a row has as many fields");
     refused(csv("id\n1\nid\n"), "line 3: a file has one header");
     refused(csv("ID,v\n1,2\n"), "found `ID`, `v`");
     refused(csv("id,a;b\n"), "one delimiter");

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use scribe_client::internal::MIB;
 use scribe_client::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
 use scribe_convert::input::{Encoding, without_mark};
+use scribe_convert::internal::open_objects;
 use scribe_convert::rows;
 
 use super::extent::Text;
@@ -23,6 +24,8 @@ const WINDOW_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX + MIB;
 
 const HEADER_HINT: &str =
     "if the file has no header, name its columns: --header 'time,user,action'";
+const LINES_HINT: &str = "--lines instead of --csv stores each line as one event of text";
+const SUMMARY_HINT: &str = "if a summary precedes the header, --source with --row-key finds the header by the key's columns";
 
 /// How the user wants a file read.
 #[derive(Debug, Clone, Default)]
@@ -63,7 +66,7 @@ pub fn read(
         let header =
             format.csv_header.as_ref().map(|names| format!("{names}\n")).unwrap_or_default();
         let text = &mut io::Read::chain(header.as_bytes(), text);
-        return read_rows(text, options, format.keeps_bad_rows, &mut events);
+        return read_rows(text, options, format, &mut events);
     }
     let layout = &format.layout;
     let opens_lists = layout.events_in.is_some();
@@ -87,35 +90,36 @@ pub fn read(
     }
 }
 
+/// Each fault of a table gets a way out that needs no editing.
+fn fault_of(error: scribe_convert::Error, way_out: Option<&str>) -> Fault {
+    if let scribe_convert::ErrorKind::Io(kind) = error.kind {
+        return Fault::Io(io::Error::new(kind, error.message));
+    }
+    let hint = match error.hint {
+        Some(hint) if hint.contains("--encoding") => hint,
+        own => Vec::from_iter([own.as_deref(), way_out, Some(LINES_HINT)].into_iter().flatten())
+            .join("; "),
+    };
+    Fault::Content { rule: error.message, hint }
+}
+
 fn read_rows(
     text: &mut dyn BufRead,
     options: &rows::Options,
-    keeps_bad_rows: bool,
+    format: &InputFormat,
     events: &mut Fitter<'_>,
 ) -> Result<(), Fault> {
-    let fault = |error: scribe_convert::Error| match error.kind {
-        scribe_convert::ErrorKind::Io(kind) => Fault::Io(io::Error::new(kind, error.message)),
-        _ => Fault::Content {
-            rule: error.message,
-            hint: error.hint.unwrap_or_else(|| {
-                "mend the file, or take each line as one event with --lines".to_owned()
-            }),
-        },
-    };
-    let mut objects = rows::CsvObjects::open(text, options).map_err(|mut error| {
-        error.hint = Some(
-            error
-                .hint
-                .map_or_else(|| HEADER_HINT.to_owned(), |hint| format!("{hint}; {HEADER_HINT}")),
-        );
-        fault(error)
-    })?;
+    let objects = open_objects(text, options, &format.row_key, format.csv_header.is_none());
+    let mut objects = objects.map_err(|error| fault_of(error, Some(HEADER_HINT)))?;
+    let may_have_summary = format.row_key.is_empty() && format.csv_header.is_none();
     for note in objects.take_notes() {
         (events.warn)(InputWarning::new(note).hint(HEADER_HINT));
     }
     loop {
-        let object = objects.read().map_err(fault);
-        if keeps_bad_rows
+        let object = objects
+            .read()
+            .map_err(|error| fault_of(error, may_have_summary.then_some(SUMMARY_HINT)));
+        if format.keeps_bad_rows
             && let Err(Fault::Content { rule, hint }) = &object
             && let Some(row) = scribe_convert::internal::rejected_row(&objects)
         {

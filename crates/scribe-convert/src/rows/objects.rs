@@ -4,7 +4,7 @@ use std::io::BufRead;
 
 use super::Options;
 use super::strays::Strays;
-use crate::csv::{Dialect, Table};
+use crate::csv::{Dialect, Header, Table};
 use crate::error::Result;
 use crate::input::without_mark;
 
@@ -24,8 +24,19 @@ impl<'a> CsvObjects<'a> {
     /// # Errors
     /// The input is no text, or has no header.
     pub fn open(input: &'a mut dyn BufRead, options: &Options) -> Result<CsvObjects<'a>> {
+        CsvObjects::open_with(input, options, &[], true)
+    }
+
+    pub(crate) fn open_with(
+        input: &'a mut dyn BufRead,
+        options: &Options,
+        row_key: &[String],
+        has_own_header: bool,
+    ) -> Result<CsvObjects<'a>> {
         let dialect = Dialect { delimiter: options.delimiter, quotes: options.quotes };
-        let table = Table::open(input, dialect, &[])?;
+        let row_key = Vec::from_iter(row_key.iter().map(String::as_str));
+        let header = if has_own_header { Header::Including(&row_key) } else { Header::Supplied };
+        let table = Table::open(input, dialect, header)?;
         let mut notes = Vec::new();
         if table.title_lines > 0 {
             notes.push(format!("{} lines above the header are left out", table.title_lines));
@@ -52,7 +63,7 @@ impl<'a> CsvObjects<'a> {
                     .filter(|byte| **byte != b'"')
                     .eq(name.as_bytes())
             };
-            if row.cells.len() > 1 && row.cells.iter().zip(&self.table.names).all(is_name) {
+            if row.cells.len() > 1 && row.cells.iter().zip(&self.table.header).all(is_name) {
                 self.notes.push(format!("line {} repeats the header, and is left out", row.line));
                 continue;
             }
@@ -71,7 +82,7 @@ impl<'a> CsvObjects<'a> {
 
     /// What the user should know about the rows since the last call.
     pub fn take_notes(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.notes)
+        [std::mem::take(&mut self.notes), std::mem::take(&mut self.table.notes)].concat()
     }
 }
 

@@ -117,7 +117,7 @@ fn cleaned(cell: &str) -> String {
 }
 
 /// Whether the cell is a number such as `1.23457E+11`.
-fn is_rounded(cell: &str) -> bool {
+pub fn is_rounded(cell: &str) -> bool {
     cell.split_once("E+").is_some_and(|(digits, exponent)| {
         exponent.len() == 2
             && exponent.parse::<u8>().is_ok()

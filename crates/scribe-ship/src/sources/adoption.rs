@@ -3,7 +3,7 @@
 //! The keys of the earlier rows come from three places, the most reliable first: unchanged files, which still have the
 //! erased rows; the stream, if the token may read it; and the rows that other files share with a position.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use scribe_client::ErrorCode;
 
@@ -13,7 +13,7 @@ use super::ledger::{History, Order};
 use super::listing::{FileListing, shown};
 use super::position::{Batch, Number, Span};
 use super::reading::{Events, Progress};
-use super::row_keys::{KeyHash, KeylessRows, KnownKeys, key_of};
+use super::row_keys::{KeyHash, KeylessRows, KnownKeys, key_of, numbered};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
@@ -24,10 +24,12 @@ use super::survey::{Depth, SurveyedFile};
 struct EarlierRows {
     names: Vec<String>,
     keys: KnownKeys,
-    /// The first row of each key.
+    /// The first row of each key, and the stored repeats, which `--keep-repeats` must not send again.
     rows: Vec<(KeyHash, Span)>,
     /// The position and number of each row that `--from-end` has skipped, and 0 and the first entry of each other row.
     found: HashSet<(Number, u64)>,
+    /// How often each key is stored, if more than once.
+    counts: HashMap<KeyHash, usize>,
     repeated: u64,
 }
 
@@ -41,8 +43,12 @@ impl EarlierRows {
         }
         if self.keys.insert(key, place) {
             self.rows.push((key, place));
-        } else {
-            self.repeated += u64::from(entry.is_some());
+        } else if entry.is_some() {
+            self.repeated += 1;
+            let number = self.counts.entry(key).and_modify(|count| *count += 1).or_insert(2);
+            let repeat = numbered(key, *number);
+            self.keys.insert(repeat, place);
+            self.rows.push((repeat, place));
         }
     }
 }
@@ -61,7 +67,7 @@ impl Source<'_> {
         let refusal = |cause: &str| {
             Error::refused(
                 format!("cannot add --row-key to this source: {cause}; nothing was written"),
-                "check the field names; if they are right, correct that file or move it away",
+                "check the field names; if they are right, add --keep-repeats for keys that repeat, or move that file away",
             )
         };
         let mut rows = 0;
@@ -70,10 +76,12 @@ impl Source<'_> {
                 Err(Error::File(_)) => continue,
                 file => file?,
             };
-            if let Some(problem) = file.objection() {
+            if let Some(problem) =
+                file.objection().cloned().or_else(|| self.objection_to_repeats(&file))
+            {
                 return Err(refusal(&format!("{}: {}", shown(&listed.path), problem.rule)));
             }
-            rows += file.length().0;
+            rows += file.length().events;
         }
         if rows == 0 { Err(refusal("no file has a complete row")) } else { Ok(()) }
     }
@@ -99,11 +107,12 @@ impl Source<'_> {
     pub(super) fn record_keys(&mut self, rows: &[(KeyHash, Span)]) -> Result<(), Error> {
         self.keys.expect_room_for(0)?;
         Committer::commit_keys(self, rows)?;
-        let known = count_of(rows.len() as u64, "key");
+        let KeylessRows { unknown, repeated } = self.keys.keyless_rows.unwrap_or_default();
+        let known = count_of(rows.len() as u64 - repeated, "key");
         self.status.say(format_args!(
             "note: --row-key is new to this source; found {known} of earlier rows"
         ));
-        if let Some(KeylessRows { unknown: unknown @ 1.., .. }) = self.keys.keyless_rows {
+        if unknown > 0 {
             self.status.say(format_args!(
                 "warning: cannot determine the key of {}; an export that still contains such a row sends it again, even if it was erased\n\
                  hint: repeat each `scribe forget` for this stream. Keys are found in the earlier files, and in the stream if the token may read it",

@@ -9,14 +9,14 @@ use scribe_client::wire::RECEIPTS_MAX;
 use serde::Serialize;
 
 use super::catalog::KnownPosition;
-use super::compare::{Comparison, PENDING_LENGTH_MAX};
+use super::compare::Comparison;
 use super::decision::{Action, Decision};
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{History, Order, StoredEvent};
+use super::ledger::{History, Order, PENDING_LENGTH_MAX, StoredEvent};
 use super::listing::{FileListing, private_hash, shown};
 use super::position::{Batch, Gap, Number, Position, Span, State};
 use super::reading::{Events, Progress, is_document};
-use super::row_keys::{KeyHash, KeylessRows, key_of};
+use super::row_keys::{KeyHash, KeylessRows};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::{count_of, is_zero};
@@ -183,7 +183,8 @@ impl Source<'_> {
             let mut own = None;
             match *identity {
                 Identity::Known(number, compared) => {
-                    if !counted.insert(number) && file.length().1 <= compared.end.cursor().bytes {
+                    if !counted.insert(number) && file.length().bytes <= compared.end.cursor().bytes
+                    {
                         report.copies += 1;
                         continue;
                     }
@@ -203,7 +204,7 @@ impl Source<'_> {
                 count_file(report, file, &found, 0, None);
                 continue;
             }
-            let Decision { action, relation } =
+            let Decision { action, relation, .. } =
                 self.decide(file, own.as_ref().unwrap_or(identity), listing)?;
             let mut first_missing = None;
             if let Some(relation) = relation.filter(|relation| !relation.is_sent_whole()) {
@@ -212,7 +213,7 @@ impl Source<'_> {
                 } else {
                     found
                 };
-                first_missing = add_shared(&mut found, &relation.overlap, file.length().0);
+                first_missing = add_shared(&mut found, &relation.overlap, file.length().events);
             }
             let findings = report.findings.len();
             count_file(report, file, &found, doubled.min(found.equal), first_missing);
@@ -254,9 +255,13 @@ impl Source<'_> {
         keys: &mut CheckedKeys,
         report: &mut CheckReport,
     ) -> Result<(), Error> {
-        if let Action::Hold(problem) = self.decide(file, &Identity::New(None), listing)?.action {
+        let Decision { action, numbers, warnings, .. } =
+            self.decide(file, &Identity::New(None), listing)?;
+        if let Action::Hold(problem) = action {
             return Err(Error::File(problem));
         }
+        let name = shown(&file.snapshot.file.path);
+        report.findings.extend(warnings.iter().map(|words| format!("warning: {name} {words}")));
         let (mut pending, mut length) = (Vec::<(KeyHash, Vec<u8>, Span)>::new(), 0);
         let (mut missing, mut first_missing) = (0, None);
         let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
@@ -275,7 +280,7 @@ impl Source<'_> {
                 length = 0;
             }
             let Some(event) = event else { break };
-            let key = key_of(&event.bytes, &self.format.row_key).ok_or(Error::FileChanged)?;
+            let key = numbers.key_of(file, &event)?;
             let hash = private_hash(&event.bytes);
             let is_completion = self.keys.is_completed_by(self.ledger, &key, &event.bytes)?
                 && keys.completed.insert(key);
@@ -306,7 +311,6 @@ impl Source<'_> {
         report.unfinished_lines +=
             u64::from(file.whole.as_ref().is_some_and(|it| it.has_unfinished_line));
         report.findings.extend(first_missing.map(|row| {
-            let name = shown(&file.snapshot.file.path);
             format!(
                 "{name}: the ledger is missing {}, the first in row {row}",
                 count_of(missing, "key")
@@ -362,15 +366,15 @@ fn count_file(
 ) {
     let compared = found.equal + found.uncompared() + found.differing;
     // A line that was sent in two parts counts as two events.
-    let is_all = !found.is_shorter && found.end.cursor().bytes >= file.length().1;
-    let split_lines = found.end.cursor().events.saturating_sub(file.length().0);
+    let is_all = !found.is_shorter && found.end.cursor().bytes >= file.length().bytes;
+    let split_lines = found.end.cursor().events.saturating_sub(file.length().events);
     let missing = if is_all && compared > 0 {
         0
     } else {
-        (file.length().0 + split_lines).saturating_sub(compared)
+        (file.length().events + split_lines).saturating_sub(compared)
     };
     let is_waiting = file.whole.as_ref().is_some_and(|whole| whole.has_unfinished_line)
-        && found.end.cursor().bytes <= file.length().1;
+        && found.end.cursor().bytes <= file.length().bytes;
     report.files += 1;
     report.events += compared + missing;
     report.once += found.equal - doubled;

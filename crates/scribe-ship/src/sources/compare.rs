@@ -3,13 +3,12 @@
 //! Each version of a position directly follows the entries of its events. So its history says which entry has the
 //! file's first event, its second, and so on. An entry's receipt tells whether it has an event's bytes.
 
-use scribe_client::internal::MIB;
 use scribe_client::wire::RECEIPTS_MAX;
 use scribe_events::input::InputFormat;
 
 use super::catalog::KnownPosition;
 use super::error::Error;
-use super::ledger::{History, Ledger, Order, StoredEvent};
+use super::ledger::{History, Ledger, Order, PENDING_LENGTH_MAX, StoredEvent};
 use super::lines::EventEnd;
 use super::position::{Batch, Cursor, Header, Position, Span};
 use super::reading::{Events, Progress};
@@ -21,7 +20,6 @@ pub(super) const SHARED_EVENTS_MAX: u64 = 100;
 const SAMPLE_EVENTS: u64 = 1_000;
 /// Most candidates differ at once, so the first request for receipts is small.
 pub(super) const FIRST_RECEIPTS: usize = 32;
-pub(super) const PENDING_LENGTH_MAX: usize = 8 * MIB;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Comparison {

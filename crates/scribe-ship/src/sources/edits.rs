@@ -16,11 +16,11 @@ use super::position::{Batch, Number, Span, State};
 use super::probes::Walker;
 use super::reading::{Events, Progress, is_document};
 use super::status::count_of;
-use super::survey::SurveyedFile;
+use super::survey::{FileLength, SurveyedFile};
 use super::walk::{FileStart, Overlap, TRIALS_MAX, Walk};
 
 /// A new file may overlap so many newest positions.
-const RECENT_POSITIONS: usize = 8;
+pub(super) const RECENT_POSITIONS: usize = 8;
 /// So many new columns at the end of a table are noticed.
 const NEW_COLUMNS_MAX: usize = 3;
 /// So many first events of a log are looked for in a file that may have lost the log's first line.
@@ -65,7 +65,7 @@ impl Relation {
 
     /// Whether the ledger has each of a file's events.
     pub(super) fn covers(&self, file: &SurveyedFile) -> bool {
-        self.is_shared() && self.overlap.first_unknown() > file.length().0
+        self.is_shared() && self.overlap.first_unknown() > file.length().events
     }
 
     /// Whether the common events are sent again, unless erased lines would return.
@@ -187,7 +187,7 @@ impl Walker<'_> {
             };
             return Ok(Some(Relation { kinship, earlier: vec![number], overlap }));
         }
-        if !is_document(self.format) && file.length().0 <= SHARED_EVENTS_MAX {
+        if !is_document(self.format) && file.length().events <= SHARED_EVENTS_MAX {
             return Ok(None);
         }
         let mut numbers = Vec::from_iter((1..=self.catalog.len()).rev().take(RECENT_POSITIONS));
@@ -253,7 +253,7 @@ impl Walker<'_> {
         let probes = self.probes(if is_export { numbers } else { &[] })?;
         let matchers = Vec::from_iter(probes.iter().zip(numbers).map(|(probes, number)| {
             probes.matcher(
-                file.length().0.saturating_sub(compared(*number)),
+                file.length().events.saturating_sub(compared(*number)),
                 TRIALS_MAX / numbers.len() as u64,
             )
         }));
@@ -421,7 +421,7 @@ impl Walker<'_> {
         // A rotated file has another name than its position knows.
         let is_longer_neighbour = |number: &Number| {
             let position = &self.catalog.get(*number).position;
-            let (events, bytes) = file.length();
+            let FileLength { events, bytes } = file.length();
             // A mask can be longer than the text that it hides.
             let may_be_masked = !is_document(self.format)
                 && (CLEANED_EVENTS_MIN..=position.cursor.events).contains(&events);
@@ -476,7 +476,7 @@ impl Walker<'_> {
     ) -> Result<Vec<Number>, Error> {
         let events = |number: &Number| self.catalog.get(*number).position.cursor.events;
         // The search costs a receipt for each position, so a small file gets a short one.
-        let most = file.length().0.clamp(SEARCHED_POSITIONS_MIN, RECEIPTS_MAX as u64) as usize;
+        let most = file.length().events.clamp(SEARCHED_POSITIONS_MIN, RECEIPTS_MAX as u64) as usize;
         // A file is cleaned after an erasure, so its log was sent before the file was listed.
         let newest = (1..=listing.earlier_positions.min(self.catalog.len())).rev().take(most);
         let mut numbers = Vec::from_iter(newest.filter(|number| events(number) > 1));
@@ -486,7 +486,7 @@ impl Walker<'_> {
             numbers.retain(|number| !firsts.contains_key(number));
         }
         if let Some(older) = numbers.get_mut(RECENT_POSITIONS..) {
-            older.sort_by_key(|number| events(number).abs_diff(file.length().0));
+            older.sort_by_key(|number| events(number).abs_diff(file.length().events));
         }
         numbers.truncate(2 * RECENT_POSITIONS);
         Ok(numbers)

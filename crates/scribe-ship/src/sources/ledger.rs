@@ -2,11 +2,15 @@
 
 use std::ops::Range;
 
+use scribe_client::internal::MIB;
+use scribe_client::wire::RECEIPTS_MAX;
 use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 
 use super::error::Error;
 use super::listing::private_hash;
 use super::position::{Batch, Header, Position, Span};
+
+pub(super) const PENDING_LENGTH_MAX: usize = 8 * MIB;
 
 /// One version of a key below `sources/`.
 #[derive(Debug, Clone)]
@@ -114,6 +118,62 @@ impl StoredEvent {
             && pieces
                 .zip(&self.commitments)
                 .all(|(piece, commitment)| commitment.as_ref().is_none_or(|it| it.is_of(piece)))
+    }
+}
+
+#[derive(Default, Clone, Copy)]
+pub(super) struct RowCounts {
+    pub(super) equal: u64,
+    pub(super) differing: u64,
+    /// The stored row is erased, or `--from-end` has left it out.
+    pub(super) uncompared: u64,
+}
+
+/// Compares rows with stored ones, many in each request.
+pub(super) struct RowComparer<'a> {
+    ledger: &'a dyn Ledger,
+    rows: Vec<Vec<u8>>,
+    places: Vec<Span>,
+    length: usize,
+    /// Without the rows that wait for the next request.
+    pub(super) counts: RowCounts,
+}
+
+impl<'a> RowComparer<'a> {
+    pub(super) fn new(ledger: &'a dyn Ledger) -> RowComparer<'a> {
+        RowComparer {
+            ledger,
+            rows: Vec::new(),
+            places: Vec::new(),
+            length: 0,
+            counts: RowCounts::default(),
+        }
+    }
+
+    pub(super) fn add(&mut self, row: Vec<u8>, place: Span) -> Result<(), Error> {
+        self.length += row.len();
+        self.rows.push(row);
+        self.places.push(place);
+        if self.rows.len() == RECEIPTS_MAX || self.length >= PENDING_LENGTH_MAX {
+            self.finish()?;
+        }
+        Ok(())
+    }
+
+    /// Compares the rows that wait.
+    pub(super) fn finish(&mut self) -> Result<RowCounts, Error> {
+        let stored = StoredEvent::fetch(self.ledger, &std::mem::take(&mut self.places))?;
+        for (row, stored) in self.rows.drain(..).zip(stored) {
+            if stored.is_erased() {
+                self.counts.uncompared += 1;
+            } else if stored.is_of(&row) {
+                self.counts.equal += 1;
+            } else {
+                self.counts.differing += 1;
+            }
+        }
+        self.length = 0;
+        Ok(self.counts)
     }
 }
 

@@ -220,9 +220,14 @@ impl FileListing {
             && file.id() == FileId::of(position)
             && file.path != old
         {
-            self.ids.insert(file.id());
-            self.files.insert(0, file.clone());
+            self.add_first(file.clone());
         }
+    }
+
+    /// Adds a file that the user has not named.
+    pub(super) fn add_first(&mut self, file: ListedFile) {
+        self.ids.insert(file.id());
+        self.files.insert(0, file);
     }
 }
 

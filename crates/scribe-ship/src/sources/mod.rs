@@ -17,6 +17,7 @@
 //! preview.rs    --dry-run: the sender on the ledger of rehearsal.rs
 //! decision.rs   what these three ask: whether a file is sent, is a copy, waits or is held back
 //! row_keys.rs   --row-key; adoption.rs gives a key to a source that has sent rows without one
+//! file_keys.rs  the keys of one file; repeats.rs numbers those that repeat, and spellings.rs finds rewritten ones
 //! source.rs     which position a file belongs to; compare.rs compares it with one
 //! edits.rs      which events a new file shares with an earlier one; probes.rs and walk.rs look for them
 //! handmade.rs   files that are named after a log, but that no rotation has made
@@ -38,6 +39,7 @@ mod compare;
 mod decision;
 mod edits;
 pub mod error;
+mod file_keys;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod handmade;
@@ -51,10 +53,12 @@ mod probes;
 mod reading;
 mod rehearsal;
 pub mod remote;
+mod repeats;
 pub mod row_keys;
 pub mod sender;
 mod snapshot;
 pub mod source;
+mod spellings;
 pub mod status;
 mod survey;
 #[cfg(test)]

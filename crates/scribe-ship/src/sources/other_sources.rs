@@ -1,46 +1,131 @@
 //! A mistyped name makes a new source, which would send all files again. So a new source looks at the others first.
 
+use std::collections::HashSet;
+
 use super::catalog::Catalog;
 use super::compare::{Comparer, SHARED_EVENTS_MAX};
 use super::error::Error;
+use super::ledger::{RowComparer, RowCounts};
 use super::listing::{FileListing, shown};
 use super::position::Header;
+use super::reading::{Events, Progress};
+use super::row_keys::{KnownKeys, key_of};
 use super::snapshot::Snapshot;
 use super::source::Source;
+use super::spellings::DOUBLING;
+use super::status::count_of;
 use super::survey::Depth;
 
 impl Source<'_> {
     /// # Errors
     /// This source is new, and another one has sent one of its files to the same stream.
     pub(super) fn expect_no_other_sender(&mut self) -> Result<(), Error> {
-        if self.catalog.len() > 0 || self.catalog.has_start {
+        if !self.is_new() {
             return Ok(());
         }
-        let (own, listing) = (self.header.name.clone(), self.list());
-        for name in self.ledger.source_names()?.into_iter().filter(|name| *name != own) {
-            match self.file_sent_by(&Header { name: name.clone(), ..self.header.clone() }, &listing)
-            {
-                Ok(Some(file)) => {
+        let listing = self.list();
+        self.ask_others(|other| match self.file_sent_by(other, &listing)? {
+            Some(file) => Ok(Some(format!(
+                "a file is sent once, found that the source {} has sent {file}",
+                other.name
+            ))),
+            None => Ok(None),
+        })?;
+        let own = &self.header.name;
+        self.status
+            .say(format_args!("note: new source {own}: sending every file from the beginning"));
+        Ok(())
+    }
+
+    /// Warns if another source of the same stream and row key knows keys of these files. Two shops can have the same IDs.
+    ///
+    /// # Errors
+    /// All of those rows that can be compared equal the stored ones, which proves a duplicate.
+    pub(super) fn expect_no_keys_of_others(&self, listing: &FileListing) -> Result<(), Error> {
+        if !self.has_row_key() || self.is_from_end {
+            return Ok(());
+        }
+        self.ask_others(|other| {
+            let (name, mut keys) = (&other.name, KnownKeys::default());
+            keys.load(self.ledger, other)?;
+            let counts = match self.compare_rows(&keys, listing) {
+                // Some keys are known, but this token may not fetch the receipts of their rows.
+                Err(Error::Refused { .. }) => RowCounts { uncompared: 1, ..RowCounts::default() },
+                counts => counts?,
+            };
+            if counts.equal > 0 && counts.differing == 0 {
+                let rows = count_of(counts.equal + counts.uncompared, "row");
+                return Ok(Some(format!("a row is sent once, found that the source {name} has sent {rows} of these files")));
+            }
+            if counts.differing + counts.uncompared > 0 {
+                self.status.say_once(format_args!("keys of {name}"), format_args!(
+                    "warning: the source {name} has sent rows with the same keys to {}; if it is the same table, {DOUBLING}\n\
+                     hint: for the same table, use --source {name}",
+                    self.header.stream
+                ));
+            }
+            Ok(None)
+        })
+    }
+
+    /// `duplicate_of` returns the beginning of an error if that source has sent the same events.
+    fn ask_others(
+        &self,
+        duplicate_of: impl Fn(&Header) -> Result<Option<String>, Error>,
+    ) -> Result<(), Error> {
+        let Header { name: own, stream, .. } = &self.header;
+        for name in self.ledger.source_names()?.into_iter().filter(|name| name != own) {
+            match duplicate_of(&Header { name: name.clone(), ..self.header.clone() }) {
+                Ok(Some(found)) => {
                     return Err(Error::refused(
-                        format!(
-                            "a file is sent once, found that the source {name} has sent {file} to {}, and {own} is a new source",
-                            self.header.stream
-                        ),
+                        format!("{found} to {stream}, and {own} is a new source"),
                         format!(
                             "use --source {name}; or continue under the new name with --from-end"
                         ),
                     ));
                 }
-                // That source has another stream or splitting, or this token may not look at it.
+                // That source has another stream, splitting or row key, or this token may not look at it.
                 Ok(None) | Err(Error::Refused { .. }) => {}
                 Err(Error::Ledger(error))
                     if error.code() == Some(scribe_client::ErrorCode::Forbidden) => {}
                 Err(error) => return Err(error),
             }
         }
-        self.status
-            .say(format_args!("note: new source {own}: sending every file from the beginning"));
         Ok(())
+    }
+
+    /// Compares the rows that have one of these keys with the stored ones, until one differs.
+    fn compare_rows(&self, keys: &KnownKeys, listing: &FileListing) -> Result<RowCounts, Error> {
+        let mut comparer = RowComparer::new(self.ledger);
+        for listed in listing.files.iter().filter(|_| !keys.is_empty()) {
+            let mut compare = || {
+                let snapshot = Snapshot::take(listed)?;
+                let mut events = Events::open(&snapshot, &self.format, Progress::default())?;
+                let (mut seen, mut next) = (HashSet::new(), events.read()?);
+                while let Some(row) = next.filter(|_| comparer.counts.differing == 0) {
+                    next = events.read()?;
+                    let may_be_cut =
+                        row.may_be_incomplete || next.is_none() && events.has_open_end();
+                    // The hash of a key stands for its first row, and a row that is cut off differs from any.
+                    if let Some(key) = key_of(&row.bytes, &self.format.row_key)
+                        && let Some(place) = keys.place_of(&key)
+                        && seen.insert(key)
+                    {
+                        match may_be_cut {
+                            true => comparer.counts.uncompared += 1,
+                            false => comparer.add(row.bytes, place)?,
+                        }
+                    }
+                }
+                Ok(())
+            };
+            match compare() {
+                // The pass reports this file.
+                Ok(()) | Err(Error::File(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        comparer.finish()
     }
 
     /// The name of a file that has the inode or name, and the last events of one of that source's positions.

@@ -209,6 +209,12 @@ pub(super) struct Position {
     /// The hash of the row key of the only unsent row, which is waiting for its line end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) waiting_key: Option<[u8; 16]>,
+    /// The run that wrote this has ended with the file's last line unsent, because that line had no line end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) pending: bool,
+    /// The file was read with `--keep-repeats`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) keeps_repeats: bool,
     /// Random for each process.
     pub(super) writer: String,
 }

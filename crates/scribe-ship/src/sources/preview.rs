@@ -74,9 +74,17 @@ impl Source<'_> {
     pub fn preview(self, from_end: bool) -> Result<Preview, Error> {
         let rehearsal = Rehearsal::new(self.ledger);
         let mut sender = Sender::start(self.rehearsing_on(&rehearsal), from_end, None)?;
+        // The run completes the positions by which it finds these files.
+        let mut pending = sender.source.list();
+        sender.source.add_pending(&mut pending);
         sender.catch_up()?;
         // The positions now have the order in which the files were sent.
-        let listing = sender.source.list();
+        let mut listing = sender.source.list();
+        for file in pending.files {
+            if !listing.has(file.id()) {
+                listing.add_first(file);
+            }
+        }
         let sorted = sender.source.sort(&listing);
         let mut preview = Preview::default();
         let mut problems = listing.problems.clone();

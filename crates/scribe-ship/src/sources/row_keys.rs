@@ -14,12 +14,10 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use scribe_client::wire::{MEDIA_JSON, event_content_type};
 use scribe_events::envelope::value_at;
-use scribe_events::review::excerpt;
 use serde::{Deserialize, Serialize};
 
-use super::error::{Error, FileProblem, ProblemKind};
+use super::error::Error;
 use super::ledger::{History, Ledger, Order, StoredEvent};
-use super::listing::private_hash;
 use super::position::{Batch, ENTRIES_MAX, Header, Span, foreign};
 
 /// The maximum number of keys of a source, and of rows in one of its files. A sender holds all keys in memory.
@@ -32,80 +30,55 @@ const ROW_END: &[u8] = b"\"}";
 
 pub(super) type KeyHash = [u8; 16];
 
-/// Returns `None` if the row is not a JSON object, lacks a field, or has only empty or null fields in its key.
-pub(super) fn key_of(row: &[u8], names: &[String]) -> Option<KeyHash> {
-    let mut input = b"scribe/row-key/v1\n".to_vec();
-    let mut has_value = false;
-    for name in names {
-        let text = match value_at(row.trim_ascii(), name)? {
-            [b'{' | b'[', ..] => return None,
-            b"null" => String::new(),
-            string @ [b'"', ..] => serde_json::from_slice::<String>(string).ok()?,
-            scalar => str::from_utf8(scalar).ok()?.to_owned(),
-        };
+/// The texts of a row's key. Returns `None` if the row is not a JSON object, lacks a field, or has only empty or null ones.
+pub(super) fn fields_of(row: &[u8], names: &[String]) -> Option<Vec<String>> {
+    let text_of = |name: &String| match value_at(row.trim_ascii(), name)? {
+        [b'{' | b'[', ..] => None,
+        b"null" => Some(String::new()),
         // A quoted CSV field has the line ends of its file.
-        let text = text.replace("\r\n", "\n");
-        has_value |= !text.is_empty();
-        input.extend((text.len() as u64).to_be_bytes());
-        input.extend(text.as_bytes());
+        string @ [b'"', ..] => {
+            Some(serde_json::from_slice::<String>(string).ok()?.replace("\r\n", "\n"))
+        }
+        scalar => Some(str::from_utf8(scalar).ok()?.to_owned()),
+    };
+    let fields: Vec<String> = names.iter().map(text_of).collect::<Option<_>>()?;
+    let has_value = fields.iter().any(|field| !field.is_empty());
+    (has_value && event_content_type(row) == MEDIA_JSON).then_some(fields)
+}
+
+fn truncated_hash(input: &[u8]) -> KeyHash {
+    let hash = scribe_proof::sha256(input).0;
+    std::array::from_fn(|at| hash[at])
+}
+
+pub(super) fn hash_of(fields: &[String]) -> KeyHash {
+    let mut input = Vec::with_capacity(128);
+    input.extend(b"scribe/row-key/v1\n");
+    for field in fields {
+        input.extend((field.len() as u64).to_be_bytes());
+        input.extend(field.as_bytes());
     }
-    let is_valid = has_value && event_content_type(row) == MEDIA_JSON;
-    scribe_proof::sha256(&input).0.first_chunk().copied().filter(|_| is_valid)
+    truncated_hash(&input)
+}
+
+pub(super) fn key_of(row: &[u8], names: &[String]) -> Option<KeyHash> {
+    fields_of(row, names).map(|fields| hash_of(&fields))
+}
+
+/// The hash for an occurrence of a key, counted from 1.
+pub(super) fn numbered(key: KeyHash, number: usize) -> KeyHash {
+    if number == 1 {
+        return key;
+    }
+    truncated_hash(
+        &[b"scribe/row-key-repeat/v1\n", &key[..], &(number as u64).to_be_bytes()].concat(),
+    )
 }
 
 /// Whether the last field of a CSV row is a part of its key, so that a cut in this field changes the key.
 pub(super) fn ends_in_key(row: &[u8], names: &[String]) -> bool {
     let longer = row.strip_suffix(ROW_END).map(|start| [start, b"x", ROW_END].concat());
     longer.is_some_and(|longer| key_of(&longer, names) != key_of(row, names))
-}
-
-/// Verifies that each row of one file has a key, and that no two different rows share one.
-#[derive(Default)]
-pub(super) struct KeyValidator {
-    /// The key, number and private hash of each row. The hash is an array so that the tuple needs no padding.
-    rows: Vec<(KeyHash, u32, [u8; 8])>,
-    problem: Option<FileProblem>,
-}
-
-impl KeyValidator {
-    pub(super) fn add(&mut self, row: &[u8], names: &[String]) {
-        if names.is_empty() || self.problem.is_some() {
-            return;
-        }
-        let number = self.rows.len() as u32 + 1;
-        let (rule, hint) = match key_of(row, names) {
-            Some(key) if self.rows.len() < KEYS_MAX => {
-                return self.rows.push((key, number, private_hash(row).to_ne_bytes()));
-            }
-            Some(_) => (
-                format!("it has too many rows: a source with --row-key is limited to {KEYS_MAX}"),
-                "split the export among several sources",
-            ),
-            None => (
-                format!(
-                    "row {number} has no value for --row-key {}: {}",
-                    names.join(","),
-                    excerpt(row)
-                ),
-                "correct the row, or check the field names, which are case-sensitive; a CSV file needs --csv",
-            ),
-        };
-        self.problem = Some(FileProblem::new(ProblemKind::Unfit, rule, hint));
-    }
-
-    pub(super) fn finish(mut self) -> Option<FileProblem> {
-        self.rows.sort_unstable();
-        let pairs = self.rows.iter().zip(self.rows.iter().skip(1));
-        let conflicts = pairs.filter(|(one, other)| one.0 == other.0 && one.2 != other.2);
-        let conflict = conflicts.map(|(one, other)| (one.1, other.1)).min();
-        self.problem.or(conflict.map(|(first, second)| {
-            FileProblem::new(
-                ProblemKind::Unfit,
-                format!("rows {first} and {second} differ, but have the same --row-key"),
-                "if both rows matter, the key needs more fields, such as id,updated_at; otherwise remove one of them",
-            )
-        }))
-    }
 }
 
 /// The rows that a source sent before it had a key, and for which the key cannot guarantee a single copy.
@@ -154,7 +127,8 @@ impl KeyRecord {
 #[derive(Default)]
 pub(super) struct KnownKeys {
     /// The index of each row's first entry. A B-tree grows evenly, whereas a hash table triples its memory to resize.
-    indexes: BTreeMap<KeyHash, u64>,
+    /// Its keys are numbers, which compare faster than arrays.
+    indexes: BTreeMap<u128, u64>,
     /// The few rows that are stored in pieces, by that index.
     pieces: HashMap<u64, Batch>,
     /// The length of each stored row that had no line end in its file.
@@ -197,7 +171,7 @@ impl KnownKeys {
         let mut places = spans().flat_map(Span::places);
         for key in keys {
             if self.unterminated.remove(key).is_some() {
-                self.indexes.remove(key);
+                self.indexes.remove(&u128::from_be_bytes(*key));
                 self.completed += 1;
             }
             self.insert(*key, places.next()?);
@@ -211,7 +185,9 @@ impl KnownKeys {
 
     /// Returns whether the key is new.
     pub(super) fn insert(&mut self, key: KeyHash, place: Span) -> bool {
-        let Entry::Vacant(entry) = self.indexes.entry(key) else { return false };
+        let Entry::Vacant(entry) = self.indexes.entry(u128::from_be_bytes(key)) else {
+            return false;
+        };
         entry.insert(place.indexes().next().unwrap_or(NO_ENTRY));
         if let Batch::Pieces { .. } = place.batch {
             self.pieces.insert(place.index, place.batch);
@@ -219,9 +195,13 @@ impl KnownKeys {
         true
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.indexes.is_empty()
+    }
+
     /// Where the ledger has the row with this key.
     pub(super) fn place_of(&self, key: &KeyHash) -> Option<Span> {
-        Some(match *self.indexes.get(key)? {
+        Some(match *self.indexes.get(&u128::from_be_bytes(*key))? {
             NO_ENTRY => Span { index: 0, batch: Batch::Skipped(1) },
             index => Span { index, batch: *self.pieces.get(&index).unwrap_or(&Batch::Events(1)) },
         })

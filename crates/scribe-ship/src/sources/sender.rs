@@ -14,14 +14,15 @@ use scribe_events::compressed_files::without_ending;
 use super::batches::{Committer, Update};
 use super::compare::SHARED_EVENTS_MAX;
 use super::decision::{Action, Decision};
-use super::edits::Kinship;
+use super::edits::{Kinship, RECENT_POSITIONS, ROW_KEY_HINT};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{FileId, FileListing, ListedFile, shown};
-use super::position::{Gap, GapKind, Number, Position, State};
+use super::position::{Gap, GapKind, Number, Position, Stamp, State};
 use super::reading::{Progress, is_document};
+use super::repeats::RowNumbers;
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
-use super::status::{GUESS_NOTE, count_of};
+use super::status::{GUESS_NOTE, LIMIT_NOTE, count_of};
 use super::survey::{Depth, SurveyedFile};
 use super::transfer::{FileEnd, Report, Transfer};
 use super::verdicts::{Reason, Verdicts};
@@ -54,6 +55,8 @@ pub struct Sender<'a> {
     new_tables: HashMap<FileId, Instant>,
     /// The exports that were matched with earlier ones without a row key.
     guessed: HashSet<FileId>,
+    /// The files of a new source whose keys were last compared with those of other sources.
+    compared_with_others: Vec<(FileId, Stamp)>,
     report: Report,
     /// In a dry run, the report of each file.
     pub(super) reports: HashMap<PathBuf, Report>,
@@ -86,6 +89,7 @@ impl<'a> Sender<'a> {
             listed_with_held: HashSet::new(),
             new_tables: HashMap::new(),
             guessed: HashSet::new(),
+            compared_with_others: Vec::new(),
             report: Report::default(),
             reports: HashMap::new(),
             later_bytes: 0,
@@ -198,12 +202,20 @@ impl<'a> Sender<'a> {
     }
 
     fn pass(&mut self) -> Result<(), Error> {
-        let listing = &self.source.list();
+        let mut listing = self.source.list();
         self.source.catalog.listed_after = self.newest_index();
         if self.source.is_from_end {
-            Source::expect_old_files(listing)?;
+            Source::expect_old_files(&listing)?;
         }
-        self.source.expect_matches(listing)?;
+        self.source.expect_matches(&listing)?;
+        self.source.add_pending(&mut listing);
+        let listing = &listing;
+        // A follower can be new for a long time, and its files are read through for this comparison.
+        let stamps = listing.files.iter().map(|file| (file.id(), file.stamp));
+        if self.source.is_new() && !stamps.clone().eq(self.compared_with_others.iter().copied()) {
+            self.source.expect_no_keys_of_others(listing)?;
+            self.compared_with_others = stamps.collect();
+        }
         if self.source.has_keyless_rows() {
             self.source.expect_fitting_key(listing)?;
             let rows = self.source.find_earlier_keys(listing)?;
@@ -315,7 +327,15 @@ impl<'a> Sender<'a> {
         if !self.guessed.is_empty() && (self.source.is_following || self.source.is_dry_run) {
             self.source.status.say_once(GUESS_NOTE, format_args!("note: {GUESS_NOTE}"));
         }
+        let has_older_exports =
+            !self.guessed.is_empty() && self.source.catalog.len() > RECENT_POSITIONS;
+        if has_older_exports && listing.earlier_positions <= RECENT_POSITIONS {
+            self.source.status.say_once(LIMIT_NOTE, format_args!(
+                "warning: this source now has more than {RECENT_POSITIONS} exports, and {LIMIT_NOTE}; rows that are only in an older one are sent again\nhint: {ROW_KEY_HINT}"
+            ));
+        }
         let mut counts = self.source.status.counts();
+        counts.has_older_exports = has_older_exports;
         counts.guessed_files = self.guessed.len() as u64;
         counts.files = listing.files.len() as u64;
         let is_known = |file: &&ListedFile| {
@@ -517,7 +537,7 @@ impl<'a> Sender<'a> {
             self.verdicts.set(&file.snapshot.file, Reason::GrowingTable, Some(POLL_INTERVAL));
             return Ok(());
         }
-        self.report.events = file.length().0;
+        self.report.events = file.length().events;
         let identity = self.source.identify(file, listing)?;
         self.carry_out(file, &identity, listing)
     }
@@ -530,7 +550,8 @@ impl<'a> Sender<'a> {
         listing: &FileListing,
     ) -> Result<(), Error> {
         let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
-        let Decision { action, relation } = self.source.decide(file, identity, listing)?;
+        let Decision { action, relation, numbers, warnings } =
+            self.source.decide(file, identity, listing)?;
         let words = relation.as_ref().map(|it| it.in_words(&self.source.name_of(it.earlier[0])));
         let has_unfinished_line = file.whole.as_ref().is_some_and(|it| it.has_unfinished_line);
         if let Identity::Known(_, found) = identity {
@@ -539,6 +560,8 @@ impl<'a> Sender<'a> {
         match action {
             Action::Send => {}
             Action::Hold(problem) => return Err(Error::File(problem)),
+            // Only a position tells the next run of a line that this one leaves pending.
+            Action::Wait if has_unfinished_line && self.source.leaves_pending_lines() => {}
             Action::Wait => {
                 let wait = (!file.is_final || has_unfinished_line).then_some(POLL_INTERVAL);
                 self.verdicts.set(listed, Reason::NothingNew { has_unfinished_line }, wait);
@@ -555,6 +578,9 @@ impl<'a> Sender<'a> {
                 self.verdicts.set(listed, Reason::Copy { of, is_beside_original }, wait);
                 return Ok(());
             }
+        }
+        for warning in warnings {
+            self.warn(listed, None, &warning);
         }
         match (relation.as_ref().zip(words), identity) {
             (Some((relation, words)), _) if !relation.is_shared() => {
@@ -596,7 +622,7 @@ impl<'a> Sender<'a> {
             }
             _ => {}
         }
-        self.send(number, position, file, (sent, shared), listing)
+        self.send(number, position, file, (sent, shared, numbers), listing)
     }
 
     /// Says what a file does or has, once for each `subject` if there is one. A dry run lists it with the file instead.
@@ -606,7 +632,10 @@ impl<'a> Sender<'a> {
             Some(_) if self.source.is_dry_run => self.report.warnings.push(words.to_owned()),
             None if self.source.is_dry_run => self.report.warnings.push(format!("it {words}")),
             Some(subject) => status.say_once(subject, format_args!("warning: {name}: {words}")),
-            None => status.say(format_args!("warning: {name} {words}")),
+            None => {
+                let warning = format!("warning: {name} {words}");
+                status.say_once(format_args!("{:?} {warning}", file.id()), &warning);
+            }
         }
     }
 
@@ -635,11 +664,11 @@ impl<'a> Sender<'a> {
         number: Number,
         position: Position,
         file: &SurveyedFile,
-        (sent, shared): (Progress, Overlap),
+        (sent, shared, numbers): (Progress, Overlap, RowNumbers),
         listing: &FileListing,
     ) -> Result<(), Error> {
         let listed = &file.snapshot.file;
-        let has_new_events = file.length().1 > sent.cursor().bytes && !self.source.is_from_end;
+        let has_new_events = file.length().bytes > sent.cursor().bytes && !self.source.is_from_end;
         for warning in
             file.whole.iter().filter(|_| has_new_events).flat_map(|whole| &whole.warnings)
         {
@@ -659,6 +688,8 @@ impl<'a> Sender<'a> {
             position,
             sent,
             shared,
+            numbers,
+            has_pending_line: false,
             is_written_once: file.is_compressed
                 || has_row_key
                 || file.is_written_once && !has_grown,

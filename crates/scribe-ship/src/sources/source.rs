@@ -22,10 +22,10 @@ use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown
 use super::position::{Gap, GapKind, Header, Number, Position, State};
 use super::probes::{SampleCache, Walker};
 use super::reading::{Events, Progress, is_document};
-use super::row_keys::{KnownKeys, key_of};
+use super::row_keys::{KnownKeys, key_of, numbered};
 use super::snapshot::Snapshot;
 use super::status::{Status, count_of};
-use super::survey::{Depth, SurveyedFile};
+use super::survey::{Depth, FileLength, SurveyedFile};
 
 pub struct Source<'a> {
     pub(super) ledger: &'a dyn Ledger,
@@ -34,6 +34,7 @@ pub struct Source<'a> {
     pub(super) catalog: Catalog,
     pub(super) keys: KnownKeys,
     pub(super) status: Status,
+    pub(super) keeps_repeats: bool,
     pub(super) is_following: bool,
     /// Whether `--from-end` still has to give the old files their positions.
     pub(super) is_from_end: bool,
@@ -99,12 +100,19 @@ impl<'a> Source<'a> {
             catalog: Catalog::default(),
             keys: KnownKeys::default(),
             status,
+            keeps_repeats: false,
             is_following: false,
             is_from_end: false,
             is_dry_run: false,
             samples: SampleCache::default(),
             lister,
         })
+    }
+
+    /// The same source, with or without `--keep-repeats`.
+    #[must_use]
+    pub fn keeping_repeats(self, keeps_repeats: bool) -> Source<'a> {
+        Source { keeps_repeats, ..self }
     }
 
     /// The same source for a dry run on this ledger.
@@ -128,6 +136,16 @@ impl<'a> Source<'a> {
         is_document(&self.format) && !self.has_row_key() && self.catalog.len() > 1
     }
 
+    /// Whether a last line without a line end is left to the next run. A follower comes back to it by itself.
+    pub(super) fn leaves_pending_lines(&self) -> bool {
+        !self.is_following && !self.is_from_end
+    }
+
+    /// Whether the source has recorded nothing yet.
+    pub(super) fn is_new(&self) -> bool {
+        self.catalog.len() == 0 && !self.catalog.has_start
+    }
+
     /// The name of a position's file, for a message.
     pub(super) fn name_of(&self, number: Number) -> String {
         shown(self.catalog.get(number).position.file.as_ref())
@@ -148,6 +166,32 @@ impl<'a> Source<'a> {
             }
         }
         listing
+    }
+
+    /// Adds the files whose last line an earlier run has left pending, although the user may not name them again.
+    ///
+    /// A file of another size has more than the user has asked for, and is only reported.
+    pub(super) fn add_pending(&self, listing: &mut FileListing) {
+        for (number, position) in self.catalog.open() {
+            let is_pending = position.pending || position.waiting_key.is_some();
+            if !is_pending || listing.has(FileId::of(position)) || self.has_waiting_row(number) {
+                continue;
+            }
+            match ListedFile::of(position).refreshed() {
+                Ok(file) if file.id() != FileId::of(position) => {}
+                Ok(file) if file.stamp.size == position.stamp.size => listing.add_first(file),
+                Ok(file) => {
+                    let name = shown(&file.path);
+                    let warning = format!(
+                        "warning: the last line of {name} is still not sent, and that file has changed since it was read\n\
+                         hint: to send the rest of it, name it in this command"
+                    );
+                    self.status.say_once(&warning, &warning);
+                }
+                // The pass records a gap for a file that is gone.
+                Err(_) => {}
+            }
+        }
     }
 
     /// # Errors
@@ -213,7 +257,8 @@ impl<'a> Source<'a> {
         let KnownPosition { index, position, .. } = self.catalog.get(number);
         // Without a key, a new row may have been taken for an erased one. So the key rereads each file once.
         let is_current = !self.has_row_key() || self.keys.complete_at.is_some_and(|at| at < *index);
-        position.at_end && position.stamp == file.stamp && is_current
+        let has_all_repeats = position.keeps_repeats || !self.keeps_repeats;
+        position.at_end && position.stamp == file.stamp && is_current && has_all_repeats
     }
 
     /// The file's own position, if that says that the file has nothing new.
@@ -322,14 +367,21 @@ impl<'a> Source<'a> {
     /// Whether an export with row keys was overwritten before its last row was sent. If the key of that row is not known,
     /// only lengths can be compared.
     fn has_lost_unsent_rows(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
-        let Position { at_end, stamp, cursor, waiting_key, .. } = self.catalog.get(number).position;
+        let Position { at_end, stamp, cursor, waiting_key, keeps_repeats, .. } =
+            self.catalog.get(number).position;
         if at_end || stamp == file.snapshot.file.stamp || self.has_waiting_row(number) {
             return Ok(false);
         }
         let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
         if waiting_key.is_some() {
+            let mut counts = HashMap::new();
             while let Some(row) = events.read()? {
-                if key_of(&row.bytes, &self.format.row_key) == waiting_key {
+                let Some(key) = key_of(&row.bytes, &self.format.row_key) else { continue };
+                let number = match keeps_repeats {
+                    true => *counts.entry(key).and_modify(|count| *count += 1).or_insert(1),
+                    false => 1,
+                };
+                if Some(numbered(key, number)) == waiting_key {
                     return Ok(false);
                 }
             }
@@ -454,7 +506,7 @@ impl<'a> Source<'a> {
         file: &SurveyedFile,
         listing: &FileListing,
     ) -> Result<Identity, Error> {
-        let (listed, (events, bytes)) = (&file.snapshot.file, file.length());
+        let (listed, FileLength { events, bytes }) = (&file.snapshot.file, file.length());
         if events == 0 || self.has_row_key() || self.is_from_end {
             return Ok(Identity::New(None));
         }
@@ -597,12 +649,12 @@ impl<'a> Source<'a> {
                 && (position.state == State::Closed || file.is_compressed)
                 && position.file == listed.name()
                 && self.format.csv.is_none()
-                && file.length().0 < position.cursor.events
+                && file.length().events < position.cursor.events
                 && (self.catalog.of_file(listed) == Some(number)
                     || !self.catalog.has_its_file(number, listing));
             return if may_be_edited { Verdict::Undecidable } else { Verdict::Other };
         }
-        let is_all = file.length().1 == position.cursor.bytes;
+        let is_all = file.length().bytes == position.cursor.bytes;
         let has_moved = !self.catalog.has_its_file(number, listing);
         // A log that has only its start lines is rotated, and its successor begins with the same ones.
         let is_successor = !has_moved

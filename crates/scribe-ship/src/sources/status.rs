@@ -14,6 +14,8 @@ const SAID_MAX: usize = 100_000;
 
 /// What the user must know whenever exports are matched without a row key.
 pub const GUESS_NOTE: &str = "without --row-key, a row that was changed, moved or erased since an earlier export may be sent again";
+/// What the user must also know once a source has more than `RECENT_POSITIONS` exports.
+pub const LIMIT_NOTE: &str = "an export is compared only with the newest eight";
 
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Counts {
@@ -35,6 +37,9 @@ pub struct Counts {
     /// Exports that were matched with earlier ones without a row key.
     #[serde(skip_serializing_if = "is_zero")]
     pub guessed_files: u64,
+    /// Whether the source has exports that were too old for that.
+    #[serde(skip)]
+    pub has_older_exports: bool,
     pub files: u64,
     /// Files that had nothing new. This and the next three are of the last whole pass.
     pub known_files: u64,

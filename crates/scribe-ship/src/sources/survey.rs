@@ -8,10 +8,11 @@ use scribe_events::reader::{list_in_line, opens_json_of_several_lines};
 use scribe_events::review::{InputWarning, csv_warning};
 
 use super::error::{Error, FileProblem, ProblemKind};
+use super::file_keys::FileKeys;
 use super::lines::EventEnd;
 use super::listing::private_hash;
 use super::reading::{Event, Events, Progress, is_document};
-use super::row_keys::{KeyHash, KeyValidator, ends_in_key, key_of};
+use super::row_keys::{KeyHash, ends_in_key, key_of};
 use super::snapshot::Snapshot;
 
 /// A single run waits so long for a document that was just saved, before it takes the document's end as final.
@@ -44,11 +45,20 @@ pub(super) struct WholeFile {
     pub(super) unterminated_row: Option<u64>,
     /// The key of a row that is waiting for its line end, unless the key itself may be incomplete.
     pub(super) waiting_key: Option<KeyHash>,
+    pub(super) keys: FileKeys,
     /// Whether a document has two equal events. Equal bytes then do not identify a row.
     pub(super) has_equal_events: bool,
     pub(super) warnings: Vec<InputWarning>,
     /// Why the file must not be sent as a new one.
     pub(super) objection: Option<FileProblem>,
+}
+
+/// The events of a file that can be sent now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FileLength {
+    pub(super) events: u64,
+    /// The sum of their lengths.
+    pub(super) bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,11 +138,10 @@ impl SurveyedFile {
         })
     }
 
-    /// The events that can be sent now, and the sum of their lengths. Both are 0 unless the whole file was read.
-    pub(super) fn length(&self) -> (u64, u64) {
-        self.whole
-            .as_ref()
-            .map_or((0, 0), |whole| (whole.end.cursor().events, whole.end.cursor().bytes))
+    /// Zero unless the whole file was read.
+    pub(super) fn length(&self) -> FileLength {
+        let end = self.whole.as_ref().map(|whole| whole.end.cursor()).unwrap_or_default();
+        FileLength { events: end.events, bytes: end.bytes }
     }
 
     /// Whether an event must wait for the rest of its line.
@@ -162,7 +171,6 @@ fn read_document(
 ) -> Result<WholeFile, Error> {
     let InputFormat { csv, csv_header, row_key, .. } = format;
     let mut whole = WholeFile::default();
-    let mut keys = KeyValidator::default();
     let mut hashes = HashSet::new();
     let mut has_good_row = false;
     while let Some(event) = next {
@@ -190,7 +198,7 @@ fn read_document(
             whole.warnings.extend(csv.is_some().then_some(warning));
             whole.unterminated_row = csv.is_some().then_some(event.after.cursor().events);
         }
-        keys.add(&event.bytes, row_key);
+        whole.keys.add(&event.bytes, row_key);
         whole.has_equal_events |=
             hashes.len() < DISTINCT_SAMPLE && !hashes.insert(private_hash(&event.bytes));
         has_good_row |= event.bytes.starts_with(b"{\"");
@@ -206,7 +214,7 @@ fn read_document(
         hint: fault.hint.clone(),
     });
     let may_be_cut = fault.is_some() || csv.is_some() && !whole.has_unfinished_line;
-    whole.objection = fault.or(whole.objection).or(keys.finish());
+    whole.objection = fault.or(whole.objection).or(whole.keys.finish());
     // JSON shows by itself that it is complete. A row does not.
     if !is_final && events.has_open_end() && may_be_cut {
         return Err(Error::File(FileProblem::incomplete("its last line has no line end")));
@@ -254,14 +262,13 @@ fn read_lines(
         );
     }
     let mut next = Some(first);
-    let mut keys = KeyValidator::default();
     while let Some(event) = next {
         if event.may_be_incomplete && !is_final {
             whole.has_unfinished_line = true;
             break;
         }
         whole.end = event.after;
-        keys.add(&event.bytes, &format.row_key);
+        whole.keys.add(&event.bytes, &format.row_key);
         list.take_if(|_| list_in_line(&event.bytes).is_none());
         if event.ending == EventEnd::Limit && whole.warnings.is_empty() {
             let rule = format!(
@@ -284,7 +291,7 @@ fn read_lines(
             &format!("--events-in {path} opens such a list, and drops all fields around it"),
         );
     }
-    whole.objection = whole.objection.or(keys.finish());
+    whole.objection = whole.objection.or(whole.keys.finish());
     whole.warnings.extend(csv);
     Ok(whole)
 }

@@ -8,8 +8,9 @@ use super::batches::{Committer, QueuedEvent, Update};
 use super::error::Error;
 use super::listing::{FileId, FileListing};
 use super::position::{Batch, GapKind, Number, Position, Span, State};
-use super::reading::{Events, Progress, is_document};
-use super::row_keys::{KeyHash, key_of};
+use super::reading::{Event, Events, Progress, is_document};
+use super::repeats::RowNumbers;
+use super::row_keys::KeyHash;
 use super::source::Source;
 use super::survey::SurveyedFile;
 use super::walk::Overlap;
@@ -53,6 +54,9 @@ pub(super) struct Transfer<'t, 'a> {
     pub(super) sent: Progress,
     /// The events that the ledger has from another file.
     pub(super) shared: Overlap,
+    pub(super) numbers: RowNumbers,
+    /// The run will end without the file's last line. Known only when the file is read to its end.
+    pub(super) has_pending_line: bool,
     /// The file is compressed, or is a document that was never seen to grow.
     pub(super) is_written_once: bool,
     /// Bytes of the files that come after this one in the pass.
@@ -74,7 +78,7 @@ impl Transfer<'_, '_> {
     pub(super) fn send(mut self, report: &mut Report) -> Result<FileEnd, Error> {
         let file = self.file;
         let has_more = file.whole.as_ref().is_none_or(|whole| {
-            whole.has_unfinished_line || file.length().1 > self.sent.cursor().bytes
+            whole.has_unfinished_line || file.length().bytes > self.sent.cursor().bytes
         });
         let mut queue = Queue::default();
         let end = if has_more {
@@ -83,6 +87,8 @@ impl Transfer<'_, '_> {
             Ok(FileEnd::Nothing)
         };
         let is_at_end = matches!(end, Ok(FileEnd::Nothing));
+        self.has_pending_line = self.source.leaves_pending_lines()
+            && matches!(end, Ok(FileEnd::UnfinishedLine | FileEnd::Zeros { after_text: true }));
         // What was read before the file was cut may be nowhere else now.
         while !queue.events.is_empty() && matches!(end, Ok(_) | Err(Error::FileChanged)) {
             self.send_batch(&mut queue, is_at_end)?;
@@ -102,9 +108,8 @@ impl Transfer<'_, '_> {
             let mut rows = Vec::new();
             let mut events = Events::open(&self.file.snapshot, &self.source.format, self.sent)?;
             while let Some(event) = events.read()?.filter(|event| !self.file.is_unfinished(event)) {
-                let key = self
-                    .key_of(&event.bytes)?
-                    .filter(|key| self.source.keys.place_of(key).is_none());
+                let key =
+                    self.key_of(&event)?.filter(|key| self.source.keys.place_of(key).is_none());
                 rows.extend(key.map(|key| (key, Span { index: 0, batch: Batch::Skipped(1) })));
             }
             self.source.keys.expect_room_for(rows.len())?;
@@ -115,10 +120,9 @@ impl Transfer<'_, '_> {
         self.commit(update, &[]).map(drop)
     }
 
-    /// `None` if the source has no row key. The survey has found a key in each row, so a row without one was rewritten.
-    fn key_of(&self, row: &[u8]) -> Result<Option<KeyHash>, Error> {
-        let key = || key_of(row, &self.source.format.row_key).ok_or(Error::FileChanged);
-        self.source.has_row_key().then(key).transpose()
+    /// `None` if the source has no row key.
+    fn key_of(&self, row: &Event) -> Result<Option<KeyHash>, Error> {
+        self.source.has_row_key().then(|| self.numbers.key_of(self.file, row)).transpose()
     }
 
     /// Writes a position after events that the ledger has from another file.
@@ -165,7 +169,7 @@ impl Transfer<'_, '_> {
                 }
                 continue;
             }
-            let key = self.key_of(&event.bytes)?;
+            let key = self.key_of(&event)?;
             let Source { keys, ledger, .. } = &*self.source;
             if let Some(key) = key
                 && (keys.place_of(&key).is_some()
@@ -218,7 +222,7 @@ impl Transfer<'_, '_> {
         let update = self.update(self.sent, is_at_end);
         if self.number > self.source.catalog.len() {
             // An export whose keys are all known gets a position too, so that it is not read again.
-            let has_rows = self.sent.cursor().events > 0;
+            let has_rows = self.sent.cursor().events > 0 || self.has_pending_line;
             return if has_rows { self.commit(update, &[]).map(drop) } else { Ok(()) };
         }
         let is_sent = self.source.is_sent(self.number, &self.file.snapshot.file);
@@ -227,6 +231,7 @@ impl Transfer<'_, '_> {
         let is_news = FileId::of(old) != FileId::of(new)
             || old.state != new.state
             || old.waiting_key != new.waiting_key
+            || new.pending && (!old.pending || old.stamp.size != new.stamp.size)
             || old.cursor.events != new.cursor.events
             || is_at_end && !is_sent;
         if is_news {
@@ -261,9 +266,11 @@ impl Transfer<'_, '_> {
                 true => earlier.shares_with.clone(),
                 false => Vec::new(),
             },
-            waiting_key: file.whole.as_ref().and_then(|whole| {
-                whole.waiting_key.filter(|_| whole.end.cursor() == after.cursor())
+            waiting_key: self.numbers.waiting_key.filter(|_| {
+                file.whole.as_ref().is_some_and(|whole| whole.end.cursor() == after.cursor())
             }),
+            pending: self.has_pending_line,
+            keeps_repeats: self.source.keeps_repeats,
             first_length: file.first_length,
             // A first line that was sent unfinished may have grown since.
             first_index: earlier.first_index.filter(|_| earlier.first_length == file.first_length),
@@ -280,8 +287,8 @@ impl Transfer<'_, '_> {
 
     /// About how many bytes of the file come after the events that are sent.
     fn unread_bytes(&self) -> u64 {
-        let (size, (_, all), sent) =
-            (self.file.snapshot.file.stamp.size, self.file.length(), self.sent.cursor());
+        let (size, all, sent) =
+            (self.file.snapshot.file.stamp.size, self.file.length().bytes, self.sent.cursor());
         if self.file.is_verbatim || all == 0 {
             return size.saturating_sub(sent.offset);
         }

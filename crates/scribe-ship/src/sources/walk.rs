@@ -309,7 +309,7 @@ impl<'a> Walk<'a> {
     /// Each trial is a hash, so a large overlap gets only a sample: first the events that lie between common ones, which
     /// are the most likely to have moved. A sample can show that rows have moved, but not that no others have.
     fn match_leftovers(&self, ledger: &dyn Ledger, found: &mut Overlap) -> Result<(), Error> {
-        let rows = self.file.length().0;
+        let rows = self.file.length().events;
         let leftovers = rows.saturating_sub(found.equal + found.uncompared);
         if leftovers == 0 || self.missed.is_empty() || self.file.has_equal_events() {
             return Ok(());

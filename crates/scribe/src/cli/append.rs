@@ -78,6 +78,13 @@ pub struct Arguments {
     /// can be used to confirm a guess. A source is limited to 50 million keys.
     #[arg(long, value_name = "FIELDS", requires = "source", value_delimiter = ',')]
     row_key: Vec<String>,
+    /// Store a row key as often as any one file has it, as for two equal charges on one day
+    ///
+    /// Without this flag, equal rows with the same key are stored once, with a warning, and different rows with the same
+    /// key hold their file back. Export whole days, so that one file has all rows of a key. Adding the flag to an existing
+    /// source reads each file again, and sends the rows that were left out.
+    #[arg(long, requires = "row_key")]
+    keep_repeats: bool,
     /// Keep running, and check for new lines and new files every second
     #[arg(long, requires = "source", conflicts_with_all = ["check", "dry_run"])]
     follow: bool,

@@ -7,8 +7,10 @@ mod exports;
 mod memory;
 mod outcome;
 mod overlaps;
+mod repeats;
 mod row_keys;
 mod seeded;
+mod statements;
 mod successors;
 mod ties;
 

@@ -10,6 +10,7 @@ use super::header;
 use super::memory::MemoryLedger;
 use crate::sources::check::CheckReport;
 use crate::sources::error::Error;
+use crate::sources::position::Header;
 use crate::sources::sender::Sender;
 use crate::sources::source::Source;
 use crate::sources::status::{Counts, Status};
@@ -17,7 +18,9 @@ use crate::sources::status::{Counts, Status};
 pub(super) struct Command {
     pub(super) ledger: MemoryLedger,
     pub(super) format: InputFormat,
-    folder: PathBuf,
+    pub(super) name: String,
+    pub(super) files: Vec<PathBuf>,
+    pub(super) keeps_repeats: bool,
     said: Arc<Mutex<String>>,
 }
 
@@ -44,7 +47,9 @@ impl Command {
         Command {
             ledger: MemoryLedger::default(),
             format,
-            folder: folder.to_owned(),
+            name: header().name,
+            files: vec![folder.to_owned()],
+            keeps_repeats: false,
             said: Arc::default(),
         }
     }
@@ -52,8 +57,10 @@ impl Command {
     pub(super) fn source(&self) -> Source<'_> {
         let said = Arc::clone(&self.said);
         let status = Status::new(move |line| *said.lock() += &format!("{line}\n"));
-        Source::new(&self.ledger, header(), self.format.clone(), vec![self.folder.clone()], status)
-            .unwrap()
+        let header = Header { name: self.name.clone(), ..header() };
+        let source =
+            Source::new(&self.ledger, header, self.format.clone(), self.files.clone(), status);
+        source.unwrap().keeping_repeats(self.keeps_repeats)
     }
 
     pub(super) fn said(&self) -> String {

@@ -16,7 +16,7 @@ use scribe_ship::sources::remote::{RETRY_PAUSE, Remote};
 use scribe_ship::sources::row_keys::KeylessRows;
 use scribe_ship::sources::sender::Sender;
 use scribe_ship::sources::source::Source;
-use scribe_ship::sources::status::{Counts, GUESS_NOTE, Status, count_of};
+use scribe_ship::sources::status::{Counts, GUESS_NOTE, LIMIT_NOTE, Status, count_of};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -253,6 +253,7 @@ impl Job {
             arguments.files.clone(),
             remote.status.clone(),
         )
+        .map(|source| source.keeping_repeats(arguments.keep_repeats))
     }
 
     fn check(&self, mut source: Source<'_>) -> Result<(), Failure> {
@@ -359,17 +360,16 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
         add(
             counts.known_rows,
             "row",
-            "was skipped because its key is known",
-            "were skipped because their keys are known",
+            "was skipped because its key is known (--check shows whether it has changed)",
+            "were skipped because their keys are known (--check shows which have changed)",
         );
         add(counts.known_files, "file", "already sent", "already sent");
     }
-    add(
-        counts.unfinished_lines,
-        "incomplete line",
-        "pending until a newline or 5 minutes of inactivity",
-        "pending until a newline or 5 minutes of inactivity",
-    );
+    let pending = match is_following {
+        true => "pending until a newline or 5 minutes of inactivity",
+        false => "pending until a newline or 5 minutes of inactivity; run this command again then",
+    };
+    add(counts.unfinished_lines, "incomplete line", pending, pending);
     add(counts.incomplete_files, "incomplete file", "waits", "wait");
     add(counts.held_files, "file", "is held back", "are held back");
     add(counts.gaps, "gap", "is recorded", "are recorded");
@@ -377,6 +377,7 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
         parts.push(format!("following {}", count_of(counts.files, "file")));
     }
     parts.extend((counts.guessed_files > 0).then(|| GUESS_NOTE.to_owned()));
+    parts.extend(counts.has_older_exports.then(|| LIMIT_NOTE.to_owned()));
     parts.join("; ")
 }
 

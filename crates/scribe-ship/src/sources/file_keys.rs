@@ -1,0 +1,115 @@
+//! The row keys of one file, as its survey finds them. Nothing here depends on the ledger.
+
+use std::collections::{BTreeMap, HashSet};
+
+use scribe_convert::internal::is_rounded;
+use scribe_events::review::excerpt;
+
+use super::error::{Error, FileProblem, ProblemKind};
+use super::listing::private_hash;
+use super::reading::Event;
+use super::row_keys::{KEYS_MAX, KeyHash, fields_of, hash_of};
+
+/// The place of a row in its file, from 0.
+pub(super) type RowIndex = usize;
+
+#[derive(Default)]
+pub(super) struct FileKeys {
+    /// The key of each row. Sending takes it from here, because finding a key costs more than the rest of that work.
+    pub(super) keys: Vec<KeyHash>,
+    /// The private hash of each row.
+    row_hashes: Vec<u64>,
+    /// The rows of each key that has several.
+    pub(super) repeated: BTreeMap<KeyHash, Vec<RowIndex>>,
+    /// The rows with a key field such as `1.23457E+11`.
+    pub(super) rounded: Vec<RowIndex>,
+    /// That field in the first of those rows.
+    pub(super) first_rounded: String,
+    /// Whether a key field has [another spelling](super::spellings).
+    pub(super) has_whole_numbers: bool,
+    problem: Option<FileProblem>,
+}
+
+/// Two rows of a file, the earlier one first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RowPair(pub(super) RowIndex, pub(super) RowIndex);
+
+impl std::fmt::Display for RowPair {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "rows {} and {}", self.0 + 1, self.1 + 1)
+    }
+}
+
+pub(super) fn index_of(row: &Event) -> RowIndex {
+    row.after.cursor().events as usize - 1
+}
+
+/// Whether a text is a number such as `101`.
+pub(super) fn is_whole_number(text: &str) -> bool {
+    let digits = text.strip_prefix('-').unwrap_or(text);
+    !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+impl FileKeys {
+    pub(super) fn add(&mut self, row: &[u8], names: &[String]) {
+        if names.is_empty() || self.problem.is_some() {
+            return;
+        }
+        let (rule, hint) = match fields_of(row, names) {
+            Some(fields) if self.keys.len() < KEYS_MAX => {
+                if let Some(field) = fields.iter().find(|field| is_rounded(field)) {
+                    if self.rounded.is_empty() {
+                        self.first_rounded = excerpt(field.as_bytes());
+                    }
+                    self.rounded.push(self.keys.len());
+                }
+                self.has_whole_numbers |=
+                    fields.iter().any(|it| is_whole_number(it.strip_suffix(".0").unwrap_or(it)));
+                self.keys.push(hash_of(&fields));
+                return self.row_hashes.push(private_hash(row));
+            }
+            Some(_) => (
+                format!("it has too many rows: a source with --row-key is limited to {KEYS_MAX}"),
+                "split the export among several sources",
+            ),
+            None => (
+                format!(
+                    "row {} has no value for --row-key {}: {}",
+                    self.keys.len() + 1,
+                    names.join(","),
+                    excerpt(row)
+                ),
+                "check the field names, which are case-sensitive, or add a field that every row has; a CSV file needs --csv",
+            ),
+        };
+        self.problem = Some(FileProblem::new(ProblemKind::Unfit, rule, hint));
+    }
+
+    /// Finds the repeated keys. Returns the problem of a row that has no key.
+    pub(super) fn finish(&mut self) -> Option<FileProblem> {
+        let mut sorted = Vec::from_iter(self.keys.iter().copied().map(u128::from_be_bytes));
+        sorted.sort_unstable();
+        let groups = sorted.chunk_by(u128::eq).filter(|group| group.len() > 1);
+        let repeated: HashSet<KeyHash> = groups.map(|group| group[0].to_be_bytes()).collect();
+        for (row, key) in self.keys.iter().enumerate().filter(|(_, key)| repeated.contains(*key)) {
+            self.repeated.entry(*key).or_default().push(row);
+        }
+        self.problem.clone()
+    }
+
+    /// # Errors
+    /// The survey has seen another row in this place.
+    pub(super) fn key_of(&self, row: &Event) -> Result<KeyHash, Error> {
+        let is_same = self.row_hashes.get(index_of(row)) == Some(&private_hash(&row.bytes[..]));
+        if is_same { Ok(self.keys[index_of(row)]) } else { Err(Error::FileChanged) }
+    }
+
+    /// Each row that has the key of an earlier one, paired with the row of that key before it.
+    pub(super) fn repeats(&self) -> impl Iterator<Item = RowPair> {
+        self.repeated.values().flat_map(|rows| rows.windows(2)).map(|two| RowPair(two[0], two[1]))
+    }
+
+    pub(super) fn first_differing_repeat(&self) -> Option<RowPair> {
+        self.repeats().filter(|pair| self.row_hashes[pair.0] != self.row_hashes[pair.1]).min()
+    }
+}

@@ -1,0 +1,113 @@
+//! Draws bank statements, which have no ID: keys that repeat, last rows without a line end, and mistyped sources. Each
+//! statement is sent by its name, as by hand. `SOURCE_SEEDS` is how many seeds run, and `SOURCE_SEED` the first one.
+
+use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
+
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use scribe_scale::scaled;
+
+use super::directory::SeededDirectory;
+use super::outcome::{Command, csv};
+use super::seeds;
+use crate::sources::error::Error;
+
+/// The day, the shop and the amount. The first two are the key.
+type Charge = [u32; 3];
+
+fn as_event([day, shop, amount]: &Charge) -> String {
+    format!(r#"{{"day":"d{day}","shop":"s{shop}","amount":"{amount}"}}"#)
+}
+
+fn counts(events: impl IntoIterator<Item = String>) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    events.into_iter().for_each(|event| *counts.entry(event).or_default() += 1);
+    counts
+}
+
+/// Returns how the story has ended.
+fn play(seed: u64) -> &'static str {
+    let random = &mut StdRng::seed_from_u64(seed);
+    let [has_flag, obeys, shuffles, omits_line_ends, mistypes, erases, kills] =
+        [0.4, 0.7, 0.3, 0.5, 0.4, 0.3, 0.3].map(|p| random.random_bool(p));
+    let (window_days, shops, amounts) = (
+        random.random_range(1..4),
+        [3, 8, 1_000][random.random_range(0..3)],
+        random.random_range(1..4),
+    );
+    let mut folder = SeededDirectory::new(seed);
+    let mut command = Command::new(folder.path(), csv(&["day", "shop"]));
+    command.keeps_repeats = has_flag;
+    let (mut charges, mut said) = (Vec::<Charge>::new(), String::new());
+    for day in 0..random.random_range(2..7) {
+        for _ in 0..random.random_range(1..8) {
+            charges.push([day, random.random_range(0..shops), random.random_range(0..amounts)]);
+        }
+        let mut rows = Vec::from_iter(charges.iter().filter(|it| it[0] + window_days > day));
+        if shuffles {
+            rows.shuffle(random);
+        }
+        let lines = rows.iter().map(|[day, shop, amount]| format!("\nd{day},s{shop},{amount}"));
+        let end = if omits_line_ends && random.random() { "" } else { "\n" };
+        let path = folder.path().join(format!("day-{day}"));
+        let file = folder
+            .append(&path, format!("day,shop,amount{}{end}", String::from_iter(lines)).as_bytes());
+        command.files = vec![path];
+        if mistypes && command.ledger.events().len() > 1 && random.random_bool(0.3) {
+            command.name = format!("WEB{day}");
+        } else if kills && random.random() {
+            command.ledger.kill_at(random.random_range(0..2), random.random());
+            let _ = command.try_run(false);
+            command.ledger.before_each_request(|_| Ok(()));
+            command.ledger.after_commit.take();
+            said += &command.said();
+        }
+        let mut outcome = command.try_run(false);
+        if matches!(&outcome, Err(Error::Refused { hint, .. }) if hint.starts_with("use --source"))
+        {
+            command.name = "web1".to_owned();
+            outcome = command.try_run(false);
+        }
+        said += &outcome.unwrap().said;
+        if obeys && !command.keeps_repeats && said.contains("--keep-repeats") {
+            command.keeps_repeats = true;
+            said = command.try_run(false).unwrap().said;
+        }
+        // The next statement comes much later.
+        file.set_modified(UNIX_EPOCH).unwrap();
+        if command.name != "web1" {
+            if said.contains("rows may be doubled") {
+                return "a second source, with a warning";
+            }
+            // No row has overlapped, so nothing tells this name from a new account's.
+            assert!(said.contains("new source WEB"), "{said}");
+            let known = counts(charges.iter().map(as_event));
+            assert!(
+                counts(command.ledger.events()).iter().all(|(row, count)| *count <= known[row])
+            );
+            return "a second source without common rows";
+        }
+        if erases && random.random() {
+            let shop = format!("\"s{}\"", random.random_range(0..3));
+            command.ledger.erase(|row| row.contains(&shop));
+        }
+    }
+    said += &command.try_run(false).unwrap().said;
+    let (stored, wanted) = (counts(command.ledger.events()), counts(charges.iter().map(as_event)));
+    assert!(stored.iter().all(|(row, count)| *count <= wanted[row]), "{stored:?}\n{said}");
+    if stored == wanted {
+        return "each row once";
+    }
+    let reason = if command.keeps_repeats { "of an erased row" } else { "--keep-repeats" };
+    assert!(said.contains(reason), "{stored:?}\n{wanted:?}\n{said}");
+    "rows left out, with a warning"
+}
+
+#[test]
+fn no_charge_is_lost_or_doubled_in_silence() {
+    let endings = seeds(scaled(60, 500)).inspect(|seed| println!("seed {seed}")).map(play);
+    let endings = counts(endings.map(str::to_owned));
+    println!("statements: {endings:?}");
+}
