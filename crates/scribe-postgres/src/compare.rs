@@ -133,6 +133,12 @@ pub async fn compare(
             comparison.give_up().await?;
         }
         let (first, folders) = comparison.run().await?;
+        for table in catalog::without_author_trigger(&mut comparison.sql, name).await? {
+            say(&format!(
+                "warning: {} lacks the trigger of --who, so its changes name no role\nhint: run `scribe postgres setup` again, and the SQL that it prints",
+                scribe_proof::readable::line(&table)
+            ));
+        }
         if !options.repair || folders.is_empty() {
             return Ok((first, None));
         }

@@ -27,7 +27,7 @@ pub struct SetupOptions {
     pub exclude_tables: Vec<String>,
     /// Columns to leave out: `COLUMN`, `TABLE.COLUMN` or `SCHEMA.TABLE.COLUMN`.
     pub exclude_columns: Vec<String>,
-    /// Triggers name the role of each statement.
+    /// Triggers name the role of each statement. Once that was set up, new tables get them in any case.
     pub who: bool,
 }
 
@@ -482,6 +482,7 @@ pub async fn setup_with(
         );
     }
     let (role, publication, version) = (identifier(&server.role), name.slot(), connection.version);
+    let who = options.who || catalog::has_author_function(&mut connection, name).await?;
     // What needs the most rights comes first, so that a refusal leaves all as it was.
     let mut first = Group::new();
     if options.who {
@@ -528,7 +529,7 @@ pub async fn setup_with(
             .find(|relation| relation.oid == oid)
             .ok_or_else(|| Error::passing("a table was dropped meanwhile"))?;
         let prepared = check(root, found, version, say)
-            .and_then(|may_be_full| prepare(&tree, found, may_be_full, options.who, &publication));
+            .and_then(|may_be_full| prepare(&tree, found, may_be_full, who, &publication));
         match prepared {
             Err(error) if optional.contains(&oid) => {
                 say(&format!(

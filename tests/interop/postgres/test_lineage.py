@@ -17,6 +17,8 @@ EVENTS = """CREATE TABLE events (id int, day int, note text, PRIMARY KEY (id, da
     CREATE TABLE one PARTITION OF events FOR VALUES IN (1); CREATE TABLE two PARTITION OF events FOR VALUES IN (2);
     CREATE TABLE rest PARTITION OF events DEFAULT;
     INSERT INTO events VALUES (1, 1, 'new'), (2, 2, 'new'), (9, 9, 'new');"""
+PAYMENTS = "CREATE TABLE t (id int PRIMARY KEY, customer int, kind text); INSERT INTO t VALUES (1, 17, 'a'), (2, 17, 'a')"
+TO_BUYER = "DELETE FROM t WHERE id = 1; ALTER TABLE t ADD buyer int; UPDATE t SET buyer = customer; ALTER TABLE t DROP customer"
 TO_UUID = """ALTER TABLE orders ADD uuid uuid NOT NULL DEFAULT gen_random_uuid();
     ALTER TABLE orders DROP CONSTRAINT orders_pkey, ADD PRIMARY KEY (uuid);"""
 
@@ -427,6 +429,47 @@ def test_lineage_of_a_forgotten_row_outlasts_a_replaced_column_and_a_restore(sta
     shop.sql("INSERT INTO t VALUES (1, 'anna', 'u7'), (3, 'bob', 'u8')")
     shop.follow("--start-again")
     assert erased_rows(shop, code=3) == 1 and "anna" not in str(shop.entries()) and shop.row("public.t/3")["card"] == "bob"
+
+
+def test_replaced_column_is_noticed_with_any_filter(_: ExitStack, shop: Shop) -> None:
+    begin(shop, PAYMENTS)
+    shop.sql(TO_BUYER)
+    shop.same()
+    table, note = f"{shop.name}/public.t/", "(buyer=VALUE OR customer=VALUE)"
+    for out in (), (f"--out={shop.name}.evidence",):
+        assert note in said(shop, "query", table, "buyer=17 kind=a", *out)
+    for whole in "buyer=17 OR customer=17", "kind=a":
+        assert note not in said(shop, "query", table, whole)
+
+
+def test_forget_notices_a_replaced_column_with_any_filter(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    begin(shop, PAYMENTS)
+    shop.sql(TO_BUYER)
+    shop.sql("DELETE FROM t")
+    shop.same()
+    order = "T-1", f"--in={shop.name}/public.t/"
+    for terms in "buyer=17", "buyer=17 kind=a", "buyer=17 OR id=9":
+        assert "may have replaced a dropped column (customer)" in forget(shop, *order, f"--filter={terms}", code=1)
+    forget(shop, *order, "--filter=(buyer=17 OR customer=17) kind=a")
+    assert '"17"' not in str(shop.entries("public.t/"))
+
+
+def test_new_tables_and_partitions_keep_naming_their_role(_: ExitStack, shop: Shop) -> None:
+    shop.sql(EVENTS)
+    shop.setup(flags=("--schema=public", "--who"))
+    shop.follow()
+    assert "lacks the trigger" not in shop.scribe("compare").stderr
+    shop.sql("CREATE TABLE three PARTITION OF events FOR VALUES IN (3); CREATE TABLE refunds (id int PRIMARY KEY)")
+    assert "public.three lacks the trigger of --who" in shop.scribe("compare", code=None).stderr
+    assert "superuser" not in shop.scribe("setup", "--table=refunds").stdout
+    shop.setup("refunds")
+    assert "lacks the trigger" not in shop.scribe("compare").stderr
+    shop.sql("INSERT INTO three VALUES (3, 3, 'new')")
+    shop.sql("INSERT INTO refunds VALUES (1)")
+    shop.same()
+    for key in "public.events/3/3", "public.refunds/1":
+        assert "source-author" in shop.entries(key)[-1]["metadata"], key
 
 
 def test_lineage_of_a_waiting_table_has_no_default_of_a_secret(_: ExitStack, shop: Shop) -> None:

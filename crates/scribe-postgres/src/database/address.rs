@@ -212,6 +212,10 @@ fn check_keyword(keyword: &str, value: &str) -> Result<()> {
                 .hint("sslmode=verify-full and channel_binding=require make sure of the server"))
         }
         _ if is_in(&KEYWORDS) || IGNORED.contains(&keyword) => Ok(()),
+        ("schema", _) => Err(Error::input(
+            "the address has the keyword `schema`, which PostgreSQL does not know",
+        )
+        .hint("remove it, and choose the schema with `scribe postgres setup --schema`")),
         // It may be the second word of a password.
         _ => Err(Error::input("the address has an unknown keyword")
             .hint(format!("known are {}", KEYWORDS.map(|(keyword, _)| keyword).join(", ")))),

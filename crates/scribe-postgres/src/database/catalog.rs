@@ -417,6 +417,42 @@ pub(crate) struct Stray {
     pub is_table: bool,
 }
 
+fn author_function(name: &Name) -> String {
+    format!(
+        "SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE proname = 'author' AND nspname = {}",
+        literal(&name.slot())
+    )
+}
+
+/// Whether `setup --who` is in force.
+pub(crate) async fn has_author_function(connection: &mut Connection, name: &Name) -> Result<bool> {
+    Ok(!connection.query(&author_function(name)).await?.is_empty())
+}
+
+/// The published tables and their partitions that lack the trigger of `setup --who`, if that is in force.
+pub(crate) async fn without_author_trigger(
+    connection: &mut Connection,
+    name: &Name,
+) -> Result<Vec<String>> {
+    #[derive(Deserialize)]
+    struct Named {
+        name: String,
+    }
+    let (publication, trigger) =
+        (literal(&name.slot()), literal(&format!("{}_author", name.slot())));
+    let sql = format!(
+        "SELECT DISTINCT nspname || '.' || relname AS name
+        FROM pg_publication p JOIN pg_publication_rel r ON prpubid = p.oid
+            CROSS JOIN LATERAL (SELECT prrelid UNION SELECT relid::oid FROM pg_partition_tree(prrelid)) AS tree (oid)
+            JOIN pg_class c ON c.oid = tree.oid JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE pubname = {publication} AND EXISTS ({})
+            AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = {trigger})
+        ORDER BY 1",
+        author_function(name)
+    );
+    Ok(connection.records::<Named>(&sql).await?.into_iter().map(|table| table.name).collect())
+}
+
 /// Those that have one of these names, are tables in one of these schemas, or inherit from a published table.
 pub(crate) async fn strays(
     connection: &mut Connection,

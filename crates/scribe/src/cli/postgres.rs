@@ -92,7 +92,7 @@ struct Setup {
     /// SCHEMA.TABLE.COLUMN; can be repeated
     #[arg(long = "exclude-column", value_name = "COLUMN")]
     exclude_columns: Vec<String>,
-    /// Add triggers that record which database role ran each statement
+    /// Add triggers that record which database role ran each statement. Later runs add them to new tables, too
     #[arg(long)]
     who: bool,
 }

@@ -10,7 +10,7 @@ use scribe_proof::description::Description;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Field, Filter};
 use scribe_proof::index::TreeSize;
-use scribe_proof::query::{Query, Tally};
+use scribe_proof::query::{FieldCount, Query, Tally};
 use scribe_proof::readable::line;
 
 use super::spellings::{self, SpellingNote};
@@ -38,12 +38,44 @@ pub(crate) fn default_note(column: &Column, filter: &Filter) -> Option<String> {
         })
 }
 
+/// The names of a column that the counted filter has, and how many of the counted versions have one of them.
+pub(crate) fn named_in<'a>(column: &'a Column, tally: &Tally) -> (Vec<&'a String>, u64) {
+    let count_of = |name: &'a String| {
+        let is_it = |field: &&FieldCount| {
+            Field::parse(&field.name).is_ok_and(|it| it == Field::Path(name.clone()))
+        };
+        Some((name, tally.fields.iter().find(is_it)?.events))
+    };
+    let counts = Vec::from_iter(column.names.iter().filter_map(count_of));
+    (counts.iter().map(|(name, _)| *name).collect(), counts.iter().map(|(_, events)| events).sum())
+}
+
+/// The advice for a filter that names a column which some versions lack, and none of the columns that the table has dropped.
+/// Nothing tells a replacement from an unrelated drop, so this is no defect.
+fn replacement_note(table: &Table, tally: &Tally) -> Option<String> {
+    let (dropped, live): (Vec<_>, Vec<_>) = table.columns.iter().partition(|it| it.is_dropped);
+    if dropped.iter().any(|column| !named_in(column, tally).0.is_empty()) {
+        return None;
+    }
+    let sparse = live.into_iter().map(|column| named_in(column, tally));
+    let named = sparse
+        .filter(|(_, events)| *events < tally.events)
+        .find_map(|(names, _)| names.first().copied())?;
+    let former =
+        Vec::from_iter(dropped.iter().filter_map(|column| Some(column.names.last()?.as_str())));
+    Some(line(&format!(
+        "Some versions lack “{named}”, and the table has dropped “{}”. If “{named}” replaced a dropped column, search for both: ({named}=VALUE OR {}=VALUE).",
+        former.join("”, “"),
+        former.last()?
+    )))
+}
+
 /// What the followed tables mean for one page of a query.
 #[derive(Debug, Default)]
 pub(crate) struct TableNotes {
     /// Why the page may be wrong. Such a page is not signed.
     pub(crate) defect: Option<String>,
-    pub(crate) advice: Option<String>,
+    pub(crate) advice: Vec<String>,
 }
 
 impl Reading {
@@ -74,7 +106,11 @@ impl Reading {
         // `erase --filter` acts on the note about a spelling, so that one comes first.
         Ok(TableNotes {
             defect: spelled.defect.or_else(|| rebuilt.or(migrated).map(|note| line(&note))),
-            ..spelled
+            advice: spelled
+                .advice
+                .into_iter()
+                .chain(connectors.replacement_notes(prefix, tally))
+                .collect(),
         })
     }
 }
@@ -162,6 +198,17 @@ impl Connectors {
         })
     }
 
+    /// A note for each table under this prefix in which a column of the filter may have replaced a dropped one.
+    pub(crate) fn replacement_notes(
+        &self,
+        prefix: &str,
+        tally: &Tally,
+    ) -> impl Iterator<Item = String> {
+        let place = Keys::of_name(prefix);
+        let tables = self.tables().filter(move |(_, keys, _)| keys.overlaps(&place));
+        tables.filter_map(|(_, _, table)| replacement_note(table, tally))
+    }
+
     /// Compares the filter's values with the spellings of the columns under this prefix, also of those behind a role.
     pub(crate) fn spelling_notes(&self, prefix: &str, query: &Query) -> TableNotes {
         let (place, mut notes) = (Keys::of_name(prefix), TableNotes::default());
@@ -186,7 +233,7 @@ impl Connectors {
                     let Some(name) = column.names.iter().find(is_named) else { continue };
                     match spellings::check(&query.filter, field, name, &column.type_name) {
                         Some(SpellingNote::Misspelled(note)) => notes.defect = Some(line(&note)),
-                        Some(SpellingNote::Ambiguous(note)) => notes.advice = Some(line(&note)),
+                        Some(SpellingNote::Ambiguous(note)) => notes.advice = vec![line(&note)],
                         None => {}
                     }
                 }

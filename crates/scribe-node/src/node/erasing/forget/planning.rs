@@ -261,6 +261,10 @@ impl Erasing {
             all.results += report.tally.results;
             if let SearchPurpose::Plan = purpose {
                 connectors.check_replaced_columns(prefix, &report.tally, &selection.may_lack)?;
+                // Across several tables, no count shows that a column is missing in its own.
+                if connectors.table_prefix(prefix.as_bytes()).is_none() {
+                    all.notes.extend(connectors.replacement_notes(prefix, &report.tally));
+                }
                 connectors.check_defaults(prefix, &query.filter, &report.tally)?;
                 let is_rerun = self.has_erased(reference, Keys::of_name(prefix)).await?;
                 all.notes.extend(check_search(&mut matches, report, &may_lack, is_rerun)?);

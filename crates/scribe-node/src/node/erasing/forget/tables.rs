@@ -13,7 +13,7 @@ use scribe_proof::readable::line;
 use super::selection::Selection;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::reading::has_no_version;
-use crate::node::reading::tables::{Connectors, TableNotes, default_note};
+use crate::node::reading::tables::{Connectors, TableNotes, default_note, named_in};
 use crate::store::Store;
 
 impl Connectors {
@@ -54,7 +54,7 @@ impl Connectors {
         &self,
         prefix: &str,
         query: &Query,
-    ) -> Result<Option<String>, OrderError> {
+    ) -> Result<Vec<String>, OrderError> {
         let TableNotes { defect, advice } = self.spelling_notes(prefix, query);
         let rule = "nothing was erased: the filter spells a value differently than the table";
         defect.map_or(Ok(advice), |note| Err(invalid(rule, Some(&note))))
@@ -82,29 +82,21 @@ impl Connectors {
     ) -> Result<(), OrderError> {
         let columns =
             Vec::from_iter(self.tables_with(prefix.as_bytes()).flat_map(|table| &table.columns));
-        let names = |is_dropped: bool| {
-            BTreeSet::from_iter(
-                columns
-                    .iter()
-                    .filter(|column| column.is_dropped == is_dropped)
-                    .flat_map(|column| &column.names)
-                    .map(String::as_str),
-            )
-        };
-        let (dropped, live) = (names(true), names(false));
-        let has_other_rows = !dropped.is_empty()
-            && tally.fields.iter().map(|field| field.events).sum::<u64>() < tally.events;
-        let may_replace = |name: &&String| {
-            live.contains(name.as_str())
-                && !may_lack.contains(name)
-                && (has_other_rows || dropped.contains(name.as_str()))
-        };
-        let Some(name) = tally.fields.iter().map(|field| &field.name).find(may_replace) else {
-            return Ok(());
-        };
+        let (dropped, live): (Vec<_>, Vec<_>) = columns.into_iter().partition(|it| it.is_dropped);
+        let with_dropped: u64 = dropped.iter().map(|column| named_in(column, tally).1).sum();
+        let dropped =
+            BTreeSet::from_iter(dropped.iter().flat_map(|it| &it.names).map(String::as_str));
+        // Each column is counted alone, because another term of the filter says nothing about the versions that lack this one.
+        let mut replacements = live.into_iter().flat_map(|column| {
+            let (names, events) = named_in(column, tally);
+            let has_other_rows = !dropped.is_empty() && events + with_dropped < tally.events;
+            let dropped = &dropped;
+            names.into_iter().filter(move |name| has_other_rows || dropped.contains(name.as_str()))
+        });
+        let Some(name) = replacements.find(|name| !may_lack.contains(name)) else { return Ok(()) };
         let rule = format!(
             "nothing was erased: “{name}” may have replaced a dropped column ({}), and older rows have only that",
-            Vec::from_iter(dropped).join(", ")
+            Vec::from_iter(dropped.iter().copied()).join(", ")
         );
         let hint = format!(
             "if so, add the person's former value to the filter with OR. In any case, pass --may-lack {name}"
