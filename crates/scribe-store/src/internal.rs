@@ -80,7 +80,9 @@ pub mod sign_in {
     };
     pub use crate::access::jwk::{Jwk, KEY_SET_LENGTH_MAX, KeySetError, parse_key_set};
     pub use crate::access::jwt::{JWT_LENGTH_MAX, Jwt, JwtError};
-    pub use crate::access::sign_in::{JwtRefusal, RefusalCause, SignedIn, sign_in};
+    pub use crate::access::sign_in::{
+        JwtRefusal, RefusalCause, SignedIn, is_in_customer_name, sign_in,
+    };
     use crate::ledger::level::{Feature, FormatLevel};
 
     /// Sign-in entries.

@@ -301,12 +301,16 @@ fn no_identity(rules: &Rules, jwt: &Jwt, issuer: &Issuer) -> JwtRefusal {
     JwtRefusal::invalid(rule, hint)
 }
 
+/// Whether the claim that `narrow` names may contain this byte.
+pub fn is_in_customer_name(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_')
+}
+
 /// The claim becomes a part of keys, so it can have no `/`, and no other spelling.
 fn customer_of<'a>(jwt: &'a Jwt, pointer: &str) -> Result<&'a str, JwtRefusal> {
     let claim = jwt.claim(pointer).unwrap_or(&Value::Null);
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     let is_name = |text: &&str| {
-        (1..=CUSTOMER_LENGTH_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
+        (1..=CUSTOMER_LENGTH_MAX).contains(&text.len()) && text.bytes().all(is_in_customer_name)
     };
     claim.as_str().filter(is_name).ok_or_else(|| {
         JwtRefusal::invalid(

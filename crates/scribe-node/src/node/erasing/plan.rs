@@ -167,7 +167,7 @@ impl<'a, V: LedgerView> Planner<'a, V> {
         let HoldsAround { holds, borders, .. } = self.around;
         let unheld = holds.unheld(keys);
         // With more parts than fit into a transaction, the erasure matters more than the names.
-        let parts = Some(borders.cut_all(unheld.clone()))
+        let parts = Some(borders.cut_all(self.view, unheld.clone())?)
             .filter(|parts| parts.len() < limits::ERASURES_AT_ONCE_MAX);
         for (part, age_ms) in parts.unwrap_or(unheld) {
             let is_limited = age_ms > 0;

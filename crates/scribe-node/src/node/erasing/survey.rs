@@ -244,9 +244,7 @@ impl Erasing {
     }
 
     pub(super) async fn right_borders(&self) -> Result<RightBorders, ReadError> {
-        Ok(RightBorders::of(
-            self.base.access().await?.principals().values().map(|principal| &**principal),
-        ))
+        Ok(RightBorders::of(&*self.base.access().await?))
     }
 
     /// What a rule of retention for these keys makes due now.
@@ -290,7 +288,7 @@ fn due(
 ) -> io::Result<(Vec<Due>, Survey)> {
     let (mut due, mut total) = (Vec::new(), Survey::default());
     for (keys, age_ms) in
-        borders.cut_all(store.with_erasures(|all| all.retention_ranges(keys, age_ms))?)
+        borders.cut_all(store, store.with_erasures(|all| all.retention_ranges(keys, age_ms))?)?
     {
         let leaves = (TreeSize::EMPTY, size_at_age(store, age_ms, now_ms)?);
         let found = Survey::of_range(store, &keys, leaves, Erased::Skip)?;

@@ -9,6 +9,7 @@ use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use scribe_store::internal::{Put, fold_puts};
 
 use crate::ledger::erasures::{Erasures, Logged};
+use crate::node::reading::has_no_version;
 use crate::store::Store;
 
 /// Keys, versions and erasure entries, without values. Each call may block.
@@ -24,6 +25,9 @@ pub(super) trait LedgerView {
 
     /// The newest version of a key.
     fn newest(&self, key: &[u8]) -> io::Result<Option<LeafIndex>>;
+
+    /// Whether any of these keys has a version.
+    fn has_versions(&self, keys: &Keys) -> io::Result<bool>;
 
     /// How many entries are not newer than a time.
     fn size_at_time(&self, time_ms: u64) -> io::Result<TreeSize>;
@@ -49,6 +53,10 @@ impl LedgerView for Store {
 
     fn newest(&self, key: &[u8]) -> io::Result<Option<LeafIndex>> {
         Ok(self.latest(key, self.applied_size())?.map(|newest| newest.index))
+    }
+
+    fn has_versions(&self, keys: &Keys) -> io::Result<bool> {
+        Ok(!has_no_version(self, keys.clone(), self.applied_size())?)
     }
 
     fn size_at_time(&self, time_ms: u64) -> io::Result<TreeSize> {
@@ -92,6 +100,10 @@ impl<V: LedgerView> LedgerView for WithRequests<V> {
 
     fn newest(&self, key: &[u8]) -> io::Result<Option<LeafIndex>> {
         self.0.newest(key)
+    }
+
+    fn has_versions(&self, keys: &Keys) -> io::Result<bool> {
+        self.0.has_versions(keys)
     }
 
     fn size_at_time(&self, time_ms: u64) -> io::Result<TreeSize> {

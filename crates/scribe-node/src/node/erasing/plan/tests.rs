@@ -47,6 +47,10 @@ impl LedgerView for Table {
             .map(|at| LeafIndex::new(at as u64 + 1)))
     }
 
+    fn has_versions(&self, keys: &Keys) -> io::Result<bool> {
+        Ok(self.puts().any(|(key, _)| keys.has(key)))
+    }
+
     fn size_at_time(&self, time_ms: u64) -> io::Result<TreeSize> {
         Ok(TreeSize::new(time_ms + 1))
     }
@@ -299,5 +303,29 @@ fn any_beginning_of_an_order_and_its_rerun_erase_exactly_what_is_named_and_not_h
             }
         }
         assert_eq!(table.erased(), expected, "seed {seed}");
+    }
+}
+
+#[test]
+fn no_part_around_a_hold_names_one_customer_to_another() {
+    let table = Table::new(
+        "t/a/e t/p/e t/pr/e t/pr.x t/pro t/pro-1/e t/pro/a t/pro/e t/pro/z t/pro0/e t/prof/e t/q/e t/~",
+    );
+    let mut borders = RightBorders::default();
+    borders.narrowed.insert(Keys::of_name("t/"));
+    for held in ["t/pro/", "t/pro/e", "t/p/", "t/pr.x", "t/zz/"] {
+        let holds = table.clone().with(&hold(held, None)).erasures;
+        let parts = borders.cut_all(&table, holds.unheld(&Keys::of_name("t/"))).unwrap();
+        for (key, _) in table.puts() {
+            let covering = Vec::from_iter(parts.iter().filter(|(part, _)| part.has(key)));
+            assert_eq!(covering.len(), usize::from(!Keys::of_name(held).has(key)), "{held}");
+            let Some(slash) = key[2..].iter().position(|byte| *byte == b'/') else { continue };
+            let own = Keys::prefix(&key[..slash + 3]);
+            for (part, _) in covering {
+                let is_own_prefix = part.as_prefix().is_some_and(|it| own.start.starts_with(it));
+                assert!(is_own_prefix || own.contains(part), "{held}: {part} for {own}");
+            }
+        }
+        assert!(parts.len() <= table.keys.len());
     }
 }
