@@ -1,7 +1,6 @@
-"""An application that shows each of its customers their own audit log. README.md says how to run it."""
+"""An application that shows each of its customers their own audit log. docs/customers.md says how to run it."""
 
 import argparse
-import html
 import json
 import os
 import time
@@ -21,7 +20,7 @@ LIFE_SECONDS = 15 * 60
 PRIVATE_KEY = Path("app-private.pem")
 PUBLIC_KEYS = Path("app-public.json")
 # Each user, and the customer that the user works for.
-USERS = {"user-17": "c042", "user-23": "c007"}
+USERS = {17: 1042, 23: 1007}
 
 
 def make_keys() -> None:
@@ -33,10 +32,12 @@ def make_keys() -> None:
     PUBLIC_KEYS.write_text(json.dumps({"keys": [OKPAlgorithm.to_jwk(key.public_key(), as_dict=True)]}))
 
 
-def link(console: str, user: str, customer: str) -> str:
+def link(console: str, user_id: int, customer_id: int) -> str:
     """A browser sends the part after # to no server, so no log has the token."""
     now = int(time.time())
-    claims = {"iss": ISSUER, "aud": AUDIENCE, "sub": user, "org_id": customer, "iat": now, "exp": now + LIFE_SECONDS}
+    claims = {"iss": ISSUER, "aud": AUDIENCE, "iat": now, "exp": now + LIFE_SECONDS}
+    claims |= {"sub": str(user_id), "org_id": str(customer_id)}  # both must be strings
+    claims |= {"scribe_title": "Shop audit log", "scribe_return": "https://app.example.com/settings"}
     return f"{console}/ui/#token={jwt.encode(claims, PRIVATE_KEY.read_text(), algorithm='EdDSA')}"
 
 
@@ -44,7 +45,8 @@ def serve(console: str, port: int) -> None:
     class Pages(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             # A real application takes the user from its own session, and never from the request.
-            user = parse_qs(urlsplit(self.path).query).get("user", [""])[0]
+            asked = parse_qs(urlsplit(self.path).query).get("user", [""])[0]
+            user = int(asked) if asked.isdecimal() else 0
             self.send_response(303 if user in USERS else 200)
             self.send_header("Cache-Control", "no-store")
             if user in USERS:
@@ -52,7 +54,7 @@ def serve(console: str, port: int) -> None:
                 self.send_header("Location", link(console, user, USERS[user]))
             self.send_header("Content-Type", "text/html; charset=utf-8")
             self.end_headers()
-            rows = (f'<li><a href="/audit-log?user={name}">Audit log of {html.escape(USERS[name])}</a>' for name in USERS)
+            rows = (f'<li><a href="/audit-log?user={user_id}">Audit log of customer {USERS[user_id]}</a>' for user_id in USERS)
             self.wfile.write(f"<!doctype html><title>Shop</title><h1>Settings</h1><ul>{''.join(rows)}</ul>".encode())
 
     server = HTTPServer(("127.0.0.1", port), Pages)
@@ -69,7 +71,7 @@ def main() -> None:
     if arguments.what == "keys":
         make_keys()
     elif arguments.what == "link":
-        print(link(arguments.console, "user-17", USERS["user-17"]))
+        print(link(arguments.console, 17, USERS[17]))
     else:
         serve(arguments.console, arguments.port)
 

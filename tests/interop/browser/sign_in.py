@@ -37,7 +37,7 @@ read = ["t/"]
 identities = [{{ issuer = "company", claims = {{ "/groups" = "security" }} }}]
 
 [principals.support]
-read = ["t/c007/"]
+read = ["t/1007/"]
 identities = [{{ issuer = "company", claims = {{ "/groups" = "support" }} }}]
 """
 # Runs before the page's own scripts, and changes what the tab remembers of its sign-in.
@@ -61,7 +61,7 @@ def token_of(page: Page) -> Any:
 
 
 def staff(page: Page, company: Company, provider: Provider) -> None:
-    address = "#/search?prefix=t%2Fc042%2F&filter=action%3Ainvoice.paid"
+    address = "#/search?prefix=t%2F1042%2F&filter=action%3Ainvoice.paid"
     page.open(address)
     page.shows("This ledger asks who you are")
     page.browser.wait("document.querySelector('button.main')")
@@ -132,10 +132,10 @@ def customer(page: Page, company: Company, work: Path) -> None:
         app.wait_for("the application listens", lambda: "open http" in app.text())
         page.browser.open(f"http://127.0.0.1:{port}/")
         page.browser.run("document.querySelector('a').click()")
-        page.shows("Log of c042")
+        page.shows("Log of 1042")
     page.shows("invoice.paid")
     text = page.browser.run("return document.body.innerText")
-    assert "c007" not in text and "Cluster" not in text and "Access" not in text, text
+    assert "1007" not in text and "Cluster" not in text and "Access" not in text, text
     page.check("customer", REFUSED)
     signed_result(page, str(company.binary.path), work, "40 results", "40 events")
     page.check("customer-signed-result", REFUSED)
@@ -156,7 +156,7 @@ def customer(page: Page, company: Company, work: Path) -> None:
 def main(scribe: str, work: Path, chromium: str, chromedriver: str) -> None:
     company = Company(scribe, work, "pages", "--log=info,scribe=debug")
     provider = Provider(work, f"{company.node.url}/ui/")
-    for name, actions in (("c042", ["invoice.paid", "report.exported", "login"]), ("c007", ["member.added"])):
+    for name, actions in (("1042", ["invoice.paid", "report.exported", "login"]), ("1007", ["member.added"])):
         events = ({"user": f"user-{17 + n % 4}", "action": actions[n % len(actions)], "ip": f"10.0.0.{n}"} for n in range(40))
         company.operate("append", f"t/{name}/events", stdin="".join(f"{json.dumps(event)}\n" for event in events))
     shutil.copytree(ROOT / "examples/customer-links", company.directory, dirs_exist_ok=True)
