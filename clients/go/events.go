@@ -125,7 +125,11 @@ func endedAt(err error, done int, isPartial bool, idempotencyKey string) error {
 	case errors.As(err, &refused):
 		named := *refused
 		named.Operation = &done
-		named.Detail = fmt.Sprintf("event %d was refused; those before it are appended: %s", done, refused.Detail)
+		earlier := "; those before it are appended"
+		if done == 0 {
+			earlier = ""
+		}
+		named.Detail = fmt.Sprintf("event %d was refused%s: %s", done, earlier, refused.Detail)
 		return &named
 	case isPartial && !errors.As(err, new(*VerificationFailed)):
 		return &OutcomeUnknown{idempotencyKey, err}

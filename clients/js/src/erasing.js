@@ -2,7 +2,7 @@
 import { compareBytes, endOf } from './answer.js';
 import { readable, toBytes, toKey, toMember } from './bytes.js';
 import { GROUNDS, provedErasure } from './erasure.js';
-import { exact, InvalidArgument, listOf, OutcomeUnknown, show, Unreachable, VerificationFailed } from './errors.js';
+import { exact, InvalidArgument, listOf, OutcomeUnknown, show, showTyped, Unreachable, VerificationFailed } from './errors.js';
 import { checkType } from './options.js';
 import { newProgress, withOutcome } from './outcome.js';
 import { concat, restore, verifyReceipt } from './verify.js';
@@ -181,7 +181,7 @@ export const statusOf = (requests, index) => requests.call(`/v1/erasures/${toInd
 /** @param {number} index */
 export function toIndex(index) {
   if (Number.isSafeInteger(index) && index >= 0) return index;
-  throw new InvalidArgument(`an index is a whole number from 0 to 2^53 - 1, found ${show(index)}`);
+  throw new InvalidArgument(`an index is a whole number from 0 to 2^53 - 1, found ${showTyped(index)}`);
 }
 
 /**

@@ -6,6 +6,9 @@ export { NeedsNewerVersion, VerificationError as VerificationFailed } from './ve
 /** Text from a server, safe to show: without control characters, without a token, and not endless. */
 export const show = (text) => visible(String(text).replace(/(scribe_)\w{38}|(eyJ)[\w-]*\.[\w-]*\.[\w-]*/g, '$1$2…')).slice(0, 1000);
 
+/** As `show`, for an argument that must be no string: without quotes, `"25"` would look like the number. */
+export const showTyped = (/** @type {unknown} */ value) => (typeof value === 'string' ? `"${show(value)}"` : show(value));
+
 /** Matches every error of this package with `instanceof`. */
 export class ScribeError extends Error {
   // `VerificationFailed` cannot extend this class, because verify.js imports nothing.

@@ -51,7 +51,7 @@ export function needsUpload(error) {
  */
 export function endedAt(error, done, idempotencyKey, isPartial) {
   if (error instanceof Refused) {
-    const message = `event ${done} was refused; those before it are appended: ${error.message}`;
+    const message = `event ${done} was refused${done ? '; those before it are appended' : ''}: ${error.message}`;
     return new Refused(message, { ...error, operation: done });
   }
   const isUnknown = error instanceof OutcomeUnknown;

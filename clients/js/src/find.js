@@ -1,6 +1,6 @@
 // The question of a search, and the requests that answer it.
 import { target } from './bytes.js';
-import { InvalidArgument, listOf, parse, show, UnexpectedAnswer } from './errors.js';
+import { InvalidArgument, listOf, parse, show, showTyped, UnexpectedAnswer } from './errors.js';
 import { finerNs, parsePath, parseTime, TIME_END } from './field.js';
 
 /**
@@ -45,7 +45,7 @@ export function toQuestion(prefix, field, given, { all = false, from, until }) {
   if (!isText(prefix, 1024) || !prefix) throw new InvalidArgument(`the prefix of a search is text of 1 to 1,024 bytes, found ${show(prefix)}`);
   if (!isText(field, 255) || !parsePath(field)) throw new InvalidArgument(`a field is a path of 1 to 255 bytes, such as a.b or /a/b; found ${show(field)}`);
   if (!isText(value, 4096)) throw new InvalidArgument(`the value of a search is text of up to 4,096 bytes, a whole number, true or false; found ${show(given)}`);
-  if (typeof all !== 'boolean') throw new InvalidArgument(`all is true or false, found ${show(all)}`);
+  if (typeof all !== 'boolean') throw new InvalidArgument(`all is true or false, found ${showTyped(all)}`);
   const fromMs = toMs(from, 'from') ?? 0, untilMs = toMs(until, 'until') ?? TIME_END;
   if (fromMs >= untilMs) throw new InvalidArgument(`a period ends after it begins, found from ${show(from ?? 1970)} until ${show(until)}`);
   return { prefix, field, value, all, fromMs, untilMs };

@@ -1,5 +1,5 @@
 // Checks the options of a call. Types do not help plain JavaScript, and a dropped condition replaces a value.
-import { InvalidArgument, show } from './errors.js';
+import { InvalidArgument, show, showTyped } from './errors.js';
 
 /** For each group of calls, the options that change a result. */
 const DECISIVE = {
@@ -119,7 +119,7 @@ export function checkOptions(options, group, call, taken) {
 export function checkCondition({ ifAbsent, ifIndex }) {
   if (ifIndex === undefined) return;
   if (typeof ifIndex !== 'number' || !Number.isSafeInteger(ifIndex) || ifIndex < 0) {
-    throw new InvalidArgument(`ifIndex must be a whole number from 0 to 2^53 - 1, found ${show(ifIndex)}`);
+    throw new InvalidArgument(`ifIndex must be a whole number from 0 to 2^53 - 1, found ${showTyped(ifIndex)}`);
   }
   if (ifAbsent) throw new InvalidArgument('a write has one condition: ifAbsent or ifIndex');
 }

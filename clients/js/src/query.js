@@ -2,7 +2,7 @@
 import { fromMember, target } from './bytes.js';
 import { rolesOf } from './described.js';
 import { stoppable } from './ending.js';
-import { Erased, exact, InvalidArgument, listOf, parse, Refused, show, UnexpectedAnswer, VerificationFailed } from './errors.js';
+import { Erased, exact, InvalidArgument, listOf, parse, Refused, show, showTyped, UnexpectedAnswer, VerificationFailed } from './errors.js';
 import { covers } from './evidence.js';
 import { parseTime } from './field.js';
 import { PART_LENGTH_MAX } from './find.js';
@@ -37,7 +37,7 @@ function toText(text, name) {
 export function toWhole(number, name, hint = '') {
   if (number === undefined || number === null) return undefined;
   if (typeof number === 'number' && Number.isSafeInteger(number) && number >= 0) return number;
-  throw new InvalidArgument(`${name} is a whole number from 0 to 2^53 - 1, found ${show(number)}${hint}`);
+  throw new InvalidArgument(`${name} is a whole number from 0 to 2^53 - 1, found ${showTyped(number)}${hint}`);
 }
 
 /**
@@ -73,7 +73,7 @@ const msOf = (moment, otherwise) => moment instanceof Date ? moment.getTime() : 
  */
 export function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, described = false, since, at, ...moments }) {
   for (const [name, flag] of Object.entries({ oldestFirst, undecided, described })) {
-    if (typeof flag !== 'boolean') throw new InvalidArgument(`${name} is true or false, found ${show(flag)}`);
+    if (typeof flag !== 'boolean') throw new InvalidArgument(`${name} is true or false, found ${showTyped(flag)}`);
   }
   if (described && time != null) throw new InvalidArgument('time and described cannot be used together; hint: each description names its time field');
   const from = toMoment(moments.from, 'from'), until = toMoment(moments.until, 'until');

@@ -128,7 +128,8 @@ def _append(core: Core, writes: list[Sent], idempotency_key: str) -> Steps[list[
     # After the first event, no error may say that nothing was written.
     except Refused as error:
         error.operation = len(results)
-        error.args = (f"event {len(results)} was refused; those before it are appended: {error}",)
+        earlier = "; those before it are appended" if results else ""
+        error.args = (f"event {len(results)} was refused{earlier}: {error}",)
         raise
     except OutcomeUnknown as error:
         raise OutcomeUnknown(idempotency_key, error.last, error.index) from error

@@ -104,6 +104,11 @@ fn with_larger_segments(options: &mut NodeOptions) {
     (options.segment_leaves_max, options.segment_bytes_max) = (600, 1 << 20);
 }
 
+/// For tests that count reads of the archive: packing reads on there if its segment is evicted meanwhile.
+fn without_packing(options: &mut NodeOptions) {
+    options.pack_files = Some(false);
+}
+
 async fn filled(change: impl FnOnce(&mut NodeOptions)) -> TestLedger {
     let ledger = TestLedger::start_with(|options| {
         with_larger_segments(options);
@@ -181,6 +186,7 @@ async fn columns_change_no_answer_even_if_damaged_or_foreign() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn evicted_segments_are_counted_without_the_archive_also_after_an_erasure() {
     let mut ledger = filled(|options| options.archive = archive(&store())).await;
+    without_packing(&mut ledger.options);
     with_columns(&ledger.node, None, || ledger.node.sealed_segments()).await;
     archive_all(&ledger.node).await;
     ledger.options.archive.as_mut().unwrap().keep_bytes = Some(1);
@@ -368,6 +374,7 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
     let objects = store();
     let evicting = |options: &mut NodeOptions| {
         with_larger_segments(options);
+        without_packing(options);
         options.archive = archive(&objects);
         options.archive.iter_mut().for_each(|it| it.keep_bytes = Some(1));
     };

@@ -304,10 +304,14 @@ fn text(report: &AuditReport) -> String {
     let removed = removed.unwrap_or_default();
     line(
         "entries",
-        format!(
-            "{}, including {} puts or deletes (hashes match){removed} and {} system entries",
-            report.tree_size, report.values, report.system_entries
-        ),
+        if report.values + report.erased == 0 && report.tree_size > report.system_entries {
+            format!("{}, including {} system entries", report.tree_size, report.system_entries)
+        } else {
+            format!(
+                "{}, including {} puts or deletes (hashes match){removed} and {} system entries",
+                report.tree_size, report.values, report.system_entries
+            )
+        },
     );
     if report.lost > 0 {
         let values = counted(report.lost, "value");

@@ -258,6 +258,13 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
             rows.group(value, *count)?;
         }
         notes.push(groups_in_words(field, values.len() as u64, rows.written(), groups.without));
+        let tally = &pages.report().tally;
+        if tally.results > tally.events {
+            notes.push(
+                "The counts include deletes or erased versions, which this filter also matches."
+                    .to_owned(),
+            );
+        }
     } else if pages.report().is_partial {
         notes.push("Omit --limit to get all results.".to_owned());
     }

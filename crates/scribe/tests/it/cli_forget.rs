@@ -189,6 +189,7 @@ fn rerun_may_miss_a_field_but_not_inside_a_not_and_an_unreadable_version_stays()
     run(&node, 0, "put audit/raw u-1042");
     says(&node, 1, &format!("{FORGET} --yes"), "not complete: wrote");
     expect(&node, 0, "NOT COMPLETE: not erased: 1 version", "scribe verify T-17* --vkey vkey");
+    expect(&node, 3, "", "scribe verify T-17* --vkey vkey --conclusive");
     says(&node, 0, &format!("{FORGET} --yes --keep-undecided"), "done: wrote");
     says(&node, 0, "get audit/raw", "u-1042");
 }

@@ -222,7 +222,9 @@ async fn start_of(
     let (question, consistency) =
         (question_of(parameters, is_described), parameters.consistency()?);
     if let Some(text) = parameters.text("cursor")? {
-        let cursor = Cursor::parse(text, question, is_described).ok_or_else(cursor::refused)?;
+        let cursor = Cursor::parse(text, question, is_described).ok_or_else(|| {
+            cursor::refused().hint("pass the `next` of a page unchanged, with the page's other parameters; compute a time such as `from` only once, before the first page")
+        })?;
         // Each page must know the erasures before it. And the cursor may be from a node that is further.
         read_size(app, None, consistency, fields).await?;
         wait_applied(app, cursor.at.last_index().unwrap_or_default()).await?;

@@ -67,12 +67,13 @@ fn text(report: &SinceReport) -> String {
     line("ledger", &report.origin);
     line("grown from", &format!("the checkpoint you gave, tree size {since_size}"));
     let count = tree_size - since_size;
-    line(
-        "new entries",
-        &format!(
-            "{count}, including {values} puts or deletes (hashes match) and {system_entries} system entries"
-        ),
-    );
+    let has_no_values = values + report.erased == 0 && count > system_entries;
+    let checked = if has_no_values {
+        String::new()
+    } else {
+        format!("{values} puts or deletes (hashes match) and ")
+    };
+    line("new entries", &format!("{count}, including {checked}{system_entries} system entries"));
     if report.erased > 0 {
         line(
             "erased",
