@@ -40,7 +40,7 @@ const FOREIGN: [(&[u8], &str, &str); 11] = [
 /// What to tell a user whose file is not UTF-8, if the command has `--encoding`.
 pub const ENCODING_HINT: &str = "name the file's encoding: --encoding windows-1252 (Western Europe), windows-1250 \
     (Central Europe), windows-1251 (Cyrillic), shift_jis, gbk and others; a wrong one gives wrong letters, so check them \
-    with `scribe import --dry-run`";
+    in a dry run";
 
 /// An encoding of text, by a name of the WHATWG Encoding Standard such as `windows-1252`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
