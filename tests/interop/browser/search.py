@@ -789,8 +789,8 @@ def picture(browser: Browser, told: dict[str, str], file: Path) -> None:
     browser.chromium("Emulation.setScrollbarsHidden", hidden=True)
     browser.chromium("Emulation.setDeviceMetricsOverride", width=PICTURE_WIDTH, height=PICTURE_HEIGHT, deviceScaleFactor=1,
                      mobile=False)
-    asked = f"{told['field']}={told['value']} -verb:(get OR list)"
-    page.open(address(prefix=told["prefix"], filter=asked, time="stageTimestamp", count_by="objectRef.resource", **MARCH))
+    asked = f"@who:{told['value']} -@what:(get OR list OR create OR update OR patch)"
+    page.open(address(prefix="audit/", filter=asked, described="true", count_by="@key", **MARCH))
     # On a layer of its own, text has no coloured edges, so 256 colours are enough.
     browser.run("Object.assign(document.body.style, {fontFamily: 'Inter, system-ui', willChange: 'transform'})")
     counted(page)
