@@ -10,7 +10,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import jwt
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 from jwt.algorithms import OKPAlgorithm
 
 # As in [issuers.app] of access.toml.
@@ -38,7 +38,9 @@ def link(console: str, user_id: int, customer_id: int) -> str:
     claims = {"iss": ISSUER, "aud": AUDIENCE, "iat": now, "exp": now + LIFE_SECONDS}
     claims |= {"sub": str(user_id), "org_id": str(customer_id)}  # both must be strings
     claims |= {"scribe_title": "Shop audit log", "scribe_return": "https://app.example.com/settings"}
-    return f"{console}/ui/#token={jwt.encode(claims, PRIVATE_KEY.read_text(), algorithm='EdDSA')}"
+    key = load_pem_private_key(PRIVATE_KEY.read_bytes(), password=None)
+    assert isinstance(key, Ed25519PrivateKey)
+    return f"{console}/ui/#token={jwt.encode(claims, key, algorithm='EdDSA')}&filter=action:*"
 
 
 def serve(console: str, port: int) -> None:

@@ -47,7 +47,11 @@ def deliver(database: sqlite3.Connection, ledger: scribe.Ledger) -> None:
     """Sends the outbox, oldest first. After an error, the event is still there for the next call."""
     while row := database.execute("SELECT position, id, key, body FROM outbox ORDER BY position").fetchone():
         position, event_id, key, body = row
-        ledger.append(key, [body], idempotency_key=event_id)
+        try:
+            ledger.append(key, [body], idempotency_key=event_id)
+        except scribe.Refused as error:
+            if error.code != "erased":  # an earlier attempt stored this event, and it was erased since
+                raise
         with database:
             database.execute("DELETE FROM outbox WHERE position = ?", (position,))
 
@@ -68,9 +72,8 @@ def work(database: sqlite3.Connection) -> None:
 
 def audit_page(ledger: scribe.Ledger, customer_id: int, since: str | None, cursor: str | None = None) -> dict[str, Any]:
     """Up to 25 events, newest first. For the next page, pass the same `since`, and this page's `next` as `cursor`."""
-    page = ledger.query(f"t/{customer_id}/", from_time=since, limit=25, cursor=cursor)
-    events = [result.json() for result in page if result.erasure is None]
-    return {"events": events, "next": page.cursor}
+    page = ledger.query(f"t/{customer_id}/", "action:*", from_time=since or None, limit=25, cursor=cursor)
+    return {"events": [result.json() for result in page], "next": page.cursor}
 
 
 def connect() -> scribe.Ledger:

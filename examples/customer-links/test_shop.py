@@ -45,6 +45,17 @@ def test_event_is_stored_once_if_the_worker_dies_after_sending(database, ledger)
     assert targets(ledger, 42) == ["invoice-1"]
 
 
+def test_erased_event_neither_returns_nor_blocks_the_outbox(database, ledger):
+    shop.pay_invoice(database, 42, 17, 1)
+    row = database.execute("SELECT * FROM outbox").fetchone()
+    shop.deliver(database, ledger)
+    operate("forget", "T-1", "--in=t/42/", "--filter=actor=user-17 OR target=user-17", "--yes")
+    database.execute("INSERT INTO outbox VALUES (?, ?, ?, ?)", row)
+    shop.pay_invoice(database, 42, 18, 2)
+    shop.deliver(database, ledger)
+    assert targets(ledger, 42) == ["invoice-2"]
+
+
 def test_pages_pass_over_erased_events(database, ledger):
     for invoice in range(60):
         shop.pay_invoice(database, 42, 17 + invoice % 2, invoice)
@@ -58,7 +69,7 @@ def test_link_opens_only_its_own_customer(database, ledger, node):
     shop.pay_invoice(database, 42, 17, 1)
     shop.pay_invoice(database, 7, 23, 2)
     shop.deliver(database, ledger)
-    token = app.link(node, 17, 42).partition("#token=")[2]
+    token = app.link(node, 17, 42).partition("#token=")[2].partition("&")[0]
     with scribe.connect(node, vkey="ledger.vkey", token=token) as customer:
         assert [event.json()["target"] for event in customer.query("t/42/", "@who:user-17", described=True)] == ["invoice-1"]
         with pytest.raises(scribe.Refused):

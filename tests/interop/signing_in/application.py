@@ -28,7 +28,7 @@ def main(scribe: str, work: Path) -> None:
     os.environ["PATH"] = os.pathsep.join([str(programs), str(Path(sys.executable).parent), os.environ["PATH"]])
     os.environ["PYTHONPATH"] += f"{os.pathsep}{ROOT / 'clients/python/src'}"
     # The first block installs the client and starts a node on the default port.
-    _, setup, pay, worker, read, *_ = (text for kind, text in blocks if kind == "sh")
+    _, setup, pay, worker, read, _, forget, keep, _ = (text for kind, text in blocks if kind == "sh")
     with Serving(scribe, place, "--raft-addr=127.0.0.1:0"):
 
         def shell(script: str) -> str:
@@ -38,6 +38,7 @@ def main(scribe: str, work: Path) -> None:
         with Process(["bash", "-c", f"exec {worker.replace(' &', '')}"], place, log="worker.log"):
             events = wait_until("the worker has sent the event", lambda: json.loads(shell(read))["events"])
         assert [event["action"] for event in events] == ["invoice.paid"], events
+        assert json.loads(shell(f"export SCRIBE_SERVER=unix:scribe-keys\n(\n{forget}{keep}) >&2\n{read}"))["events"] == []
     subprocess.run([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"], cwd=place, check=True)
     print("sign-in: the commands, samples and tests of the application in docs/customers.md work")
 

@@ -1,6 +1,7 @@
 """A release opens a directory with columns, erases in it, and signs results beside nodes that count from theirs."""
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -10,8 +11,7 @@ from comparison.described import signers, size_of, wait_for_checkpoint
 from comparison.trial import Trial
 
 SECRET = "a-person-to-forget"
-# Two segments of 65,536 entries.
-EVENTS, BATCH = 140_000, 10_000
+EVENTS, BATCH, SEGMENT_BYTES = 20_000, 1_000, "512KiB"
 QUESTION = "/v1/query?prefix=audit/&filter=user:*&limit=0&count_by=user"
 
 
@@ -38,15 +38,21 @@ def files_with_columns(node: Node) -> set[str]:
     return {path.name for path in node.directory.glob("**/summaries/0*") if b"SCRCOL1" in path.read_bytes()}
 
 
+def has_all_columns(node: Node) -> bool:
+    sealed = re.findall(rb"^scribe_sealed_segments (\d+)", node.require("GET", "/metrics").body, re.M)[0]
+    return len(files_with_columns(node)) == int(sealed) >= 2
+
+
 def compare(trial: Trial, work: Path) -> None:
     old, new = trial.old, trial.new
-    nodes = start_cluster(old, work)
+    nodes = start_cluster(old, work, SCRIBE_TEST_SEGMENT_BYTES=SEGMENT_BYTES)
     fill(nodes[0])
     wanted = counts(nodes[0])
     for node in nodes:
         node.stop()
         node.start(new)
-    wait_for("each node has columns", lambda: all(len(files_with_columns(node)) == 2 for node in nodes))
+    wait_for("each node has columns", lambda: all(map(has_all_columns, nodes)))
+    before = files_with_columns(nodes[0])
     trial.expect("columns: they give the release's counts", counts(nodes[0]), wanted)
 
     back = nodes[2]
@@ -56,8 +62,8 @@ def compare(trial: Trial, work: Path) -> None:
     trial.expect("columns: the release counts the same in their directory", counts(back), wanted)
     back.ask(old, "erase", "audit/secret", "--yes", "--wait", "2m")
     wanted |= {"(erased)": wanted.pop(SECRET)}
-    trial.expect("columns: the release removes those that had the value", files_with_columns(back), {"0000000001"})
-    trial.expect("columns: today's nodes keep both files", [len(files_with_columns(node)) for node in nodes[:2]], [2, 2])
+    trial.expect("columns: the release removes those that had the value", before - files_with_columns(back), {min(before)})
+    trial.expect("columns: today's nodes keep all files", [before - files_with_columns(node) for node in nodes[:2]], [set()] * 2)
     trial.expect("columns: each node counts the erasure", [counts(node) for node in nodes], [wanted] * 3)
 
     if old.has("vkey"):
@@ -74,5 +80,5 @@ def compare(trial: Trial, work: Path) -> None:
 
     back.stop()
     back.start(new)
-    wait_for("the columns are built again", lambda: len(files_with_columns(back)) == 2)
+    wait_for("the columns are built again", lambda: has_all_columns(back))
     trial.expect("columns: they count the release's erasure", counts(back), wanted)

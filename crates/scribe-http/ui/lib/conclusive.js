@@ -11,7 +11,7 @@ export function inconclusiveNote({ query, first, counts, undecided, hasOnlyEarly
   const { from_ms: from = 0, until_ms: until } = first ?? {}, hasNotEnded = (until === undefined ? from : until - 1) > began;
   const certain = [
     query.undecided ? "it lists undecided versions instead of results" : undecided && !hasOnlyEarly && isWhole && `${many(undecided, "undecided version")} might also match`,
-    !query.undecided && rows.some((row) => row.erased_by) && "some results are erased or lost",
+    !query.undecided && rows.some((row) => row.erased_by) && `some results are erased${rows.some((row) => row.lost) ? " or lost" : ""}`,
     ...missing.roles.map(({ name, objects }) => `${many(objects, "event")} without “${name}” might also match`),
     ...isWhole ? missing.fields.map(({ name }) => `no event has “${visible(name)}”`) : [],
     hasNotEnded && "the period has not ended",
