@@ -230,8 +230,9 @@ async fn list_to_end(bucket: &Bucket, segment: u32) -> Result<Vec<(Place, u64)>,
             Some((place, _)) => bucket.pieces_after(place).await?,
             None => bucket.pieces_from(segment).await?,
         };
-        more.retain(|(place, _)| *place >= next);
-        if more.is_empty() {
+        // It may even have finished the last segment between the two probes.
+        more.retain(|(place, _)| last.is_none_or(|(last, _)| last < *place));
+        if more.last().is_none_or(|(place, _)| *place < next) {
             return Err(BucketError {
                 message: format!(
                     "the list of {} ends before `{}`, which exists",

@@ -56,6 +56,8 @@ struct Faulty {
     list_order: Mutex<Option<ListOrder>>,
     /// An object that it lists, but does not find.
     only_listed: Mutex<Option<Path>>,
+    /// How many objects a list from the beginning has, as if the others were created after it.
+    listed_max: Mutex<Option<usize>>,
 }
 
 type ListOrder = fn(&Path, &Path) -> std::cmp::Ordering;
@@ -86,6 +88,7 @@ impl Faulty {
             ignores_conditions: AtomicBool::new(false),
             list_order: Mutex::default(),
             only_listed: Mutex::default(),
+            listed_max: Mutex::default(),
         }
     }
 
@@ -131,7 +134,8 @@ impl ObjectStore for Faulty {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let listed = self.inner.list(prefix);
+        let listed =
+            self.inner.list(prefix).take(self.listed_max.lock().unwrap_or(usize::MAX)).boxed();
         let Some(order) = *self.list_order.lock() else { return listed };
         let sorted = async move {
             let mut all: Vec<_> = listed.map(Result::unwrap).collect().await;

@@ -249,6 +249,8 @@ async fn lead(
             let mut pause = GAP_PAUSE;
             if matches!(&error, UploadError::Bucket(error) if !error.is_damage()) {
                 *archive.list_problem.lock() = Some(problem);
+                // The outage may be short, and an erasure may wait for a lost object.
+                pause = backoff.next_pause();
             } else {
                 archive.set_gap(Some(problem));
                 if !matches!(error, UploadError::Local(_)) {

@@ -31,3 +31,17 @@ async fn only_frames_that_were_read_count() {
     store.put(&newest, damaged.into()).await.unwrap();
     assert_eq!(size().await, 1);
 }
+
+#[tokio::test]
+async fn list_has_the_end_of_a_segment_that_was_finished_meanwhile() {
+    let store = Arc::new(Faulty::new(1));
+    store.faults.store(0, Ordering::Relaxed);
+    // The second piece is not where the probe looks, as if it had not existed then.
+    let places = [(0, 0), (0, 50), (1, 0)].map(|(segment, offset)| Place { segment, offset });
+    for place in places {
+        store.put(&Path::from(place.name()), vec![0; 100].into()).await.unwrap();
+    }
+    *store.listed_max.lock() = Some(1);
+    let listed = Pieces::list_with_gaps(&Bucket::in_store(store), 0).await.unwrap();
+    assert_eq!(Vec::from_iter(listed.places()), places);
+}
