@@ -2,7 +2,7 @@
 //!
 //! `csv_core` accepts any bytes. A stray quote would join rows without a message, so this file checks the quotes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Cursor, Read as _};
 
 use csv_core::ReadFieldResult;
@@ -68,6 +68,31 @@ pub(crate) struct Row {
     pub(crate) cells: Vec<String>,
 }
 
+/// Makes names such as `Type_2` that no column has.
+struct UnusedNames {
+    used: BTreeSet<String>,
+    /// For each stem, the number after the last one that was taken.
+    next: BTreeMap<String, usize>,
+}
+
+impl UnusedNames {
+    fn new(used: &[String]) -> UnusedNames {
+        UnusedNames { used: used.iter().cloned().collect(), next: BTreeMap::new() }
+    }
+
+    fn take(&mut self, stem: &str, number_min: usize) -> String {
+        let next = self.next.entry(stem.to_owned()).or_default();
+        *next = number_min.max(*next);
+        loop {
+            let name = format!("{stem}_{next}");
+            *next += 1;
+            if self.used.insert(name.clone()) {
+                return name;
+            }
+        }
+    }
+}
+
 impl<'a> Table<'a> {
     pub(crate) fn open(
         input: &'a mut dyn BufRead,
@@ -118,30 +143,24 @@ impl<'a> Table<'a> {
         })?;
         table.header = header.cells.iter().map(|name| name.trim().to_owned()).collect();
         table.names.clone_from(&table.header);
-        let mut seen = BTreeSet::new();
-        for (place, name) in table.header.clone().into_iter().enumerate() {
-            if name.is_empty() || seen.insert(name.clone()) {
+        let (mut seen, mut unused) = (BTreeSet::new(), UnusedNames::new(&table.header));
+        for (place, name) in table.header.iter().enumerate() {
+            if name.is_empty() || seen.insert(name) {
                 continue;
             }
-            let rule = format!("each column has its own name, found {} twice", shown(&name));
+            let rule = format!("each column has its own name, found {} twice", shown(name));
             if !adapts_names {
                 return Err(Error::input(rule).line(header.line));
             }
-            table.names[place] = table.free_name(&name, 2);
+            table.names[place] = unused.take(name, 2);
             let new = shown(&table.names[place]);
             table.notes.push(format!(
                 "the header repeats {}; column {} is stored as {new}",
-                shown(&name),
+                shown(name),
                 place + 1
             ));
         }
         Ok(table)
-    }
-
-    /// `stem` with the first suffix from this number on that gives an unused name.
-    fn free_name(&self, stem: &str, first: usize) -> String {
-        let names = (first..).map(|number| format!("{stem}_{number}"));
-        names.take(self.names.len() + 1).find(|name| !self.names.contains(name)).unwrap_or_default()
     }
 
     /// The header and the first row together fix the columns. Empty fields at the end of either need no counterpart.
@@ -153,9 +172,10 @@ impl<'a> Table<'a> {
         if self.names.len() != first.cells.len() {
             return;
         }
+        let mut unused = UnusedNames::new(&self.names);
         for (place, cell) in first.cells.iter().enumerate() {
             if self.names[place].is_empty() && !cell.is_empty() {
-                self.names[place] = self.free_name("column", place + 1);
+                self.names[place] = unused.take("column", place + 1);
                 let new = shown(&self.names[place]);
                 self.notes
                     .push(format!("column {} has no name, and is stored as {new}", place + 1));

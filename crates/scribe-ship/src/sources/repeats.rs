@@ -68,7 +68,10 @@ impl Source<'_> {
         file: &SurveyedFile,
         WholeFile { keys, waiting_key, .. }: &WholeFile,
     ) -> Result<RowNumbers, Error> {
-        let mut numbers = RowNumbers { waiting_key: *waiting_key, ..RowNumbers::default() };
+        // Also without the flag: a waiting repeat has not arrived just because its first occurrence has.
+        let count = |key: KeyHash| keys.keys.iter().filter(|own| **own == key).count();
+        let waiting_key = waiting_key.map(|key| numbered(key, count(key) + 1));
+        let mut numbers = RowNumbers { waiting_key, ..RowNumbers::default() };
         if !self.keeps_repeats {
             numbers.warning = keys.repeats().min().map(|first| format!(
                 "has {} equal to an earlier row, as in {first}; only one row of each --row-key is stored\n\
@@ -77,8 +80,6 @@ impl Source<'_> {
             ));
             return Ok(numbers);
         }
-        let count = |key: KeyHash| keys.keys.iter().filter(|own| **own == key).count();
-        numbers.waiting_key = waiting_key.map(|key| numbered(key, count(key) + 1));
         let mut withheld = 0;
         for (key, Occurrences { rows, stored, taken }) in self.match_with_stored(file, keys)? {
             let matched: HashSet<RowIndex> = taken.values().copied().collect();

@@ -174,12 +174,13 @@ impl<'a> Source<'a> {
     pub(super) fn add_pending(&self, listing: &mut FileListing) {
         for (number, position) in self.catalog.open() {
             let is_pending = position.pending || position.waiting_key.is_some();
-            if !is_pending || listing.has(FileId::of(position)) || self.has_waiting_row(number) {
+            if !is_pending || listing.has(FileId::of(position)) {
                 continue;
             }
             match ListedFile::of(position).refreshed() {
                 Ok(file) if file.id() != FileId::of(position) => {}
                 Ok(file) if file.stamp.size == position.stamp.size => listing.add_first(file),
+                Ok(_) if self.has_waiting_row(number) => {}
                 Ok(file) => {
                     let name = shown(&file.path);
                     let warning = format!(
@@ -367,8 +368,7 @@ impl<'a> Source<'a> {
     /// Whether an export with row keys was overwritten before its last row was sent. If the key of that row is not known,
     /// only lengths can be compared.
     fn has_lost_unsent_rows(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
-        let Position { at_end, stamp, cursor, waiting_key, keeps_repeats, .. } =
-            self.catalog.get(number).position;
+        let Position { at_end, stamp, cursor, waiting_key, .. } = self.catalog.get(number).position;
         if at_end || stamp == file.snapshot.file.stamp || self.has_waiting_row(number) {
             return Ok(false);
         }
@@ -377,10 +377,7 @@ impl<'a> Source<'a> {
             let mut counts = HashMap::new();
             while let Some(row) = events.read()? {
                 let Some(key) = key_of(&row.bytes, &self.format.row_key) else { continue };
-                let number = match keeps_repeats {
-                    true => *counts.entry(key).and_modify(|count| *count += 1).or_insert(1),
-                    false => 1,
-                };
+                let number = *counts.entry(key).and_modify(|count| *count += 1).or_insert(1);
                 if Some(numbered(key, number)) == waiting_key {
                     return Ok(false);
                 }

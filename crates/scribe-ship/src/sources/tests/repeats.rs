@@ -31,6 +31,27 @@ fn obeying_the_warning_recovers_an_equal_row_once() {
 }
 
 #[test]
+fn pending_repeat_is_reported_by_a_later_run_or_as_a_gap() {
+    for is_removed in [false, true] {
+        let (mut folder, mut command) = start(csv(&["id"]));
+        let [first, second] = ["a", "b"].map(|name| folder.path().join(name));
+        let file = folder.append(&first, b"id,user\n1,ann\n1,ann");
+        command.run();
+        file.set_modified(UNIX_EPOCH).unwrap();
+        if is_removed {
+            folder.remove(&first);
+        }
+        write(&mut folder, "b", table([2]));
+        command.files = vec![second];
+        let outcome = command.try_run(false).unwrap();
+        assert_eq!(
+            (outcome.said.contains("--keep-repeats"), outcome.counts.gaps == 1),
+            (!is_removed, is_removed)
+        );
+    }
+}
+
+#[test]
 fn stored_row_keeps_its_number_and_an_erased_one_has_no_repeat() {
     let (mut folder, mut command) = start(csv(&["id"]));
     command.keeps_repeats = true;
