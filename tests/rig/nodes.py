@@ -125,11 +125,10 @@ class Server:
         self.url = f"http://{self.address}"
         self.arguments = [*arguments, "--http-addr", self.address]
         self.headers: dict[str, str] = {}
-        self.variables: dict[str, str] = {}
 
     def launch(self, binary: Binary) -> None:
         self.binary = binary
-        self.process = Process([binary.path, *self.arguments], self.directory, variables=self.variables)
+        self.process = Process([binary.path, *self.arguments], self.directory)
 
     def wait_until_ready(self, path: str = "/health/ready") -> None:
         self.process.wait_for(f"{self.directory.name} is ready", lambda: self.request("GET", path).status == 200)
@@ -201,13 +200,12 @@ def make_leader(nodes: list[Node], leader: Node) -> None:
     wait_for(f"node {number} leads", leads)
 
 
-def start_cluster(binary: Binary, work: Path, **variables: str) -> list[Node]:
+def start_cluster(binary: Binary, work: Path) -> list[Node]:
     nodes = [Node(work / f"node-{number}", "--member") for number in (1, 2, 3)]
     members = [f"--node={number}={node.raft_address},{node.address}" for number, node in enumerate(nodes, 1)]
-    binary.output("cluster", "init", "--out", "seeds", *members, cwd=work, **variables)
+    binary.output("cluster", "init", "--out", "seeds", *members, cwd=work)
     for node in nodes:
         shutil.move(work / "seeds" / node.directory.name / "keys", node.directory / "scribe-keys")
-        node.variables = variables
         node.launch(binary)
     for node in nodes:
         node.wait_until_ready()

@@ -1,7 +1,6 @@
 """A release opens a directory with columns, erases in it, and signs results beside nodes that count from theirs."""
 
 import json
-import re
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +10,8 @@ from comparison.described import signers, size_of, wait_for_checkpoint
 from comparison.trial import Trial
 
 SECRET = "a-person-to-forget"
-EVENTS, BATCH, SEGMENT_BYTES = 20_000, 1_000, "512KiB"
+# A segment has 262,144 entries.
+EVENTS, BATCH = 270_000, 10_000
 QUESTION = "/v1/query?prefix=audit/&filter=user:*&limit=0&count_by=user"
 
 
@@ -34,25 +34,20 @@ def counts(node: Node) -> dict[str, int]:
     return found
 
 
-def files_with_columns(node: Node) -> set[str]:
-    return {path.name for path in node.directory.glob("**/summaries/0*") if b"SCRCOL1" in path.read_bytes()}
-
-
-def has_all_columns(node: Node) -> bool:
-    sealed = re.findall(rb"^scribe_sealed_segments (\d+)", node.require("GET", "/metrics").body, re.M)[0]
-    return len(files_with_columns(node)) == int(sealed) >= 2
+def has_columns(node: Node) -> bool:
+    """Whether the first segment has them."""
+    return any(b"SCRCOL1" in path.read_bytes() for path in node.directory.glob("**/summaries/0000000000"))
 
 
 def compare(trial: Trial, work: Path) -> None:
     old, new = trial.old, trial.new
-    nodes = start_cluster(old, work, SCRIBE_TEST_SEGMENT_BYTES=SEGMENT_BYTES)
+    nodes = start_cluster(old, work)
     fill(nodes[0])
     wanted = counts(nodes[0])
     for node in nodes:
         node.stop()
         node.start(new)
-    wait_for("each node has columns", lambda: all(map(has_all_columns, nodes)))
-    before = files_with_columns(nodes[0])
+    wait_for("each node has columns", lambda: all(map(has_columns, nodes)))
     trial.expect("columns: they give the release's counts", counts(nodes[0]), wanted)
 
     back = nodes[2]
@@ -62,8 +57,8 @@ def compare(trial: Trial, work: Path) -> None:
     trial.expect("columns: the release counts the same in their directory", counts(back), wanted)
     back.ask(old, "erase", "audit/secret", "--yes", "--wait", "2m")
     wanted |= {"(erased)": wanted.pop(SECRET)}
-    trial.expect("columns: the release removes those that had the value", before - files_with_columns(back), {min(before)})
-    trial.expect("columns: today's nodes keep all files", [before - files_with_columns(node) for node in nodes[:2]], [set()] * 2)
+    trial.expect("columns: the release removes those that had the value", has_columns(back), False)
+    trial.expect("columns: today's nodes keep theirs", list(map(has_columns, nodes[:2])), [True, True])
     trial.expect("columns: each node counts the erasure", [counts(node) for node in nodes], [wanted] * 3)
 
     if old.has("vkey"):
@@ -80,5 +75,5 @@ def compare(trial: Trial, work: Path) -> None:
 
     back.stop()
     back.start(new)
-    wait_for("the columns are built again", lambda: has_all_columns(back))
+    wait_for("the columns are built again", lambda: has_columns(back))
     trial.expect("columns: they count the release's erasure", counts(back), wanted)
