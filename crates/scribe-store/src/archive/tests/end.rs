@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::archive::bucket::Owner;
+use crate::archive::fetch::Pieces;
 use crate::archive::past_gaps::archive_end;
 
 #[tokio::test]
