@@ -73,7 +73,7 @@ fn play(seed: u64) -> &'static str {
         said += &outcome.unwrap().said;
         if obeys && !command.keeps_repeats && said.contains("--keep-repeats") {
             command.keeps_repeats = true;
-            said = command.try_run(false).unwrap().said;
+            said += &command.try_run(false).unwrap().said;
         }
         // The next statement comes much later.
         file.set_modified(UNIX_EPOCH).unwrap();
