@@ -303,7 +303,7 @@ fn code_unit(bytes: &[u8]) -> Option<u32> {
     digits.try_fold(0, |unit, digit| Some(unit * 16 + char::from(*digit).to_digit(16)?))
 }
 
-/// Decodes the escapes of a string that a [`Scanner`] has read. A lone surrogate becomes U+FFFD.
+/// Decodes the escapes of a string whose syntax has been checked. A lone surrogate becomes U+FFFD.
 #[inline]
 pub fn decode(raw: &str) -> Cow<'_, str> {
     if plain_end(raw.as_bytes(), 0) == raw.len() { raw.into() } else { without_escapes(raw).into() }
