@@ -25,8 +25,8 @@ pub(super) struct FileKeys {
     pub(super) rounded: Vec<RowIndex>,
     /// That field in the first of those rows.
     pub(super) first_rounded: String,
-    /// Whether a key field has [another spelling](super::spellings).
-    pub(super) has_whole_numbers: bool,
+    /// Rows whose key has [other spellings](super::spellings), with the hash of each. The row is short, to need no padding.
+    pub(super) other_spellings: Vec<(u32, KeyHash)>,
     problem: Option<FileProblem>,
 }
 
@@ -44,10 +44,14 @@ pub(super) fn index_of(row: &Event) -> RowIndex {
     row.after.cursor().events as usize - 1
 }
 
-/// Whether a text is a number such as `101`.
-pub(super) fn is_whole_number(text: &str) -> bool {
-    let digits = text.strip_prefix('-').unwrap_or(text);
-    !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
+/// What may follow a whole number without changing it.
+pub(super) const FRACTIONS: [&str; 2] = ["", ".0"];
+
+/// `101` for both `101` and `101.0`.
+pub(super) fn whole_number_in(field: &str) -> Option<&str> {
+    let number = field.strip_suffix(".0").unwrap_or(field);
+    let digits = number.strip_prefix('-').unwrap_or(number);
+    (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())).then_some(number)
 }
 
 impl FileKeys {
@@ -63,8 +67,15 @@ impl FileKeys {
                     }
                     self.rounded.push(self.keys.len());
                 }
-                self.has_whole_numbers |=
-                    fields.iter().any(|it| is_whole_number(it.strip_suffix(".0").unwrap_or(it)));
+                for fraction in FRACTIONS {
+                    let respell = |field: &String| match whole_number_in(field) {
+                        Some(number) => [number, fraction].concat(),
+                        None => field.clone(),
+                    };
+                    let other = Vec::from_iter(fields.iter().map(respell));
+                    let row = self.keys.len() as u32;
+                    self.other_spellings.extend((other != fields).then(|| (row, hash_of(&other))));
+                }
                 self.keys.push(hash_of(&fields));
                 return self.row_hashes.push(private_hash(row));
             }

@@ -6,11 +6,11 @@
 use scribe_events::envelope::value_at;
 
 use super::error::Error;
-use super::file_keys::{FileKeys, index_of, is_whole_number};
+use super::file_keys::{FRACTIONS, FileKeys, index_of, whole_number_in};
 use super::ledger::RowComparer;
 use super::reading::{Events, Progress};
 use super::repeats::RowNumbers;
-use super::row_keys::key_of;
+use super::row_keys::{KeyHash, key_of};
 use super::source::Source;
 use super::status::count_of;
 use super::survey::SurveyedFile;
@@ -24,8 +24,7 @@ fn respelled(row: &[u8], names: &[String], fraction: &str) -> Option<Vec<u8>> {
     for name in names {
         let value = value_at(respelled.trim_ascii(), name)?;
         let text = str::from_utf8(value).ok()?.trim_matches('"');
-        let number = text.strip_suffix(".0").unwrap_or(text);
-        if is_whole_number(number) {
+        if let Some(number) = whole_number_in(text) {
             let start = text.as_ptr().addr() - respelled.as_ptr().addr();
             let old_fraction = start + number.len()..start + text.len();
             respelled.splice(old_fraction, fraction.bytes());
@@ -73,8 +72,11 @@ impl Source<'_> {
         file: &SurveyedFile,
         keys: &FileKeys,
     ) -> Result<Option<String>, Error> {
-        let is_new = |key| self.keys.place_of(key).is_none();
-        if self.keys.is_empty() || !keys.has_whole_numbers || !keys.keys.iter().any(is_new) {
+        let is_known = |key: &KeyHash| self.keys.place_of(key).is_some();
+        let is_respelled =
+            |(row, other): &(u32, KeyHash)| !is_known(&keys.keys[*row as usize]) && is_known(other);
+        // Only then is the file read again.
+        if !keys.other_spellings.iter().any(is_respelled) {
             return Ok(None);
         }
         let names = &self.format.row_key;
@@ -83,10 +85,10 @@ impl Source<'_> {
         while comparer.counts.equal == 0
             && let Some(row) = events.read()?.filter(|row| !file.is_unfinished(row))
         {
-            if self.keys.place_of(&keys.key_of(&row)?).is_some() {
+            if is_known(&keys.key_of(&row)?) {
                 continue;
             }
-            for other in ["", ".0"].into_iter().filter_map(|it| respelled(&row.bytes, names, it)) {
+            for other in FRACTIONS.into_iter().filter_map(|it| respelled(&row.bytes, names, it)) {
                 if let Some(place) = key_of(&other, names).and_then(|key| self.keys.place_of(&key))
                 {
                     first.get_or_insert(index_of(&row) + 1);
