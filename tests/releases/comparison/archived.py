@@ -29,7 +29,9 @@ def start_witness(binary: Binary, work: Path, ledger_key: str) -> tuple[Server, 
 
 def wait_for_sources(node: Node, key: str) -> None:
     node.require("PUT", f"{path_of(key)}?wait=archived", key)
-    wait_for("the witness cosigns", lambda: f"— {WITNESS} ".encode() in node.publish())
+    node.publish()
+    # A new checkpoint for each look would nearly always be ahead of the witness.
+    wait_for("the witness cosigns", lambda: f"— {WITNESS} ".encode() in node.require("GET", "/checkpoint").body)
 
 
 def restore_a_follower(trial: Trial, nodes: list[Node], of_copy: Binary, stage: str) -> None:
