@@ -245,6 +245,8 @@
   function showLedger(checkpoint) {
     list("ledger", [
       ["Ledger", checkpoint.origin, true],
+      // A generated name needs a word, because its ".invalid" could be read as a verdict.
+      ["Name", /^scribe\.invalid\/[0-9a-f]{16}$/.test(checkpoint.origin) ? "Generated, because the ledger was created without one" : null],
       ["Entries", grouped(checkpoint.tree_size)],
       ["Root hash", checkpoint.root_hash, true],
     ]);

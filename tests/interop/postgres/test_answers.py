@@ -129,6 +129,6 @@ def test_answers_tell_a_new_owner_from_an_altered_publication(_: ExitStack, shop
     publication = f"ALTER PUBLICATION scribe_{shop.name}"
     shop.sql(f"CREATE ROLE heir_{shop.name}; {publication} OWNER TO heir_{shop.name}")
     done = shop.scribe("compare", code=3)
-    assert f"a new owner, heir_{shop.name}" in done.stdout and "an operator must decide" in done.stderr, done
+    assert f"a new owner, heir_{shop.name}" in done.stdout and "review required" in done.stderr, done
     shop.sql(f"{publication} SET (publish = 'insert, update, delete, truncate')")
     assert "behind the ledger's back" in shop.refusal("compare", code=3)

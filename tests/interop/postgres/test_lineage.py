@@ -59,7 +59,7 @@ def test_lineage_outlasts_a_dump(stack: ExitStack, shared: Shop) -> None:
     shop.sql("UPDATE sales SET memo = 'late' WHERE id = 2")
     shop.setup()
     shop.follow("--start-again")
-    assert "an operator must decide" in shop.refusal("compare", code=3) and shop.metric("hidden_change") == 0
+    assert "review required" in shop.refusal("compare", code=3) and shop.metric("hidden_change") == 0
     shop.same()
     assert written(shop, "repair") == ["orders/2"] and shop.row("public.jobs/1")
     then = rows(shop, "sales", time)
@@ -99,7 +99,7 @@ def test_lineage_suspects_a_partition_with_new_bounds_only_if_a_row_differs(_: E
     again = """BEGIN; ALTER TABLE events DETACH PARTITION two; {}
         ALTER TABLE events ATTACH PARTITION two FOR VALUES IN (2, 3); COMMIT"""
     shop.sql(again.format(""))
-    assert "an operator must decide" in shop.refusal("compare", code=3) and shop.metric("hidden_change") == 0
+    assert "review required" in shop.refusal("compare", code=3) and shop.metric("hidden_change") == 0
     shop.same()
     shop.sql(again.format("UPDATE two SET note = 'hidden';"))
     assert "someone may have changed" in shop.refusal("compare", code=3)
@@ -389,7 +389,7 @@ def test_lineage_leaves_unchecked_work_on_partitions_to_an_operator(_: ExitStack
     begin(shop, EVENTS)
     shop.sql("""BEGIN; ALTER TABLE events DETACH PARTITION rest; CREATE TABLE nine PARTITION OF events FOR VALUES IN (9);
         INSERT INTO events TABLE rest; DELETE FROM rest; ALTER TABLE events ATTACH PARTITION rest DEFAULT; COMMIT""")
-    assert "an operator must decide" in shop.refusal("compare", code=3)
+    assert "review required" in shop.refusal("compare", code=3)
     shop.sql("VACUUM FULL events")
     assert "sends no old rows" in shop.scribe("compare").stderr
     shop.sql("""ALTER TABLE events ALTER note TYPE text USING CASE id WHEN 9 THEN 'hidden' ELSE note END;

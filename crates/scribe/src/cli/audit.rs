@@ -15,7 +15,9 @@ use super::common::searching::search::counted;
 use super::common::verifying::trust::{
     nothing_trusted, or_variables, trusted_policy, warn_of_replaced_key,
 };
-use super::output::{Exit, Failure, Output, ProgressUnit, long_progress, no_json, say};
+use super::output::{
+    Exit, Failure, Output, ProgressUnit, long_progress, no_json, say, show_origin,
+};
 use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Finding};
 use crate::world::blocking;
 
@@ -297,7 +299,7 @@ fn text(report: &AuditReport) -> String {
     let mut lines = vec!["valid: the audit found no fault".to_owned()];
     let mut line = |name: &str, value: String| lines.push(format!("{name:<11} {value}"));
     if let Some(origin) = &report.origin {
-        line("ledger", origin.clone());
+        line("ledger", show_origin(origin));
     }
     let removed =
         (report.erased > 0).then(|| format!(", {} puts whose values are gone", report.erased));
@@ -356,18 +358,17 @@ fn text(report: &AuditReport) -> String {
         line("last signed", format!("tree size {size}"));
     }
     let signatures = &report.signatures;
-    for (name, keys) in [
-        ("signed by", &signatures.by_policy),
-        ("also by", &signatures.by_announced),
-        ("unknown", &signatures.by_unknown),
+    for (name, keys, remark) in [
+        ("signed by", &signatures.by_policy, ""),
+        (
+            "and by",
+            &signatures.by_announced,
+            " (valid too, but your vkey or policy does not require it)",
+        ),
+        ("unknown", &signatures.by_unknown, " (not checked: these keys are not known here)"),
     ] {
         if !keys.is_empty() {
-            let what = match name {
-                "signed by" => "",
-                "also by" => " (an additional signature, by a key that the ledger lists)",
-                _ => " (not checked: these keys are not known here)",
-            };
-            line(name, format!("{}{what}", keys.join(", ")));
+            line(name, format!("{}{remark}", keys.join(", ")));
         }
     }
     lines.join("\n")

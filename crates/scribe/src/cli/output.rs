@@ -21,6 +21,22 @@ use crate::cluster::peer::TokenError;
 use crate::keys::KeyError;
 use crate::store::error::StoreError;
 
+/// A ledger's name, for people. A generated name says so, because its `.invalid` could be read as a verdict.
+pub(crate) fn show_origin(origin: &str) -> String {
+    let name = show_key(origin.as_bytes());
+    match is_generated_origin(origin) {
+        true => format!("{name}, a generated name"),
+        false => name.to_string(),
+    }
+}
+
+/// Whether the name has the form that a ledger gets when it is created without one.
+pub(crate) fn is_generated_origin(origin: &str) -> bool {
+    let is_hash =
+        |rest: &str| rest.len() == 16 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
+    origin.strip_prefix("scribe.invalid/").is_some_and(is_hash)
+}
+
 pub const NO_NODE_HINT: &str =
     "is it running? `scribe` starts one; --server or SCRIBE_SERVER names another";
 
@@ -252,7 +268,7 @@ impl From<scribe_client::Error> for Failure {
                     400..500 => Exit::User,
                     _ => Exit::Unexpected,
                 };
-                let message = format!("{} ({})", problem.detail, problem.code);
+                let message = format!("{} (error code: {})", problem.detail, problem.code);
                 let id = problem.request_id.filter(|_| exit == Exit::Unexpected);
                 let id = id.map(|id| format!("the request's id, for the node's log, is {id}"));
                 Failure { exit, message, hints: problem.hint.into_iter().chain(id).collect() }

@@ -401,14 +401,14 @@ async fn compare(arguments: Compare) -> Result<(), Failure> {
         .hint(findings)
     } else if first.unfollowed > 0 {
         Failure::verification(
-            "an operator must decide: the ledger lacks tables or columns that are expected",
+            "review required: some expected tables or columns are missing from the ledger",
         )
     } else if first.dropped > 0 {
         Failure::verification(
-            "an operator must decide: the ledger has rows of a table that is gone",
+            "review required: the ledger has rows of a table that no longer exists",
         )
     } else if first.new_findings > 0 {
-        Failure::verification("an operator must decide: no row differs now, but were the findings above planned work?")
+        Failure::verification("review required: no row differs now, but you must confirm that the findings above were planned work")
             .hint(format!("a new start, a copy or a partition brings rows as they are, also a hidden change. `scribe query {name}/ \
                            '@meta.source-operation:repair* OR @meta.source-operation:*tach' --from 1d` lists those of the last day"))
             .hint(format!("once this result is recorded, these findings are no longer new. {findings}"))

@@ -15,7 +15,9 @@ use super::common::serving::node::{node_options, scheme, start_node};
 use super::common::serving::signals::{hangup_signal, stop_signal};
 use super::log_lines;
 use super::logging::start_logging;
-use super::output::{Failure, ProgressUnit, progress, say, shell_word, show_in};
+use super::output::{
+    Failure, ProgressUnit, is_generated_origin, progress, say, shell_word, show_in,
+};
 use super::settings::Config;
 use crate::cluster::files::ClusterFiles;
 use crate::http::options::HttpOptions;
@@ -267,7 +269,7 @@ fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
         "scribe {version} {state}
 
   URL         {url}{console}
-  origin      {origin} (the ledger's name)
+  origin      {origin} ({naming})
   public key  {public_key}
   data        {data}
   keys        {keys}
@@ -281,6 +283,10 @@ Try it:
             false => String::new(),
         },
         origin = ledger.origin,
+        naming = match is_generated_origin(&ledger.origin) {
+            true => "the ledger's name, generated because it was created without --origin",
+            false => "the ledger's name",
+        },
         data = config.data_dir.display(),
         cluster = cluster_facts(node),
     ));

@@ -37,7 +37,7 @@ use super::common::verifying::evidence::{EvidenceFile, metadata_of};
 use super::common::verifying::trust::{
     Trusted, nothing_trusted, or_variables, trust, trusted_policy,
 };
-use super::output::{Exit, Failure, Output, say, show_key, show_kind, show_time};
+use super::output::{Exit, Failure, Output, say, show_key, show_kind, show_origin, show_time};
 use crate::limits;
 
 /// Bytes that tell which kind of proof a file has, also if it is packed.
@@ -594,7 +594,7 @@ impl Report {
             self.index,
             self.kind,
             self.time,
-            self.origin,
+            show_origin(&self.origin),
             self.tree_size,
         )
     }
@@ -645,7 +645,9 @@ fn verify_growth(
     };
     let text = format!(
         "valid{signatures}\norigin {}\nthe first {} entries are the same in the tree of {}\n",
-        growth.origin, growth.old_size, growth.new_size
+        show_origin(&growth.origin),
+        growth.old_size,
+        growth.new_size
     );
     output.print(text, &growth)
 }

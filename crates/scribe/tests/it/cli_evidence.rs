@@ -223,6 +223,6 @@ fn demo_prints_commands_that_work_and_leaves_nothing() {
                    Each is recorded in the ledger.\nNo others match among entries appended up to ";
     let (_, rest) = said.split_once(verdict).expect(&said);
     let signers = rest.lines().next().unwrap().split_once(" UTC").unwrap().1;
-    assert_eq!(signers, ", according to a single node.");
+    assert_eq!(signers, ", according to one node's signed statement, which you have to trust.");
     assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
 }

@@ -48,8 +48,16 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
             "2 events under t/b/ match “user:ann”, with “at” in March 2026 UTC. Each is recorded in the ledger.\nNo others",
             "",
         ),
-        (0, "according to a single node.", &format!("--conclusive {question}")[..]),
-        (0, "according to a single node.", &format!("--vkey {}", node.vkey)),
+        (
+            0,
+            "according to one node's signed statement, which you have to trust.",
+            &format!("--conclusive {question}")[..],
+        ),
+        (
+            0,
+            "according to one node's signed statement, which you have to trust.",
+            &format!("--vkey {}", node.vkey),
+        ),
         (0, r#""conclusive":true"#, "--output json"),
         (0, "1\tAnn\n1\tann\n", "--count-by user"),
         (0, ",-40.5,", "--csv - --column amount"),

@@ -101,7 +101,7 @@ pub(in crate::node) async fn take_over_archive(
             ),
             error if foreign => (
                 format!("another node has written to {url} since the restore: {error}"),
-                "a node of the old cluster is alive: use that one, or stop it for good and run \
+                "a node of the old cluster is alive: use that one, or stop it permanently and run \
                  `scribe restore` again, which fetches the rest",
             ),
             UploadError::Bucket(error) => {

@@ -64,7 +64,7 @@ impl SignerCount {
     /// The end of a sentence that says whose statement it is.
     pub(super) fn state(self) -> String {
         match self.nodes {
-            0 | 1 => "according to a single node".into(),
+            0 | 1 => "according to one node's signed statement, which you have to trust".into(),
             nodes => format!("according to {} of the {nodes} nodes in your policy", self.signed),
         }
     }

@@ -153,7 +153,7 @@ pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Fa
     }
     if raises_level {
         lines.push(format!(
-            "format level {}, for good: older versions of scribe refuse this ledger",
+            "raise the format level to {} permanently: older versions of scribe cannot open this ledger afterwards",
             FEATURE.level.get()
         ));
     }

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::{Arguments, cosigned_by, mismatch, read_value};
 use crate::cli::args::key_bytes;
-use crate::cli::output::{Failure, Output, show_key, show_kind};
+use crate::cli::output::{Failure, Output, show_key, show_kind, show_origin};
 
 #[derive(Serialize)]
 struct Report {
@@ -116,7 +116,9 @@ fn to_text(report: &Report, found: &Found, question: &Question) -> String {
     let cosigners = cosigned_by(&report.cosigners);
     let mut text = format!(
         "valid as of the first {} entries\nledger {} (tree size {}{cosigners})\n",
-        report.at, report.origin, report.tree_size
+        report.at,
+        show_origin(&report.origin),
+        report.tree_size
     );
     let key = show_key(question.key());
     text += &match question.claim() {

@@ -17,7 +17,7 @@ use crate::cli::args::key_bytes;
 use crate::cli::common::searching::search::as_of;
 use crate::cli::common::searching::summary::{Gone, json_counts, open_period, statement};
 use crate::cli::common::verifying::evidence::EvidenceFile;
-use crate::cli::output::{Failure, Output, say, shell_word, show_key};
+use crate::cli::output::{Failure, Output, say, shell_word, show_origin};
 
 /// Whether a file that begins so is an evidence file, however it was saved.
 pub(super) fn begins(head: &[u8]) -> bool {
@@ -98,7 +98,7 @@ pub(super) fn verify(
          trust: the file's completeness is attested by {signers}; `scribe audit` can check it\n\
          ledger {}",
         as_of(&proved),
-        show_key(report.origin.as_bytes())
+        show_origin(report.origin)
     );
     match has_listed || arguments.prints_csv() {
         true => say(text),

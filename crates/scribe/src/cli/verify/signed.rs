@@ -18,7 +18,7 @@ use crate::cli::common::searching::described::{field_for, filter_of};
 use crate::cli::common::searching::rows::Rows;
 use crate::cli::common::verifying::evidence::{EvidenceFile, metadata_of};
 use crate::cli::common::verifying::signed::{say_hints, to_json};
-use crate::cli::output::{Failure, Output, say, show_key};
+use crate::cli::output::{Failure, Output, say, show_key, show_origin};
 
 /// The verdict has a value of at most so many bytes.
 const VALUE_SHOWN_MAX: usize = 1_000;
@@ -58,7 +58,7 @@ pub(super) fn verify(
         Statement::Query(mut result) => {
             result.may_lack = arguments.may_lack.iter().map(for_file).collect();
             result.accepted_erasures = arguments.accept_erasures.unwrap_or(0);
-            let origin = show_key(result.checkpoint.checkpoint().origin.as_bytes());
+            let origin = show_origin(&result.checkpoint.checkpoint().origin);
             let text = format!("{}\nledger {origin}", result.sentences().join("\n"));
             (
                 text,
