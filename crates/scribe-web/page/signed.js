@@ -19,7 +19,7 @@ export function signedHeadline(signed) {
   const { results, undecided, open, lists_undecided: listsUndecided, skips_older: skipsOlder, as_of_ms: asOf } = signed;
   const found = listsUndecided ? counted(undecided, "undecided version") : counted(results, "result");
   // The sender may have chosen an earlier time.
-  const place = signed.has_chosen_start ? "in a part of the ledger: from a start that the sender chose," : "in the ledger";
+  const place = signed.has_chosen_start ? "in the searched keys, from a start that the sender chose," : "in the searched keys";
   const covered = `${place} up to ${shortTime(asOf)}`;
   if (open.length) return ["open", `Valid, but inconclusive: ${found} ${covered}`];
   const claim = results === "0" ? "there is no result" : `${found}, and no others`;

@@ -47,7 +47,7 @@ def check_queries(auditor: Auditor, shots: Callable[[str], None]) -> None:
     expect("the controls", [auditor.sees(name) for name in ("filter", "save", "save-value")], [False, True, False])
     page.paste("filter", "")
     give("since", "valid", "from a start that the sender chose")
-    give("only early versions", "valid", "in the ledger up to 2026-", "UTC; some older entries are not covered",
+    give("only early versions", "valid", "in the searched keys up to 2026-", "UTC; some older entries are not covered",
          "2 of the 3 nodes in your policy")
     shots("12-signed")
     give("markup in the filter", "valid", "<b>é</b>")

@@ -171,7 +171,7 @@ impl Description {
     pub fn in_words(&self, from_ms: Option<u64>, until_ms: Option<u64>) -> String {
         let shown = |field: &Field| format!("“{}”", line(&name_of(field)));
         let Some(time) = &self.time else {
-            return "ignored, so versions that use this description never match".into();
+            return "ignored, so its events are not searched".into();
         };
         let mut text = format!("time {}", shown(time));
         text.extend(self.format.iter().map(|it| format!(" as “{}”", line(it.as_str()))));

@@ -364,10 +364,11 @@ impl Header {
         if stored.splitting != self.splitting {
             return Err(Error::refused(
                 format!(
-                    "the source {name} splits its files with `{splitting}`, found `{}`",
+                    "the source {name} splits its files with `{splitting}` since its first run, and cannot change to `{}`",
                     self.splitting
                 ),
-                "files of another kind need a separate --source; a new one sends all files again",
+                "files of another kind need a separate --source. If the first run was a mistake, send the files \
+                 to a new stream with a new source; `scribe describe OLD_STREAM --ignore` then hides the old one from --who",
             ));
         }
         if !stored.row_key.is_empty() && stored.row_key != self.row_key {

@@ -120,7 +120,7 @@ pub struct Arguments {
     /// Fail unless the file is a signed result for this filter, with exactly the given --prefix, --time, --from and --until
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true, conflicts_with = "old")]
     query: Option<String>,
-    /// Fail unless the file is a signed result for this actor, as in `scribe query`; implies --described, and --query is optional
+    /// Fail unless the file is a signed result for this actor, as in `scribe query`; requires --prefix and --descriptions
     #[arg(long, value_name = "NAME", value_parser = parse_name, conflicts_with_all = ["old", "time"])]
     who: Vec<String>,
     /// With --query, fail unless the file is the result of a described query; requires --descriptions

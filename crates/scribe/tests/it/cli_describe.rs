@@ -84,6 +84,7 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
             "scribe query audit/ {ANN} --out file --csv a && scribe describe audit/ --output json > list"
         ),
     );
+    expect(&node, 0, "--count-by @who lists the actors", "scribe query audit/ --who nobody");
     let verify = "scribe verify --policy policy";
     let question = format!("--conclusive --prefix audit/ {ANN}");
     for (code, text, flags) in [
@@ -93,6 +94,7 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
             &format!("{question} --descriptions list --csv b")[..],
         ),
         (3, "without --descriptions", &question),
+        (3, "without --prefix and --descriptions", ANN),
         (3, "does not match --who", &format!("{question} --descriptions list --who bob")),
         (
             3,

@@ -628,7 +628,10 @@ fn refusals_name_their_cause_and_write_nothing() {
         ("found the pipe or device `pipe`", "scribe append s pipe --source web1"),
         ("cannot be used with", "SEND --idempotency-key x"),
         ("sends to s, found t", "scribe append t log --source web1"),
-        ("splits its files with `--lines`, found `--csv`", "SEND --csv"),
+        (
+            "splits its files with `--lines` since its first run, and cannot change to `--csv`",
+            "SEND --csv",
+        ),
         ("found `--lines --encoding windows-1252`", "SEND --encoding latin1"),
         ("found `a/b`", "scribe append s log --source a/b"),
         ("is reserved for positions", "scribe append sources/x log --source new"),

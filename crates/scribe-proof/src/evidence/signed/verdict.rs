@@ -9,8 +9,7 @@ use super::question::SignedQuery;
 use super::signers::SignerCount;
 use crate::checkpoint::SignedCheckpoint;
 use crate::field::show_time;
-use crate::filter::term::Term;
-use crate::filter::{Field, unmatchable};
+use crate::filter::{Field, Role, unmatchable};
 use crate::query::{FieldCount, Gap, Open, Report, Tally, counted, grouped, moment};
 use crate::readable::{line, show_key};
 
@@ -115,9 +114,15 @@ impl SignedResult {
                 grouped(tally.undecided() - tally.early)
             ));
         }
-        let mut terms = asked.query.filter.terms.iter();
-        if tally.results == 0 && tally.events > 0 && terms.any(Term::names_whole_texts) {
-            all.push("A term like a:x matches whole values; use a:*x* for substrings.".into());
+        let filter = &asked.query.filter;
+        let whole = filter.terms.iter().find(|term| term.names_whole_texts());
+        if let Some(term) = whole.filter(|_| tally.results == 0 && tally.events > 0) {
+            all.push(String::from(match term.field.and_then(|at| filter.fields().get(at)) {
+                Some(Field::Role(Role::Who)) => {
+                    "A name must match a whole actor; a query with --described --count-by @who lists the actors."
+                }
+                _ => "A term like a:x matches whole values; use a:*x* for substrings.",
+            }));
         }
         if asked.query.filter.has_exact_term_with(u8::is_ascii_alphabetic) {
             all.push("A filter term with = is case-sensitive; one with : ignores case.".into());

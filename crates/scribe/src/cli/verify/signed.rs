@@ -207,6 +207,10 @@ fn other_question(
             if arguments.who.is_empty() { "--query" } else { "--who and --query" },
             filter.is_some_and(|filter| filter.as_str() == query.filter.as_str()),
         ),
+        (
+            "these flags without --prefix and --descriptions FILE, which `scribe describe PREFIX --output json` writes",
+            prefix.is_some() || descriptions.is_some() || !query.is_described(),
+        ),
         ("these flags without --prefix", prefix.is_some()),
         ("--prefix", prefix.as_deref() == Some(asked.prefix.as_bytes())),
         ("--time", query.is_described() || time == query.time.clone().map(Some)),
