@@ -84,7 +84,12 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
             "scribe query audit/ {ANN} --out file --csv a && scribe describe audit/ --output json > list"
         ),
     );
-    expect(&node, 0, "--count-by @who lists the actors", "scribe query audit/ --who nobody");
+    expect(
+        &node,
+        0,
+        "--count-by @who lists the actors",
+        "scribe query audit/ --who nobody --out none",
+    );
     let verify = "scribe verify --policy policy";
     let question = format!("--conclusive --prefix audit/ {ANN}");
     for (code, text, flags) in [

@@ -632,7 +632,7 @@ fn refusals_name_their_cause_and_write_nothing() {
             "splits its files with `--lines` since its first run, and cannot change to `--csv`",
             "SEND --csv",
         ),
-        ("found `--lines --encoding windows-1252`", "SEND --encoding latin1"),
+        ("change to `--lines --encoding windows-1252`", "SEND --encoding latin1"),
         ("found `a/b`", "scribe append s log --source a/b"),
         ("is reserved for positions", "scribe append sources/x log --source new"),
         ("no file matches `lgo*`", "scribe append s 'lgo*' --source web1"),
