@@ -312,14 +312,13 @@ async fn daily_retention_keeps_the_columns_and_held_events_are_still_found() {
             append_all(&ledger.node, (100 * hundred..100 * hundred + 100).map(event)).await;
         }
         ledger.node.keep_query_columns(None);
+        // Each erasure seals a segment early, so the number of segments does not tell whose events have columns.
         let has_all = async || {
-            let sealed = ledger.node.sealed_segments();
-            sealed as u64 >= 2 * (day + 1)
-                && column_metric(&ledger.node, "segments") >= 2 * (day as usize + 1)
+            column_metric(&ledger.node, "segments") >= 2 * (day as usize + 1)
+                && has_in_summaries(&ledger, &format!("expiring-{day}"))
         };
         eventually("the day has columns", has_all).await;
         let files = summaries(&ledger);
-        assert!(has_in_summaries(&ledger, &format!("expiring-{day}")));
         move_clock(&mut ledger, &ahead, 1).await;
         let Some(expired) = day.checked_sub(2) else { continue };
         eventually("the rule runs", async || {
