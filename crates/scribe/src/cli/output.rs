@@ -268,7 +268,8 @@ impl From<scribe_client::Error> for Failure {
                     400..500 => Exit::User,
                     _ => Exit::Unexpected,
                 };
-                let message = format!("{} (error code: {})", problem.detail, problem.code);
+                // Scripts find the code in the parentheses at the end of the line.
+                let message = format!("{}; error code: ({})", problem.detail, problem.code);
                 let id = problem.request_id.filter(|_| exit == Exit::Unexpected);
                 let id = id.map(|id| format!("the request's id, for the node's log, is {id}"));
                 Failure { exit, message, hints: problem.hint.into_iter().chain(id).collect() }

@@ -118,7 +118,7 @@ fn holds_guard_and_retention_decide_what_is_erased() {
     says(&node, 1, "hold add a/", "--prefix selects all keys under it");
     let hold = json(&node, "hold add --prefix a/ --younger-than 10y")["index"].clone();
     says(&node, 0, "hold list", "hold the keys below `a/` while younger than 10 years");
-    says(&node, 1, "erase a/1 --yes", "(error code: held)");
+    says(&node, 1, "erase a/1 --yes", "(held)");
     says(&node, 1, &format!("retention end {hold}"), "is not a retention rule");
     says(&node, 1, &format!("erasure cancel {hold}"), "is not a request");
     assert_eq!(node.ok(&["get", "a/1"]), "held");
@@ -130,7 +130,7 @@ fn holds_guard_and_retention_decide_what_is_erased() {
     says(&node, 0, "retention set logs/ --after 1ms", "would erase now: 1 value of 1 key");
     assert_eq!(node.ok(&["get", "logs/1"]), "old");
     run(&node, 0, "retention set logs/ --after 1ms --yes");
-    says(&node, 1, "get logs/1", "(error code: erased)");
+    says(&node, 1, "get logs/1", "error code: (erased)\n");
     says(&node, 0, "retention run --yes", "nothing to erase");
     run(&node, 0, &format!("retention end {}", json(&node, "retention list")["index"]));
 

@@ -141,7 +141,7 @@ fn holds_and_the_guard_apply() {
     append(&node, "t/held", of_users(&["ann"]));
     append(&node, "t/log", of_users(&["bob", "ann", "eve"]));
     run(&node, 0, "hold add t/held");
-    says(&node, 1, "erase --prefix t/ --filter u=ann --yes", "(error code: held)");
+    says(&node, 1, "erase --prefix t/ --filter u=ann --yes", "(held)");
     assert_eq!(left(&node, "t/"), [0, 0, 1, 2]);
     says(&node, 0, "erase --prefix t/ --filter u=ann --except-held", " --except-held --below ");
     says(
