@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
-use scribe::node::Node;
 use scribe::node::repair::new_keys;
+use scribe::node::{Node, Operation, Transaction, Writer};
 use scribe_store::keys::LastSigned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
@@ -286,6 +286,57 @@ async fn restored_cluster_gets_no_traffic_and_its_exports_do_not_pass_for_comple
     let flags = ["--data-dir", "new", "--key-dir", "none", "--trust-checkpoint", "beyond"];
     let (code, _, said) = outcome(command(home, &["restore", &url]).args(flags));
     assert!(code == 3 && said.contains("entries are lost"), "{said}");
+}
+
+/// The copy's log ends with writes that the ledger discarded, so it has more leaves than the archive.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn uncommitted_writes_do_not_hide_that_a_copy_lacks_archived_entries() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = || in_folder(folder.path(), false);
+    let mut cluster = TestCluster::with(3, |options| options.archive = archive()).await;
+    let start = async |cluster: &mut TestCluster, ids: &[u64]| {
+        for id in ids {
+            cluster.change(*id, |options| options.archive = archive());
+            cluster.start(*id).await;
+        }
+        cluster.leader().await
+    };
+    let deposed = cluster.leader().await;
+    let others = cluster.all_but(deposed);
+    let node = cluster.node(deposed).clone();
+    let before = publish(&node, "before").await.size;
+    archive_all(&node).await;
+    cluster.same_everywhere().await;
+    for id in &others {
+        cluster.take_snapshot(*id).await;
+    }
+    let last_index = node.health().last_log_index;
+    // A transaction is one frame.
+    let operations =
+        (0..10).map(|number| Operation::put(format!("discarded {number}"), "value")).collect();
+    let writes = Transaction { operations, idempotency_key: None, writer: Writer::Anyone };
+    tokio::select! {
+        outcome = node.append_transaction(writes) => panic!("without a majority: {outcome:?}"),
+        () = eventually("the log has the writes", async || node.health().last_log_index > last_index) => {}
+    }
+    drop(node);
+    cluster.take_snapshot(deposed).await;
+
+    let leader = start(&mut cluster, &others).await;
+    let archived = publish(cluster.node(leader), "paid").await.size;
+    archive_all(cluster.node(leader)).await;
+    for id in 1..=3 {
+        cluster.restore_snapshot(id).await;
+    }
+    assert_eq!(start(&mut cluster, &[deposed, others[0]]).await, deposed);
+    let node = cluster.node(deposed);
+    let refusal = node.append(put("other", "value")).await.unwrap_err().to_string();
+    let proof = format!("the archive has {archived}, which end differently");
+    assert!(refusal.contains(OLDER_COPY) && refusal.contains(&proof), "{refusal}");
+    assert!(node.applied_size() > archived);
+    for id in [deposed, others[0]] {
+        assert_eq!(LastSigned::load(&cluster.key_dir(id)).unwrap().unwrap().size, before);
+    }
 }
 
 /// The commit watermark is not synced, so after a crash it can lag behind what the node has signed.

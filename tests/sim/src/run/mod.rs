@@ -2,6 +2,7 @@
 //! and the comparison with what clients were told. With an archive, the store is away for a while before the comparison, and the
 //! ledger is restored after it. Some seeds start machines from older copies before that restore.
 
+mod history;
 mod older_copies;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,8 @@
 //!
 //! - No other node loses an entry, ends, or stands aside.
 //! - If the other nodes are a healthy majority, they keep taking writes and publishing them, and a single copy stands aside.
-//! - With an archive, there is no second history.
+//! - With an archive, there is no second history: no node signs a tree that the ledger never had, or adds a leaf to one.
+//!   An election does commit the writes that were in flight when an image was taken, even if the ledger discarded them.
 //!
 //! Without an archive, a majority of copies can fork, so the judge is dismissed first, and these checks take its place.
 
@@ -16,6 +17,7 @@ use scribe_proof::index::TreeSize;
 use turmoil::Sim;
 
 use super::World;
+use super::history::History;
 use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::image::Image;
@@ -84,27 +86,6 @@ impl Plan {
     }
 }
 
-/// The first root that a node has shown at each tree size.
-#[derive(Default)]
-struct History {
-    roots: BTreeMap<u64, Hash>,
-    /// By machine: the tree size up to which it was compared.
-    compared: BTreeMap<u64, u64>,
-}
-
-impl History {
-    /// The first tree size at which this node has another root. A damaged node may be unable to read its tree.
-    fn departure_of(&mut self, machine: &Machine) -> Option<u64> {
-        let node = machine.node()?;
-        let size = node.applied_size().get();
-        let from = self.compared.insert(machine.id, size).unwrap_or(size);
-        (from + 1..=size).find(|size| {
-            let root = node.root_at(TreeSize::new(*size));
-            root.is_ok_and(|root| *self.roots.entry(*size).or_insert(root) != root)
-        })
-    }
-}
-
 impl World {
     pub(super) fn start_older_copies(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn Error>> {
         let mut images = std::mem::take(&mut self.images).by_machine;
@@ -140,8 +121,7 @@ impl World {
         let up = Vec::from_iter(healthy.iter().filter(|one| Some(one.id) != plan.lagging).cloned());
         self.write_and_archive(sim, &up)?;
         let mut history = History::default();
-        history.compared.extend(self.cluster.ids().into_iter().map(|id| (id, 0)));
-        up.first().and_then(|machine| history.departure_of(machine));
+        up.first().and_then(|machine| history.fork_of(machine));
 
         let (others, mut newest) = (self.others_than(&plan.restored), BTreeMap::new());
         let age = chance.percent(50).then(|| chance.next());
@@ -226,6 +206,7 @@ impl World {
         {
             self.advance(sim)?;
             self.cluster.tick(sim);
+            self.cluster.machines.iter().for_each(|machine| history.note_inherited(machine));
             let now = self.trace.now_ms();
             if now < next_ms {
                 continue;
@@ -245,12 +226,10 @@ impl World {
                     }
                     Some(_) => {}
                 }
-                if let Some(size) = history.departure_of(&machine) {
+                if let Some(fork) = history.fork_of(&machine) {
                     has_forked = true;
                     if has_archive || must_serve && is_untouched {
-                        self.court.violated(format!(
-                            "older copies: {name} has a second history from tree size {size} on"
-                        ));
+                        self.court.violated(format!("older copies: {name} {fork}"));
                     }
                 }
                 if is_untouched && let Err(harm) = check_untouched(&machine, &mut applied) {

@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
+use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{FrameMatch, archive_end, compare_frame};
+use scribe_store::internal::{ArchiveEnd, FrameMatch, archive_end, compare_frame};
 use tokio_util::sync::CancellationToken;
 
 use crate::archive::bucket::Owner;
@@ -32,12 +33,34 @@ enum Source {
     Witness(usize),
 }
 
-/// What one attempt has learned from a source.
-enum SourceComparison {
-    /// The source ends within this node's log.
-    Agreement,
-    /// The source has a history of this many leaves, which this node's log does not contain.
-    OtherEnd(TreeSize),
+/// Where the history that a source holds ends.
+#[derive(Clone, Copy)]
+enum SourceEnd {
+    Frame(ArchiveEnd),
+    TreeHead(TreeSize, Hash),
+}
+
+impl SourceEnd {
+    fn size(self) -> TreeSize {
+        match self {
+            SourceEnd::Frame(end) => end.size,
+            SourceEnd::TreeHead(size, _) => size,
+        }
+    }
+
+    /// Whether this node's log contains that history. `None` if its own root cannot be read.
+    async fn is_in_log(self, node: &Node) -> Option<bool> {
+        let store = node.base().store.clone();
+        match self {
+            SourceEnd::Frame(end) => {
+                Some(compare_frame(store.log(), end.last, Some(end.chain)) == FrameMatch::Same)
+            }
+            SourceEnd::TreeHead(size, _) if size > store.applied_size() => Some(false),
+            SourceEnd::TreeHead(size, root) => {
+                Some(blocking::run(move || store.root_at(size)).await.ok()?.ok()? == root)
+            }
+        }
+    }
 }
 
 impl Source {
@@ -71,30 +94,21 @@ impl Source {
     }
 
     /// `None` if the source is not responding, is empty, or has nothing that can be trusted.
-    async fn read(self, node: &Node) -> Option<SourceComparison> {
-        let (base, store) = (node.base(), node.base().store.clone());
-        let (size, agrees) = match self {
+    async fn read(self, node: &Node) -> Option<SourceEnd> {
+        let (base, log) = (node.base(), node.base().store.log());
+        match self {
             Source::Archive => {
                 let bucket = &node.inner.archiving.archive()?.options.bucket;
-                let cluster_id = store.log().identity().cluster_id;
+                let cluster_id = log.identity().cluster_id;
                 let owner = Owner { origin: base.keys.origin.clone(), cluster_id };
-                let open_segment = store.log().sealed_records().len() as u32;
-                let end = archive_end(bucket, &owner, open_segment).await.ok()??;
-                (
-                    end.size,
-                    compare_frame(store.log(), end.last, Some(end.chain)) == FrameMatch::Same,
-                )
+                let open_segment = log.sealed_records().len() as u32;
+                archive_end(bucket, &owner, open_segment).await.ok()?.map(SourceEnd::Frame)
             }
             Source::Witness(position) => {
                 let checkpoint = base.publisher.witnessed_checkpoint(position).await?;
-                let size = checkpoint.size;
-                let own = blocking::run(move || {
-                    (size <= store.applied_size()).then(|| store.root_at(size).ok())?
-                });
-                (size, own.await.ok()? == Some(checkpoint.root))
+                Some(SourceEnd::TreeHead(checkpoint.size, checkpoint.root))
             }
-        };
-        Some(if agrees { SourceComparison::Agreement } else { SourceComparison::OtherEnd(size) })
+        }
     }
 }
 
@@ -135,19 +149,23 @@ impl Node {
 
     /// As the leader of `term`, compares the log with one source. Returns whether that source agrees.
     async fn compare_with(&self, source: Source, term: u64) -> bool {
-        let size = match source.read(self).await {
-            Some(SourceComparison::Agreement) => return true,
-            Some(SourceComparison::OtherEnd(size)) => size,
-            None => return false,
-        };
+        let Some(end) = source.read(self).await else { return false };
+        if end.is_in_log(self).await == Some(true) {
+            return true;
+        }
         // A deposed leader is behind, too, and no majority confirms it. A confirmed one has applied all that its cluster had
         // committed before the source was read.
         let (base, name) = (self.base(), source.name(self));
         while base.consensus.leader_barrier(term).await.is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        let own = base.applied_size();
-        if size > own && source.has_agreed(self) != Some(true) {
+        let (applied, size) = (base.store.applied(), end.size());
+        // A copy may end with writes that its ledger never committed, and its election has just committed them. They can
+        // outnumber the entries that it lacks, so the source is measured against the last agreed tree head.
+        let is_newer = size > applied.published.0 && end.is_in_log(self).await == Some(false);
+        if is_newer && source.has_agreed(self) != Some(true) {
+            let own = applied.tree_size;
+            let difference = if size > own { "" } else { ", which end differently" };
             let way_out = match self.inner.archiving.has_archive() {
                 true => "stop every node, and recover the entries with `scribe restore`",
                 false => {
@@ -156,8 +174,8 @@ impl Node {
             };
             let reason = format!(
                 "this node was started from an older copy of its directories, and appends and signs nothing: it has {own} \
-                 entries, but {name} has {size}; if the ledger has other nodes that were not restored, start them, and replace this \
-                 node (`scribe cluster replace`); otherwise {way_out}; see {MANUAL}"
+                 entries, but {name} has {size}{difference}; if the ledger has other nodes that were not restored, start them, and replace \
+                 this node (`scribe cluster replace`); otherwise {way_out}; see {MANUAL}"
             );
             base.consensus.standing().fall_behind(&name, reason);
         }
