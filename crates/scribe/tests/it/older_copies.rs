@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
+use scribe::node::options::NodeOptions;
 use scribe::node::repair::new_keys;
 use scribe::node::{Node, Operation, Transaction, Writer};
 use scribe_store::keys::LastSigned;
@@ -293,15 +294,25 @@ async fn restored_cluster_gets_no_traffic_and_its_exports_do_not_pass_for_comple
 async fn uncommitted_writes_do_not_hide_that_a_copy_lacks_archived_entries() {
     let folder = tempfile::tempdir().unwrap();
     let archive = || in_folder(folder.path(), false);
-    let mut cluster = TestCluster::with(3, |options| options.archive = archive()).await;
+    let set = |options: &mut NodeOptions, election_timeout_ms: u64| {
+        options.archive = archive();
+        options.consensus.election_timeout_min_ms = election_timeout_ms;
+        options.consensus.election_timeout_max_ms = election_timeout_ms + 1_000;
+    };
+    let mut cluster = TestCluster::with(3, |options| set(options, 2_000)).await;
     let start = async |cluster: &mut TestCluster, ids: &[u64]| {
         for id in ids {
-            cluster.change(*id, |options| options.archive = archive());
+            cluster.change(*id, |options| set(options, 2_000));
             cluster.start(*id).await;
         }
         cluster.leader().await
     };
-    let deposed = cluster.leader().await;
+    // This leader's lease must outlast its followers, or it would put no more writes into its log.
+    let deposed = cluster.follower().await;
+    cluster.stop(deposed).await;
+    cluster.change(deposed, |options| set(options, 600_000));
+    cluster.start(deposed).await;
+    cluster.make_leader(deposed).await;
     let others = cluster.all_but(deposed);
     let node = cluster.node(deposed).clone();
     let before = publish(&node, "before").await.size;
