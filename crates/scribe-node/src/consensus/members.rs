@@ -67,11 +67,13 @@ impl ConsensusNode {
         self.standing().aside().or_else(|| self.removed()).or_else(|| self.divergence())
     }
 
-    /// See [`OlderCopyState`]. A node that has received new leaves need not wait: their leader has waited already.
+    /// See [`OlderCopyState`]. A node that has received new leaves need not wait: their leader has waited already. The
+    /// entries of its own start have waited for nothing, so they do not count.
     pub(crate) fn first_look(&self) -> FirstLook {
         match self.standing().first_look() {
-            FirstLook::Ended => FirstLook::Ended,
-            _ if has_new_leaves(self.store.log()) => FirstLook::Ended,
+            FirstLook::Running { has_start_entries: false } if has_new_leaves(self.store.log()) => {
+                FirstLook::Ended
+            }
             progress => progress,
         }
     }

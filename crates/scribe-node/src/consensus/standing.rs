@@ -30,7 +30,10 @@ pub(crate) enum FirstLook {
     /// The node is still starting. The entries that a start appends must not wait, but no new tree head is signed.
     Expected,
     /// New leaves and new tree heads wait.
-    Running,
+    Running {
+        /// Whether the start has appended entries, such as the announcement of a new key.
+        has_start_entries: bool,
+    },
     #[default]
     Ended,
 }

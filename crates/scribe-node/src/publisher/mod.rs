@@ -49,7 +49,7 @@ use scribe_proof::key::{SigningKey, VerifierKey};
 use scribe_proof::note::Signature;
 use scribe_proof::rotation::LedgerKeys;
 use scribe_proof::witness::Cosignature;
-use scribe_store::internal::spawn;
+use scribe_store::internal::{has_new_leaves, spawn};
 use shown::Witnessed;
 use signers::NOT_ANNOUNCED;
 use sorting::Sorting;
@@ -719,6 +719,10 @@ impl Task {
         let hurry = has_news || shared.is_wanted();
         let mut size = shared.archive.may_sign(&applied, hurry);
         if shared.consensus.first_look() != FirstLook::Ended {
+            if has_new_leaves(shared.store.log()) {
+                // The start may have announced keys, and those must not sign a tree that lacks the announcement.
+                return Ok(());
+            }
             // The log of an older copy may end with frames that its ledger never committed.
             size = size.min(applied.published.0);
         }

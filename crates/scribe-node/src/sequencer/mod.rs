@@ -341,7 +341,7 @@ impl Task {
         let frames_max = if is_alone { limits::FRAMES_IN_FLIGHT_MAX } else { DISTANT_FRAMES_MAX };
         let (mut gap, mut is_due) = (pin!(tokio::time::sleep(FRAME_GAP)), false);
         loop {
-            if self.consensus.first_look() == FirstLook::Running {
+            if matches!(self.consensus.first_look(), FirstLook::Running { .. }) {
                 tokio::select! {
                     () = self.consensus.standing().first_look_ended() => {}
                     changed = self.leadership.changed() => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{ArchiveEnd, FrameMatch, archive_end, compare_frame};
+use scribe_store::internal::{ArchiveEnd, FrameMatch, archive_end, compare_frame, has_new_leaves};
 use tokio_util::sync::CancellationToken;
 
 use crate::archive::bucket::Owner;
@@ -128,7 +128,10 @@ impl Node {
         let members_greeted = CancellationToken::new();
         let (greeted, consensus) = (members_greeted.clone(), self.base().consensus.clone());
         let members = self.inner.members.other_members();
-        consensus.standing().set_first_look(FirstLook::Running);
+        if consensus.standing().first_look() == FirstLook::Expected {
+            let has_start_entries = has_new_leaves(self.base().store.log());
+            consensus.standing().set_first_look(FirstLook::Running { has_start_entries });
+        }
         // Only the hellos matter. They are exchanged at the start, so that a silent member does not delay a later election.
         self.spawn("greet members", |_| async move {
             let greet = |id| {

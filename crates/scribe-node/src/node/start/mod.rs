@@ -206,7 +206,8 @@ impl Node {
         followed.iter().for_each(|archive| archive.reached(TreeSize::new(u64::MAX)));
         let has_sources = !alone || archive.is_some() || !options.witnesses.is_empty();
         let takes_first_look = has_sources && !options.importing && follow.is_none();
-        if takes_first_look {
+        // A node that begins its own ledger has no history to be a copy of, so its writes need not wait.
+        if takes_first_look && !(alone && began_ledger) {
             consensus.standing().set_first_look(FirstLook::Expected);
         }
         let (publisher, publisher_task) = Publisher::start(
