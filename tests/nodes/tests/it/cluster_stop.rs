@@ -2,6 +2,7 @@
 
 use scribe_node::node::HandedOver;
 
+use crate::archive_support::{archive, store};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::put;
 
@@ -27,4 +28,18 @@ async fn leadership_is_handed_to_a_voter_that_stays() {
     cluster.stop(leader).await;
     assert_eq!(cluster.node(staying).hand_over().await, HandedOver::NoVoter);
     assert!(cluster.node(staying).health().is_leader);
+}
+
+/// No successor has the time to upload anything if the whole cluster stops.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_archives_its_entries_before_it_hands_leadership_over() {
+    let store = store();
+    let cluster = TestCluster::with(3, |options| options.archive = archive(&store)).await;
+    let leader = cluster.node(cluster.leader().await);
+    leader.append(put("k", "v")).await.unwrap();
+    let size = leader.applied_size();
+    assert!(leader.archived_size() < Some(size));
+    leader.leave().await;
+    assert!(!leader.health().is_leader);
+    assert!(leader.archived_size() >= Some(size));
 }

@@ -103,11 +103,26 @@ impl Archiving {
     /// Before a stop: has the archive take the last entries, because this machine may never start again.
     pub(crate) async fn archive_the_rest(&self) {
         let Some(archive) = &self.state.archive else { return };
-        let mut leadership = self.base.leadership.clone();
-        if *leadership.borrow() == Leadership::Stopped {
+        if *self.base.leadership.borrow() == Leadership::Stopped {
             return;
         }
         let size = self.base.applied_size();
+        self.hurry_archive(size).await;
+        let entries = size.get().saturating_sub(archive.size().get());
+        if entries > 0 {
+            let reason = archive.problem();
+            tracing::warn!(
+                entries,
+                reason,
+                "this node stops, and has not seen its last entries reach the archive"
+            );
+        }
+    }
+
+    /// Asks for an upload of the first `size` entries, and waits briefly, unless no upload can succeed now.
+    pub(crate) async fn hurry_archive(&self, size: TreeSize) {
+        let Some(archive) = &self.state.archive else { return };
+        let mut leadership = self.base.leadership.clone();
         let wait_ms = if archive.is_stuck() || self.differs_from_facts().is_some() {
             0
         } else {
@@ -119,15 +134,6 @@ impl Archiving {
         tokio::select! {
             _ = archive.wait(size, Duration::from_millis(wait_ms)) => {}
             _ = leadership.wait_for(no_leader) => {}
-        }
-        let entries = size.get().saturating_sub(archive.size().get());
-        if entries > 0 {
-            let reason = archive.problem();
-            tracing::warn!(
-                entries,
-                reason,
-                "this node stops, and has not seen its last entries reach the archive"
-            );
         }
     }
 

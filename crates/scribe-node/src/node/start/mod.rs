@@ -406,9 +406,13 @@ impl Node {
         Ok(())
     }
 
-    /// Prepares a stop: this node hands leadership over, but still serves until [`Node::shutdown`].
+    /// Prepares a stop: this node hands leadership over, but still serves until [`Node::shutdown`]. A leader first uploads
+    /// its last entries to the archive, because the other nodes may be about to stop, too.
     pub async fn leave(&self) {
-        self.inner.leaving.store(true, Ordering::Relaxed);
+        let was_leaving = self.inner.leaving.swap(true, Ordering::Relaxed);
+        if !was_leaving && !self.is_alone() && self.base().leading_term().is_some() {
+            self.inner.archiving.hurry_archive(self.base().applied_size()).await;
+        }
         self.hand_over().await;
     }
 
