@@ -311,7 +311,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     let other_archive = match new_archive {
         Some(_) => format!("--archive {url}"),
-        None => "an empty archive".to_owned(),
+        None if restored.cut => "an empty archive".to_owned(),
+        None => "an empty archive (or this one, if the original nodes never run again)".to_owned(),
     };
     let new_keys = format!("scribe repair --new-keys --data-dir {data} --key-dir NEW_DIRECTORY");
     let trust = format!(
@@ -320,7 +321,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     );
     let next = match (needs_new_keys, has_keys, signs) {
         (true, ..) => format!(
-            "{new_keys}, then serve with those keys and {other_archive}: the ledger had more entries, so this is a divergent history"
+            "{new_keys}, with a new name in the setting `origin`, then serve with those keys and {other_archive}: the ledger \
+             had more entries, so this is a divergent history"
         ),
         (_, true, true) => {
             format!("scribe serve --data-dir {data} --key-dir {keys} --archive {url}")
