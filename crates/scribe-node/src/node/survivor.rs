@@ -3,6 +3,7 @@
 //! A member that runs shows only what it knows to be committed, and that knowledge is not synced. Its disk may have
 //! acknowledged writes beyond that. Entries that were never committed do no harm, because an import takes new keys.
 
+use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::has_frame;
 
@@ -13,6 +14,7 @@ use super::start::opening::open_stopped;
 use crate::consensus::raft::state_machine::replay_before;
 use crate::keys::{KeyDir, LastSigned};
 use crate::ledger::level::FormatLevel;
+use crate::publisher::announced::ledger_keys;
 use crate::store::error::IoContext as _;
 use crate::store::log::files::vote::read_identity;
 use crate::store::segment::frame::LogId;
@@ -81,6 +83,22 @@ impl SurvivorLog {
     /// The frame cannot be read.
     pub fn has_frame(&self, id: LogId, chain: u32) -> Result<bool, ReadError> {
         Ok(has_frame(self.store.log(), id, chain)?)
+    }
+
+    /// Whether the log has all entries of a checkpoint. `None` if the checkpoint is not this ledger's under its newest key:
+    /// an operator may have given up entries deliberately, with new keys. Blocks.
+    ///
+    /// # Errors
+    /// The ledger's keys or its tree cannot be read.
+    pub fn has_entries_of(&self, signed: &SignedCheckpoint) -> Result<Option<bool>, ReadError> {
+        let checkpoint = signed.checkpoint();
+        let keys = ledger_keys(&self.store, &self.origin)?;
+        let is_signed = keys.is_some_and(|keys| signed.verify(keys.newest()).is_ok());
+        if !is_signed || checkpoint.origin != self.origin {
+            return Ok(None);
+        }
+        let is_within = checkpoint.size <= self.size();
+        Ok(Some(is_within && self.store.root_at(checkpoint.size)? == checkpoint.root))
     }
 
     /// The format level of these entries.

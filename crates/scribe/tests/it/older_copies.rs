@@ -2,6 +2,7 @@
 //! taken for such proof.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use scribe::node::repair::new_keys;
 use scribe::node::{Node, Operation, Transaction, Writer};
 use scribe_store::keys::LastSigned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::spawn_blocking;
 
 use crate::archive_support::{archive, in_folder, url_of};
 use crate::files::{copy_dir, files, restore_snapshot, take_snapshot};
@@ -80,6 +82,22 @@ async fn assert_takes_writes(node: &Node) {
     assert_eq!(node.ready(), Ok(()));
 }
 
+/// Returns a URL that reaches `target` only after a client has had time to write.
+async fn delaying_proxy(target: SocketAddr) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                tokio::time::sleep(Duration::from_millis(300)).await;
+                let mut server = TcpStream::connect(target).await?;
+                tokio::io::copy_bidirectional(&mut client, &mut server).await
+            });
+        }
+    });
+    url
+}
+
 async fn with_folder(folder: &Path) -> TestLedger {
     TestLedger::start_with(|options| options.archive = in_folder(folder, false)).await
 }
@@ -143,6 +161,62 @@ async fn first_write_waits_for_a_slow_archive() {
     slow.config_mut(|config| config.wait_get_per_call = Duration::from_millis(200));
     ledger.options.archive = archive(&store);
     assert_is_halted(&mut ledger, &["the archive has"]).await;
+}
+
+/// The first start after a restore appends the announcement of its node key, before it has asked anybody.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entries_of_the_start_do_not_let_a_write_pass_a_slow_witness() {
+    let (mut ledger, witness) = with_witness().await;
+    go_back(&mut ledger, Some(&witness)).await;
+    let signed = LastSigned::load(&ledger.options.key_dir).unwrap();
+    fs::remove_file(ledger.options.key_dir.join("node-1.key")).unwrap();
+    ledger.options.witnesses[0].url = delaying_proxy(witness.addr).await;
+    ledger.restart().await;
+    assert!(ledger.node.applied_size() > signed.as_ref().unwrap().size);
+    let refusal = ledger.node.append(put("other", "value")).await.unwrap_err().to_string();
+    assert!(refusal.contains(OLDER_COPY), "{refusal}");
+    assert_eq!(LastSigned::load(&ledger.options.key_dir).unwrap(), signed);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_of_a_copy_names_the_entries_that_only_its_witness_knows() {
+    let (mut ledger, mut witness) = with_witness().await;
+    go_back(&mut ledger, Some(&witness)).await;
+    let (data, keys) = (ledger.options.data_dir.clone(), ledger.options.key_dir.clone());
+    let export = async |setting: String| {
+        let mut export = command(data.parent().unwrap(), &["export", "--stale", "--out", "-"]);
+        export.arg("--data-dir").arg(&data).arg("--key-dir").arg(&keys);
+        export.env("SCRIBE_WITNESS", setting);
+        let (code, _, said) = spawn_blocking(move || outcome(&mut export)).await.unwrap();
+        assert_eq!(code, 0, "{said}");
+        said
+    };
+    let said = export(witness.address.to_string()).await;
+    let (_, cosigned) = witness.witness().sizes()[0];
+    let loss = format!("the witness `witness.example/w` has cosigned {cosigned}\n");
+    assert!(said.contains("lacks acknowledged entries") && said.contains(&loss), "{said}");
+
+    // The copy outgrows the witness with a history of its own.
+    ledger.options.witnesses.clear();
+    ledger.restart().await;
+    while publish(&ledger.node, "forked").await.size <= cosigned {}
+    ledger.node.shutdown().await;
+    let said = export(witness.address.to_string()).await;
+    assert!(said.contains(&format!("has cosigned {cosigned}, which end differently")), "{said}");
+
+    // Another witness has seen only this history.
+    let mut other = TestWitness::prepare("witness.example/other").await;
+    ledger.options.witnesses = vec![other.address.clone()];
+    other.start(&ledger.node.ledger().verifier_keys[..1]).await;
+    ledger.restart().await;
+    wait_for_cosignature(&ledger.node, &other).await;
+    ledger.node.shutdown().await;
+    let said = export(other.address.to_string()).await;
+    assert!(said.contains("the log has all entries that the witness"), "{said}");
+
+    witness.stop().await;
+    let said = export(witness.address.to_string()).await;
+    assert!(said.contains("not compared with the witness `witness.example/w`"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

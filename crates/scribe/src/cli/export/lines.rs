@@ -9,7 +9,6 @@ use scribe_client::Client;
 use scribe_client::wire::WithFormat;
 use scribe_node::internal::SurvivorLog;
 use scribe_proof::TreeSize;
-use scribe_store::internal::last_archived;
 
 use super::super::common::searching::summary::say_gone;
 use super::super::output::{Failure, say};
@@ -18,9 +17,8 @@ use super::source::{
     stored_entries,
 };
 use super::writer::{Exported, Writer};
-use super::{Arguments, expect_values, offline, partial_name, past_gaps, stopped_node};
+use super::{Arguments, expect_values, offline, partial_name, past_gaps, stopped_node, survivor};
 use crate::cli::common::gaps::PAST_GAPS_HINT;
-use crate::cli::common::serving::archive::open_existing;
 use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::limits;
@@ -107,7 +105,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
              this log may lack the last erasures and revocations: import it with --erasures, and revoke those tokens again\n\
              no erasure of the new ledger reaches this file, the old directories or the old archive: delete them in the end"
         ));
-        compared = compare_with_archive(arguments, log).await;
+        compared = survivor::compare_with_sources(arguments, log).await;
     } else if arguments.stale {
         say(
             "log entries that the node has not applied are left out, and may be acknowledged writes\n\
@@ -126,36 +124,6 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         .hint("the file has all other entries; the erasure of these values may be in a gap"));
     }
     expect_values(exported.missing)
-}
-
-/// Checks that a survivor has the archive's last frame, if its settings name an archive. A later term would not show that,
-/// because older copies elect leaders, too.
-async fn compare_with_archive(arguments: &Arguments, log: &SurvivorLog) -> Result<(), Failure> {
-    const NOT_COMPARED: &str =
-        "not compared with an archive, which may have acknowledged writes that this log lacks";
-    let config = arguments.directory.load()?;
-    let Some(url) = config.archive.as_deref() else {
-        say(format_args!("{NOT_COMPARED}: the setting `archive` is missing"));
-        return Ok(());
-    };
-    let last = async {
-        let bucket = open_existing(url, &config).await?;
-        let owner = bucket.owner().await?.filter(|owner| owner.cluster_id == log.cluster_id());
-        let owner =
-            owner.ok_or_else(|| Failure::user(format!("{url} is not this ledger's archive")))?;
-        Ok::<_, Failure>(last_archived(&bucket, &owner).await?)
-    };
-    let last = last.await.map_err(|failure| {
-        Failure::unexpected(format!("{NOT_COMPARED}: {}", failure.message))
-            .hint("the file has this node's whole log. Repeat the export when the archive can be read, or without the setting `archive` if it is lost")
-    })?;
-    let has_last = last.map_or(Ok(true), |(id, chain)| log.has_frame(id, chain));
-    if !has_last.map_err(Failure::caused(NOT_COMPARED))? {
-        return Err(Failure::verification("the archive has acknowledged entries that this log lacks")
-            .hint("the file has this node's whole log. Unless another survivor's export exits with code 0, use `scribe restore` instead, even if that gives fewer entries"));
-    }
-    say("the log has all entries of the archive");
-    Ok(())
 }
 
 fn say_gaps(exported: &Exported, checked: &str, path: &Path) {

@@ -5,6 +5,7 @@ mod erased;
 mod lines;
 mod past_gaps;
 mod source;
+mod survivor;
 mod tiles;
 mod writer;
 
