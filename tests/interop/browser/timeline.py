@@ -273,6 +273,8 @@ def accessible(browser: Browser, axe: str | None, screenshots: Path | None, name
 
 def auditor(ledger: Ledger, file: Path, verify_html: Path) -> None:
     page, browser = ledger.page, ledger.page.browser
+    # The console polls its node, so it must be closed before the requests of verify.html are counted.
+    browser.open("about:blank")
     page.requests()
     judge = check.Page(browser, verify_html)
     judge.open()
