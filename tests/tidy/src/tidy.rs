@@ -190,6 +190,17 @@ fn each_crate_of_openraft_is_pinned_also_without_our_lock_file() {
     }
 }
 
+/// CI lints with the feature `targets`, so it would not notice a fuzz target that breaks `cargo build --workspace`.
+#[test]
+fn a_plain_build_of_the_workspace_skips_each_fuzz_target() {
+    let manifest = fs::read_to_string(root().join("tests/fuzz/Cargo.toml")).unwrap();
+    let targets: Vec<&str> = manifest.split("[[bin]]").skip(1).collect();
+    assert!(!targets.is_empty(), "the manifest has no fuzz target");
+    let requirement = r#"required-features = ["targets"]"#;
+    let unguarded: String = targets.into_iter().filter(|it| !it.contains(requirement)).collect();
+    assert!(unguarded.is_empty(), "these fuzz targets lack `{requirement}`:\n{unguarded}");
+}
+
 #[test]
 fn time_and_chance_come_through_one_door() {
     // The simulation replaces these, and tokio's timers. It runs no command, and so no source.
