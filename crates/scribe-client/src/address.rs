@@ -113,6 +113,33 @@ pub(crate) fn proxy_note(url: &Url) -> Option<String> {
         .then(|| format!("; {name} names a proxy, which is used unless NO_PROXY names this host"))
 }
 
+/// Begins an HTTP client that trusts the CAs of `ca_pem`, or else the system's. reqwest has no TLS configuration without this.
+///
+/// Loading the system's certificates takes longer than a request, so only a client that `is_encrypted` gets them.
+///
+/// # Errors
+/// [`Error::InvalidArgument`] if `ca_pem` holds no certificate, or a malformed one.
+pub fn http_builder(
+    is_encrypted: bool,
+    ca_pem: Option<&[u8]>,
+) -> Result<reqwest::ClientBuilder, Error> {
+    let tls = match ca_pem {
+        Some(pem) => trusting_pem(pem)?,
+        None => {
+            let mut roots = RootCertStore::empty();
+            if is_encrypted {
+                roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            }
+            ClientConfig::builder_with_provider(crate::internal::tls_provider())
+                .with_safe_default_protocol_versions()
+                .map_err(|error| Error::InvalidArgument(error.to_string()))?
+                .with_root_certificates(roots)
+                .with_no_client_auth()
+        }
+    };
+    Ok(reqwest::Client::builder().tls_backend_preconfigured(tls))
+}
+
 /// A TLS configuration that trusts the CAs with these fingerprints. A node sends its CA's certificate along.
 pub(crate) fn trusting(pins: Vec<Hash>) -> Result<ClientConfig, rustls::Error> {
     configuration(pins, Vec::new())

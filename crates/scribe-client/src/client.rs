@@ -57,7 +57,7 @@ pub(crate) use watched_keys::WatchedKeys;
 pub(crate) use write::Condition;
 pub use write::{Delete, Put, Transact, Wait};
 
-use crate::address::{Address, is_local, proxy_note, trusting, trusting_pem};
+use crate::address::{Address, http_builder, is_local, proxy_note, trusting};
 use crate::error::{Error, TransportError, with_causes};
 use crate::retry::{Effect, Failure, RetryPolicy, Safety};
 use crate::token::Token;
@@ -301,26 +301,21 @@ pub(crate) struct Trust<'a> {
 
 pub(crate) fn http_client(trust: Trust<'_>) -> Result<reqwest::Client, Error> {
     let Trust { encrypted, ca_pem, pins, socket, direct } = trust;
-    let mut builder = reqwest::Client::builder()
+    let mut builder = http_builder(encrypted, ca_pem)?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         // Notices a dead node while a watch or a bulk upload waits for it.
         .tcp_keepalive(Duration::from_secs(15))
         // A redirect could take a write to a server that the user did not name.
         .redirect(reqwest::redirect::Policy::none())
-        .user_agent(concat!("scribe-client/", env!("CARGO_PKG_VERSION")))
-        // Loading the system's certificates takes longer than a request: only for `https`.
-        .tls_built_in_root_certs(encrypted && ca_pem.is_none());
-    if let Some(pem) = ca_pem {
-        builder = builder.use_preconfigured_tls(trusting_pem(pem)?);
-    }
+        .user_agent(concat!("scribe-client/", env!("CARGO_PKG_VERSION")));
     if direct {
         builder = builder.no_proxy();
     }
     // The fingerprint was given for this node, the file perhaps for all.
     if !pins.is_empty() {
         let config = trusting(pins);
-        builder = builder.use_preconfigured_tls(
+        builder = builder.tls_backend_preconfigured(
             config.map_err(|error| TransportError::Connect(with_causes(&error)))?,
         );
     }

@@ -49,7 +49,7 @@ pub mod wire;
 pub mod witness;
 
 #[doc(hidden)]
-pub use address::{is_local, trusting_pem};
+pub use address::{http_builder, is_local, trusting_pem};
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub use client::fuzzing;

@@ -74,7 +74,7 @@ impl Cell {
 }
 
 pub(crate) fn sha256(text: &str) -> String {
-    format!("{:x}", Sha256::digest(text))
+    scribe_proof::Hash(Sha256::digest(text).into()).to_hex()
 }
 
 /// Without escapes, the rows (`a/b`, `c`) and (`a`, `b/c`) would share a key.

@@ -8,11 +8,11 @@ use core::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use sha2::digest::core_api::Block as BlockOf;
-use sha2::{Digest as _, Sha256, Sha256VarCore};
+use sha2::block_api::compress256;
+use sha2::{Digest as _, Sha256};
 
 /// One block of SHA-256, 64 bytes.
-type Block = BlockOf<Sha256VarCore>;
+type Block = [u8; 64];
 
 /// The initial hash value of SHA-256 (FIPS 180-4, 5.3.3).
 const INITIAL_STATE: [u32; 8] = [
@@ -153,9 +153,9 @@ pub fn leaf_hash(leaf: &[u8]) -> Hash {
 pub fn node_hash(left: &Hash, right: &Hash) -> Hash {
     // A node is always 65 bytes. Filling its two padded blocks by hand skips the hasher's buffer: this runs about
     // once per leaf on the write path.
-    let (mut state, mut blocks) = (INITIAL_STATE, [Block::default(); 2]);
+    let (mut state, mut blocks) = (INITIAL_STATE, [[0; 64]; 2]);
     fill_node(&mut blocks, left, right);
-    sha2::compress256(&mut state, &blocks);
+    compress256(&mut state, &blocks);
     hash_of(&state)
 }
 
@@ -186,7 +186,7 @@ fn hash_of(state: &[u32; 8]) -> Hash {
 /// Faster than one hash after the other: it fills all blocks of a row first, so the processor works on several at once.
 #[doc(hidden)]
 pub fn root_of_few<'a, const N: usize>(leaves: impl Iterator<Item = &'a [u8]>) -> Hash {
-    let (mut blocks, mut states) = ([[Block::default(); 2]; N], [INITIAL_STATE; N]);
+    let (mut blocks, mut states) = ([[[0; 64]; 2]; N], [INITIAL_STATE; N]);
     // The hashes of leaves that are too long for one block.
     let mut long = [None; N];
     let mut width = 0;
@@ -203,7 +203,7 @@ pub fn root_of_few<'a, const N: usize>(leaves: impl Iterator<Item = &'a [u8]>) -
         width += 1;
     }
     for at in (0..width).filter(|at| long[*at].is_none()) {
-        sha2::compress256(&mut states[at], &blocks[at][..1]);
+        compress256(&mut states[at], &blocks[at][..1]);
     }
     let mut row: [Hash; N] =
         core::array::from_fn(|at| long[at].unwrap_or_else(|| hash_of(&states[at])));
@@ -214,7 +214,7 @@ pub fn root_of_few<'a, const N: usize>(leaves: impl Iterator<Item = &'a [u8]>) -
             states[at] = INITIAL_STATE;
         }
         for half in 0..2 {
-            (0..pairs).for_each(|at| sha2::compress256(&mut states[at], &blocks[at][half..=half]));
+            (0..pairs).for_each(|at| compress256(&mut states[at], &blocks[at][half..=half]));
         }
         (0..pairs).for_each(|at| row[at] = hash_of(&states[at]));
         // A last hash without a neighbour moves up.

@@ -169,7 +169,7 @@ impl Watch {
 
     /// Wakes a handler whose [`Watch::sleep`] is over.
     pub(crate) fn count_sweep(&self) {
-        if self.sweeps_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) == Ok(1) {
+        if self.sweeps_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)) == Ok(1) {
             self.wake();
         }
     }

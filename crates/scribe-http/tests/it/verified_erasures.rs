@@ -26,7 +26,7 @@ async fn liar(server: &TestServer, path: &str, status: u16, body: String) -> Ver
         if uri.path() == path && (method == Method::PUT) == (status == 201) {
             return (StatusCode::from_u16(status).unwrap(), body.into());
         }
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+        let client = scribe_client::http_builder(false, None).unwrap().no_proxy().build().unwrap();
         let response = client.get(format!("http://{real}{uri}")).send().await.unwrap();
         (response.status(), response.bytes().await.unwrap())
     });

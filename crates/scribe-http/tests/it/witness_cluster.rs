@@ -341,7 +341,7 @@ async fn leader_without_a_majority_calls_a_larger_tree_no_fork() {
     let stage = Arc::new(AtomicUsize::new(0));
     let seen = Arc::clone(&stage);
     let (url, _) = scripted(move |_| {
-        match seen.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| (n > 0).then_some(n + 1)) {
+        match seen.try_update(Ordering::SeqCst, Ordering::SeqCst, |n| (n > 0).then_some(n + 1)) {
             Ok(_) => http(409, "text/x.tlog.size", "5000\n"),
             Err(_) => http(503, "text/plain", ""),
         }

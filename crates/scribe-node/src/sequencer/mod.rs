@@ -57,7 +57,7 @@ use response::{Commit, Finding, Placed, Recorded, Unconfirmed, decline, refuse_f
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::Prev;
 use searched::{Prevs, judge_conditions};
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use time_marks::TimeMarks;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -668,7 +668,7 @@ impl Task {
         overlay: &Overlay,
         placed: &[Placed],
     ) -> std::io::Result<Verdict> {
-        let accept = Verdict::Accept(smallvec![Prev::NotAsserted]);
+        let accept = Verdict::Accept(SmallVec::from([Prev::NotAsserted]));
         let Some(version) = overlay.keys.get(&prepared.key) else {
             let repeated = unit.repeats(prepared, &self.store)?.map(Finding::Repeats);
             return Ok(repeated.map_or(accept, |finding| Verdict::Repeat { finding, saw: None }));

@@ -22,7 +22,7 @@ use crate::store::view::since::Since;
 use crate::store::{Store, Version};
 
 /// What each leaf of a unit says about the version before it.
-pub(super) type Prevs = SmallVec<[Prev; 1]>;
+pub(super) type Prevs = SmallVec<Prev, 1>;
 
 /// The outcome of an earlier request with the same idempotency key.
 pub(super) type Earlier = Option<UnitOutcome>;

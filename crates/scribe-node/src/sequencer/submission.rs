@@ -13,7 +13,7 @@ use scribe_proof::leaf::{Metadata, SALT_LENGTH, SystemKind};
 use scribe_proof::rotation::ROTATION_LENGTH_MAX;
 use scribe_store::internal::sign_in::subtype_of;
 use scribe_store::internal::{bulk_commitment, bulk_sha256};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use super::derived::{SHARED_KEY_END, TAG_OFFSET, Tag, import_tag};
@@ -148,7 +148,7 @@ pub struct TransactionAppended {
 pub(crate) struct UnitAppended {
     pub first: LeafIndex,
     pub timestamp_ms: u64,
-    pub leaf_hashes: SmallVec<[Hash; 1]>,
+    pub leaf_hashes: SmallVec<Hash, 1>,
     pub replayed: bool,
 }
 
@@ -178,7 +178,7 @@ pub(crate) type UnitOutcome = Result<UnitAppended, AppendError>;
 /// What goes into a frame whole or not at all: a write, a transaction, or imported entries that belong together.
 #[derive(Debug)]
 pub(crate) struct Unit {
-    pub operations: SmallVec<[Prepared; 1]>,
+    pub operations: SmallVec<Prepared, 1>,
     pub writer: Writer,
     /// For a change of the access rules: the epoch it was made for.
     pub if_epoch: Option<TreeSize>,
@@ -189,7 +189,7 @@ pub(crate) struct Unit {
     pub unknown_since: Option<TreeSize>,
     pub compared: Option<Compared>,
     pub searched: Option<Box<Searched>>,
-    pub replies: SmallVec<[Reply; 1]>,
+    pub replies: SmallVec<Reply, 1>,
     pub byte_length: usize,
     pub permit: Option<Permit>,
     /// Whether it was counted against its principal's limit. It may be sequenced several times.
@@ -424,7 +424,7 @@ impl Preparer {
         match prepared {
             Ok((content, idempotency)) => {
                 let prepared = Prepared { key: write.key, condition: write.condition, content };
-                Ok(unit(smallvec![prepared], write.writer, idempotency, reply))
+                Ok(unit(SmallVec::from([prepared]), write.writer, idempotency, reply))
             }
             Err(error) => Err((error, reply)),
         }
@@ -524,7 +524,12 @@ impl Preparer {
     }
 
     pub(crate) fn system(&self, subtype: u16, body: Bytes, reply: Reply) -> Box<Unit> {
-        unit(smallvec![without_key(Content::System { subtype, body })], Writer::Ledger, None, reply)
+        unit(
+            SmallVec::from([without_key(Content::System { subtype, body })]),
+            Writer::Ledger,
+            None,
+            reply,
+        )
     }
 
     /// Changes of the access rules: all are made, or none.
@@ -576,7 +581,12 @@ impl Preparer {
         new: Arc<SigningKey>,
         reply: Reply,
     ) -> Box<Unit> {
-        unit(smallvec![without_key(Content::Rotation { old, new })], Writer::Ledger, None, reply)
+        unit(
+            SmallVec::from([without_key(Content::Rotation { old, new })]),
+            Writer::Ledger,
+            None,
+            reply,
+        )
     }
 
     /// A system entry that is written once, even if a caller without an answer asks again within a day.
@@ -621,7 +631,7 @@ fn without_key(content: Content) -> Prepared {
 }
 
 fn unit(
-    operations: SmallVec<[Prepared; 1]>,
+    operations: SmallVec<Prepared, 1>,
     writer: Writer,
     idempotency: Option<Idempotency>,
     reply: Reply,
@@ -637,7 +647,7 @@ fn unit(
         unknown_since: None,
         compared: None,
         searched: None,
-        replies: smallvec![reply],
+        replies: SmallVec::from([reply]),
         byte_length,
         permit: None,
         counted: false,

@@ -155,7 +155,7 @@ impl<'a, R: AsyncRead + Unpin> Body<'a, R> {
                 hashed += piece.len() as u64;
                 hasher.update(piece);
             }
-            let sha256 = format!("{:x}", hasher.finalize());
+            let sha256 = scribe_proof::Hash(hasher.finalize().into()).to_hex();
             row.push(Cell::Hashed { sha256, length: hashed });
             return Ok(());
         }

@@ -224,29 +224,7 @@ fn subtree_root_wants_a_full_subtree() {
 // --- other implementations ---
 
 mod oracle {
-    use ct_merkle::digest::{FixedOutput, HashMarker, Output, OutputSizeUser, Update, consts::U32};
-    use sha2::Digest as _;
-
-    /// SHA-256 of the version we use, as the digest version that `ct-merkle` uses.
-    #[derive(Clone, Default)]
-    pub struct Sha256(sha2::Sha256);
-
-    impl Update for Sha256 {
-        fn update(&mut self, data: &[u8]) {
-            self.0.update(data);
-        }
-    }
-    impl OutputSizeUser for Sha256 {
-        type OutputSize = U32;
-    }
-    impl FixedOutput for Sha256 {
-        fn finalize_into(self, out: &mut Output<Self>) {
-            out.copy_from_slice(&self.0.finalize());
-        }
-    }
-    impl HashMarker for Sha256 {}
-
-    pub type CtTree = ct_merkle::mem_backed_tree::MemoryBackedTree<Sha256, Vec<u8>>;
+    pub type CtTree = ct_merkle::mem_backed_tree::MemoryBackedTree<sha2::Sha256, Vec<u8>>;
 
     /// Cloudflare's port of Go's tlog, storing every hash.
     #[derive(Default)]

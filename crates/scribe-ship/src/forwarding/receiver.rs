@@ -81,16 +81,12 @@ impl Receiver {
         let media_type = if options.is_hec { MEDIA_JSON } else { MEDIA_NDJSON };
         headers.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static(media_type));
         // After a redirect, a POST may become a GET, whose success says nothing of the events.
-        let mut builder = reqwest::Client::builder()
+        let mut builder = scribe_client::http_builder(url.scheme() == "https", options.ca_pem)?
             .redirect(reqwest::redirect::Policy::none())
             .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")))
             .default_headers(headers)
             .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(REQUEST_TIMEOUT)
-            .tls_built_in_root_certs(options.ca_pem.is_none() && url.scheme() == "https");
-        if let Some(pem) = options.ca_pem {
-            builder = builder.use_preconfigured_tls(scribe_client::trusting_pem(pem)?);
-        }
+            .timeout(REQUEST_TIMEOUT);
         if is_local {
             builder = builder.no_proxy();
         }

@@ -366,13 +366,15 @@ impl Walk {
         // The walk is sorted because its order decides which name a file with several links gets.
         let walk = walkdir::WalkDir::new(&root).follow_links(true).sort_by_file_name();
         for entry in walk.into_iter().filter_entry(is_visible) {
-            exists |= match entry.and_then(|entry| Ok((entry.metadata()?, entry))) {
-                Ok((about, entry)) => {
+            // The standard library's metadata, which an open file also has.
+            exists |= match entry.map(|entry| (entry.path().metadata(), entry)) {
+                Ok((Ok(about), entry)) => {
                     if about.is_file() {
                         self.add_file(&about, entry);
                     }
                     true
                 }
+                Ok((Err(cause), entry)) => self.add_problem(entry.path(), &cause),
                 // Without an error of the system, it is a link to a folder above it.
                 Err(error) => error
                     .io_error()

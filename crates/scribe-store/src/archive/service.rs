@@ -63,19 +63,16 @@ struct Clients {
 
 impl HttpConnector for Connector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = |builder: reqwest::ClientBuilder| {
-            builder
+        let client = |is_local: bool| -> Result<_, Box<dyn std::error::Error + Send + Sync>> {
+            let builder = scribe_client::http_builder(true, None)?
                 .connect_timeout(Duration::from_millis(limits::ARCHIVE_CONNECT_MS))
-                .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")))
-                .build()
-                .map_err(|error| object_store::Error::Generic {
-                    store: "HTTP",
-                    source: error.into(),
-                })
+                .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")));
+            Ok(if is_local { builder.no_proxy() } else { builder }.build()?)
         };
         let clients = || {
-            let remote = client(reqwest::Client::builder())?;
-            client(reqwest::Client::builder().no_proxy()).map(|local| Clients { remote, local })
+            let both =
+                client(false).and_then(|remote| Ok(Clients { remote, local: client(true)? }));
+            both.map_err(|source| object_store::Error::Generic { store: "HTTP", source })
         };
         Ok(HttpClient::new(Service {
             http: clients()?,

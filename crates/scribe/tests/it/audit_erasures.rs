@@ -76,7 +76,7 @@ pub async fn erasing_meanwhile(server: &TestServer, node: &Node, is_before: bool
         if let Some(node) = node.take_if(|_| is_before) {
             erase(&node).await;
         }
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+        let client = scribe_client::http_builder(false, None).unwrap().no_proxy().build().unwrap();
         let response = client.get(format!("http://{real}{uri}")).send().await.unwrap();
         let response = (response.status(), response.bytes().await.unwrap());
         if let Some(node) = node {

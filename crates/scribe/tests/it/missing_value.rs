@@ -70,7 +70,8 @@ async fn export_from_a_node_that_lags_has_every_acknowledged_write() {
     let real = server.addr;
     let front = Router::new().route("/v1/ledger", axum::routing::get(async || lagging)).fallback(
         async move |uri: Uri| {
-            let client = reqwest::Client::builder().no_proxy().build().unwrap();
+            let client =
+                scribe_client::http_builder(false, None).unwrap().no_proxy().build().unwrap();
             client.get(format!("http://{real}{uri}")).send().await.unwrap().bytes().await.unwrap()
         },
     );

@@ -14,7 +14,7 @@ use crate::test_ledger::TestLedger;
 async fn changing(server: &TestServer, change: fn(&mut Value)) -> String {
     let real = server.addr;
     let front = Router::new().fallback(async move |uri: Uri| {
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+        let client = scribe_client::http_builder(false, None).unwrap().no_proxy().build().unwrap();
         let response = client.get(format!("http://{real}{uri}")).send().await.unwrap();
         let (status, mut body) = (response.status(), response.bytes().await.unwrap());
         if uri.path() == "/v1/entries" {

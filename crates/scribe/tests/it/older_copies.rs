@@ -448,7 +448,14 @@ async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
     cluster.node_mut(good).start(&[]);
     let url = format!("{}/v1/keys/payment?consistency=stale", cluster.node(good).url());
     eventually("the node knows without a leader that its signed entry is committed", async || {
-        reqwest::get(&url).await.is_ok_and(|response| response.status() == 200)
+        scribe_client::http_builder(false, None)
+            .unwrap()
+            .build()
+            .unwrap()
+            .get(&url)
+            .send()
+            .await
+            .is_ok_and(|response| response.status() == 200)
     })
     .await;
     cluster.node_mut(good).kill();
@@ -461,7 +468,16 @@ async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
     cluster.node_mut(good).start(&[]);
     let url = format!("{}/health/ready", cluster.node(good).url());
     eventually("the node says why it is not ready", async || {
-        let Ok(response) = reqwest::get(&url).await else { return false };
+        let Ok(response) = scribe_client::http_builder(false, None)
+            .unwrap()
+            .build()
+            .unwrap()
+            .get(&url)
+            .send()
+            .await
+        else {
+            return false;
+        };
         response.text().await.is_ok_and(|text| text.contains("does not follow"))
     })
     .await;

@@ -210,7 +210,6 @@ pub(super) fn failed(error: impl std::fmt::Display) -> AnswerError {
 #[cfg(test)]
 mod tests {
     use openraft::EntryPayload;
-    use openraft::entry::RaftEntry as _;
     use openraft::type_config::alias::EntryOf;
 
     use super::*;

@@ -78,17 +78,12 @@ struct Fetcher {
 impl Fetcher {
     /// Reads certificates and the token. Blocks.
     fn new(issuer: &Issuer) -> Result<Self, FetchError> {
+        let ca_pem = issuer.ca_pem.as_deref().map(str::as_bytes);
         // A redirect could lead to another server, or to plain HTTP.
-        let mut builder = reqwest::Client::builder()
+        let mut builder = scribe_client::http_builder(!issuer.url.starts_with("http:"), ca_pem)
+            .map_err(|error| FetchError::Request(error.to_string()))?
             .redirect(reqwest::redirect::Policy::none())
-            .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")))
-            .tls_built_in_root_certs(issuer.ca_pem.is_none() && !issuer.url.starts_with("http:"));
-        if let Some(pem) = &issuer.ca_pem {
-            let trust = scribe_client::trusting_pem(pem.as_bytes());
-            builder = builder.use_preconfigured_tls(
-                trust.map_err(|error| FetchError::Request(error.to_string()))?,
-            );
-        }
+            .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")));
         if scribe_client::is_local(&issuer.url) {
             builder = builder.no_proxy();
         }

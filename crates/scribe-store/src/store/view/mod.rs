@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RecursiveRwLock, RwLock};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use tokio::sync::{Semaphore, watch};
@@ -73,7 +73,7 @@ pub(crate) struct View {
     /// Held while the index is completed or rebuilt, beside sealing.
     pub(crate) indexing: Mutex<()>,
     /// Shared by readers of the index, which is not cleared under them.
-    index_readers: RwLock<()>,
+    index_readers: RecursiveRwLock<()>,
     /// Held while segments are sealed, checked or installed, or the index is rebuilt: one at a time.
     pub(crate) sealing: Mutex<()>,
     pub(crate) staging: Mutex<Transfers>,

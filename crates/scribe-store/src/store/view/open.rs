@@ -109,7 +109,7 @@ impl Store {
             index_rebuilding: AtomicBool::new(report.index_incomplete.is_some()),
             index_trouble,
             indexing: Mutex::new(()),
-            index_readers: RwLock::new(()),
+            index_readers: Default::default(),
             sealing: Mutex::new(()),
             staging: Mutex::default(),
             working: Mutex::new(()),

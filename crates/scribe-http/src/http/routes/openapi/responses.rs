@@ -45,7 +45,7 @@ pub(super) fn response(operation: &str, meaning: &str) -> ResponseBuilder {
     for (name, value_type, meaning, operations) in HEADERS {
         if operations.contains(&operation) {
             let header =
-                HeaderBuilder::new().schema(value_type.schema()).description(Some(*meaning));
+                HeaderBuilder::new().schema(Some(value_type.schema())).description(Some(*meaning));
             response = response.header(*name, header.build());
         }
     }

@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Deref};
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use parking_lot::RwLockReadGuard;
+use parking_lot::RecursiveRwLockReadGuard;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tree::{HashReader, level_length, root_at};
@@ -492,7 +492,7 @@ impl View {
     /// The index, unless it is being rebuilt. It is not cleared while the result is held.
     pub(crate) fn index(&self) -> io::Result<IndexRead<'_>> {
         // Recursive: a reader with the lock must not wait behind a rebuild that waits for it.
-        let held = self.index_readers.read_recursive();
+        let held = self.index_readers.read();
         // Read with the lock held: the rebuild sets the flag, and clears the index only after it got the lock.
         if self.index_rebuilding.load(Ordering::Acquire) {
             return Err(not_ready::error(
@@ -506,7 +506,7 @@ impl View {
 
 pub(crate) struct IndexRead<'a> {
     index: &'a (dyn KeyIndex + 'static),
-    _held: RwLockReadGuard<'a, ()>,
+    _held: RecursiveRwLockReadGuard<'a, ()>,
 }
 
 impl Deref for IndexRead<'_> {
