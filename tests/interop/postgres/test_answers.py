@@ -2,12 +2,10 @@
 
 import json
 import os
-import re
-import shlex
 from contextlib import ExitStack
 
 from shops import SCRIBE, Shop, run
-from test_erasure import own_ledger
+from test_erasure import advised_erasures, in_shell, own_ledger
 from test_lineage import begin, forget
 from test_past import NOW, rows, said
 
@@ -93,8 +91,8 @@ def test_answers_advise_to_erase_only_the_versions_with_a_secret(stack: ExitStac
         shop.same()
         shop.setup(flags=(f"--exclude-column=payments.{column}",))
         shop.compare()
-    (advice,) = re.findall(r"scribe (erase .*)", shop.log.read_text())
-    assert "1 value" in said(shop, *shlex.split(advice)), advice
+    (advice,) = advised_erasures(shop)
+    assert "1 value erased, 0 keys deleted" in in_shell(shop, advice), advice
     assert "hunter2" not in json.dumps(shop.entries())
     shop.same()
 

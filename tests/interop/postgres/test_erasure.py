@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import threading
 from collections.abc import Callable
@@ -18,6 +19,16 @@ def own_ledger(stack: ExitStack, shared: Shop) -> Shop:
 
 def scribe(shop: Shop, *arguments: str) -> str:
     return run(SCRIBE, *arguments, env=os.environ | shop.variables, cwd=shop.ledger.home).stdout
+
+
+def advised_erasures(shop: Shop) -> list[str]:
+    """The pipelines that the connector has printed to erase an excluded column."""
+    return re.findall(r"scribe query .* \| scribe erase .*", shop.log.read_text())
+
+
+def in_shell(shop: Shop, line: str) -> str:
+    script = f'scribe() {{ "$FOLLOW_SCRIBE" "$@"; }}; {line}'
+    return run("bash", "-o", "pipefail", "-c", script, env=os.environ | shop.variables, cwd=shop.ledger.home).stdout
 
 
 def has_value(shop: Shop, key: str) -> bool:

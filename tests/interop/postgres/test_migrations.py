@@ -1,9 +1,7 @@
 """A database lives: tables are swapped, columns migrate, secrets are renamed, and the primary fails over."""
 
 import json
-import re
 import select
-import shlex
 import socket
 import subprocess
 import tempfile
@@ -15,7 +13,7 @@ from pathlib import Path
 
 from rig.postgres import Postgres
 from shops import LOCK, SCRIBE, Reply, Shop, run, wait
-from test_erasure import own_ledger, scribe
+from test_erasure import advised_erasures, in_shell, own_ledger, scribe
 from test_failures import COUNT, counted, counter
 
 ORDERS = """CREATE TABLE orders (id int PRIMARY KEY, note text, amount numeric);
@@ -111,8 +109,8 @@ def test_a_late_exclusion_names_the_erasure(stack: ExitStack, shared: Shop) -> N
     shop.follow()
     shop.release()
     shop.follow("--exclude-column=password")
-    (command,) = shop.until("it names the command", lambda: re.findall(r"scribe (erase .*)", shop.log.read_text()))
-    scribe(shop, *shlex.split(command))
+    (command,) = shop.until("it names the command", lambda: advised_erasures(shop))
+    in_shell(shop, command)
     shop.same()
     assert shop.row("public.users/1") == {"id": "1", "name": "a"} and "hunter" not in str(shop.entries())
 

@@ -251,7 +251,7 @@ async fn advise_of_stored_secrets(follower: &Follower<'_>, table: &Table, below:
             while pages.report().tally.results == 0 && pages.next(1).await?.is_some() {}
             Ok::<_, scribe_client::Error>(pages.report().tally.results > 0)
         };
-        // `scribe erase` rejects a field that no version has, so an unneeded term does no harm.
+        // An unneeded term matches nothing, so it does no harm.
         let is_stored = is_stored.await.unwrap_or(true);
         terms.extend(is_stored.then_some(term));
     }
@@ -265,7 +265,7 @@ async fn advise_of_stored_secrets(follower: &Follower<'_>, table: &Table, below:
     (follower.say)(&format!(
         "warning: earlier versions of the rows of {} have a column that is now excluded; if it had other names, add them to the filter\n\
          hint: each row has a new version without it; this erases the versions that have a value in it: \
-         scribe erase --prefix '{prefix}' --filter '{filter}' --below {below} --ground mistake --yes",
+         scribe query '{prefix}' '{filter}' --at {below} | scribe erase --prefix '{prefix}' --indexes-from - --ground mistake --yes",
         table.folder
     ));
 }

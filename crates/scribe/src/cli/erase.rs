@@ -4,6 +4,7 @@ mod again;
 mod commands;
 mod filtered;
 mod found;
+mod listed;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,6 +13,7 @@ use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys};
 use scribe_node::internal::forget::names_order;
 
+use self::listed::Listed;
 use super::common::erasure::covers::{
     check_name, count, note_wide_prefix, show_keys, tell_held, tell_keys,
 };
@@ -37,6 +39,9 @@ const NAMED_MAX: usize = 20;
 /// the erase entry serves the values. It is complete once the data is physically removed; use --wait to wait for that.
 /// Read replicas erase the values later, automatically.
 ///
+/// With --indexes-from, the command erases exactly the listed versions, and deletes no keys. You can pipe the output of
+/// `scribe query` into it. If the list is empty or any line is invalid, the command erases nothing and exits with code 1.
+///
 /// With --filter, the command erases only the versions that `scribe query` would return, and deletes no keys. It fails
 /// if a field occurs in no event, or if a result matches only when case is ignored. If a version might match but is
 /// unreadable or has no timestamp, it is kept, and the command reports "not complete" and exits with code 1.
@@ -45,7 +50,11 @@ const NAMED_MAX: usize = 20;
 /// the format level to 5. If `scribe erasure guard` is set, the command only records a request and exits with code 2.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: erase a version that contained a password
-  $ scribe erase config/database --index 41 --ground mistake --yes")]
+  $ scribe erase config/database --index 41 --ground mistake --yes
+
+Example: erase every version that has a field which should not have been stored
+  $ scribe query shop/users/ 'password:*' > versions.txt
+  $ scribe erase --prefix shop/users/ --indexes-from versions.txt --ground mistake --yes")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["key", "prefix", "again"])))]
 pub struct Arguments {
     #[command(flatten)]
@@ -53,6 +62,10 @@ pub struct Arguments {
     /// Only the version of KEY with this index, as shown by `scribe history`
     #[arg(long, value_name = "INDEX", conflicts_with_all = ["prefix", "again", "condition"])]
     index: Option<u64>,
+    /// Only the versions listed in this file; use - for stdin. Each line is an index, or a result of `scribe query` or
+    /// `scribe find` as text or JSON. Every version must belong to KEY or --prefix
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["index", "again", "condition", "filter"])]
+    indexes_from: Option<PathBuf>,
     /// Only the versions that match this filter; see `scribe query --help`. As in a query, KEY or --prefix means a
     /// single key unless it ends in /. Also requires read permission. The next six options narrow the search
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
@@ -109,6 +122,11 @@ enum Ground {
 }
 
 impl Arguments {
+    /// Whether the command erases single versions instead of a whole range.
+    fn names_versions(&self) -> bool {
+        self.index.is_some() || self.indexes_from.is_some()
+    }
+
     /// A request for these keys, with what the flags say.
     fn request(&self, keys: &Keys) -> ErasureRequest {
         let mut request = self.reference.add_to(ErasureRequest::erase(keys));
@@ -152,7 +170,9 @@ async fn erase(
     filtered: Option<&filtered::Filtered>,
 ) -> Result<(), Failure> {
     let (output, mut beside) = (arguments.node.output(), again::Beside::default());
+    let listed = arguments.indexes_from.as_deref().map(Listed::read).transpose()?;
     let mut requests = match (&keys, &arguments.condition, &arguments.again) {
+        (Some(keys), ..) if let Some(listed) = &listed => listed.requests(&arguments.request(keys)),
         (Some(keys), Some(condition), _) => {
             found::requests(&client, &arguments, keys, condition).await?
         }
@@ -170,7 +190,12 @@ async fn erase(
     // All are counted before one is sent: a hold on the last must not leave the work half done.
     let (mut shown, mut lapsed) = (ErasureOutcome::default(), 0);
     for request in &mut requests {
-        let outcome = count(&client, request).await?;
+        let outcome = match (count(&client, request).await, listed.as_ref().zip(keys.as_ref())) {
+            (Err(failure), Some((listed, keys))) => {
+                return Err(listed.explain(&client, keys, request, failure).await);
+            }
+            (counted, _) => counted?,
+        };
         let asked = request.below;
         request.below = Some(outcome.below).filter(|_| has_work(&outcome)).or(asked);
         // With a size, the age of a held value is that at the newest entry, which may be long ago.
@@ -292,7 +317,7 @@ async fn tell_cover(
         (Some(keys), None) if arguments.filter.is_some() => {
             check_name(client, keys, false, ErasureRequest::erase).await;
         }
-        (Some(keys), None) if arguments.index.is_none() => {
+        (Some(keys), None) if !arguments.names_versions() => {
             note_wide_prefix(keys);
             check_name(client, keys, is_empty && arguments.below.is_none(), ErasureRequest::erase)
                 .await;
@@ -378,7 +403,7 @@ async fn dry_run(
 /// Says so if the keys got values after the dry run.
 async fn warn_of_newer(client: &Client, arguments: &Arguments, keys: &Keys, done: &ErasureOutcome) {
     let is_search = arguments.condition.is_some() || arguments.filter.is_some();
-    if done.requested || arguments.index.is_some() || is_search {
+    if done.requested || arguments.names_versions() || is_search {
         return;
     }
     // Only the message depends on this request.

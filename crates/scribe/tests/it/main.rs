@@ -21,6 +21,7 @@ mod cli_describe;
 mod cli_erase;
 mod cli_erase_covers;
 mod cli_erase_filter;
+mod cli_erase_listed;
 mod cli_evidence;
 mod cli_export_pipe;
 mod cli_export_tiles;
