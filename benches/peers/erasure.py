@@ -74,8 +74,10 @@ def measure_person(node: Node, home: str, options: argparse.Namespace) -> None:
     heaps, disks = [memory(node.process.pid, "RssAnon")], [disk(f"{home}/data")]
     evicted = len(list(Path(home, "data/log").glob("*.evicted")))
     print(f"{batches * BATCH:,} events; {disk(f'{home}/archive'):,.0f} MiB in the archive, {evicted} segments evicted")
-    erase = node.command("erase", STREAM, f"--where={FIELD}={PERSON}", "--yes", "--wait=24h", "--output=json")
+    found = Path(home, "found")
+    erase = node.command("erase", STREAM, f"--indexes-from={found}", "--yes", "--wait=24h", "--output=json")
     began, meanwhile = time.monotonic(), []
+    found.write_text(output_of(node.command("find", STREAM, f"{FIELD}={PERSON}", "--all")))
     with subprocess.Popen(erase, stdout=subprocess.PIPE, text=True, env=clean_environment()) as process:
         times = []
 

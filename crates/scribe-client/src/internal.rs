@@ -19,9 +19,6 @@ pub const TRANSACTION_BYTES_MAX: usize = 16 * MIB;
 pub const PAGE_LIMIT_MAX: usize = 1_000;
 /// The hint for data in a format that is newer than this program.
 pub const NEWER_HINT: &str = "install the version that the ledger's nodes run, or a later one";
-/// Begins the note of a query whose filter has a value that a followed table stores in another spelling. `erase --filter`
-/// recognizes the note by it.
-pub const OTHER_SPELLING: &str = "PostgreSQL stores";
 
 /// Whether a name covers one key. A name that ends in `/` covers all keys below it, any other name only itself.
 pub fn covers_key(name: &str, key: &[u8]) -> bool {

@@ -84,16 +84,6 @@ pub mod later {
     pub use crate::node::restore::owed::{Numbered, Owed};
 }
 
-/// Which versions an erasure by content takes.
-pub mod rows {
-    pub use crate::node::erasing::matching::{
-        FilterJudge, Found, JudgedDifferently, Matches, Undecided, in_requests,
-    };
-    pub use crate::node::erasing::owners::{Owner, divide};
-    pub use crate::node::erasing::pieces::{Pieces, Version};
-    pub use crate::node::erasing::strictness::{FilterRefusal, expect_clear, expect_names};
-}
-
 /// Orders that forget a person.
 pub mod forget {
     pub use crate::node::erasing::forget::caller::{OrderCaller, Visibility};

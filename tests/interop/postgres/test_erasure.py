@@ -56,7 +56,8 @@ def test_rows_are_found_proved_and_erased(stack: ExitStack, shared: Shop) -> Non
     assert len(scribe(shop, "find", rows, "customer=17", "--output=json").split("secret")) == 3
     scribe(shop, "prove", "--prefix", rows, "--where", "customer=17", "--all", "--out", "17.evidence")
 
-    scribe(shop, "erase", "--prefix", rows, "--where", "customer=17", "--yes")
+    for row in "12":
+        scribe(shop, "erase", rows + row, "--yes")
     # Retention writes no tombstone either.
     shop.ledger.ask("/v1/erasures", {"action": "erase", "key": rows + "4"})
     assert "secret" not in scribe(shop, "find", rows, "customer=17", "--all", "--output=json")

@@ -130,23 +130,6 @@ def test_past_erasures_outlast_a_rebuild(stack: ExitStack, shared: Shop) -> None
     assert "orders~2/2" in said(shop, "erase", prefix + "2") and "orders~2/2" in said(shop, "postgres", "history", prefix + "2")
 
 
-def test_past_owners_of_a_row_are_erased_alone(stack: ExitStack, shared: Shop) -> None:
-    shop = own_ledger(stack, shared)
-    shop.sql("""CREATE TABLE t (id int PRIMARY KEY, customer int, note text);
-        INSERT INTO t VALUES (1, 17, 'anna'), (2, 17, 'anna'), (3, 17, 'anna'), (4, 18, 'bob')""")
-    shop.setup("t")
-    shop.follow()
-    prefix = f"{shop.name}/public.t/"
-    said(shop, "index", "add", prefix, "customer")
-    shop.sql("""UPDATE t SET customer = 18, note = 'bob' WHERE id = 2; UPDATE t SET customer = NULL, note = '' WHERE id = 3;
-        UPDATE t SET customer = 17, note = 'anna' WHERE id = 4;
-        ALTER TABLE t RENAME customer TO client; DELETE FROM t WHERE client = 17""")
-    shop.same()
-    text = said(shop, "erase", "--prefix", prefix, "--where=customer=17", "--all-versions", "--yes")
-    assert "not erased: 3 versions with another customer" in text and "and stay" not in text, text
-    assert erased_rows(shop) == 0 and "anna" not in str(shop.entries()) and "bob" in str(shop.entries("public.t/4"))
-
-
 def test_past_rows_with_erasures_and_repairs(stack: ExitStack, shared: Shop) -> None:
     shop = own_ledger(stack, shared)
     shop.sql(ORDERS + USERS)

@@ -104,8 +104,8 @@ class Users:
         keys, summary = self.found(*question)
         assert not keys and suggestion in summary, (question, keys, summary)
 
-    def erasures(self, prefix: str, terms: str) -> list[list[str]]:
-        return [["forget", "T-1", "--in", prefix, "--filter", terms], ["erase", "--prefix", prefix, "--filter", terms]]
+    def forget(self, prefix: str, terms: str, flag: str, code: int = 0) -> str:
+        return self.scribe("forget", "T-1", "--in", prefix, "--filter", terms, flag, code=code).stderr
 
 
 def test_other_spellings_are_not_signed(stack: ExitStack, shared: Shop) -> None:
@@ -127,18 +127,15 @@ def test_other_spellings_erase_nothing(stack: ExitStack, shared: Shop) -> None:
         for column, written, stored, test in MISSPELT:
             # The second filter also matches Bob's row, so there would be something to erase.
             for terms in (f"{column}={written}", f"{column}={written} OR email=bob"):
-                for command in users.erasures(prefix, terms):
-                    refusal = users.scribe(*command, "--yes", code=1).stderr
-                    assert column + test in refusal, (command, refusal)
-            forget, erase = users.erasures(prefix, f'{column}=({written} OR "{stored}")')
-            users.scribe(*forget, "--dry-run")
-            users.scribe(*erase)
+                refusal = users.forget(prefix, terms, "--yes", code=1)
+                assert column + test in refusal, (prefix, terms, refusal)
+            users.forget(prefix, f'{column}=({written} OR "{stored}")', "--dry-run")
     assert not [entry for entry in users.shop.ledger.entries("", size) if entry["kind"] in ("erase", "delete")]
     assert all("value" in entry for entry in users.shop.entries("public.users/"))
 
-    users.scribe(*users.erasures(users.table, "is_admin=(true OR t)")[0], "--yes")
+    users.forget(users.table, "is_admin=(true OR t)", "--yes")
     assert ["value" in entry for entry in users.shop.entries("public.users/")[:2]] == [False, True]
-    users.scribe(*users.erasures(users.prefixes[1], "amount=(7 OR 7.00)")[1], "--yes")
+    users.forget(users.prefixes[1], "amount=(7 OR 7.00)", "--yes")
     assert not any("value" in entry for entry in users.shop.entries("public.users/"))
 
 

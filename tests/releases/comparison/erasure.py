@@ -31,7 +31,8 @@ def compare(trial: Trial, work: Path) -> None:
         appended = settled(batch, first)
         for key, put in puts.items():
             trial.expect(f"{name}: a PUT under {key}", settled(put, first).status, 201)
-        first.ask(first.binary, "erase", "--prefix", "audit/", "--where", "user=forgotten", "--yes")
+        event = json.loads(first.ask(first.binary, "query", stream, "user=forgotten", "--output=json"))
+        first.ask(first.binary, "erase", stream, f"--index={event['index']}", "--yes")
         first.ask(first.binary, "erase", "--prefix", f"{age}/", "--no-delete", "--yes", "--wait", "2m")
 
         for leader in (second, first):

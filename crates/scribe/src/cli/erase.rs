@@ -1,33 +1,22 @@
 //! `scribe erase`: removes values for good. It counts first, and acts only with `--yes`.
 
 mod again;
-mod commands;
-mod filtered;
-mod found;
 mod listed;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
+use scribe_client::wire::{ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys};
 use scribe_node::internal::forget::names_order;
 
 use self::listed::Listed;
-use super::common::erasure::covers::{
-    check_name, count, note_wide_prefix, show_keys, tell_held, tell_keys,
-};
+use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell_held, tell_keys};
 use super::common::erasure::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasure::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, entries, erases, expect_start, overlaps, send, show_counts,
+    NodeArgs, RangeArgs, ReferenceArgs, expect_start, overlaps, send, show_counts,
 };
-use super::common::searching::filter::ScopeArgs;
-use super::common::searching::search::{Condition, counted, parse_condition};
+use super::common::searching::search::counted;
 use super::output::{Failure, say};
-use crate::access::reach::keys_of;
-
-/// Keys that a warning names.
-const NAMED_MAX: usize = 20;
 
 /// Permanently erase values; their proofs remain valid
 ///
@@ -41,10 +30,6 @@ const NAMED_MAX: usize = 20;
 ///
 /// With --indexes-from, the command erases exactly the listed versions, and deletes no keys. You can pipe the output of
 /// `scribe query` into it. If the list is empty or any line is invalid, the command erases nothing and exits with code 1.
-///
-/// With --filter, the command erases only the versions that `scribe query` would return, and deletes no keys. It fails
-/// if a field occurs in no event, or if a result matches only when case is ignored. If a version might match but is
-/// unreadable or has no timestamp, it is kept, and the command reports "not complete" and exits with code 1.
 ///
 /// You must be an operator or have erase permission (`scribe access add NAME --erase PREFIX/`). The first erasure raises
 /// the format level to 5. If `scribe erasure guard` is set, the command only records a request and exits with code 2.
@@ -60,27 +45,12 @@ pub struct Arguments {
     #[command(flatten)]
     range: RangeArgs,
     /// Only the version of KEY with this index, as shown by `scribe history`
-    #[arg(long, value_name = "INDEX", conflicts_with_all = ["prefix", "again", "condition"])]
+    #[arg(long, value_name = "INDEX", conflicts_with_all = ["prefix", "again"])]
     index: Option<u64>,
     /// Only the versions listed in this file; use - for stdin. Each line is an index, or a result of `scribe query` or
     /// `scribe find` as text or JSON. Every version must belong to KEY or --prefix
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["index", "again", "condition", "filter"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["index", "again"])]
     indexes_from: Option<PathBuf>,
-    /// Only the versions that match this filter; see `scribe query --help`. As in a query, KEY or --prefix means a
-    /// single key unless it ends in /. Also requires read permission. The next six options narrow the search
-    #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
-    #[arg(conflicts_with_all = ["index", "condition", "all_versions", "again"])]
-    filter: Option<String>,
-    #[command(flatten)]
-    scope: ScopeArgs,
-    /// Only the versions that `scribe find --all` returns. KEY or --prefix must be the prefix of the field index. A key
-    /// that still has other versions, such as a stream, is not deleted
-    #[arg(long = "where", value_name = "FIELD=VALUE", value_parser = parse_condition, conflicts_with = "again")]
-    condition: Option<Condition>,
-    /// With --where and --prefix, erase all versions of each matching key, except those in which FIELD has a different
-    /// value. Intended for rows, not for streams
-    #[arg(long, requires = "condition")]
-    all_versions: bool,
     /// Skip and list the values that are under a legal hold. By default, an erasure that overlaps a hold is rejected
     #[arg(long)]
     except_held: bool,
@@ -132,58 +102,28 @@ impl Arguments {
         let mut request = self.reference.add_to(ErasureRequest::erase(keys));
         request.ground = self.ground.map(|ground| format!("{ground:?}").to_lowercase());
         (request.below, request.tombstones) = (self.below, self.no_delete.then_some(false));
-        (request.except_held, request.all_versions) = (self.except_held, self.all_versions);
+        request.except_held = self.except_held;
         request
     }
 }
 
 /// # Errors
-/// No right, a hold, a bad range, or a filter that leaves versions undecided (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
+/// No right, a hold, a bad range or a bad list (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    // Not by clap: it drops a `requires` beside a flag that conflicts, and the period would be ignored.
-    if arguments.scope.is_given() && arguments.filter.is_none() {
-        return Err(Failure::user(
-            "--time, --from, --until, --since, --appended-since and --at narrow a --filter, found none",
-        )
-        .hint("--filter @kind:put takes every value of the period"));
-    }
-    let keys = match (&arguments.again, arguments.condition.is_some() || arguments.filter.is_some())
-    {
-        (Some(_), _) => None,
-        (None, true) => Some(expect_start(arguments.range.keys_as_typed()?)?),
-        (None, false) => Some(expect_start(arguments.range.keys()?)?),
+    let keys = match arguments.again {
+        Some(_) => None,
+        None => Some(expect_start(arguments.range.keys()?)?),
     };
-    let Some((keys, filter)) = keys.as_ref().zip(arguments.filter.as_deref()) else {
-        return erase(arguments.node.connect()?, arguments, keys, None).await;
-    };
-    let question = filtered::question(&arguments, keys, filter)?;
-    let (client, keys) = (arguments.node.connect()?, keys_of(&question.prefix));
-    let filtered = filtered::Filtered::read(&client, question).await?;
-    erase(client, arguments, Some(keys), Some(&filtered)).await?;
-    filtered.expect_complete()
-}
-
-async fn erase(
-    client: Client,
-    arguments: Arguments,
-    keys: Option<Keys>,
-    filtered: Option<&filtered::Filtered>,
-) -> Result<(), Failure> {
-    let (output, mut beside) = (arguments.node.output(), again::Beside::default());
     let listed = arguments.indexes_from.as_deref().map(Listed::read).transpose()?;
-    let mut requests = match (&keys, &arguments.condition, &arguments.again) {
-        (Some(keys), ..) if let Some(listed) = &listed => listed.requests(&arguments.request(keys)),
-        (Some(keys), Some(condition), _) => {
-            found::requests(&client, &arguments, keys, condition).await?
+    let client = arguments.node.connect()?;
+    let (output, mut beside) = (arguments.node.output(), again::Beside::default());
+    let mut requests = match (&keys, &listed, &arguments.again) {
+        (Some(keys), Some(listed), _) => listed.requests(&arguments.request(keys)),
+        (Some(keys), None, _) => {
+            let mut request = arguments.request(keys);
+            request.index = arguments.index;
+            vec![request]
         }
-        (Some(keys), None, _) => match filtered {
-            Some(filtered) => filtered.requests(&client, &arguments).await?,
-            None => {
-                let mut request = arguments.request(keys);
-                request.index = arguments.index;
-                vec![request]
-            }
-        },
         (None, _, Some(path)) => again::requests(&client, &arguments, path, &mut beside).await?,
         (None, _, None) => Vec::new(),
     };
@@ -206,16 +146,10 @@ async fn erase(
         }
         add(&mut shown, outcome);
     }
-    // The ledger may have got results after the query, and before the count.
-    shown.below = filtered.map_or(shown.below, |filtered| filtered.size);
     if !arguments.yes {
-        return dry_run(&client, &arguments, keys.as_ref(), &shown, &beside, lapsed, filtered)
-            .await;
+        return dry_run(&client, &arguments, keys.as_ref(), &shown, &beside, lapsed).await;
     }
     tell_cover(&client, &arguments, keys.as_ref(), &shown).await;
-    if let Some(filtered) = filtered {
-        filtered.tell(&client, &shown).await?;
-    }
     arguments.follow.prepare()?;
     // What came after a count of 0 was not shown.
     let mut done = if has_work(&shown) { ErasureOutcome::default() } else { shown.clone() };
@@ -302,49 +236,12 @@ async fn tell_cover(
             "note: what was held at the size {below} stays, also if its hold has ended or run out since"
         ));
     }
-    if let Some(keys) = keys.filter(|_| arguments.all_versions) {
-        warn_of_unfindable(client, keys).await;
-    }
     super::common::rebuilt::warn_of_unerased(client, keys).await;
     let is_empty = shown.values == 0 && shown.entries.is_empty() && shown.held.is_empty();
-    match (keys, &arguments.condition) {
-        (Some(_), Some(Condition { field, value })) if is_empty => {
-            let value = scribe_proof::readable::line(value);
-            say(format_args!(
-                "warning: no version that is not erased has {field}={value}; is it spelled right?"
-            ));
-        }
-        (Some(keys), None) if arguments.filter.is_some() => {
-            check_name(client, keys, false, ErasureRequest::erase).await;
-        }
-        (Some(keys), None) if !arguments.names_versions() => {
-            note_wide_prefix(keys);
-            check_name(client, keys, is_empty && arguments.below.is_none(), ErasureRequest::erase)
-                .await;
-        }
-        _ => {}
-    }
-}
-
-/// Names the keys that have lost single versions and keep others: only an erased version may have matched the search.
-async fn warn_of_unfindable(client: &Client, keys: &Keys) {
-    // Only the message depends on these requests.
-    let earlier = entries(client, Some("erase")).await.map(|(all, _)| all).unwrap_or_default();
-    let versions = earlier.iter().filter(|view| erases(view)).filter_map(|view| {
-        Some((view.keys().ok()??, view.only_index?)).filter(|(its, _)| keys.contains(its))
-    });
-    let indexes: Vec<u64> = versions.collect::<BTreeMap<_, _>>().into_values().collect();
-    let mut partly = Vec::new();
-    for some in indexes.chunks(ERASURE_INDEXES_MAX) {
-        let mut request = ErasureRequest::erase(keys);
-        request.indexes = Some(some.to_vec());
-        partly.extend(count(client, &request).await.map(|found| found.partly).unwrap_or_default());
-    }
-    if let Some(names) = show_keys(&partly[..partly.len().min(NAMED_MAX)], partly.len() as u64) {
-        say(format_args!(
-            "warning: a search cannot tell whether an erased version matched. These keys have one, and other values that \
-             may stay: {names}\nhint: `scribe erase KEY` erases all versions of a key"
-        ));
+    if let Some(keys) = keys.filter(|_| !arguments.names_versions()) {
+        note_wide_prefix(keys);
+        check_name(client, keys, is_empty && arguments.below.is_none(), ErasureRequest::erase)
+            .await;
     }
 }
 
@@ -355,7 +252,6 @@ async fn dry_run(
     shown: &ErasureOutcome,
     beside: &again::Beside,
     lapsed: u64,
-    filtered: Option<&filtered::Filtered>,
 ) -> Result<(), Failure> {
     let text = match shown.values {
         0 if beside.changes_rules => {
@@ -366,9 +262,6 @@ async fn dry_run(
     };
     arguments.node.output().print(text, shown)?;
     tell_cover(client, arguments, keys, shown).await;
-    if let Some(filtered) = filtered {
-        filtered.tell(client, shown).await?;
-    }
     if shown.would_delete > 0 {
         say(format_args!(
             "would delete {}, too. With --no-delete, only the values go",
@@ -389,21 +282,13 @@ async fn dry_run(
             counted(lapsed, "value")
         ),
     };
-    match filtered {
-        Some(filtered) => say(format_args!(
-            "nothing was erased. This lists the results:\n  {}\nThis erases {what}:\n  {}",
-            filtered.lister(),
-            filtered.command(arguments)
-        )),
-        None => say(format_args!("nothing was erased: --below {below} --yes erases {what}")),
-    }
+    say(format_args!("nothing was erased: --below {below} --yes erases {what}"));
     Ok(())
 }
 
 /// Says so if the keys got values after the dry run.
 async fn warn_of_newer(client: &Client, arguments: &Arguments, keys: &Keys, done: &ErasureOutcome) {
-    let is_search = arguments.condition.is_some() || arguments.filter.is_some();
-    if done.requested || arguments.names_versions() || is_search {
+    if done.requested || arguments.names_versions() {
         return;
     }
     // Only the message depends on this request.

@@ -21,6 +21,11 @@ pub fn says(node: &Served, code: i32, line: &str, expected: &str) {
     assert!(said.contains(expected), "{line}: {said}");
 }
 
+/// Writes the results of a query to the file `name`, for `--indexes-from`.
+pub fn list_results(node: &Served, name: &str, prefix: &str, filter: &str) {
+    fs::write(node.path(name), node.ok(&["query", prefix, filter])).unwrap();
+}
+
 pub fn json(node: &Served, line: &str) -> Value {
     node.json(&line.split(' ').collect::<Vec<_>>())
 }
@@ -98,14 +103,18 @@ fn results_of_a_search_are_erased_and_the_stream_goes_on() {
     )
     .unwrap();
     run(&node, 0, "append log events");
-    says(&node, 1, "erase log --where u=ann --yes", "no index");
-    run(&node, 0, "index add log u");
-    says(&node, 0, "erase log --where u=ann", "would erase 2 values of 1 key");
-    says(&node, 0, "erase log --where u=ann --yes --out-dir T", "1 version without a readable u");
+    list_results(&node, "ann", "log", "u=ann");
+    says(&node, 0, "erase log --indexes-from ann", "would erase 2 values of 1 key");
+    says(
+        &node,
+        0,
+        "erase log --indexes-from ann --yes --out-dir T",
+        "2 values erased, 0 keys deleted",
+    );
     let history = run(&node, 0, "history log");
     let erased: Vec<bool> = history.lines().map(|line| line.contains("erased by")).collect();
     assert_eq!(erased, [true, false, false, true], "{history}");
-    says(&node, 0, "erase log --where u=ann --yes --out-dir T", "nothing to erase");
+    says(&node, 0, "erase log --indexes-from ann --yes --out-dir T", "nothing is left to erase");
     assert_eq!(fs::read_to_string(node.path("T/erasures.jsonl")).unwrap().lines().count(), 2);
 }
 
@@ -241,12 +250,11 @@ async fn member_that_is_down_is_named_and_holds_the_erasure_up() {
     cluster.all_ready().await;
     run(&cluster, 0, "hold add b", "");
     run(&cluster, 0, "put log {\"u\":\"ann\"}", "");
-    run(&cluster, 0, "index add log u", "");
     cluster.node_mut(down).kill();
     run(&cluster, 0, "erase a --yes", "in force on 2 of 3 nodes");
     // The second run finds nothing, and still waits.
     for _ in 0..2 {
-        run(&cluster, 2, "erase log --where u=ann --yes --wait 100ms", "not done");
+        run(&cluster, 2, "erase log --no-delete --yes --wait 100ms", "not done");
     }
     run(&cluster, 2, "erasure status --wait 100ms", &format!("node {down} (it is not responding"));
     // Nothing is due, but the member still has the bytes.

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::cli_erase::{json, run, says};
+use crate::cli_erase::{json, list_results, run, says};
 use crate::cli_node::Served;
 use crate::erasure_support::files_with;
 
@@ -75,10 +75,11 @@ fn each_rule_shows_what_it_covers_and_a_name_that_covers_nothing_gets_a_warning(
 fn request_shows_all_that_its_confirmation_erases() {
     let node = Served::start();
     fs::write(node.path("events"), "{\"u\":\"ann\"}\n".repeat(30)).unwrap();
-    for line in ["append s events", "index add s u", "erasure guard --delay 1h"] {
+    for line in ["append s events", "erasure guard --delay 1h"] {
         run(&node, 0, line);
     }
-    let (_, outcome, _) = node.run(&["erase", "s", "--where", "u=ann", "--yes", "--json"]);
+    list_results(&node, "ann", "s", "u=ann");
+    let (_, outcome, _) = node.run(&["erase", "s", "--indexes-from", "ann", "--yes", "--json"]);
     let request =
         serde_json::from_str::<serde_json::Value>(&outcome).unwrap()["entries"][7].clone();
     says_all(
@@ -87,61 +88,6 @@ fn request_shows_all_that_its_confirmation_erases() {
         &format!("erasure status {request}"),
         &["one of 30 requests", "30 values of 1 key"],
     );
-}
-
-#[test]
-fn search_deletes_no_stream_joins_pieces_and_can_take_whole_rows() {
-    let node = Served::start_with(
-        tempfile::tempdir().unwrap(),
-        ".",
-        &["serve", "--http-addr", "127.0.0.1:0", "--value-length-max", "64KiB"],
-    );
-    let large = |user: &str| {
-        format!(
-            "{{\"body\":\"{}\",\"u\":\"{user}\",\"mail\":\"of-{user}\"}}\n",
-            "x".repeat(100_000)
-        )
-    };
-    let events = large("ann") + &large("bob") + "ann, but no JSON\n{\"u\":\"ann\"}\n";
-    fs::write(node.path("events"), events).unwrap();
-    let curl = "curl -sS --noproxy '*' -H Content-Type:application/x-ndjson --data-binary @events";
-    crate::cli_files::expect(
-        &node,
-        0,
-        "\"split\":2",
-        &format!("{curl} $SCRIBE_SERVER/v1/streams/a/log"),
-    );
-    for line in [
-        "index add a/ u",
-        "put a/alone {\"u\":\"ann\"}",
-        "index add rows/ u",
-        "put rows/1 {\"user\":\"ann\",\"card\":\"the-card\"}",
-        "put rows/1 {\"u\":\"ann\"}",
-        "put rows/2 {\"u\":\"bob\"}",
-    ] {
-        run(&node, 0, line);
-    }
-    let parts = [
-        "1 event that the node has stored in 2 pieces",
-        "have the text",
-        "not deleted: a/log",
-        "4 values erased, 1 key deleted",
-    ];
-    says_all(&node, 0, "erase --prefix a/ --where u=ann --yes --wait 5m", &parts);
-    assert_eq!(node.ok(&["list", "--prefix", "a/"]).lines().count(), 1);
-    let is_stored = |text: &str| !files_with(&node.path("scribe-data"), &[text.into()]).is_empty();
-    assert_eq!((is_stored("of-ann"), is_stored("of-bob")), (false, true));
-
-    says(&node, 0, "erase --prefix rows/ --where u=ann", "--all-versions");
-    says(
-        &node,
-        0,
-        "erase --prefix rows/ --where u=ann --all-versions --yes --wait 5m",
-        "2 values erased, 1 key deleted",
-    );
-    assert!(!is_stored("the-card"));
-    says(&node, 0, "get rows/2", "bob");
-    says(&node, 1, "erase a/log --where u=ann --all-versions", "events of everyone");
 }
 
 #[test]
@@ -360,27 +306,28 @@ fn order_that_finds_nothing_waits_for_the_earlier_one_and_completes_its_receipts
     let url = format!("file://{}", there.display());
     let serve = ["serve", "--http-addr", "127.0.0.1:0", "--archive", &url];
     let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &serve);
-    for line in ["put s {\"u\":\"ann\"}", "index add s u", "put logs/1 x --wait archived"] {
+    for line in ["put s {\"u\":\"ann\"}", "put logs/1 x --wait archived"] {
         run(&node, 0, line);
     }
+    list_results(&node, "ann", "s", "u=ann");
     fs::rename(&there, &away).unwrap();
     run(&node, 0, "retention set logs/ --after 1ms --yes");
     says(&node, 2, "retention run --yes --wait 100ms", "not done");
-    run(&node, 2, "erase s --where u=ann --yes --out-dir T --wait 100ms");
+    run(&node, 2, "erase s --indexes-from ann --yes --out-dir T --wait 100ms");
     fs::rename(&away, &there).unwrap();
-    run(&node, 0, "erase s --where u=ann --yes --out-dir T --wait 5m");
+    run(&node, 0, "erase s --indexes-from ann --yes --out-dir T --wait 5m");
     assert!(node.path("T/done.proof").exists());
 }
 
 #[test]
 fn request_around_a_hold_or_by_a_search_names_later_values_and_a_later_hold() {
     let node = with_keys(&["c/a", "c/b"]);
-    for line in
-        ["put s {\"u\":\"ann\"}", "index add s u", "hold add c/b", "erasure guard --delay 1ms"]
-    {
+    for line in ["put s {\"u\":\"ann\"}", "hold add c/b", "erasure guard --delay 1ms"] {
         run(&node, 0, line);
     }
-    for (erase, key) in [("erase --prefix c/ --except-held", "c/c"), ("erase s --where u=ann", "s")]
+    list_results(&node, "ann", "s", "u=ann");
+    for (erase, key) in
+        [("erase --prefix c/ --except-held", "c/c"), ("erase s --indexes-from ann", "s")]
     {
         let request = request(&node, erase);
         run(&node, 0, &format!("put {key} later"));
@@ -411,49 +358,17 @@ fn request_remembers_that_it_deletes_no_key() {
 }
 
 #[test]
-fn search_for_whole_rows_names_those_that_it_can_no_longer_find() {
-    let node = with_keys(&["c/1"]);
-    let erase = "erase --prefix c/ --where u=ann --yes";
-    for line in ["put c/1 {\"u\":\"ann\"}", "index add c/ u", erase] {
-        run(&node, 0, line);
-    }
-    says(&node, 0, &format!("{erase} --all-versions"), "may stay: c/1");
-}
-
-#[test]
 fn narrower_order_is_a_request_of_its_own() {
     let node = with_keys(&[]);
-    for line in [
-        r#"put s {"u":1,"k":1}"#,
-        r#"put s {"u":1,"k":2}"#,
-        "index add s u",
-        "index add s k",
-        "erasure guard --delay 1ms",
-    ] {
+    for line in [r#"put s {"u":1,"k":1}"#, r#"put s {"u":1,"k":2}"#, "erasure guard --delay 1ms"] {
         run(&node, 0, line);
     }
-    let wide = request(&node, "erase s --where u=1");
-    let narrow = request(&node, "erase s --where k=1");
-    assert_eq!(request(&node, "erase s --where u=1"), wide);
+    list_results(&node, "wide", "s", "u=1");
+    list_results(&node, "narrow", "s", "k=1");
+    let wide = request(&node, "erase s --indexes-from wide");
+    let narrow = request(&node, "erase s --indexes-from narrow");
+    assert_eq!(request(&node, "erase s --indexes-from wide"), wide);
     says(&node, 0, &format!("erasure confirm {narrow}"), "1 value erased");
-}
-
-#[test]
-fn whole_rows_spare_versions_that_may_be_another_persons() {
-    let node = with_keys(&[]);
-    let put = |key, value| json(&node, &format!("put c/{key} {value}"))["index"].as_u64().unwrap();
-    run(&node, 0, "index add c/ u");
-    put("passed", "{}");
-    run(&node, 0, "delete c/passed");
-    for key in ["anonymized", "passed", "later"] {
-        put(key, r#"{"u":"1"}"#);
-    }
-    put("anonymized", r#"{"u":null,"count":"1"}"#);
-    let [other, ..] = [r#"{"u":"2"}"#, "{}", r#"{"u":"2"}"#].map(|value| put("passed", value));
-    run(&node, 0, &format!("erase c/passed --index {other} --yes"));
-    let [_, below] = ["{}", r#"{"u":"2"}"#].map(|value| put("later", value));
-    let erase = format!("erase --prefix c/ --where u=1 --all-versions --below {below} --yes");
-    says(&node, 0, &erase, "3 values erased, 0 keys deleted");
 }
 
 #[test]

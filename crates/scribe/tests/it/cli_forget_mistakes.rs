@@ -26,7 +26,6 @@ fn empty_string_as_an_alternative_erases_nothing() {
         r#"forget T --in s --filter 'user:u1 OR (n>0 phone:"")'"#,
         r#"forget T --in s --filter 'n>0 phone=(556 OR "")'"#,
         r#"forget T --in s --filter user=u1 --in s --filter 'phone=""'"#,
-        r#"erase s --filter 'user=u1 OR phone=""'"#,
     ] {
         expect(&node, 1, "an empty string", &format!("scribe {command} --yes"));
     }

@@ -11,10 +11,14 @@ use crate::test_cluster::eventually;
 
 const SEND: &str = "scribe append s 'log*' --source web1";
 
-/// Runs a line of a shell, in which `SEND` stands for the usual command, and `n 1 3` prints numbered lines.
+/// `n 1 3` prints numbered lines, and `erase_matches KEY FILTER` erases the results of a query.
+const FUNCTIONS: &str = r#"n() { seq -f 'line %06g' "$@"; }
+erase_matches() { scribe query "$1" "$2" | scribe erase "$1" --indexes-from - --yes; }"#;
+
+/// Runs a line of a shell that has [`FUNCTIONS`], and in which `SEND` stands for the usual command.
 #[track_caller]
 fn step(node: &Served, code: i32, text: &str, line: &str) {
-    let line = format!("n() {{ seq -f 'line %06g' \"$@\"; }}; {}", line.replace("SEND", SEND));
+    let line = format!("{FUNCTIONS}; {}", line.replace("SEND", SEND));
     expect(node, code, text, &line);
 }
 
@@ -179,7 +183,8 @@ fn file_that_has_lost_lines_is_not_sent_again() {
         "n 300 >log; SEND; mv log log.1; n 301 600 >log; SEND; mv log.1 log.2; SEND --check",
     );
     // A person is forgotten, in the ledger and in the files. The first line of one file is theirs.
-    let forget = r#"scribe erase --prefix s --filter '"line 000001" OR "line 000350"' --yes; sed -i '/000001\|000350/d' log*"#;
+    let forget =
+        r#"erase_matches s '"line 000001" OR "line 000350"'; sed -i '/000001\|000350/d' log*"#;
     step(&node, 0, "log: 299 lines, none new", &format!("{forget}; SEND --dry-run"));
     step(&node, 3, "1 event appended", "n 601 601 >>log; SEND");
     step(&node, 0, "599 events: 599 are there once, 0 missing, 0 differ", "SEND --check");
@@ -198,7 +203,8 @@ fn file_that_has_lost_lines_is_not_sent_again() {
     );
     step(&node, 0, "450 are there once, 0 missing, 0 differ", "SEND --check");
     // A backup lacks the last lines, has an erased one, and grows.
-    let backup = r#"scribe erase --prefix s --filter '"line 000500"' --yes; head -n -2 log >rest; n 603 604 >>rest; mv rest log"#;
+    let backup =
+        r#"erase_matches s '"line 000500"'; head -n -2 log >rest; n 603 604 >>rest; mv rest log"#;
     step(&node, 3, "2 events appended", &format!("{backup}; SEND"));
     step(&node, 3, "may have lines that are erased", "sed -i 's/line 000550/changed/' log; SEND");
     assert_eq!(node.ok(&["history", "s", "--all"]).lines().count(), 604);
@@ -215,7 +221,7 @@ fn cleaned_file_is_known_under_its_rotated_name_without_its_first_line() {
     ] {
         let send = format!("scribe append {name} '{name}*' --source {name}");
         let write = format!("(echo bob; n 20; echo bob; n 21 40; {last}) | gzip >{name}.2.gz");
-        let erase = format!("scribe erase --prefix {name} --filter bob --yes");
+        let erase = format!("erase_matches {name} bob");
         step(&node, 0, "erased", &format!("{write}; {send}; {erase}"));
         let clean = format!("zcat {name}.2.gz | sed {edit} | gzip >{name}.3.gz; rm {name}.2.gz");
         step(&node, exit, "0 events appended", &format!("{clean}; {send}"));
@@ -233,7 +239,7 @@ fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
         ("small", "n 5; echo bob; n 6 40"),
     ] {
         let send = format!("scribe append {name} '{name}*' --source {name}");
-        let erase = format!("scribe erase --prefix {name} --filter bob --yes");
+        let erase = format!("erase_matches {name} bob");
         step(&node, 0, "erased", &format!("({lines}) | gzip >{name}.1.gz; {send}; {erase}"));
         // The sender meets the temporary file while it is written, when it is whole, and under its last name.
         let cleaned = format!("zcat {name}.1.gz | sed /bob/d");
@@ -248,7 +254,7 @@ fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
     }
     // The cleaned file has lines that were not sent yet.
     let send = "scribe append grown 'grown*' --source grown";
-    let erase = "scribe erase --prefix grown --filter bob --yes";
+    let erase = "erase_matches grown bob";
     step(&node, 0, "erased", &format!("(echo bob; n 50; echo bob) >grown; {send}; {erase}"));
     let clean = "n 51 70 >>grown; sed /bob/d grown >grown.1; rm grown";
     step(&node, 3, "20 events appended", &format!("{clean}; {send}"));
@@ -265,7 +271,7 @@ fn cleaned_log_with_other_changes_is_never_sent_twice() {
         ("last", "s/000300/X/", "ls"),
     ] {
         let send = format!("scribe append {name} '{name}*' --source {name}");
-        let erase = format!("scribe erase --prefix {name} --filter bob --yes");
+        let erase = format!("erase_matches {name} bob");
         let write = format!("(n 30; echo bob; n 31 300) | gzip >{name}.1.gz");
         step(&node, 0, "erased", &format!("{write}; {send}; {erase}"));
         let clean = format!("zcat {name}.1.gz | sed '/bob/d; {edit}' >{name}.2");
@@ -284,7 +290,7 @@ fn cleaned_log_with_other_changes_is_never_sent_twice() {
 fn file_that_a_person_makes_from_a_log_is_held_back() {
     let node = Served::start();
     let logs = "(n 1 9; echo bob) >log.2; (n 11 19; echo bob) >log.1; touch -d '1 hour ago' log.?; n 21 25 >log";
-    let erase = "scribe erase --prefix s --filter bob --yes";
+    let erase = "erase_matches s bob";
     step(&node, 0, "erased", &format!("{logs}; SEND; {erase}"));
     for (make, name) in [
         ("grep bob log.1", "log.1.removed"),
@@ -307,7 +313,7 @@ fn file_that_a_person_makes_from_a_log_is_held_back() {
 #[test]
 fn new_lines_in_the_place_of_an_erased_end_are_not_called_a_copy() {
     let node = Served::start();
-    let erase = "scribe erase --prefix s --filter bob --yes";
+    let erase = "erase_matches s bob";
     step(&node, 0, "erased", &format!("(n 50; yes bob | head) >log; SEND; {erase}"));
     step(&node, 3, "so they may be new", "sed -i /bob/d log; n 51 53 >>log; SEND");
     step(&node, 0, "20 events appended", "n 54 70 >>log; SEND");
@@ -317,7 +323,7 @@ fn new_lines_in_the_place_of_an_erased_end_are_not_called_a_copy() {
 fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
     let node = Served::start();
     let run = |code: i32, words: &str, name: &str, before: &str| {
-        let erase = format!("e() {{ scribe erase --prefix {name} --filter \"$1\" --yes; }}");
+        let erase = format!("e() {{ erase_matches {name} \"$1\"; }}");
         let send = format!("s() {{ scribe append {name} '{name}*' --source {name} \"$@\"; }}");
         step(&node, code, words, &format!("{erase}; {send}; {before}"));
     };
@@ -367,7 +373,7 @@ fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
 fn exports_that_overlap_are_stored_once() {
     let node = Served::start();
     let run = |code: i32, words: &str, name: &str, line: &str| {
-        let erase = format!("e() {{ scribe erase --prefix {name} --filter \"id=$1\" --yes; }}");
+        let erase = format!("e() {{ erase_matches {name} \"id=$1\"; }}");
         let send =
             format!("s() {{ scribe append {name} '{name}*' --source {name} --csv \"$@\"; }}");
         step(&node, code, words, &format!("{erase}; {send}; x() {{ echo id; seq $@; }}; {line}"));
@@ -680,12 +686,7 @@ fn refusals_name_their_cause_and_write_nothing() {
 fn erased_events_stay_erased_and_no_stored_byte_confirms_one() {
     let node = Served::start();
     step(&node, 0, "305 events", "n 300 >log.1; n 301 305 >log; SEND");
-    step(
-        &node,
-        0,
-        "1 are erased",
-        r#"scribe erase --prefix s --filter '"line 000001"' --yes && SEND --check"#,
-    );
+    step(&node, 0, "1 are erased", r#"erase_matches s '"line 000001"' && SEND --check"#);
     step(&node, 0, "0 events", "gzip log.1; SEND");
     // As retention does it.
     step(
@@ -860,7 +861,7 @@ fn short_table_with_a_changed_row_brings_no_erased_row_back() {
         let name = format!("t{erased}{changed}");
         let send = format!("scribe append {name} {name} --csv --source {name}");
         let export = format!("mkdir {name}; (echo id,state; seq -f %g,open 4) >{name}/a.csv");
-        let erase = format!("scribe erase --prefix {name} --filter id={erased} --yes");
+        let erase = format!("erase_matches {name} id={erased}");
         step(&node, 0, "1 value erased", &format!("{export}; {send} && {erase}"));
         let export = format!("sed s/{changed},open/{changed},closed/ {name}/a.csv >{name}/b.csv");
         step(&node, 1, "may have lines that are erased", &format!("{export}; {send}"));
@@ -873,7 +874,7 @@ fn new_row_that_looks_like_the_erased_last_row_is_named() {
     for (name, next, ids) in [("more", "b", "6 7"), ("same", "b", "6"), ("over", "a", "6 7")] {
         let send = format!("scribe append {name} {name} --csv --source {name}");
         let export = |file, ids| format!("printf '%s,open\\n' id 1 2 3 4 {ids} >{name}/{file}.csv");
-        let erase = format!("scribe erase --prefix {name} --filter id=5 --yes");
+        let erase = format!("erase_matches {name} id=5");
         let first = format!("mkdir {name}; {}; {send} && {erase}", export("a", "5"));
         step(&node, 0, "1 value erased", &first);
         let warning = "1 row in the place of erased events, up to row 5";
@@ -892,7 +893,7 @@ fn table_after_an_erasure_loses_no_row_and_brings_none_back() {
     ] {
         let send = format!("scribe append {name} {name} --csv --source {name}");
         let export = format!("mkdir {name}; (echo id,state; seq -f %g,open 200) >{name}/a.csv");
-        let erase = format!("scribe erase --prefix {name} --filter id={erased} --yes");
+        let erase = format!("erase_matches {name} id={erased}");
         step(&node, 0, "1 value erased", &format!("{export}; {send} && {erase}"));
         step(&node, exit, said, &format!("sed '{edit}' {name}/a.csv >{name}/b.csv; {send}"));
         step(&node, 3 * exit, "missing", &format!("{send} --check"));

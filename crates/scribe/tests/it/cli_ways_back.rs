@@ -296,11 +296,11 @@ fn new_keys_stop_retention_and_an_older_list_undoes_nothing_that_the_archive_kno
 #[test]
 fn erase_again_deletes_the_keys_that_the_original_has_deleted() {
     let row = r#"put r/1 {"m":"a"}"#;
-    let (node, backup, size) =
-        with_backup(&["index add r/ m", row, "put quiet x", "put busy x", "put back x"]);
+    let (node, backup, size) = with_backup(&[row, "put quiet x", "put busy x", "put back x"]);
+    for index in [index_of(&node, "history r/1"), index_of(&node, row)] {
+        run(&node, 0, &format!("erase r/1 --index {index} --yes"));
+    }
     for line in [
-        row,
-        "erase --prefix r/ --where m=a --yes",
         "erase quiet --no-delete --yes",
         "erase busy --no-delete --yes",
         "erase back --yes",

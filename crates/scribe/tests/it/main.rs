@@ -20,7 +20,6 @@ mod cli_days;
 mod cli_describe;
 mod cli_erase;
 mod cli_erase_covers;
-mod cli_erase_filter;
 mod cli_erase_listed;
 mod cli_evidence;
 mod cli_export_pipe;

@@ -214,9 +214,13 @@ pub fn by_prefix(life: &mut Life<'_>) -> Done {
 pub fn found(life: &mut Life<'_>) -> Done {
     let person = life.person_with(|secret| secret.key == STREAM)?;
     let user = person + 100;
-    life.erase(&format!("{STREAM} --where user={user}"), |secret| {
-        secret.key == STREAM && secret.person == person
-    })?;
+    let is_named = |secret: &Secret| secret.key == STREAM && secret.person == person;
+    let indexes = life.secrets.all.iter().filter(|secret| is_named(secret));
+    let list: String = indexes.map(|secret| format!("{}\n", secret.index)).collect();
+    // Any node may run the command, each in its own directory.
+    let path = life.dir.join("indexes");
+    fs::write(&path, list)?;
+    life.erase(&format!("{STREAM} --indexes-from {}", path.display()), is_named)?;
     let target = format!("/v1/find?prefix={STREAM}&field=user&value={user}&all=true");
     for n in life.running().into_iter().filter(|_| !life.lacks_store()).collect::<Vec<_>>() {
         let page =

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_client::internal::names::PIECE;
-use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest};
 use scribe_proof::Metadata;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::{Judge, Outcome, Query, Report, counted};
@@ -12,18 +11,18 @@ use super::pieces::Pieces;
 use super::strictness::{FilterRefusal, Spellings, matched_by_empty_string};
 
 /// The indexes of each key.
-pub type Found = BTreeMap<Vec<u8>, Vec<u64>>;
+pub(super) type Found = BTreeMap<Vec<u8>, Vec<u64>>;
 /// By index: the key and the reason of each put that could match, and still has its value.
-pub type Undecided = BTreeMap<u64, (Vec<u8>, &'static str)>;
+pub(super) type Undecided = BTreeMap<u64, (Vec<u8>, &'static str)>;
 
-/// A node has listed an entry that the filter does not take, as when the two are of different releases.
+/// The scan has listed an entry that the filter does not match when it is evaluated again.
 #[derive(Debug, thiserror::Error)]
-#[error("the node and this program evaluate entry {0} differently")]
-pub struct JudgedDifferently(u64);
+#[error("two evaluations of the filter disagree about entry {0}")]
+pub(super) struct JudgedDifferently(u64);
 
 /// Judges each version that a query lists once more: an erasure cannot be taken back.
 #[derive(Debug)]
-pub struct FilterJudge {
+pub(super) struct FilterJudge {
     judge: Judge,
     /// Respects case, and judges only results.
     exact: Judge,
@@ -49,7 +48,7 @@ pub struct FilterJudge {
 
 /// What a filter takes.
 #[derive(Debug)]
-pub struct Matches {
+pub(super) struct Matches {
     /// The versions to erase, ascending.
     pub found: Found,
     /// Those that stay, though they could match.
@@ -66,7 +65,7 @@ pub struct Matches {
 
 impl FilterJudge {
     /// Has seen no version yet.
-    pub fn new(query: &Query) -> FilterJudge {
+    pub(super) fn new(query: &Query) -> FilterJudge {
         let mut exact = query.clone();
         exact.filter = query.filter.respecting_case();
         let mut of_words = query.clone();
@@ -90,11 +89,11 @@ impl FilterJudge {
         }
     }
 
-    /// Takes an entry that the node lists as a result, or as undecided. It has a leaf index, and a position in its transaction.
+    /// Takes an entry that the scan lists as a result, or as undecided. It has a leaf index, and a position in its transaction.
     ///
     /// # Errors
-    /// It is neither what the node says, nor without a value.
-    pub fn take(
+    /// It is neither what the scan says, nor without a value.
+    pub(super) fn take(
         &mut self,
         (index, position): (u64, u64),
         version: &Version<'_>,
@@ -110,12 +109,7 @@ impl FilterJudge {
             _ => return Err(JudgedDifferently(index)),
         }
         if let Some((_, label)) = metadata.pairs.iter().find(|(name, _)| name == PIECE)
-            && self.pieces.take_value(
-                (version.key.to_vec(), index),
-                position,
-                label,
-                value.to_vec(),
-            )
+            && self.pieces.take((version.key.to_vec(), index), position, label, value.to_vec())
         {
             let mut metadata = metadata.clone();
             metadata.pairs.retain(|(name, _)| name != PIECE);
@@ -179,7 +173,7 @@ impl FilterJudge {
     }
 
     /// Judges each event whose pieces are all there. If that decides it, its pieces are no longer undecided.
-    pub fn join(&mut self, is_end: bool) {
+    pub(super) fn join(&mut self, is_end: bool) {
         for (pieces, value) in self.pieces.join(is_end) {
             let indexes: Vec<u64> = pieces.iter().map(|(_, index)| *index).collect();
             let facts: Vec<_> =
@@ -199,7 +193,7 @@ impl FilterJudge {
     }
 
     /// Call this after the last page, with the query's report. It adds the fields of the joined events to that.
-    pub fn finish(mut self, report: &mut Report) -> Matches {
+    pub(super) fn finish(mut self, report: &mut Report) -> Matches {
         self.join(true);
         for indexes in self.found.values_mut() {
             indexes.sort_unstable();
@@ -228,21 +222,4 @@ impl FilterJudge {
             notes,
         }
     }
-}
-
-/// As few requests as hold all indexes. Those of one key stay together if they fit.
-pub fn in_requests(template: &ErasureRequest, found: &Found) -> Vec<ErasureRequest> {
-    let mut groups = Vec::<Vec<u64>>::new();
-    for indexes in found.values().flat_map(|indexes| indexes.chunks(ERASURE_INDEXES_MAX)) {
-        match groups.last_mut().filter(|last| last.len() + indexes.len() <= ERASURE_INDEXES_MAX) {
-            Some(last) => last.extend(indexes),
-            None => groups.push(indexes.to_vec()),
-        }
-    }
-    let request = |indexes| {
-        let mut request = template.clone();
-        request.indexes = Some(indexes);
-        request
-    };
-    groups.into_iter().map(request).collect()
 }

@@ -1,10 +1,8 @@
 //! Which versions of a row are one person's. A row can pass from one person to another. Pure.
 
-use scribe_proof::field::{self, FieldPath};
-
 /// What a version of a row says about whose it is.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Owner {
+pub(super) enum Owner {
     /// The person whose data is erased.
     Sought,
     /// Another person.
@@ -17,22 +15,11 @@ pub enum Owner {
     Nobody,
 }
 
-impl Owner {
-    /// Of a put with this value, where the field at `path` names its owner.
-    pub fn of(value: &[u8], path: &FieldPath, sought: &str) -> Owner {
-        match field::read(value, path, None).map(|found| found.text) {
-            Some(text) if text == sought => Owner::Sought,
-            Some(text) if text != "null" => Owner::Other,
-            _ => Owner::Unknown,
-        }
-    }
-}
-
 /// Returns the versions to erase, and the versions that stay.
 ///
 /// A version without an owner gets the last owner before it, or else the row's first owner. A row that still exists keeps
 /// its newest versions, if they have no owner.
-pub fn divide(owners: &[(u64, Owner)]) -> (Vec<u64>, Vec<u64>) {
+pub(super) fn divide(owners: &[(u64, Owner)]) -> (Vec<u64>, Vec<u64>) {
     let (mut taken, mut kept) = (Vec::new(), Vec::new());
     let is_named = |owner: &Owner| !matches!(owner, Owner::Unknown | Owner::Erased);
     let last = owners.iter().rfind(|one| is_named(&one.1)).map_or(0, |one| one.0);

@@ -2,11 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use scribe_client::internal::names::PIECE;
-use scribe_client::wire::EntryView;
-
 /// A version, by key and index.
-pub type Version = (Vec<u8>, u64);
+pub(super) type Version = (Vec<u8>, u64);
 
 #[derive(Debug)]
 struct Piece {
@@ -20,21 +17,12 @@ struct Piece {
 
 /// The pieces of events that are not whole yet.
 #[derive(Debug, Default)]
-pub struct Pieces(BTreeMap<Version, Piece>);
+pub(super) struct Pieces(BTreeMap<Version, Piece>);
 
 impl Pieces {
-    /// Keeps the entry if it is a piece, and says so.
-    pub fn take(&mut self, key: &[u8], entry: &EntryView) -> bool {
-        let position = entry.transaction.map_or(0, |it| it.position.into());
-        entry.metadata.get(PIECE).is_some_and(|label| {
-            entry.value_bytes().is_ok_and(|value| {
-                self.take_value((key.to_vec(), entry.index), position, label, value)
-            })
-        })
-    }
-
-    /// The same for a version with this position in its transaction, and this text in its metadata `piece`.
-    pub(super) fn take_value(
+    /// Keeps a version if `label`, the text of its metadata `piece`, marks it as a piece, and says so. `position` is its
+    /// position in its transaction.
+    pub(super) fn take(
         &mut self,
         version: Version,
         position: u64,
@@ -57,7 +45,7 @@ impl Pieces {
     ///
     /// A piece does not name its event, and the transactions of two senders may alternate. So pieces of several
     /// transactions are joined only at the end, and only if no stray piece could belong to them.
-    pub fn join(&mut self, is_end: bool) -> Vec<(Vec<Version>, Vec<u8>)> {
+    pub(super) fn join(&mut self, is_end: bool) -> Vec<(Vec<Version>, Vec<u8>)> {
         let mut whole = self.join_runs(false);
         if is_end {
             whole.append(&mut self.join_runs(true));
@@ -87,11 +75,6 @@ impl Pieces {
             .flat_map(|(versions, _)| versions)
             .for_each(|version| drop(self.0.remove(version)));
         whole
-    }
-
-    /// The pieces of events that never became whole.
-    pub fn left(self) -> impl Iterator<Item = Version> {
-        self.0.into_keys()
     }
 }
 

@@ -13,7 +13,7 @@ const SHOWN_MAX: usize = 200;
 
 /// Why a filter erases nothing.
 #[derive(Debug)]
-pub struct FilterRefusal {
+pub(super) struct FilterRefusal {
     /// The rule, and what was found.
     pub rule: String,
     /// What to do.
@@ -24,7 +24,7 @@ pub struct FilterRefusal {
 ///
 /// # Errors
 /// It is empty or doubtful.
-pub fn expect_clear(filter: &Filter) -> Result<(), FilterRefusal> {
+pub(super) fn expect_clear(filter: &Filter) -> Result<(), FilterRefusal> {
     let (rule, hints) = if filter.is_empty() {
         let hint =
             "is a variable unset? To erase all versions, name the key or prefix without a filter";
@@ -53,7 +53,7 @@ pub(super) fn matched_by_empty_string(index: u64) -> FilterRefusal {
 ///
 /// # Errors
 /// The prefix has no version, or no event has one of the fields.
-pub fn expect_names(report: &Report) -> Result<(), FilterRefusal> {
+pub(super) fn expect_names(report: &Report) -> Result<(), FilterRefusal> {
     let missing = report.tally.missing_fields().map(|field| readable::line(&field.name));
     let missing: Vec<_> = missing.map(|name| format!("“{name}”")).collect();
     let rule = match (report.is_empty, missing.is_empty()) {

@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
-use scribe_client::internal::OTHER_SPELLING;
 use scribe_proof::filter::{Field, Filter, quoted};
 
 /// Longer numbers are not respelled, so that an exponent cannot demand much memory. A filter could not contain them.
@@ -44,7 +43,7 @@ pub(super) fn check(
             ),
             _ => format!("Write {term}, or add that term with OR"),
         };
-        Some(format!("{OTHER_SPELLING} “{text}” as “{stored}” in {column}. {advice}."))
+        Some(format!("PostgreSQL stores “{text}” as “{stored}” in {column}. {advice}."))
     });
     let ambiguous = || {
         let text = filter.literals(field).next()?;

@@ -103,7 +103,6 @@ impl Reading {
         let migrated =
             columns.find_map(|it| rename_note(it, filter).or_else(|| default_note(it, filter)));
         let spelled = connectors.spelling_notes(prefix, query);
-        // `erase --filter` acts on the note about a spelling, so that one comes first.
         Ok(TableNotes {
             defect: spelled.defect.or_else(|| rebuilt.or(migrated).map(|note| line(&note))),
             advice: spelled

@@ -120,7 +120,7 @@ async fn size_at(client: &Client, key: &[u8], timestamp_ms: u64) -> Result<u64, 
     };
     if size == 0 {
         return Err(Failure::user("this ledger began after the erasure, so it is no older copy")
-            .hint("nothing was erased; `import --server` gives new indexes, so erase by key or with --where"));
+            .hint("nothing was erased; `import --server` gives new indexes, so erase by key, or search with `scribe forget`"));
     }
     Ok(size)
 }

@@ -88,7 +88,7 @@ pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
     }
     if ranges.keys().all(|keys| keys.as_one().is_some()) {
         say(
-            "note: a request does not record a search. If --where made it, later results stay: repeat that command after the confirmation",
+            "note: a request does not record a search. If a search chose its versions, later results stay: repeat that search after the confirmation",
         );
     }
     if view.state == "requested" {

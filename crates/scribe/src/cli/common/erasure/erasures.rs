@@ -72,10 +72,6 @@ impl RangeArgs {
                 "--prefix selects all keys under it; for exactly this key, write it as base64:…",
             ));
         }
-        self.keys_as_typed()
-    }
-
-    pub(crate) fn keys_as_typed(&self) -> Result<Keys, Failure> {
         match (&self.key, &self.prefix) {
             (Some(key), _) => Ok(Keys::one(&key_bytes(key, false)?)),
             (None, Some(prefix)) => Ok(Keys::prefix(&read_key(prefix)?)),

@@ -62,7 +62,7 @@ pub(crate) enum Effort {
 }
 
 /// The command that lists what a search could not look at.
-pub(crate) fn unsearched_command(search: &Search, all: bool) -> String {
+fn unsearched_command(search: &Search, all: bool) -> String {
     let condition = format!("{}={}", search.field, search.value);
     let mut command =
         format!("scribe find {} {}", shell_word(&search.prefix), shell_word(&condition));

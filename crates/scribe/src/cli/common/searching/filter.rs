@@ -112,23 +112,6 @@ impl ScopeArgs {
         if let Some(IndexOrMoment::Moment(moment)) = self.since { Some(moment) } else { None }
     }
 
-    pub(crate) fn moments(&self) -> impl Iterator<Item = Moment> {
-        [self.from, self.since_moment(), self.until, self.appended_since].into_iter().flatten()
-    }
-
-    /// Whether the command line has one of these flags.
-    pub(crate) fn is_given(&self) -> bool {
-        self.time.is_some()
-            || self.since.is_some()
-            || self.at.is_some()
-            || self.moments().count() > 0
-    }
-
-    /// Whether the same flags will mean another period later.
-    pub(crate) fn has_age(&self) -> bool {
-        self.moments().any(|moment| moment.age_ms.is_some())
-    }
-
     /// The question. Refuses an empty period.
     pub(crate) fn request(&self, prefix: &str, filter: Filter) -> Result<QueryRequest, Failure> {
         let ms = |moment: Option<Moment>| moment.map(|moment| moment.ms);
