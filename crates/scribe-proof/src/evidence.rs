@@ -22,6 +22,7 @@ use crate::checkpoint::SignedCheckpoint;
 use crate::erasure::{Action, Erasure, Ground};
 use crate::field::FieldPath;
 use crate::field_index::{FieldRecord, IndexState, Place, Rule, covers};
+use crate::filter::{self, Content};
 use crate::index::{LeafIndex, TreeSize};
 use crate::leaf::{Leaf, LeafKind};
 use crate::policy::Trust;
@@ -37,6 +38,28 @@ pub struct Hit {
     pub version: Version,
     /// Its entry, if the file has values and this one is not [erased](Verifier::erased).
     pub opened: Option<Opened>,
+}
+
+impl Hit {
+    /// The version as a filter sees it; `None` if the file has no values. `erased` is what the verifier
+    /// [says of its line](Verifier::erased).
+    pub fn with_content<'a>(&'a self, erased: Option<&'a Erased>) -> Option<filter::Version<'a>> {
+        let (entry, content) = match (&self.opened, erased) {
+            (Some(opened), _) if self.version.kind != LeafKind::Put => {
+                (opened.entry.get(), Content::Delete)
+            }
+            (Some(opened), _) => {
+                let entry = opened.entry.get();
+                // The verifier has checked the value, so this spares a second hash of it.
+                let metadata = entry.check_commitment(entry.commitment).ok()?;
+                (entry, Content::Value(&opened.value, metadata))
+            }
+            (None, Some(erased)) if erased.is_lost() => (erased.entry.get(), Content::Lost),
+            (None, Some(erased)) => (erased.entry.get(), Content::Erased),
+            (None, None) => return None,
+        };
+        Some(filter::Version::new(&entry.key, &entry.author, entry.timestamp_ms, content))
+    }
 }
 
 /// An entry with its value, verified.

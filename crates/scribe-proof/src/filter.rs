@@ -184,18 +184,6 @@ impl Filter {
             .any(|term| !term.looks_below() && term.of_text(text.as_bytes(), false) == Some(true))
     }
 
-    /// Whether each of its terms on this field is `field=text`, and none is negated.
-    pub(crate) fn asks_only_for(&self, field: &Field, text: &str) -> bool {
-        let mut terms = self
-            .terms
-            .iter()
-            .enumerate()
-            .filter(|(_, term)| term.field.is_some_and(|at| self.fields[at] == *field));
-        terms.all(|(at, term)| {
-            term.tests == [Test::Equal(text.into())] && !self.logic.negates(at, false)
-        })
-    }
-
     /// The same filter, but `ann` and `a:*ann*` find neither `joanna` nor `ann.lee`. Its text stays the same, so do not send it to a node.
     #[must_use]
     pub fn with_whole_words(&self) -> Filter {

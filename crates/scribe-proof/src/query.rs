@@ -1,5 +1,6 @@
 //! Applies a [filter](crate::filter) and a period to versions, and says what it could not decide. A node does that for
-//! `GET /v1/query`, and an auditor does the same with an [evidence file](crate::evidence). Nothing here is a proof.
+//! `GET /v1/query`, and the verifier of a [signed result](crate::evidence::signed) does the same.
+//! Nothing here is a proof.
 //!
 //! ```
 //! use scribe_proof::Metadata;
@@ -17,7 +18,6 @@
 //! ```
 
 pub(crate) mod column_name;
-mod evidence;
 pub(crate) mod judge;
 mod layout;
 mod question;
@@ -26,10 +26,9 @@ mod table;
 mod tally;
 mod timeline;
 
-pub use evidence::{Gap, Narrowed, Narrowing, NoValues, field_of_index};
 pub use judge::{Judge, Judged, Outcome};
-pub use question::Query;
-pub use report::{Open, Report, counted, grouped, moment, period};
+pub use question::{Query, field_of_index};
+pub use report::{Gap, Open, Report, counted, grouped, moment, period};
 pub use table::{ENTRY_COLUMNS, csv_row, value_cell};
 pub use tally::{FieldCount, GROUP_BYTES_MAX, GROUPS_MAX, Groups, Tally, TooManyValues, Undecided};
 pub use timeline::Timeline;

@@ -4,10 +4,9 @@
  * @typedef {{proves: string, about: string, field: string, value: string, all: boolean, from_ms: string | null,
  *   until_ms: string | null}} Question
  * @typedef {{time_field: string | null, unreadable: string, erased: string, untimed: string, replaced: string,
- *   filter_time: string | null, open: string[]}} Search
- * @typedef {{results: string, undecided: string, time_field: string | null, open: string[], sentences: string[]}} Narrowed
+ *   open: string[]}} Search
  * @typedef {{question: Question, at: string, time_ms: string | null, results: string,
- *   search: Search | null, narrowed: Narrowed | null, erased?: string, lost?: string}} Proved
+ *   search: Search | null, erased?: string, lost?: string}} Proved
  */
 
 /** @param {string} digits */
@@ -46,25 +45,10 @@ export function claimText({ question, results, search }) {
 }
 
 /**
- * The verdict's text: the file's question, and then the filter's.
- * @param {Proved} proved
- */
-export const verdictText = (proved) =>
-  proved.narrowed ? `The file: ${claimText(proved)}\nThe filter: ${proved.narrowed.sentences.join("\n")}` : claimText(proved);
-
-/** @param {Narrowed} narrowed */
-function narrowedHeadline({ results, open }) {
-  const found = `Valid: ${counted(results, "result")}`;
-  if (!open.length) return ["valid", results === "0" ? "Valid: no result in this file" : `${found}, and no others in this file`];
-  return ["open", open.join() === "erased_result" ? `${found}, but values are erased or lost` : `${found}, but there may be others`];
-}
-
-/**
  * The verdict's kind and title. It is green only if nothing is open.
  * @param {Proved} proved
  */
-export function headline({ results, search, narrowed, erased = "0", lost = "0" }) {
-  if (narrowed) return narrowedHeadline(narrowed);
+export function headline({ results, search, erased = "0", lost = "0" }) {
   if (search?.open.length) return ["open", `Valid: ${counted(results, "result")}, but there may be others`];
   if (erased !== "0") return ["open", `Valid: these results and no others, but values are ${lost === "0" ? "erased" : "lost"}`];
   if (results !== "0") return ["valid", "Valid: these results and no others"];
@@ -86,7 +70,7 @@ export function warnings({ time_ms: time, search }, cosigners) {
   }
   if (open.includes("time")) {
     found.push(`An event without a readable ${search?.time_field} is left out, uncounted, if it was appended outside the period. `
-      + `Evidence without a period has it: give such a file here, with ${search?.filter_time} as the time field, and the period.`);
+      + "A signed result accounts for it: ask for one from “scribe query --out”.");
   }
   if (open.includes("empty")) found.push("The index contains no versions. A prefix selects one key or, with a trailing /, the keys under it.");
   if (!cosigners.length) {
@@ -101,28 +85,25 @@ export function warnings({ time_ms: time, search }, cosigners) {
  * @param {string[]} cosigners
  * @returns {[string, string | null, boolean?][]}
  */
-export function facts({ question, at, time_ms: time, results, search, narrowed, erased = "0", lost = "0" }, cosigners) {
+export function facts({ question, at, time_ms: time, results, search, erased = "0", lost = "0" }, cosigners) {
   const { proves, about, field, value, all, from_ms: from } = question;
-  // The index's time decides nothing then, and a reader would take it for the filter's.
-  const isTimeUnused = narrowed && !periodText(question);
   /** @type {[string, string | null, boolean?][]} */
   const asked = !search ? [] : [
     ["Field", `${field} = ${value}`, true],
     ["Versions", all ? "all, also those that were replaced" : "only the latest of each key"],
-    [narrowed ? "The file’s period" : "Period", periodText(question) || "any time"],
-    ["Time of an event", isTimeUnused ? null : search.time_field === null ? "when the ledger took it" : `its field ${search.time_field}`],
+    ["Period", periodText(question) || "any time"],
+    ["Time of an event", search.time_field === null ? "when the ledger took it" : `its field ${search.time_field}`],
     ["Not searched", `${counted(search.unreadable, "version")} without a readable ${field}, and ${grouped(search.erased)} erased`
       + (search.erased === "0" ? "" : " or lost") + (from ? `, of those written from ${shortTime(from)} on` : "")],
     ["Replaced", search.replaced === "0" ? null : `${counted(search.replaced, "earlier version")} matched, too`],
-    ["Without a time", isTimeUnused || search.untimed === "0" ? null : `${counted(search.untimed, "result")}: the ledger’s time counts`],
+    ["Without a time", search.untimed === "0" ? null : `${counted(search.untimed, "result")}: the ledger’s time counts`],
   ];
   return [
     [proves === "list" || (search && about.endsWith("/")) ? "Prefix" : "Key", about || "none: all keys", Boolean(about)],
     ...asked,
-    [narrowed ? "In the file" : "Results", narrowed || search?.open.length ? grouped(results) : `${grouped(results)}, and no others`],
+    ["Results", search?.open.length ? grouped(results) : `${grouped(results)}, and no others`],
     ["Erased", search || erased === lost ? null : `${counted(String(Number(erased) - Number(lost)), "value")}: each by an erasure in the ledger`],
     ["Lost", lost === "0" ? null : `${counted(lost, "value")}: the ledger records a loss, and no order to erase`],
-    ["After the filter", narrowed && `${counted(narrowed.results, "result")}, ${grouped(narrowed.undecided)} undecided`],
     ["As of", `the first ${grouped(at)} entries${time ? `, ${shortTime(time)} by the ledger’s clock` : ""}`],
     ["Cosigned by", cosigners.join(", ") || "nobody that you asked for"],
   ];

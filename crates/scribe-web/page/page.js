@@ -4,8 +4,7 @@
 // It judges nothing itself. Everything from outside is shown as text, never as markup. There is no way out of it: the
 // Content-Security-Policy above allows no connection, and the verifier imports no function.
 (() => {
-  const RECEIPT = 0, TRUST = 1, KEY = 2, PIECE = 3, MAY_LACK = 8, ERASURES = 9, SEARCH = 10, COLUMNS = 11; // crates/scribe-web/src/check.rs, `Input`
-  const QUERY = { 4: "filter", 5: "filter-time", 6: "filter-from", 7: "filter-until" }; // likewise
+  const RECEIPT = 0, TRUST = 1, KEY = 2, PIECE = 3, MAY_LACK = 4, ERASURES = 5, SEARCH = 6, COLUMNS = 7; // crates/scribe-web/src/check.rs, `Input`
   const PIECE_BYTES = 1024 * 1024;
   const at = (id) => document.getElementById(id);
 
@@ -345,12 +344,6 @@
     }
     if (kind) return verdict("unreadable", "Not checked", `This ${kind}, which this page does not read.`, "Check it with `scribe verify`.");
     if (packed) return notUnpacked(files.receipt, packed);
-    const mistake = evidence && readQuery();
-    showMistake(mistake);
-    if (mistake) {
-      return verdict("unreadable", mistake.input === "4" ? "Cannot read the filter" : "Cannot read the period",
-        sentence(mistake.error), "Nothing was checked.");
-    }
     let trust = null;
     if (trustText) {
       if (!put(TRUST, trustText)) {
@@ -435,30 +428,12 @@
     if (hasValue) return verdict("valid", "Valid: the latest version, with this value", what, hint);
     verdict("exists", "Valid: the latest version", `${what} No value was checked.`, hint);
   }
-  // Returns the first mistake in filter and period, if there is one.
-  function readQuery() {
-    for (const [input, id] of Object.entries(QUERY)) {
-      // The verifier refuses a text of its longest length, and says why.
-      put(Number(input), encode(at(id).value.trim()).subarray(0, exports.longest(Number(input))));
-    }
-    exports.read_query(Date.now());
-    const found = answer();
-    return found.ok ? null : found;
-  }
-  function showMistake(mistake) {
-    for (const [input, id] of Object.entries(QUERY)) at(id).ariaInvalid = String(mistake?.input === input);
-    at("mistake").hidden = !mistake;
-    if (!mistake) return;
-    const [before, wrong, after] = mistake.marked;
-    at("mistake").querySelector("code").replaceChildren(before, element("mark", wrong), after);
-    at("mistake").querySelector("span").textContent = `${sentence(mistake.error)} Hint: ${mistake.hint}`;
-  }
   // Returns the verifier's last answer; nothing if something else is being checked by now. `table` gets the parts of the CSV file.
-  async function readEvidence({ file, hasKey, hasQuery, listsUndecided }, run, tell, table) {
+  async function readEvidence({ file, hasKey }, run, tell, table) {
     put(MAY_LACK, encode(acceptedFields(at("absent")).join("\n")));
     put(ERASURES, encode(at("erasures").querySelector(":checked")?.value ?? ""));
     put(COLUMNS, encode(results.columns.join("\n")));
-    exports.narrowed_begin(hasQuery, listsUndecided, Boolean(table));
+    exports.evidence_begin(Boolean(table));
     let found = answer(), told = 0;
     if (!found.ok) return found;
     for await (const [piece, share] of unpackedPieces(file, PIECE_BYTES)) {
@@ -498,7 +473,7 @@
       const ending = ENDINGS.get(found.metadata.content_type.split(";")[0]) ?? "value";
       return download([bytes], "application/octet-stream", `${found.entry.index}.${ending}`);
     }
-    download(table, "text/csv", (found.signed?.lists_undecided ?? listed.listsUndecided) ? "undecided.csv" : "results.csv");
+    download(table, "text/csv", found.signed?.lists_undecided ? "undecided.csv" : "results.csv");
     if (found.csv_note) at("results-count").append(` In the saved file: ${found.csv_note}`);
   }
   function download(parts, type, name) {
@@ -507,11 +482,9 @@
     setTimeout(() => URL.revokeObjectURL(href), 60000);
   }
   async function checkEvidence(file, trust, hasKey, valueFile, valueHint, run) {
-    const listsUndecided = at("undecided").checked;
-    const hasQuery = listsUndecided || Object.values(QUERY).some((id) => at(id).value.trim() !== "");
-    listed = { file, hasKey, hasQuery, listsUndecided };
+    listed = { file, hasKey };
     const found = await readEvidence(listed, run, (percent, count) =>
-      verdict("checking", "Checking", `${percent} % of the file is read${hasQuery ? "" : `: ${grouped(count)} results so far`}.`));
+      verdict("checking", "Checking", `${percent} % of the file is read: ${grouped(count)} results so far.`));
     if (!found) return;
     if (!found.ok) {
       if (found.unmet) return notCosigned(found.unmet);
@@ -523,10 +496,6 @@
       if (found.other_ledger_key) {
         return verdict("unreadable", "Not verified: the policy has another ledger key", sentence(found.error),
           "The file may be from before or after a change of the ledger’s key, or a stranger’s. Only the policy of the file’s date can tell.");
-      }
-      if (found.step === "values") {
-        return verdict("unreadable", "Cannot filter this file", sentence(found.error),
-          "Ask for a file from “scribe prove” with --values. To verify this one, leave filter and period empty.");
       }
       if (found.later) return verdict("unreadable", "Needs a newer version of this page", sentence(found.error), "Nothing is proved.");
       const hint = found.step === "key" ? HINTS.question : ["origin", "signature"].includes(found.step) ? HINTS[found.step]
@@ -540,25 +509,25 @@
     showLedger(found.checkpoint);
     showTrusted(trust, found.cosigned, found.checkpoint.signed_by);
     document.querySelector("main").dataset.proves = found.proves ?? "";
-    if (found.proves === "query") return showSigned(found, hasQuery);
+    if (found.proves === "query") return showSigned(found);
     if (found.proves === "entry") return showOneValue(found, hasKey, valueFile, valueHint, run);
     const cosigners = trust.witnesses.filter((_, place) => found.cosigned[place]).map((witness) => witness.name);
     showWarnings(warnings(found, cosigners));
     list("evidence", facts(found, cosigners));
-    const { narrowed, search, question, fields } = found;
-    results.show({ total: (listsUndecided ? narrowed?.undecided : narrowed?.results) ?? found.results, about: question.about, listsUndecided,
-      timeName: narrowed?.time_field ?? search?.time_field ?? "Appended", columns: [], fields });
-    verdict(...headline(found), verdictText(found),
+    const { search, question, fields } = found;
+    results.show({ total: found.results, about: question.about, listsUndecided: false,
+      timeName: search?.time_field ?? "Appended", columns: [], fields });
+    verdict(...headline(found), claimText(found),
       `As of the first ${grouped(found.at)} entries. Is this the question you mean? A true answer to another one would be valid, too.`);
   }
   function showWarnings(texts) {
     at("warnings").querySelector("ul").replaceChildren(...texts.map((text) => element("li", text)));
     at("warnings").hidden = !texts.length;
   }
-  function showSigned({ signed, fields, listed: total }, hasFilter) {
+  function showSigned({ signed, fields, listed: total }) {
     showAbsent(at("absent"), signed.absent);
     showErasures(at("erasures"), signed.acceptable_erasures);
-    showWarnings(signedWarnings(signed, hasFilter));
+    showWarnings(signedWarnings(signed));
     list("evidence", signedFacts(signed));
     results.show({ total, about: signed.prefix, timeName: signed.is_described ? "Time" : signed.time_field ?? "Appended",
       listsUndecided: signed.lists_undecided, columns: signed.columns, fields });
@@ -615,7 +584,7 @@
     row.append(element("span", "", { className: "name" }), input, label, remove);
     field.append(row);
   }
-  for (const id of [...Object.values(QUERY), "undecided", "absent", "erasures"]) at(id).addEventListener("input", changed);
+  for (const id of ["absent", "erasures"]) at(id).addEventListener("input", changed);
   at("receipt").addEventListener("input", forgetFile);
   for (const id of ["save", "save-value"]) at(id).addEventListener("click", () => inTurn(runs, save));
   at("print").addEventListener("click", () => print());

@@ -27,13 +27,9 @@ export function signedHeadline(signed) {
   return ["valid", `Valid: ${claim}${except} ${covered}${skipsOlder ? "; some older entries are not covered" : ""}`];
 }
 
-/**
- * @param {SignedResult} signed
- * @param {boolean} hasFilter whether the reader has typed one
- */
-export function signedWarnings({ nodes, open, lists_undecided: listsUndecided }, hasFilter) {
+/** @param {SignedResult} signed */
+export function signedWarnings({ nodes, open, lists_undecided: listsUndecided }) {
   return [
-    hasFilter && "The filter and period that you typed are not used. A signed result answers only its own question.",
     open.includes("undecided") && !listsUndecided
       && "To see the undecided versions, ask the sender for a second file: the same query with --undecided.",
     nodes === "0" && "Only the ledger’s key vouches that nothing is left out. A policy that names its nodes asks for a majority of them.",

@@ -5,14 +5,11 @@
 mod events;
 mod evidence;
 mod indent;
-mod query;
 mod signed;
 mod table;
 
 use scribe_proof::answer::{ANSWER_LENGTH_MAX, Found};
-use scribe_proof::filter::FILTER_LENGTH_MAX;
 use scribe_proof::policy::POLICY_LENGTH_MAX;
-use scribe_proof::query::Query;
 use scribe_proof::{
     Answer, AsOf, Claim, CommitmentHasher, Entry, Included, KEY_LENGTH_MAX, KeyType, LeafKind,
     Metadata, Policy, PolicyError, PolicyReport, Prev, Question, Receipt, SearchAnswer,
@@ -35,14 +32,6 @@ pub enum Input {
     EntryKey,
     /// A piece of the value, or of an evidence file.
     Piece,
-    /// The filter that narrows an evidence file. It may be empty, as may the next three.
-    Filter,
-    /// The field with an event's time.
-    TimeField,
-    /// The beginning of the filter's period.
-    From,
-    /// Its end.
-    Until,
     /// The fields that all events of a signed result may lack, one in each line.
     MayLack,
     /// The number of erased versions that the reader of a signed result accepts, in decimal.
@@ -61,14 +50,10 @@ impl Input {
             1 => Some(Input::Trust),
             2 => Some(Input::EntryKey),
             3 => Some(Input::Piece),
-            4 => Some(Input::Filter),
-            5 => Some(Input::TimeField),
-            6 => Some(Input::From),
-            7 => Some(Input::Until),
-            8 => Some(Input::MayLack),
-            9 => Some(Input::AcceptedErasures),
-            10 => Some(Input::Search),
-            11 => Some(Input::Columns),
+            4 => Some(Input::MayLack),
+            5 => Some(Input::AcceptedErasures),
+            6 => Some(Input::Search),
+            7 => Some(Input::Columns),
             _ => None,
         }
     }
@@ -85,7 +70,6 @@ impl Input {
             | Input::AcceptedErasures
             | Input::Search
             | Input::Columns => PIECE_LENGTH_MAX,
-            Input::Filter | Input::TimeField | Input::From | Input::Until => FILTER_LENGTH_MAX + 1,
         }
     }
 }
@@ -93,9 +77,8 @@ impl Input {
 /// The inputs, and what the last calls found.
 #[derive(Debug, Default)]
 pub struct Session {
-    inputs: [Vec<u8>; 12],
+    inputs: [Vec<u8>; 8],
     trust: Option<Trusted>,
-    query: Option<Query>,
     entry: Option<Included<Entry>>,
     hasher: Option<CommitmentHasher>,
     reading: Option<evidence::Reading>,
@@ -164,9 +147,6 @@ impl Session {
         }
         if input == Input::Trust {
             self.trust = None;
-        }
-        if matches!(input, Input::Filter | Input::TimeField | Input::From | Input::Until) {
-            self.query = None;
         }
         let place = &mut self.inputs[input as usize];
         place.clear();

@@ -36,8 +36,8 @@ fn with<T>(act: impl FnOnce(&mut Session) -> T) -> T {
 
 /// Makes a buffer for `length` bytes of an input and returns its address; 0 if the input may not be that long.
 ///
-/// `which`: 0 receipt, 1 ledger key or policy, 2 entry key, 3 piece of the value or evidence file, 4 filter, 5 time field,
-/// 6 and 7 beginning and end of the period, 8 fields that may be absent, 9 accepted erasures, 10 search words, 11 columns. An input stays until the next one.
+/// `which`: 0 receipt, 1 ledger key or policy, 2 entry key, 3 piece of the value or evidence file, 4 fields that may be absent,
+/// 5 accepted erasures, 6 search words, 7 columns. An input stays until the next one.
 #[expect(unsafe_code, reason = "called from the page by this name")]
 #[unsafe(no_mangle)]
 pub extern "C" fn reserve(which: u32, length: u32) -> *mut u8 {
@@ -93,28 +93,12 @@ pub extern "C" fn value_end() {
     with(Session::value_end);
 }
 
-/// Starts an evidence file, after [`read_trust`] and the entry key.
+/// Starts an evidence file, after [`read_trust`] and the entry key. With `writes_csv` 1, each answer has the next part of
+/// the table of its results. For the file of one value, `writes_csv` puts the value into the last answer.
 #[expect(unsafe_code, reason = "called from the page by this name")]
 #[unsafe(no_mangle)]
-pub extern "C" fn evidence_begin() {
-    with(Session::evidence_begin);
-}
-
-/// Reads filter, time field and period, and answers where a mistake is. An age such as `24h` counts back from `now_ms`.
-#[expect(unsafe_code, reason = "called from the page by this name")]
-#[unsafe(no_mangle)]
-pub extern "C" fn read_query(now_ms: f64) {
-    with(|session| session.read_query(now_ms as u64));
-}
-
-/// As [`evidence_begin`]. With `has_query` 1, after [`read_query`], the rows are the query's results, or with
-/// `lists_undecided` 1 its undecided versions. With `writes_csv` 1, each answer has the next part of their table.
-///
-/// A signed result takes no query. For the file of one value, `writes_csv` puts the value into the last answer.
-#[expect(unsafe_code, reason = "called from the page by this name")]
-#[unsafe(no_mangle)]
-pub extern "C" fn narrowed_begin(has_query: u32, lists_undecided: u32, writes_csv: u32) {
-    with(|session| session.narrowed_begin(has_query != 0, lists_undecided != 0, writes_csv != 0));
+pub extern "C" fn evidence_begin(writes_csv: u32) {
+    with(|session| session.evidence_begin(writes_csv != 0));
 }
 
 /// Verifies the lines that the next piece completes, and answers whether they hold.

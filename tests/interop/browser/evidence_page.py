@@ -20,7 +20,7 @@ SAYS = {
         "node-1, node-2",
         "2 versions without a readable user, and 1 erased or lost",
         "is left out, uncounted",
-        "with t as the time field",
+        "A signed result accounts for it",
     ],
     "find: an index without records": ["contains no versions", "The period ends after 2026-03-01 00:00:05 UTC"],
     "find: current versions": ["2 current versions", "matched, too"],
@@ -63,62 +63,8 @@ def saved_bytes(page: Any, button: str, path: pathlib.Path) -> bytes:
     return path.read_bytes()
 
 
-def check_filter(page: Any, cases: list[dict[str, Any]], directory: pathlib.Path, shots: Callable[[str], None]) -> None:
-    def give(name: str, cut: int | None = None) -> None:
-        path = directory / f"{name}{cut}.evidence"
-        path.write_bytes(next(case for case in cases if case["name"] == name)["evidence"].encode()[:cut])
-        page.choose("receipt", path)
-
-    def expect(name: str, verdict: str, rows: list[int], says: list[str]) -> None:
-        said = page.expect(name, verdict, says)
-        if page.browser.run(ROWS) != rows:
-            sys.exit(f"browser: {name}: the table has the entries {page.browser.run(ROWS)}")
-        if ("no others" in said.lower()) != (verdict == "valid"):
-            sys.exit(f"browser: {name}: “no others” goes only with a green verdict:\n{said}")
-
-    page.open()
-    page.paste("trust", cases[0]["policy"])
-    give("history: pages with values")
-    page.expect("before a filter", "valid")
-    page.write("filter", "-user:bob t:*")
-    for name, text in {"time": "t", "from": "2026-03-01T00:00:14Z", "until": "2026-03-01T00:00:25Z"}.items():
-        page.paste(f"filter-{name}", text)
-    expect("a filter and a period", "valid", [57, 20, 7],
-           ["“log/1” has 15 versions", "3 events in this file match “-user:bob t:*”, with “t”",
-            "No others match among the versions of log/1"])
-    shots("9-filter")
-    table = saved_table(page, directory / "results.csv")
-    if [row[0] for row in table] != ["index", "57", "20", "7"] or table[1][-1] != '{"t":"2026-03-01T00:00:15Z","user":"ann"}':
-        sys.exit(f"browser: the saved table is {table}")
-
-    page.paste("filter", "usr:ann")
-    expect("a mistyped field", "open", [], ["No event of this period has “usr”"])
-    page.paste("filter", '"<b>é</b>" user!=ann')
-    expect("a wrong filter", "unreadable", [], ["Cannot read the filter", '"<b>é</b>" user!=ann'])
-    marked = page.browser.run("return [...document.querySelectorAll('#mistake code *')].map((e) => e.outerHTML)")
-    if marked != ["<mark>!</mark>"]:
-        sys.exit("browser: the mistake of a filter is not marked, or its text became markup")
-    shots("10-wrong-filter")
-
-    page.paste("filter", "user:ann")
-    give("history: two values are erased")
-    expect("undecided versions", "open", [57, 20], ["3 more could match: 2 erased, 1 without a readable time"])
-    page.browser.run("document.getElementById('undecided').click()")
-    expect("their list", "open", [88, 85, 54], ["The undecided versions", "no readable time"])
-    shots("11-undecided")
-    reasons = [row[-1] for row in saved_table(page, directory / "undecided.csv")]
-    if reasons != ["undecided", "erased", "erased", "untimed"]:
-        sys.exit(f"browser: the saved reasons are {reasons}")
-    give("history: two values are erased", cut=-200)
-    expect("a file that is cut off", "mismatch", [], ["do not trust"])
-    give("history: versions")
-    expect("a file without values", "unreadable", [], ["with --values"])
-    print("browser: a filter narrows an evidence file, marks its mistake, lists the undecided versions, and saves both tables")
-
-
 def check(page: Any, directory: pathlib.Path, shots: Callable[[str], None]) -> None:
     cases = json.loads((ROOT / "testdata/vectors/evidence.json").read_text())["cases"]
-    check_filter(page, cases, directory, shots)
     # A browser is slow. judge.mjs gives all forged files to the page's verifier.
     cases = [case for number, case in enumerate(cases) if case["name"] in SAYS or lacks_cosignature(case) or number % 8 == 0]
     files = {case["name"]: directory / f"{number}.evidence" for number, case in enumerate(cases)}

@@ -42,10 +42,8 @@ def expect(what: str, found: object, expected: object) -> None:
 
 def check_queries(auditor: Auditor, shots: Callable[[str], None]) -> None:
     page, give = auditor.page, auditor.give
-    page.paste("filter", "user:bob")
-    give("several pages", "valid", "4 events under log/ match “user:ann”", "that you typed are not used")
-    expect("the controls", [auditor.sees(name) for name in ("filter", "save", "save-value")], [False, True, False])
-    page.paste("filter", "")
+    give("several pages", "valid", "4 events under log/ match “user:ann”")
+    expect("the controls", [auditor.sees(name) for name in ("save", "save-value")], [True, False])
     give("since", "valid", "from a start that the sender chose")
     give("only early versions", "valid", "in the searched keys up to 2026-", "UTC; some older entries are not covered",
          "2 of the 3 nodes in your policy")
@@ -103,7 +101,7 @@ def check_one_value(auditor: Auditor, shots: Callable[[str], None]) -> None:
     page, path = auditor.page, auditor.directory / "8.value"
     auditor.give("one delete", "valid", "DELETED")
     auditor.give("one value", "valid", "Entry 8 of bad/1, with its value. A newer version may exist.")
-    expect("the controls", [auditor.sees(name) for name in ("filter", "save", "save-value")], [False, False, True])
+    expect("the controls", [auditor.sees(name) for name in ("save", "save-value")], [False, True])
     shots("16-one-value")
     expect("the saved value", saved_bytes(page, "save-value", path), b"\xff\0<b>")
     page.paste("value", "another")

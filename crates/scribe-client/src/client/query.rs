@@ -203,7 +203,7 @@ impl Client {
     /// # }
     /// ```
     pub fn query(&self, request: &QueryRequest) -> QueryPages {
-        let mut report = Report::new(Some(request.prefix.clone()), request.query.clone());
+        let mut report = Report::new(request.prefix.clone(), request.query.clone());
         report.is_partial = true;
         (report.since, report.appended_since_ms) = (request.since, request.appended_since_ms);
         QueryPages {

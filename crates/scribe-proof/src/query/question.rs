@@ -124,3 +124,11 @@ impl Query {
         (from <= first_ms && last_ms < until).then_some(true)
     }
 }
+
+/// The field of an index, as a filter names it. A filter knows no JSON Pointers.
+pub fn field_of_index(path: &str) -> Field {
+    Field::Path(match path.strip_prefix('/') {
+        Some(pointer) => pointer.replace('/', ".").replace("~1", "/").replace("~0", "~"),
+        None => path.into(),
+    })
+}

@@ -54,13 +54,38 @@ impl Open {
     }
 }
 
+/// A reason why a [signed result](crate::evidence::signed) is not conclusive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Gap {
+    /// The query leaves this open.
+    Query(Open),
+    /// The query's period ends after the time up to which the file covers the ledger.
+    Later,
+    /// A result is erased or lost.
+    ErasedResult,
+    /// The filter has a [doubt](crate::filter::Filter::doubts), or some events have its word only in a name.
+    Doubt,
+}
+
+impl Gap {
+    /// Its name in JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Gap::Query(open) => open.name(),
+            Gap::Later => "later",
+            Gap::ErasedResult => "erased_result",
+            Gap::Doubt => "doubt",
+        }
+    }
+}
+
 /// What a query found, and what it leaves open.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
-    /// One key, all keys below a name that ends in `/`, or all keys if it is empty. `None` for an evidence file, whose own
-    /// verdict says which versions it has.
-    pub prefix: Option<String>,
+    /// One key, all keys below a name that ends in `/`, or all keys if it is empty.
+    pub prefix: String,
     /// The question.
     pub query: Query,
     /// The counts.
@@ -81,7 +106,7 @@ pub struct Report {
 
 impl Report {
     /// Of a query that has counted nothing yet.
-    pub fn new(prefix: Option<String>, query: Query) -> Report {
+    pub fn new(prefix: String, query: Query) -> Report {
         Report {
             prefix,
             query,
@@ -95,10 +120,10 @@ impl Report {
         }
     }
 
-    /// What the query leaves open. An evidence file may leave more open.
+    /// What the query leaves open.
     pub fn open(&self) -> Vec<Open> {
         [
-            (Open::Unproved, self.prefix.is_some()),
+            (Open::Unproved, true),
             (Open::Partial, self.is_partial),
             (Open::Empty, self.is_empty),
             (Open::MissingField, self.query.missing_fields(&self.tally).next().is_some()),
@@ -128,7 +153,7 @@ impl Report {
 
     fn own_sentences(&self, lister: &str) -> Vec<String> {
         if self.is_empty {
-            let (prefix, place) = (self.prefix.as_deref().unwrap_or_default(), self.place());
+            let (prefix, place) = (&self.prefix, self.place());
             let slash = match prefix.is_empty() || prefix.ends_with('/') {
                 true => "",
                 false => " Add a trailing / to include the keys under it.",
@@ -150,11 +175,10 @@ impl Report {
     }
 
     fn place(&self) -> String {
-        match self.prefix.as_deref() {
-            None => "in this file".into(),
-            Some("") => "in the ledger".into(),
-            Some(name) if name.ends_with('/') => format!("under {}", show_key(name.as_bytes())),
-            Some(key) => format!("to {}", show_key(key.as_bytes())),
+        match self.prefix.as_str() {
+            "" => "in the ledger".into(),
+            name if name.ends_with('/') => format!("under {}", show_key(name.as_bytes())),
+            key => format!("to {}", show_key(key.as_bytes())),
         }
     }
 

@@ -5,14 +5,13 @@ use scribe_proof::evidence::{
     Asked, Erased, EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Reason, Verifier,
 };
 use scribe_proof::field_index::TIME_END;
-use scribe_proof::filter::{Content, Version};
-use scribe_proof::query::{Narrowed, Narrowing, NoValues, Outcome, Query, field_of_index};
-use scribe_proof::{LeafKind, Policy, readable};
+use scribe_proof::query::Query;
+use scribe_proof::{Policy, readable};
 
 use super::events::{Event, EventTable, Events};
 use super::signed::SignedFile;
 use super::table::Table;
-use super::{Input, Session, Trusted, describe_checkpoint, kind_name, query};
+use super::{Input, Session, Trusted, describe_checkpoint, kind_name};
 use crate::json::Json;
 
 /// A line of this length is too long, with any line end and byte order mark.
@@ -28,8 +27,6 @@ pub(super) struct Reading {
     signed: Option<SignedFile>,
     /// The beginning of the next line.
     line: Vec<u8>,
-    narrowing: Option<Narrowing>,
-    lists_undecided: bool,
     /// The added columns, if the page wants the CSV file.
     saved_columns: Option<String>,
     read: Read,
@@ -49,14 +46,8 @@ struct Read {
     lost: u64,
 }
 
-/// Why a file gives no results.
-enum Refused {
-    Invalid(EvidenceError),
-    Bare(NoValues),
-}
-
 impl Reading {
-    fn piece(&mut self, piece: &[u8]) -> Result<(), Refused> {
+    fn piece(&mut self, piece: &[u8]) -> Result<(), EvidenceError> {
         for part in piece.split_inclusive(|byte| *byte == b'\n') {
             self.line.extend_from_slice(part);
             if part.ends_with(b"\n") || self.line.len() >= LINE_LENGTH_REFUSED {
@@ -66,72 +57,50 @@ impl Reading {
         Ok(())
     }
 
-    fn end_line(&mut self) -> Result<(), Refused> {
+    fn end_line(&mut self) -> Result<(), EvidenceError> {
         if let Some(policy) = self.policy.take().filter(|_| begins_signed_file(&self.line)) {
             self.signed = Some(SignedFile::new(policy, self.saved_columns.take()));
         }
         if let Some(signed) = &mut self.signed {
-            return signed.line(&std::mem::take(&mut self.line)).map_err(Refused::Invalid);
+            return signed.line(&std::mem::take(&mut self.line));
         }
-        let hits = self.verifier.line(&self.line).map_err(Refused::Invalid)?;
+        let hits = self.verifier.line(&self.line)?;
         self.line.clear();
-        hits.iter().try_for_each(|hit| self.take(hit).map_err(Refused::Bare))
+        hits.iter().for_each(|hit| self.take(hit));
+        Ok(())
     }
 
-    fn take(&mut self, hit: &Hit) -> Result<(), NoValues> {
+    fn take(&mut self, hit: &Hit) {
         let (read, erased) = (&mut self.read, self.verifier.erased());
         read.results += 1;
         read.erased += u64::from(erased.is_some());
         read.lost += u64::from(erased.is_some_and(Erased::is_lost));
         let written_ms = erased.map(|erased| erased.entry.timestamp_ms);
-        let mut event_ms = hit.opened.as_ref().map(|opened| opened.event_ms).or(written_ms);
-        let (mut time, mut undecided) = (self.verifier.time_field(), None);
-        if let Some(narrowing) = &mut self.narrowing {
-            let (_, judged) = narrowing.judge(hit, erased)?;
-            match (judged.outcome, self.lists_undecided) {
-                (Outcome::Result, false) => {}
-                (Outcome::Undecided(reason), true) => undecided = Some(reason),
-                _ => return Ok(()),
-            }
-            if narrowing.query().time.is_some() {
-                (event_ms, time) = (judged.event_ms, None);
-            }
-        }
+        let event_ms = hit.opened.as_ref().map(|opened| opened.event_ms).or(written_ms);
+        let time = self.verifier.time_field();
         let finer_ns =
             time.zip(hit.opened.as_ref()).map(|(time, it)| time.nanoseconds_in(&it.value));
         let is_untimed = finer_ns == Some(None);
-        let event = Event {
-            number: read.results,
-            event_ms,
-            undecided,
-            is_untimed,
-            ..event_of(hit, erased)
-        };
+        let event = Event { number: read.results, event_ms, is_untimed, ..event_of(hit, erased) };
         let is_search = matches!(self.verifier.asked(), Some(Asked::Find { .. }));
         let Some(table) = &mut read.table else {
             // A search has the results of one millisecond in random order.
             let by_time = (event_ms.unwrap_or(0), finer_ns.flatten().unwrap_or(0), event.index);
             read.events.add(if is_search { by_time } else { (0, 0, read.results) }, event);
-            return Ok(());
+            return;
         };
-        let kind = match erased {
-            Some(erased) if erased.is_lost() && self.narrowing.is_some() => "lost",
-            Some(_) => "erased",
-            None => event.kind,
-        };
+        let kind = if erased.is_some() { "erased" } else { event.kind };
         let row = table.row(&event, kind);
         match is_search {
             true => table.push_in_order(row, hit, self.verifier.time_field()),
             false => table.push(&row),
         }
-        Ok(())
     }
 
-    fn end(mut self) -> Result<(Proved, Option<Narrowed>, Read), Refused> {
-        let proved = self.verifier.finish().map_err(Refused::Invalid)?;
-        let narrowed = self.narrowing.map(|narrowing| narrowing.finish(&proved)).transpose();
+    fn end(mut self) -> Result<(Proved, Read), EvidenceError> {
+        let proved = self.verifier.finish()?;
         self.read.table.iter_mut().for_each(Table::flush);
-        Ok((proved, narrowed.map_err(Refused::Bare)?, self.read))
+        Ok((proved, self.read))
     }
 }
 
@@ -143,36 +112,24 @@ impl Read {
 
 impl Session {
     /// See [`crate::evidence_begin`]. Answers `{ok}`, or an error with step `trust`.
-    pub fn evidence_begin(&mut self) {
-        self.narrowed_begin(false, false, false);
-    }
-
-    /// See [`crate::narrowed_begin`]. Answers `{ok}`, or an error with step `trust` or `filter`.
-    pub fn narrowed_begin(&mut self, has_query: bool, lists_undecided: bool, writes_csv: bool) {
+    pub fn evidence_begin(&mut self, writes_csv: bool) {
         self.reading = None;
         self.table.take_if(|_| !writes_csv);
         let Some(trusted) = &self.trust else {
             return self.fail("trust", "say whom you trust first");
         };
-        if has_query && self.query.is_none() {
-            return self.fail("filter", "give a valid filter first");
-        }
         let policy = match trusted.to_policy() {
             Ok(policy) => policy,
             Err(error) => return self.fail("trust", error),
         };
-        let lists_undecided = has_query && lists_undecided;
         let columns = &self.inputs[Input::Columns as usize];
         let saved_columns = writes_csv.then(|| String::from_utf8_lossy(columns).into_owned());
-        let table =
-            saved_columns.as_ref().map(|it| Table::new(lists_undecided, &Query::default(), it));
+        let table = saved_columns.as_ref().map(|it| Table::new(false, &Query::default(), it));
         self.reading = Some(Reading {
             verifier: Verifier::new(trusted.clone()),
             policy: Some(policy),
             signed: None,
             line: Vec::new(),
-            narrowing: self.query.as_ref().filter(|_| has_query).map(Narrowing::new),
-            lists_undecided,
             saved_columns,
             read: Read { table, ..Read::default() },
         });
@@ -180,13 +137,12 @@ impl Session {
     }
 
     /// See [`crate::evidence_piece`]. Answers `{ok, results, csv}` with the file's number so far, or `{ok: false, step, error, later}`.
-    /// The step `values` means that a query has met a file without values.
     pub fn evidence_piece(&mut self) {
         let Some(reading) = &mut self.reading else {
             return self.fail("evidence", "no evidence file was started");
         };
-        if let Err(refused) = reading.piece(&self.inputs[Input::Piece as usize]) {
-            return self.refuse(refused);
+        if let Err(error) = reading.piece(&self.inputs[Input::Piece as usize]) {
+            return self.refuse(&error);
         }
         let (results, csv) = match &mut reading.signed {
             Some(signed) => (signed.listed, signed.csv()),
@@ -197,24 +153,22 @@ impl Session {
         self.tell(vec![("ok", Json::Flag(true)), ("results", Json::text(results)), ("csv", csv)]);
     }
 
-    /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, lost, rows, fields, csv, search, narrowed, checkpoint,
+    /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, lost, rows, fields, csv, search, checkpoint,
     /// cosigned}`, or an error as [`Session::evidence_piece`] does. `signed.rs` has the answer for its files.
     pub fn evidence_end(&mut self, has_key: bool) {
         let Some(mut reading) = self.reading.take() else {
             return self.fail("evidence", "no evidence file was started");
         };
         if !reading.line.is_empty()
-            && let Err(refused) = reading.end_line()
+            && let Err(error) = reading.end_line()
         {
-            return self.refuse(refused);
+            return self.refuse(&error);
         }
         if let Some(file) = reading.signed {
-            return self
-                .signed_end(file, has_key)
-                .unwrap_or_else(|error| self.refuse(Refused::Invalid(error)));
+            return self.signed_end(file, has_key).unwrap_or_else(|error| self.refuse(&error));
         }
-        let (proved, narrowed, mut read) = match reading.end() {
-            Err(refused) => return self.refuse(refused),
+        let (proved, mut read) = match reading.end() {
+            Err(error) => return self.refuse(&error),
             Ok(ended) => ended,
         };
         let (about, question) = describe_question(&proved.asked);
@@ -228,7 +182,6 @@ impl Session {
         let search = proved.summary().map_or(Json::Null, |searched| {
             Json::Object(vec![
                 ("time_field", Json::maybe(searched.time_field.as_ref())),
-                ("filter_time", Json::maybe(searched.time_field.as_deref().map(field_of_index))),
                 ("unreadable", Json::text(searched.unreadable)),
                 ("erased", Json::text(searched.erased)),
                 ("untimed", Json::text(searched.untimed)),
@@ -261,7 +214,6 @@ impl Session {
             ("lost", Json::text(read.lost)),
             ("csv", read.csv()),
             ("search", search),
-            ("narrowed", narrowed.as_ref().map_or(Json::Null, query::describe)),
             ("checkpoint", describe_checkpoint(&proved.state)),
             ("cosigned", Json::List(cosigned)),
         ];
@@ -282,12 +234,8 @@ impl Session {
         is_other
     }
 
-    fn refuse(&mut self, refused: Refused) {
+    fn refuse(&mut self, error: &EvidenceError) {
         self.reading = None;
-        let error = match &refused {
-            Refused::Invalid(error) => error,
-            Refused::Bare(error) => return self.fail("values", error),
-        };
         self.tell(vec![
             ("ok", Json::Flag(false)),
             ("step", Json::text(error.step())),
@@ -323,25 +271,11 @@ fn describe_question(asked: &Asked) -> (&[u8], Json) {
     (about, Json::Object(members))
 }
 
-fn event_of(Hit { version, opened, .. }: &Hit, erased: Option<&Erased>) -> Event {
-    let (index, kind) = (version.index.get(), kind_name(version.kind, None));
-    let (entry, content) = match (opened, erased) {
-        (Some(opened), _) => {
-            // The verifier has checked the value, so this spares a second hash of it.
-            let metadata = opened.entry.check_commitment(opened.entry.commitment).ok();
-            let metadata = metadata.filter(|_| version.kind == LeafKind::Put);
-            (
-                &opened.entry,
-                metadata.map_or(Content::Delete, |it| Content::Value(&opened.value, it)),
-            )
-        }
-        (None, Some(erased)) if erased.is_lost() => (&erased.entry, Content::Lost),
-        (None, Some(erased)) => (&erased.entry, Content::Erased),
-        (None, None) => {
-            return Event { index, key: version.key.to_vec(), kind, ..Event::default() };
-        }
+fn event_of(hit: &Hit, erased: Option<&Erased>) -> Event {
+    let (index, kind) = (hit.version.index.get(), kind_name(hit.version.kind, None));
+    let Some(version) = hit.with_content(erased) else {
+        return Event { index, key: hit.version.key.to_vec(), kind, ..Event::default() };
     };
-    let version = Version::new(&entry.key, &entry.author, entry.timestamp_ms, content);
     let erased_by = erased.map(|erased| erased.erasure_receipt.index.get());
     Event { erased_by, ..Event::of(index, kind, &version) }
 }
@@ -359,7 +293,7 @@ mod tests {
         put(&mut session, Input::Trust, policy.as_bytes());
         session.read_trust();
         put(&mut session, Input::EntryKey, key.unwrap_or_default().as_bytes());
-        session.evidence_begin();
+        session.evidence_begin(false);
         for piece in pieces {
             put(&mut session, Input::Piece, piece);
             session.evidence_piece();
@@ -433,6 +367,27 @@ mod tests {
         }
         let early = judge_case(named("list: as of an earlier size"), 500, None);
         assert_eq!(json!([early["at"], early["time_ms"]]), json!(["20", null]));
+    }
+
+    #[test]
+    fn saved_table_has_every_version_and_marks_the_erased_ones() {
+        let cases = cases();
+        let case = cases.iter().find(|it| it["name"] == "history: two values are erased").unwrap();
+        let (mut session, mut table) = (Session::default(), String::new());
+        put(&mut session, Input::Trust, case["policy"].as_str().unwrap().as_bytes());
+        session.read_trust();
+        session.evidence_begin(true);
+        for piece in case["evidence"].as_str().unwrap().as_bytes().chunks(5_000) {
+            put(&mut session, Input::Piece, piece);
+            session.evidence_piece();
+            table += answer(&session)["csv"].as_str().unwrap();
+        }
+        session.evidence_end(false);
+        table += answer(&session)["csv"].as_str().unwrap();
+        let rows = Vec::from_iter(table.lines());
+        assert_eq!(rows[0], "index,key,kind,event_time,ledger_time,author,value");
+        assert_eq!(rows.len(), 1 + case["results"].as_array().unwrap().len());
+        assert_eq!(rows.iter().filter(|row| row.contains(",log/1,erased,")).count(), 2);
     }
 
     #[test]

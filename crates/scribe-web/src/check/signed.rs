@@ -229,7 +229,7 @@ mod tests {
         session.read_trust();
         put(&mut session, Input::EntryKey, key.unwrap_or_default().as_bytes());
         put(&mut session, Input::MayLack, case["may_lack"].as_str().unwrap_or("").as_bytes());
-        session.evidence_begin();
+        session.evidence_begin(false);
         for piece in case["evidence"].as_str().unwrap().as_bytes().chunks(piece_length) {
             put(&mut session, Input::Piece, piece);
             session.evidence_piece();

@@ -213,12 +213,12 @@ fn value_of_another_length_does_not_match() {
 #[test]
 fn long_and_malformed_inputs_are_refused() {
     let mut session = Session::default();
-    for number in 0..10 {
+    for number in 0..8 {
         let input = Input::from_number(number).unwrap();
         assert!(session.reserve(input, input.longest()).is_some());
         assert!(session.reserve(input, input.longest() + 1).is_none());
     }
-    assert!(Input::from_number(12).is_none());
+    assert!(Input::from_number(8).is_none());
     let cases = cases();
     let policy = cases[0]["policy"].as_str().unwrap();
     for garbage in [&b""[..], b"\xff\xfe", b"hello", b"\n\n\n", &[0; 70_000]] {

@@ -339,7 +339,7 @@ fn summarize(arguments: &Arguments, report: &Report, notes: Vec<String>) {
         }
         notes.into_iter().for_each(say);
     }
-    let prefix = report.prefix.as_deref().unwrap_or_default();
+    let prefix = &report.prefix;
     if report.is_empty && arguments.filter.is_none() && prefix.contains([':', '=', '<', '>']) {
         say("hint: the prefix comes before the filter: scribe query PREFIX FILTER");
     }

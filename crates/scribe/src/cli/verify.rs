@@ -1,11 +1,10 @@
 //! `scribe verify`: verifies receipts, evidence files and checkpoints offline.
 
 mod answers;
+mod counts;
 mod erasure;
 mod evidence;
-mod filter;
 mod lines;
-mod narrowing;
 mod order;
 mod results;
 mod signed;
@@ -25,7 +24,6 @@ use scribe_proof::{
 };
 use serde::Serialize;
 
-use self::filter::FilterArgs;
 use super::args::OutputArgs;
 use super::common::files::{
     SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, proof_text,
@@ -67,10 +65,6 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 /// A file from `scribe prove --where` contains all results of a field index search, and proves that there are no
 /// others. Check the search that is printed, or enforce it with --prefix, --where, --all or --current, --from, --until,
 /// and --time or --ledger-time.
-///
-/// To narrow down such a file, a list or a history, use --filter, --filter-from and --filter-until. The results (time,
-/// index, key and value) are then written to stdout, --csv or --out-dir; if they go to stdout, the verdict goes to stderr.
-/// "No others" then means that no other version in the file matches, and is omitted if any version cannot be read.
 ///
 /// A file from `scribe forget` requires no additional options. The verdict separates what is proved from what is only stated.
 ///
@@ -187,6 +181,10 @@ pub struct Arguments {
     /// Add a final CSV column with the reason why each `erased` value is gone, such as request, retention or lost
     #[arg(long, requires = "csv")]
     ground: bool,
+    /// Count the results by the value of this field, most frequent first; limited to 10,000 distinct values
+    #[arg(long, value_name = "FIELD", value_parser = Field::parse_described)]
+    #[arg(conflicts_with_all = ["old", "column", "metadata", "ground", "out_dir"])]
+    count_by: Option<Field>,
     /// Write each result of a valid evidence file as INDEX.tlog-proof and INDEX.value, for other verifiers
     #[arg(long, value_name = "DIR", conflicts_with = "old")]
     out_dir: Option<PathBuf>,
@@ -207,8 +205,6 @@ pub struct Arguments {
     proof: Option<PathBuf>,
     #[command(flatten)]
     output: OutputArgs,
-    #[command(flatten)]
-    narrowing: FilterArgs,
 }
 
 impl Arguments {
@@ -295,7 +291,6 @@ fn verify_receipt(
         Some(key) => Box::new(key.clone()),
         None => Box::new(policy.clone()),
     };
-    let query = arguments.narrowing.query()?;
     // The file may be a pipe, which can be read only once.
     let (unread, mut head) = (|error| Failure::file("read", path, &error), Vec::new());
     let file = File::open(path).map_err(unread)?;
@@ -316,7 +311,7 @@ fn verify_receipt(
         if file.is_signed() {
             return signed::verify(arguments, file, policy, output);
         }
-        return evidence::verify(arguments, query.as_ref(), file, trust.as_ref(), output);
+        return evidence::verify(arguments, file, trust.as_ref(), output);
     }
     let text = proof_text(path, input, ANSWER_LENGTH_MAX as u64)?;
     expect_no_search(arguments, path, &text)?;
@@ -382,10 +377,7 @@ fn expect_no_erasure(arguments: &Arguments, path: &Path) -> Result<(), Failure> 
 
 /// Refuses the flags of an evidence file for another proof, and a part of a search.
 fn expect_no_search(arguments: &Arguments, path: &Path, text: &str) -> Result<(), Failure> {
-    if arguments.narrowing.is_given() {
-        return Err(filter::no_evidence(path, text));
-    }
-    let Arguments { csv, out_dir, .. } = arguments;
+    let Arguments { csv, out_dir, count_by, .. } = arguments;
     let (path, hint) = (
         path.display(),
         "`scribe query --out`, or `scribe prove` with --values, writes an evidence file",
@@ -401,9 +393,9 @@ fn expect_no_search(arguments: &Arguments, path: &Path, text: &str) -> Result<()
             Failure::invalid(format!("`{path}` is not the evidence of a search")).hint(hint)
         );
     }
-    if csv.is_some() || out_dir.is_some() {
+    if csv.is_some() || out_dir.is_some() || count_by.is_some() {
         return Err(Failure::user(format!(
-            "--csv and --out-dir require an evidence file, and `{path}` is not one"
+            "--csv, --out-dir and --count-by require an evidence file, and `{path}` is not one"
         ))
         .hint(hint));
     }

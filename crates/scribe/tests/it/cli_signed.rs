@@ -67,7 +67,6 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
         (0, "No others", &format!("{question} --up-to 2026-04-03")),
         (3, "does not match --up-to", &format!("{question} --up-to 2999-01-01")),
         (3, "without --query", "--prefix t/b/"),
-        (1, "about one question", "--filter user:ann"),
     ] {
         expect(&node, code, text, &format!("{verify} file {flags}"));
     }
@@ -236,25 +235,6 @@ fn older_files_say_what_they_lack_and_whom_they_name() {
         );
     }
     expect(&node, 0, "no earlier events", "scribe prove --prefix t/b/ --values --out file");
-    expect(
-        &node,
-        0,
-        "",
-        "scribe index add t/b/e user && scribe prove --prefix t/b/e --where user=ann --all --out file",
-    );
-    let verify = format!(
-        "scribe verify file --policy policy --conclusive {} --filter",
-        MARCH.replace("--", "--filter-")
-    );
-    for (code, text, filter) in [
-        (0, "No others", "user=ann"),
-        (3, "other values or spellings", "user:ann"),
-        (3, "other values or spellings", "-user=ann"),
-        (0, "No others", "error:*"),
-        (3, "No event of this period has", "eror:*"),
-    ] {
-        expect(&node, code, text, &format!("{verify} '{filter}'"));
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -22,6 +22,7 @@ mod cli_erase;
 mod cli_erase_covers;
 mod cli_erase_listed;
 mod cli_evidence;
+mod cli_evidence_advice;
 mod cli_export_pipe;
 mod cli_export_tiles;
 mod cli_files;
@@ -41,7 +42,6 @@ mod cli_row_keys;
 mod cli_search;
 mod cli_signed;
 mod cli_sources;
-mod cli_verify_filter;
 mod cli_ways_back;
 #[cfg(target_os = "linux")]
 mod cluster_network;

@@ -206,7 +206,7 @@ impl SignedResult {
             is_partial: self.is_partial,
             since,
             appended_since_ms,
-            ..Report::new(Some(prefix), query)
+            ..Report::new(prefix, query)
         }
     }
 

@@ -108,7 +108,7 @@ fn summary(query: &Query, values: &[&str]) -> Vec<String> {
         judge.judge(&Version::new(b"t/a", b"", 0, Content::Value(value.as_bytes(), &metadata)));
     }
     judge.judge(&Version::new(b"t/a", b"", 0, Content::Erased));
-    let mut report = Report::new(Some("t/".into()), query.clone());
+    let mut report = Report::new("t/".into(), query.clone());
     report.tally.add(judge.tally());
     report.sentences("--undecided")
 }

@@ -6,18 +6,22 @@ use scribe_convert::input::Text;
 use scribe_proof::evidence::{Asked, Proved, is_evidence};
 use scribe_proof::field_index::TIME_END;
 use scribe_proof::policy::Trust;
-use scribe_proof::query::{Narrowed, Query};
+use scribe_proof::query::Query;
 use serde::Serialize;
 
-use super::filter::{self, NARROWING_HINT};
-use super::narrowing::{Choosing, Listing};
+use super::counts::Counts;
 use super::results::Results;
 use super::{Arguments, cosigned_by};
 use crate::cli::args::key_bytes;
+use crate::cli::common::searching::described::field_for;
 use crate::cli::common::searching::search::as_of;
 use crate::cli::common::searching::summary::{Gone, json_counts, open_period, statement};
 use crate::cli::common::verifying::evidence::EvidenceFile;
-use crate::cli::output::{Failure, Output, say, shell_word, show_origin};
+use crate::cli::output::{Failure, Output, say, show_origin};
+
+/// For someone who tries to filter a file with a flag that checks its question.
+const ONLY_CHECKED: &str = "--where, --from, --until and --time only check which question the file answers. \
+     For a different question, request a file from `scribe query --out`";
 
 /// Whether a file that begins so is an evidence file, however it was saved.
 pub(super) fn begins(head: &[u8]) -> bool {
@@ -45,7 +49,6 @@ struct Report<'a> {
 /// Exit 3: the file is not valid, or not to the question that the arguments ask.
 pub(super) fn verify(
     arguments: &Arguments,
-    query: Option<&Query>,
     file: EvidenceFile<'_>,
     trust: &dyn Trust,
     output: Output,
@@ -55,39 +58,31 @@ pub(super) fn verify(
             .hint("--csv or --out-dir writes them"));
     }
     let mut results = Results::create(arguments, file.path)?;
-    let mut choosing = query.map(|query| Choosing::new(query, arguments, output)).transpose()?;
-    let mut gone = Gone::default();
+    let count_by = arguments.count_by.as_ref().map(|field| field_for(field, false));
+    let mut counts = count_by.map(|field| Counts::create(field, arguments, output)).transpose()?;
+    let (mut gone, undescribed) = (Gone::default(), Query::default());
     let proved = file.read(trust, |hit, verifier| {
         gone.count(verifier.erased());
-        match &mut choosing {
-            Some(choosing) => choosing.add(hit, verifier, &mut results),
-            None => results.add(hit, None, verifier),
-        }
+        let Some(counts) = &mut counts else { return results.add(hit, verifier) };
+        let version = hit.with_content(verifier.erased()).ok_or_else(|| {
+            Failure::user("--count-by needs an evidence file with values, and this one has none")
+                .hint("`scribe prove --values` writes one")
+        })?;
+        counts.add(&version, &undescribed)
     })?;
-    let (narrowed, listing) =
-        choosing.map(|choosing| choosing.finish(&proved)).transpose()?.unzip();
-    let statement = match &narrowed {
-        Some(narrowed) => filter::statement(&proved, gone, narrowed),
-        None => statement(&proved) + &gone.lines(),
-    };
-    let advise = || match &narrowed {
-        Some(narrowed) => narrowed.unused_time_field().into_iter().for_each(|field| {
-            say(format_args!("hint: --filter-time {} goes by the event's time", shell_word(field)));
-        }),
-        None => open_period(&proved).into_iter().for_each(say),
-    };
-    if let Some(flag) = other_question(arguments, &proved, gone, narrowed.as_ref())? {
+    let statement = statement(&proved) + &gone.lines();
+    let advise = || open_period(&proved).into_iter().for_each(say);
+    if let Some(flag) = other_question(arguments, &proved, gone)? {
         advise();
         let may_be_mixed_up = matches!(flag, "--where" | "--from" | "--until" | "--time");
         return Err(Failure::invalid(format!("the evidence is valid, but does not match {flag}"))
             .hint(format!("it says, {}: {statement}", as_of(&proved)))
-            .maybe_hint(may_be_mixed_up.then_some(NARROWING_HINT)));
+            .maybe_hint(may_be_mixed_up.then_some(ONLY_CHECKED)));
     }
     results.finish()?;
-    let has_listed = listing.map_or(Ok(false), Listing::print)?;
+    let has_counted = counts.map_or(Ok(false), Counts::print)?;
     let mut report = report(&proved);
     report.question.extend(json_counts(proved.summary().as_ref(), gone));
-    report.question.extend(narrowed.iter().map(|narrowed| ("filter", filter::to_json(narrowed))));
     let cosigned = cosigned_by(&report.cosigners);
     let signers = match report.cosigners.is_empty() {
         true => "any one node of the ledger",
@@ -100,7 +95,7 @@ pub(super) fn verify(
         as_of(&proved),
         show_origin(report.origin)
     );
-    match has_listed || arguments.prints_csv() {
+    match has_counted || arguments.prints_csv() {
         true => say(text),
         false => output.print(text, &report)?,
     }
@@ -113,7 +108,6 @@ fn other_question(
     arguments: &Arguments,
     proved: &Proved,
     gone: Gone,
-    narrowed: Option<&Narrowed>,
 ) -> Result<Option<&'static str>, Failure> {
     let given = |part: &Option<std::ffi::OsString>| {
         part.as_deref().map(|part| key_bytes(part, false)).transpose()
@@ -138,10 +132,8 @@ fn other_question(
         proved.asked,
         Asked::List { values: false, .. } | Asked::History { values: false, .. }
     );
-    let is_conclusive = match narrowed {
-        Some(narrowed) => narrowed.gaps().is_empty(),
-        None => gone.is_empty() && proved.summary().is_none_or(|summary| summary.open().is_empty()),
-    };
+    let is_conclusive =
+        gone.is_empty() && proved.summary().is_none_or(|summary| summary.open().is_empty());
     let checks = [
         (
             "--query, --may-lack or --accept-erasures, which are for the file of `scribe query --out`",

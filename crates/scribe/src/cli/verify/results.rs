@@ -10,13 +10,12 @@ use scribe_proof::Receipt;
 use scribe_proof::evidence::{Erased, Hit, Verifier};
 use scribe_proof::field::FieldPath;
 use scribe_proof::policy::Trust;
-use scribe_proof::query::Query;
 use tempfile::TempDir;
 
 use super::Arguments;
-use super::lines::{Chosen, Lines};
+use super::lines::Lines;
 use crate::cli::common::searching::summary::{Gone, ground_of};
-use crate::cli::common::searching::table::{ENTRY_COLUMNS, cell_in, cell_of, row, value_cell};
+use crate::cli::common::searching::table::{ENTRY_COLUMNS, cell_of, row, value_cell};
 use crate::cli::output::{Failure, say, show_key, show_kind, show_time};
 
 pub(super) struct Results<'a> {
@@ -79,22 +78,20 @@ impl<'a> Results<'a> {
     pub(super) fn create(arguments: &'a Arguments, evidence: &Path) -> Result<Self, Failure> {
         expect_other_file(arguments, evidence)?;
         // With --count-by, the table has the counts.
-        let csv = arguments.csv.as_deref().filter(|_| arguments.narrowing.count_by.is_none());
+        let csv = arguments.csv.as_deref().filter(|_| arguments.count_by.is_none());
         let csv = csv.map(|path| Table::create(path, arguments)).transpose()?;
         let files = arguments.out_dir.as_deref().map(ResultFiles::create);
         Ok(Results { csv, files: files.transpose()? })
     }
 
-    /// `chosen` is what a filter says of the result.
     pub(super) fn add(
         &mut self,
         hit: &Hit,
-        chosen: Option<&Chosen<'_>>,
         verifier: &Verifier<&dyn Trust>,
     ) -> Result<(), Failure> {
         let (index, opened, erased) = (hit.version.index, hit.opened.as_ref(), verifier.erased());
         if let Some(csv) = &mut self.csv {
-            csv.add(hit, chosen, verifier)?;
+            csv.add(hit, verifier)?;
         }
         let Some(files) = &self.files else { return Ok(()) };
         if let Some(Erased { receipt, erasure_receipt, .. }) = erased {
@@ -124,8 +121,6 @@ struct Table<'a> {
     /// For each of `columns`, then of `metadata`: whether a row has it. Empty before the first row.
     is_filled: Vec<bool>,
     has_ground: bool,
-    /// Then a column reads its name as the filter does.
-    has_filter: bool,
     gone: Gone,
 }
 
@@ -137,8 +132,7 @@ impl<'a> Table<'a> {
             .chain(columns.iter().map(FieldPath::as_str))
             .chain(["value"])
             .chain(metadata.iter().map(String::as_str))
-            .chain(arguments.ground.then_some("ground"))
-            .chain(arguments.narrowing.undecided.then_some("undecided"));
+            .chain(arguments.ground.then_some("ground"));
         let mut seen = BTreeSet::new();
         for name in names.clone().filter(|name| !seen.insert(*name)) {
             say(format_args!(
@@ -151,28 +145,19 @@ impl<'a> Table<'a> {
             metadata,
             is_filled: Vec::new(),
             has_ground: arguments.ground,
-            has_filter: arguments.narrowing.is_given(),
             gone: Gone::default(),
         })
     }
 
-    fn add(
-        &mut self,
-        hit: &Hit,
-        chosen: Option<&Chosen<'_>>,
-        verifier: &Verifier<&dyn Trust>,
-    ) -> Result<(), Failure> {
+    fn add(&mut self, hit: &Hit, verifier: &Verifier<&dyn Trust>) -> Result<(), Failure> {
         let (index, opened, erased) =
             (hit.version.index.get(), hit.opened.as_ref(), verifier.erased());
         let value = opened.map_or(&[][..], |opened| &opened.value);
         let entry = opened.map(|opened| &opened.entry).or(erased.map(|erased| &erased.entry));
-        let event_ms = match chosen.filter(|chosen| chosen.has_time_field) {
-            Some(chosen) => chosen.event_ms,
-            None => opened.map(|opened| opened.event_ms).or(entry.map(|entry| entry.timestamp_ms)),
-        };
+        let event_ms =
+            opened.map(|opened| opened.event_ms).or(entry.map(|entry| entry.timestamp_ms));
         // In this column, no value can pass for an erased one.
         let kind = match erased {
-            Some(erased) if erased.is_lost() && chosen.is_some() => "lost",
             Some(_) => "erased",
             None => show_kind(hit.version.kind.into()),
         };
@@ -189,10 +174,7 @@ impl<'a> Table<'a> {
         let pairs = entry
             .filter(|_| !self.metadata.is_empty())
             .and_then(|entry| entry.check_value(value).ok());
-        let fields = self.columns.iter().map(|path| match chosen {
-            Some(chosen) => cell_in(path, &chosen.version, &Query::default()),
-            None => cell_of(path, value),
-        });
+        let fields = self.columns.iter().map(|path| cell_of(path, value));
         let mut cells: Vec<_> = fields
             .chain(self.metadata.iter().map(|name| pairs?.get(name).map(Cow::Borrowed)))
             .collect();
@@ -201,12 +183,10 @@ impl<'a> Table<'a> {
             *is_filled |= cell.is_some();
         }
         cells.insert(self.columns.len(), Some(value_cell(value)));
-        let undecided = chosen.and_then(|chosen| chosen.undecided);
-        self.gone.count(erased.filter(|_| kind == "erased"));
+        self.gone.count(erased);
         if self.has_ground {
             cells.push(erased.and_then(ground_of).map(Cow::Borrowed));
         }
-        cells.extend(undecided.map(|reason| Some(reason.name().into())));
         let line = row(facts
             .into_iter()
             .map(Cow::Owned)
@@ -219,7 +199,7 @@ impl<'a> Table<'a> {
         let names = fields.chain(self.metadata.iter().map(|name| ("metadata", name.as_str())));
         for ((kind, name), _) in names.zip(&self.is_filled).filter(|(_, is_filled)| !**is_filled) {
             say(format_args!("warning: no result has the {kind} {name}, so its column is empty"));
-            if kind == "field" && name.contains('.') && !self.has_filter {
+            if kind == "field" && name.contains('.') {
                 say("hint: a name that has a dot needs a JSON Pointer, like /attributes/user.id");
             }
         }

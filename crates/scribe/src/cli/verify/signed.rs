@@ -9,7 +9,7 @@ use scribe_proof::filter::Field;
 use scribe_proof::readable::value_on_one_line;
 use scribe_proof::{LeafKind, Policy};
 
-use super::narrowing::Counts;
+use super::counts::Counts;
 use super::results::{ResultFiles, expect_other_file};
 use super::{Arguments, Report, check_entry};
 use crate::cli::args::read_key;
@@ -31,7 +31,7 @@ pub(super) fn verify(
     policy: Policy,
     output: Output,
 ) -> Result<(), Failure> {
-    refuse_older_flags(arguments)?;
+    refuse_table_flags(arguments)?;
     let path = file.path;
     expect_other_file(arguments, path)?;
     let descriptions = arguments.descriptions.as_deref().map(read_descriptions).transpose()?;
@@ -39,7 +39,7 @@ pub(super) fn verify(
     let SignedQuery { query, undecided: lists_undecided, .. } =
         file.signed_query().unwrap_or_default();
     let for_file = |field: &Field| field_for(field, query.is_described());
-    let count_by = arguments.narrowing.count_by.as_ref().map(for_file);
+    let count_by = arguments.count_by.as_ref().map(for_file);
     let mut counts = count_by.map(|field| Counts::create(field, arguments, output)).transpose()?;
     let csv = arguments.csv.as_deref().filter(|_| counts.is_none());
     let mut table = csv
@@ -119,24 +119,14 @@ fn read_descriptions(path: &Path) -> Result<Descriptions, Failure> {
     Descriptions::parse(list.to_string().as_bytes()).map_err(|error| malformed(&error))
 }
 
-fn refuse_older_flags(arguments: &Arguments) -> Result<(), Failure> {
-    let (flags, hint) = if arguments.narrowing.narrows() {
-        (
-            "--filter, its period and --undecided",
-            "the signers' statement is about one question. `scribe query --out` writes a file for another, and --query insists on one",
-        )
-    } else if !arguments.metadata.is_empty() || arguments.ground {
-        (
-            "--metadata and --ground",
-            "--column @meta.NAME shows metadata, and the column `kind` says erased or lost",
-        )
-    } else {
+fn refuse_table_flags(arguments: &Arguments) -> Result<(), Failure> {
+    if arguments.metadata.is_empty() && !arguments.ground {
         return Ok(());
-    };
-    Err(Failure::user(format!(
-        "{flags} are for the files of a list, a history or a field index, and this is not one"
-    ))
-    .hint(hint))
+    }
+    Err(Failure::user(
+        "--metadata and --ground are for the files of a list, a history or a field index, and this is not one",
+    )
+    .hint("--column @meta.NAME shows metadata, and the column `kind` says erased or lost"))
 }
 
 fn show_value(value: &[u8]) -> String {

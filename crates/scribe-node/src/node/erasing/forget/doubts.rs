@@ -29,7 +29,7 @@ pub(super) fn check_search(
     may_lack: &[String],
     is_rerun: bool,
 ) -> Result<Vec<String>, OrderError> {
-    let keys = Keys::of_name(report.prefix.as_deref().unwrap_or_default());
+    let keys = Keys::of_name(&report.prefix);
     report.tally.fields.retain(|field| field.objects > 0 || !may_lack.contains(&field.name));
     let tally = &report.tally;
     // The order itself, or retention, may have erased the last event with a field. But inside a NOT, a mistyped field would

@@ -400,7 +400,7 @@ async fn scan(
     before: &SearchResults,
     progress: &(dyn Fn(u64) + Sync),
 ) -> Result<(Matches, Report), OrderError> {
-    let mut report = Report::new(Some(prefix.to_owned()), query.clone());
+    let mut report = Report::new(prefix.to_owned(), query.clone());
     let mut judge = FilterJudge::new(query);
     let mut start = Start::First { leaves: leaves.clone(), appended_since_ms: None };
     loop {

@@ -69,14 +69,14 @@ fn unsearched_command(search: &Search, all: bool) -> String {
     if all {
         command += " --all";
     }
-    command + &period_flags(search, "") + " --unsearched"
+    command + &period_flags(search) + " --unsearched"
 }
 
-/// The period of a search as flags, each after a space. Their names begin with `family`.
-fn period_flags(search: &Search, family: &str) -> String {
+/// The period of a search as flags, each after a space.
+fn period_flags(search: &Search) -> String {
     let ends = [("from", search.from_ms, 0), ("until", search.until_ms, TIME_END)];
     let flag = |(flag, ms, _): &(&str, u64, u64)| {
-        format!(" --{family}{flag} {}", show_time(*ms).trim_end_matches("T00:00:00Z"))
+        format!(" --{flag} {}", show_time(*ms).trim_end_matches("T00:00:00Z"))
     };
     ends.iter().filter(|(_, ms, open)| ms != open).map(flag).collect()
 }
@@ -134,17 +134,12 @@ async fn warn_of_times(mut untimed: Untimed<'_>, search: &Search, effort: Effort
     };
     let (least, versions) =
         (if is_all { "" } else { "at least " }, counted(count, "matching version"));
-    let flags = |family: &str| {
-        time_flag(&format!("{family}time"), untimed.time.as_str()) + &period_flags(search, family)
-    };
+    let flags = time_flag(untimed.time.as_str()) + &period_flags(search);
     say(format_args!(
         "warning: left out, and perhaps of this period: {least}{versions} without a readable {time}, such as entry {index}\n\
-         hint: a filter reads more forms of time. For a complete answer, make evidence without --from and --until, then run `scribe verify FILE {}`\n\
-         hint: for a quick answer: `{} {}`\n\
+         hint: a filter reads more forms of time. For a complete answer, run `{} {flags}`, and add --out FILE for a signed result\n\
          hint: for new events, let the sender write a time with a zone, like 2026-03-01T09:00:00Z",
-        flags("filter-"),
-        query_command(search),
-        flags("")
+        query_command(search)
     ));
     true
 }

@@ -43,18 +43,18 @@ pub(crate) fn parse_moment_or_age(text: &str) -> Result<u64, MomentError> {
     filter::parse_moment(text, now_ms.try_into().unwrap_or(0))
 }
 
-/// Refuses an empty period. `flags` are those of its beginning and its end.
-pub(crate) fn expect_period(query: &Query, flags: [&str; 2]) -> Result<(), Failure> {
-    let ([from, until], from_ms) = (flags, query.from_ms.unwrap_or(0));
+/// Refuses an empty period.
+fn expect_period(query: &Query) -> Result<(), Failure> {
+    let from_ms = query.from_ms.unwrap_or(0);
     let Some(until_ms) = query.until_ms.filter(|until_ms| *until_ms <= from_ms) else {
         return Ok(());
     };
     let (begins, ends) = (show_time(from_ms), show_time(until_ms));
     Err(Failure::user(format!(
-        "the period is empty: {until} must be after {from}, found {begins} to {ends}"
+        "the period is empty: --until must be after --from, found {begins} to {ends}"
     ))
-    .hint(format!("{until} is not included: 1 March is {from} 2026-03-01 {until} 2026-03-02"))
-    .hint(format!("an age counts back: last week without its last day is {from} 7d {until} 24h")))
+    .hint("--until is not included: 1 March is --from 2026-03-01 --until 2026-03-02")
+    .hint("an age counts back: last week without its last day is --from 7d --until 24h"))
 }
 
 /// The flags that narrow a query.
@@ -128,7 +128,7 @@ impl ScopeArgs {
         }
         request.appended_since_ms = ms(self.appended_since);
         request.at.clone_from(&self.at);
-        expect_period(&request.query, ["--from", "--until"])?;
+        expect_period(&request.query)?;
         Ok(request)
     }
 }

@@ -33,15 +33,15 @@ struct Row<'a> {
 }
 
 #[derive(Serialize)]
-pub(crate) struct ProvedRow {
+struct ProvedRow {
     #[serde(flatten)]
-    pub(crate) entry: Option<ProvedEntry>,
+    entry: ProvedEntry,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) event_ms: Option<u64>,
+    event_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) undecided: Option<&'static str>,
+    undecided: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) roles: Option<EventRoles>,
+    roles: Option<EventRoles>,
 }
 
 #[derive(Serialize)]
@@ -144,12 +144,7 @@ impl<'a> Rows<'a> {
                     QueryVersion::Erased(erased) => ProvedEntry::erased(erased),
                     other => ProvedEntry::new(other.entry()),
                 };
-                ProvedRow {
-                    entry: Some(entry),
-                    event_ms,
-                    undecided,
-                    roles: found.roles.clone().map(Into::into),
-                }
+                ProvedRow { entry, event_ms, undecided, roles: found.roles.clone().map(Into::into) }
             },
         )
     }

@@ -33,7 +33,7 @@ pub(crate) struct Condition {
 
 pub(crate) fn parse_condition(text: &str) -> Result<Condition, String> {
     let (field, value) = text.split_once('=').ok_or(
-        "a condition is FIELD=VALUE, such as user.name=ada; a filter goes with `scribe query` or `scribe verify --filter`",
+        "a condition is FIELD=VALUE, such as user.name=ada; a filter goes with `scribe query`",
     )?;
     scribe_proof::field::FieldPath::parse(field).map_err(|error| error.to_string())?;
     Ok(Condition { field: field.to_owned(), value: value.to_owned() })

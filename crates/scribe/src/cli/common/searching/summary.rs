@@ -96,11 +96,6 @@ pub(crate) fn statement(proved: &Proved) -> String {
     format!("{}. {others}{}", found(proved), details(&summary))
 }
 
-/// What a file has, beside a filter. Then only the filter's verdict may say that there are no others.
-pub(crate) fn file_statement(proved: &Proved) -> String {
-    found(proved) + &proved.summary().as_ref().map(not_searched).unwrap_or_default()
-}
-
 /// The question of a file, with its number of results.
 fn found(proved: &Proved) -> String {
     let count = proved.results;
@@ -162,8 +157,8 @@ fn not_searched(summary: &Summary) -> String {
 }
 
 /// The flag by which a filter reads the time field of an index.
-pub(crate) fn time_flag(flag: &str, time_field: &str) -> String {
-    format!("--{flag} {}", shell_word(field_of_index(time_field)))
+pub(super) fn time_flag(time_field: &str) -> String {
+    format!("--time {}", shell_word(field_of_index(time_field)))
 }
 
 /// The lines that follow the number of results, each after a line end.
@@ -185,10 +180,10 @@ pub(crate) fn details(summary: &Summary) -> String {
         text += "\nopen: the index contains no versions; a prefix selects one key or, with a trailing /, the keys under it";
     }
     if let Some(field) = summary.time_field.as_ref().filter(|_| open.contains(&Open::Time)) {
-        let (time, flag) = (word(field.as_bytes()), time_flag("filter-time", field));
+        let (time, flag) = (word(field.as_bytes()), time_flag(field));
         text += &format!(
             "\nopen: an event without a readable {time} is left out, uncounted, if it was appended outside the period; \
-             evidence without a period has it, and `scribe verify {flag}` can choose the period there"
+             a signed result from `scribe query {flag} --out FILE` accounts for it"
         );
     }
     text

@@ -21,7 +21,7 @@ pub(crate) fn cell_of<'a>(path: &FieldPath, value: &'a [u8]) -> Option<Cow<'a, s
 
 /// The cell of a `--column` beside a filter: all texts that the filter sees there, so also those of `targets.id` or
 /// `@author`. If it sees none, as in [`cell_of`].
-pub(crate) fn cell_in<'a>(
+pub(super) fn cell_in<'a>(
     path: &FieldPath,
     version: &Version<'a>,
     query: &Query,

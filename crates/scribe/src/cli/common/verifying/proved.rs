@@ -168,28 +168,6 @@ impl ProvedEntry {
         }
     }
 
-    /// A result of an evidence file; `None` if the file has no values.
-    pub(crate) fn in_evidence(
-        hit: &scribe_proof::evidence::Hit,
-        erased: Option<&scribe_proof::evidence::Erased>,
-        version: &scribe_proof::filter::Version<'_>,
-    ) -> Option<ProvedEntry> {
-        if let Some(erased) = erased {
-            return Some(ProvedEntry {
-                erased_by: Some(erased.erasure_receipt.index.get()),
-                ground: crate::cli::common::searching::summary::ground_of(erased),
-                lost: erased.is_lost(),
-                ..ProvedEntry::new(&erased.entry)
-            });
-        }
-        let mut proved = ProvedEntry::new(&hit.opened.as_ref()?.entry);
-        if let scribe_proof::filter::Content::Value(value, metadata) = version.content {
-            proved.add(["value", "value_base64"], value);
-            proved.describe(metadata, value.len());
-        }
-        Some(proved)
-    }
-
     fn describe(&mut self, metadata: &scribe_proof::Metadata, value_length: usize) {
         if !metadata.content_type.is_empty() {
             self.texts.insert("content_type", metadata.content_type.clone());
