@@ -8,7 +8,6 @@ import { Cluster } from "./pages/cluster.js";
 import { Entries } from "./pages/entries.js";
 import { Entry } from "./pages/entry.js";
 import { Erasures } from "./pages/erasures.js";
-import { Find } from "./pages/find.js";
 import { Key } from "./pages/key.js";
 import { Keys } from "./pages/keys.js";
 import { Ledger } from "./pages/ledger.js";
@@ -78,8 +77,7 @@ const app = {
       route.name = await firstPage();
       if (location.hash !== asked) return;
     }
-    const { query } = route, isOfIndex = route.name === "search" && query.get("prefix") && query.get("field") && query.has("value");
-    const Kind = isOfIndex ? Find : PAGES[route.name];
+    const Kind = PAGES[route.name];
     if (!(app.page instanceof Kind)) {
       app.page?.close();
       app.page = new Kind(app);

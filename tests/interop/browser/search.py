@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Search with the console in a real Chromium, from `scribe demo` to a signed result that `scribe verify` accepts.
 
-    search.py SCRIBE --page FILE [--axe FILE] [--chromium FILE] [--chromedriver FILE] [--screenshots DIR]
+    search.py SCRIBE [--axe FILE] [--chromium FILE] [--chromedriver FILE] [--screenshots DIR]
     search.py SCRIBE --picture FILE
 
-`--page` is verify.html. Prints a line for each check; exit 1 at the first that fails. `--picture` checks nothing: it saves a
+Prints a line for each check; exit 1 at the first that fails. `--picture` checks nothing: it saves a
 picture of the search page on the demo's data, in the font Inter if that is installed.
 """
 
@@ -26,7 +26,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import check
 from console import ENTER, HOSTILE, LYING, Page, ask, cells, fail, fill, node
 from rig import LocalCluster, free_port
 from webdriver import Browser
@@ -40,15 +39,7 @@ ODD = f"-it's $(touch owned) `x` \"&a=b#\" {HOSTILE}\n\u202e\x15"
 LINE_REMOVED = """async (answer) => new Response((await answer.text()).replace(/^\\{"entry".*\\n/m, ""), answer)"""
 REPLACED = "async (answer) => new Response((await answer.text()).replace(%s), answer)"
 BUSY_ONCE = "(answer) => (window.asked = (window.asked ?? 0) + 1) > 1 ? answer : Response.json({}, { status: 429 })"
-ROW_CHANGED = """async (answer) => {
-  const page = await answer.json();
-  page.entries[0].value = page.entries[0].value.replace("{", '{"approved":true,');
-  return Response.json(page);
-}"""
-FIRST_FILE = "async (answer) => new Response(window.firstFile ??= await answer.text())"
 HELD = "(answer) => new Promise((done) => { window.release = () => done(answer); })"
-BUILDING = """(answer) => window.isBuilt ? answer : Response.json(
-  { code: "unavailable", not_ready: { cause: "building_index", done: 1200, total: 10000 } }, { status: 503 })"""
 
 
 # A query whose pages never end. Each one waits until the test lets it through, unless `window.flows`.
@@ -83,23 +74,9 @@ def demo(scribe: str) -> Iterator[dict[str, str]]:
             if not line:
                 fail("scribe demo printed nothing")
             told = json.loads(line)
-            wait_for_index(told)
             yield told
         finally:
             running.terminate()
-
-
-def wait_for_index(told: dict[str, str]) -> None:
-    """The demo builds its index at low priority. On a busy machine, the browser would log a 503 meanwhile."""
-    port, deadline = urllib.parse.urlsplit(told["server"]).port, time.monotonic() + 300
-    query = urllib.parse.urlencode({name: told[name] for name in ("prefix", "field", "value")})
-    while True:
-        answer, text = ask(port, "GET", f"/v1/find?{query}")
-        if answer.status == 200:
-            return
-        if "being built" not in str(text) or time.monotonic() > deadline:
-            fail(f"the demo's index cannot be searched: {text}")
-        time.sleep(0.2)
 
 
 def expect(what: str, found: object, wanted: object) -> None:
@@ -113,12 +90,6 @@ def address(**query: str) -> str:
 
 def in_address(page: Page) -> dict[str, list[str]]:
     return urllib.parse.parse_qs(page.browser.run("return location.hash").partition("?")[2])
-
-
-def find(page: Page, **query: str) -> Any:
-    answer, text = ask(page.port, "GET", f"/v1/find?{urllib.parse.urlencode(query)}")
-    expect(f"the status of a search ({text[:300]})", answer.status, 200)
-    return json.loads(text)
 
 
 def query(page: Page, **asked: str) -> list[Any]:
@@ -184,17 +155,6 @@ def downloads(page: Page, directory: Path) -> Path:
     place = Path(tempfile.mkdtemp(dir=directory))
     page.browser.chromium("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(place))
     return place
-
-
-def hand_over(page: Page, scribe: str, directory: Path, proves: str, prints: str = "") -> Path:
-    """Downloads the evidence, and gives the command that the page shows to a shell."""
-    place = downloads(page, directory)
-    page.button("Download evidence")
-    page.browser.wait("document.querySelector('.verdict, [role=alert]')")
-    verdict = page.browser.run("return document.querySelector('.verdict, [role=alert]').innerText")
-    if not verdict.startswith(f"Valid: the file proves {proves}"):
-        fail(f"the file must prove {proves}: {verdict}")
-    return run_command(page, scribe, place, prints)
 
 
 def saved(place: Path, pattern: str) -> Path:
@@ -314,48 +274,6 @@ def from_newest_to_evidence(page: Page, scribe: str, told: dict[str, str], direc
           "the page's command finds the same events in the signed result")
 
 
-def address_of_an_index(page: Page, scribe: str, told: dict[str, str], verify_html: Path, directory: Path) -> None:
-    """The addresses of earlier releases."""
-    question = {name: told[name] for name in ("prefix", "field", "value")} | {"all": "true"}
-    page.open(address(**question, **MARCH, column="sourceIPs.0", show="key"))
-    march = find(page, **question, **MARCH, limit="100")
-    matches, indexes = march["matches"], [entry["index"] for entry in march["entries"]]
-    event = json.loads(march["entries"][0]["value"])
-    page.shows(f"{matches:,} versions with {told['field']} = {told['value']}")
-    page.shows("From 2026-03-01 until 2026-04-01 UTC")
-    expect("the first row", cells(page, "tbody tr")[0][:3],
-           [event["stageTimestamp"][:19].replace("T", " ") + " UTC", event["sourceIPs"][0], told["prefix"]])
-    page.button("Show more")
-    page.browser.wait("document.querySelectorAll('tbody tr').length === 100")
-    expect("the rows", entries(page), indexes)
-    file = hand_over(page, scribe, directory, f"{matches:,} versions, but there may be others")
-    page.check("search-index")
-    page.browser.run("document.querySelector('.facts a').click()")
-    headline(page, f"{matches:,} events match")
-    page.requests()
-
-    lines = file.read_bytes().splitlines(keepends=True)
-    del lines[next(at for at in range(len(lines) // 2, len(lines)) if lines[at].startswith(b'{"entry"'))]
-    shorter = directory / "shorter.evidence"
-    shorter.write_bytes(b"".join(lines))
-    page.go("#/ledger")
-    page.shows("Drop the evidence file")
-    for given, kind in ((file, "wait"), (shorter, "bad")):
-        page.browser.run("document.querySelector('.drop input').value = ''")
-        page.browser.type(".drop input", str(given))
-        page.verdict(kind)
-    judge = check.Page(page.browser, verify_html)
-    for given, verdict, says in ((file, "open", [f"{matches:,}", told["value"]]), (shorter, "mismatch", [])):
-        judge.open()
-        judge.choose("receipt", given)
-        judge.paste("trust", Path(told["policy"]).read_text())
-        judge.expect(given.name, verdict, says)
-    page.browser.requests()
-    print(f"search: from the address of an index to evidence of {matches:,} events; "
-          "the page's command and verify.html accept it; "
-          "without one line, verify.html refuses it")
-
-
 def append(page: Page, rows: list[tuple[str, str]]) -> None:
     lines = "".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in rows)
     _, text = ask(page.port, "POST", "/v1/entries?wait=published", lines)
@@ -463,44 +381,19 @@ def long_scan(page: Page) -> None:
     print("search: without a question the counts pause; a search fills page by page, stops, continues and is cancelled")
 
 
-def states(page: Page, scribe: str, directory: Path) -> None:
-    """No index, an index that is being built, no result, current versions, and text that could be taken for code."""
-    question = {"prefix": "app/", "field": "user", "all": "true"}
+def odd_text(page: Page, scribe: str, directory: Path) -> None:
+    """Text that could be taken for code, two spellings of a name, and the entries of an index."""
     append(page, [(f"app/{number % 3}", '{"user":"ann"}') for number in range(1100)])
-    append(page, [("app/1", '{"user":"bob"}'), ("app/odd", json.dumps({"user": ODD, HOSTILE: HOSTILE})), ("app/text", "text")])
-    page.open(address(**question, value="ann"))
-    page.shows("There is no index of user in app/")
-    page.check("search-no-index", allowed=["404 (Not Found)"])
-    command = page.browser.run("return document.querySelector('.command code').textContent")
-    subprocess.run([scribe, *command.split()[1:]], cwd=directory, check=True, capture_output=True)
-
-    # A real index of so few entries is built before the page could show it.
-    page.browser.run(LYING % BUILDING, "/v1/find")
-    page.browser.run("dispatchEvent(new Event('hashchange'))")
-    page.shows("The index is being built. 1,200 of 10,000 entries.")
-    page.check("search-building", allowed=["503 (Service Unavailable)"])
-    page.browser.run("window.isBuilt = true")
-    page.shows("1,100 versions with")
-    page.shows("Not searched: 1 unreadable")
-    # These were appended within a few milliseconds.
-    first = entries(page)[0]
-    for rows in (50, 100, 150):
-        page.browser.wait(f"document.querySelectorAll('tbody tr').length === {rows}")
-        expect("rows of equal times", entries(page), list(range(first, first + rows)))
-        page.button("Show more")
-    hand_over(page, scribe, directory, "1,100 versions, but there may be others")
-    page.verdict("wait")
+    append(page, [("app/1", '{"user":"bob"}'), ("app/2", '{"user":"bob"}'), ("app/text", "text")])
+    append(page, [("app/odd", json.dumps({"user": ODD, HOSTILE: HOSTILE}))])
+    for command in ("index add app/ user", "prove --prefix app/ --where user=bob --all --out bob.evidence"):
+        subprocess.run([scribe, *command.split(), "--server", f"http://127.0.0.1:{page.port}"],
+                       cwd=directory, check=True, capture_output=True)
+    page.open(address(prefix="app/", filter="user=ann"))
+    headline(page, "1,100 events match")
+    signed_result(page, scribe, directory, "1,100 results", "1,100 events")
     if not any("/v1/evidence" in url and "cursor=" in url for url in page.requests()):
-        fail("the evidence of 1,100 versions must come in several parts")
-
-    page.go(address(prefix="app/", field="user", value="ann"))
-    page.shows("2 current versions with")
-    hand_over(page, scribe, directory, "2 current versions")
-    page.shows("Left out as replaced: 1,098 earlier versions")
-    for value, found, proves in (("", "No version with", "0 versions, but"), (ODD, "1 version with", "1 version")):
-        page.go(address(**question, value=value))
-        page.shows(found)
-        hand_over(page, scribe, directory, proves)
+        fail("the signed result of 1,100 events must come in several parts")
     page.go(address(prefix="app/odd", column="user"))
     headline(page, "1 event")
     after(page, "document.querySelector('tbody .term').click()")
@@ -511,57 +404,14 @@ def states(page: Page, scribe: str, directory: Path) -> None:
     # The file has both spellings, and nothing that came after the search.
     append(page, [("app/4", '{"user":"CY"}')])
     signed_result(page, scribe, directory, "2 results", "2 events")
-    page.check("search-odd", allowed=["503 (Service Unavailable)"])
+    page.check("search-odd")
     page.go("#/live")
     page.shows("a state of an index, for proved searches")
     page.go("#/entries?from=2020-01-01&until=2020-01-02")
     page.shows("There is no such entry.")
     page.go(f"#/entry/{json.loads(ask(page.port, 'GET', '/v1/indexes')[1])['indexes'][0]['index']}")
     page.shows("the index of user in app/ was declared")
-    print("search: no index, an index that is being built, no result, current versions; evidence in parts; "
-          "odd text stays text in page and command")
-
-
-def lies(page: Page, directory: Path) -> None:
-    place = downloads(page, directory)
-
-    def download(part: str, change: str) -> None:
-        page.browser.run(LYING % change, part)
-        page.go("#/access")
-        page.shows("This ledger is open.")
-        page.go(address(prefix="app/", field="user", value="bob", all="true"))
-        page.button("Download evidence")
-
-    page.open("#/access")
-    download("/v1/evidence", LINE_REMOVED)
-    page.shows("The evidence does not hold")
-    page.verdict("bad")
-    download("/v1/evidence", HELD)
-    page.browser.wait("window.release")
-    page.check("search-downloading")
-    page.button("Cancel")
-    page.browser.run("window.release()")
-    page.browser.wait("!document.querySelector('progress, .verdict')")
-    download("/v1/find", ROW_CHANGED)
-    page.shows("The table is not what the file proves.")
-    page.check("search-other-table")
-    deadline = time.monotonic() + 60
-    while not list(place.glob("*.evidence")) and time.monotonic() < deadline:
-        time.sleep(0.05)
-    # Neither the file that failed nor the one that was cancelled.
-    expect("the saved files", [file.name for file in place.iterdir()], ["bob.evidence"])
-    download("/v1/evidence", FIRST_FILE)
-    page.shows("Valid: the file proves 1 version")
-    append(page, [("app/2", '{"user":"bob"}')])
-    download("/v1/evidence", FIRST_FILE)
-    page.shows("and this browser has seen")
-    page.verdict("bad")
-    # As in a page that came over plain HTTP from another machine.
-    page.browser.run("Object.defineProperty(crypto, 'subtle', {value: undefined})")
-    download("/v1/evidence", LINE_REMOVED)
-    page.shows("Downloaded, but not verified")
-    page.verdict("wait")
-    print("search: a file without one line, an old file and a changed row are found out; a download can be cancelled")
+    print("search: a signed result in parts; odd text stays text in page and command; the entries of an index are explained")
 
 
 def erase(page: Page, prefix: str) -> None:
@@ -677,35 +527,18 @@ def without_bookkeeping(page: Page) -> None:
     print("search: the first page leaves out positions by a visible filter, and has the last month and quarter")
 
 
-HISTORIES = """const [cases, done] = arguments;
-Promise.all([import("/ui/lib/history.js"), import("/ui/verify.js")]).then(([{ verifyHistory }, { encode, parseTrust }]) =>
-  Promise.all(cases.map(({ evidence, policy }) => verifyHistory(encode(evidence), parseTrust(policy))
-    .then(({ at, versions }) => [at, versions], (error) => error.line ?? String(error))))).then(done);"""
-
-
 def dropped_files(page: Page, scribe: str, directory: Path) -> None:
-    def drop(file: Path, says: str, kind: str) -> None:
-        page.browser.run("document.querySelector('.drop input').value = ''")
-        page.browser.type(".drop input", str(file))
-        page.shows(says)
-        page.verdict(kind)
-
     page.open("#/ledger")
     page.shows("The key that is trusted here")
-    for name, command, says, kind in (("whole", "prove pay/b --history --values", "a history of 4 versions", "good"),
-                                      ("erased", "prove due/b --history --values", "1 value is erased or lost.", "wait"),
-                                      ("signed", "query pay/b", "Not verified here", "wait")):
+    for name, command in (("history", "prove pay/b --history --values"), ("signed", "query pay/b")):
         subprocess.run([scribe, *command.split(), "--out", name, "--server", f"http://127.0.0.1:{page.port}"],
                        cwd=directory, check=True, capture_output=True)
-        drop(directory / name, says, kind)
-    (directory / "changed").write_bytes((directory / "whole").read_bytes().replace(b"-40.00", b"-41.00"))
-    drop(directory / "changed", "The evidence does not hold", "bad")
-    vectors = json.loads((Path(__file__).resolve().parents[3] / "testdata/vectors/evidence.json").read_text())
-    cases = [case for case in vectors["cases"] if case["asked"]["proves"] == "history"]
-    expect("the kinds of vectors", {case["valid"] for case in cases}, {True, False})
-    for case, found in zip(cases, page.browser.run_async(HISTORIES, cases), strict=True):
-        expect(case["name"], found, [case["at"], len(case["results"])] if case["valid"] else case["line"])
-    print(f"search: the Ledger page verifies a history, and agrees with {len(cases)} vectors")
+        page.browser.run("document.querySelector('.drop input').value = ''")
+        page.browser.type(".drop input", str(directory / name))
+        page.shows(f"scribe verify ./{name} --policy policy.txt")
+        page.shows("Not verified here")
+        page.verdict("wait")
+    print("search: the Ledger page refers an evidence file to verify.html and scribe verify")
 
 
 def in_cluster(browser: Browser, scribe: str, directory: Path) -> None:
@@ -736,27 +569,18 @@ def rights(page: Page, scribe: str, directory: Path) -> None:
     page.shows("This token may not read app/. It may search below log/")
     # No request of these pages is refused.
     page.check("search-customer")
-    page.go(address(prefix="app/", field="user", value="bob", all="true"))
-    page.shows("This is not allowed here.")
     use("reader", "--read", "app/")
     # The first page writes its own address when its events have arrived.
     page.browser.wait("location.hash.startsWith('#/search?prefix=app%2F')")
     page.go(address(prefix="app/", filter="user=bob"))
     headline(page, "2 events match")
     signed_result(page, scribe, directory, "2 results", "2 events")
-    page.check("search-customer-signed", allowed=["403 (Forbidden)"])
+    page.check("search-customer-signed")
     for place, text in (("#/access", "May read"), ("#/erasures", "Open an erased version"), ("#/ledger", "Checkpoint, signed")):
         page.go(place)
         page.shows(text)
         expect(f"what is for staff on {place}", page.browser.run("""return document.body.innerText.match(/\\d entries/)
             ?? document.querySelector('.counters, .commands, pre[aria-label^=Checkpoint]')?.innerText"""), None)
-    page.go(address(prefix="app/", field="user", value="bob", all="true"))
-    hand_over(page, scribe, directory, "2 versions")
-    page.go(address(prefix="app/", field="user", value="bob", all="false"))
-    page.shows("2 current versions with")
-    page.button("Download evidence")
-    page.shows("This token may not get this evidence.")
-    page.check("search-no-evidence", allowed=["403 (Forbidden)"])
     print("search: a customer's token opens on its own events and gets evidence; others are told what they lack")
 
 
@@ -806,9 +630,7 @@ def picture(browser: Browser, told: dict[str, str], file: Path) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("scribe", type=Path)
-    job = parser.add_mutually_exclusive_group(required=True)
-    job.add_argument("--page", type=Path)
-    job.add_argument("--picture", type=Path)
+    parser.add_argument("--picture", type=Path)
     parser.add_argument("--axe", type=Path)
     parser.add_argument("--chromium", default="/usr/bin/chromium")
     parser.add_argument("--chromedriver", default="/usr/bin/chromedriver")
@@ -823,14 +645,12 @@ def main() -> None:
                 return
             page = Page(browser, urllib.parse.urlsplit(told["server"]).port, axe, arguments.screenshots)
             from_newest_to_evidence(page, scribe, told, directory)
-            address_of_an_index(page, scribe, told, arguments.page, directory)
             page = Page(browser, free_port(), axe, arguments.screenshots)
         with node(scribe, directory, page.port):
             own_words(page)
             left_open(page, scribe, directory)
             long_scan(page)
-            states(page, scribe, directory)
-            lies(page, directory)
+            odd_text(page, scribe, directory)
             refused_results(page, scribe, directory)
             tables(page, scribe, directory)
             first_columns(page)

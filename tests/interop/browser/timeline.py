@@ -350,7 +350,7 @@ def auditor(ledger: Ledger, file: Path, verify_html: Path) -> None:
 
 def rotation(ledger: Ledger) -> None:
     page = ledger.page
-    ledger.run("prove", "odd/list", "--history", "--values", "--out=before.evidence")
+    ledger.run("prove", "odd/list", "--out=before.tlog-proof")
     page.open("#/ledger")
     page.shows("Consistent with what this browser saw")
     page.browser.open("about:blank")
@@ -369,7 +369,7 @@ def rotation(ledger: Ledger) -> None:
         page.browser.run("return document.querySelector('.command code').textContent"),
         ledger.run("vkey").strip(),
     )
-    page.browser.type(".drop input", str(ledger.directory / "before.evidence"))
+    page.browser.type(".drop input", str(ledger.directory / "before.tlog-proof"))
     page.verdict("good")
     print("timeline: a browser follows a missed rotation, and still verifies older files; any other key raises the alarm")
 

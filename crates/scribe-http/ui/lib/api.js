@@ -16,7 +16,6 @@ export class Problem extends Error {
     this.code = body.code || "";
     this.erasedBy = body.erased_by;
     this.lost = body.lost;
-    this.notReady = body.not_ready;
     this.filterAt = body.filter_at;
     this.hint = HINTS[body.code] || body.hint || "";
     if (status >= 500 && body.request_id) this.hint += ` (request ${body.request_id})`;

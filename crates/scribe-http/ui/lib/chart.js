@@ -94,11 +94,10 @@ export class Chart {
 
   /**
    * @param {Bars} data
-   * @param {string} what is counted
    * @param {number | null} [fromMs] the outer bars may reach beyond the period
    * @param {number | null} [untilMs]
    */
-  view(data, what, fromMs, untilMs, isPartial = false) {
+  view(data, fromMs, untilMs, isPartial = false) {
     const { counts, step_ms: step, from_ms: from } = data;
     if (from !== this.data.from_ms || step !== this.data.step_ms || counts.length !== this.data.counts.length) this.at = this.anchor = -1;
     this.data = data;
@@ -118,7 +117,7 @@ export class Chart {
           <i .style=${`height: ${number && Math.max(2, 100 * number / highest)}%`}></i></div>`)}</div>
       <figcaption class="soft"><time>${typed(this.timeOf(0))} UTC</time>
         <span aria-live="polite">${first < 0 ? `A bar is ${duration(step)}. Click or drag to narrow.`
-          : html`<b>${many(sum, what)}</b> from ${typed(this.timeOf(first))} until ${typed(this.timeOf(last + 1))} UTC`}</span>
+          : html`<b>${many(sum, "event")}</b> from ${typed(this.timeOf(first))} until ${typed(this.timeOf(last + 1))} UTC`}</span>
         <time>${typed(this.timeOf(counts.length))} UTC</time></figcaption></figure>`;
   }
 }

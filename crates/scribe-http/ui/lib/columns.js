@@ -29,12 +29,12 @@ const widthClass = (/** @type {string} */ text) => (text.length <= WHOLE_MAX ? "
 
 /**
  * A text that a click adds to the filter.
- * @param {Pick<Actions, "add"> | null} actions
+ * @param {Pick<Actions, "add">} actions
  * @param {string} name
  * @param {unknown} text
  */
 export function termButton(actions, name, text, label = /** @type {unknown} */ (cut(String(text)) || '""'), tab = 0) {
-  const term = actions && name && typeof text === "string" && termOf(name, text);
+  const term = name && typeof text === "string" && termOf(name, text);
   // A click that ends a selection of text adds nothing.
   return !term ? html`<bdi>${label}</bdi>` : html`<button class="bare term" tabindex=${tab} title=${`Add ${cut(term)}. With Shift: leave it out`}
     @click=${(/** @type {MouseEvent} */ event) => (event.shiftKey || !event.detail || getSelection()?.isCollapsed)
@@ -86,14 +86,14 @@ function arrows(/** @type {KeyboardEvent} */ event) {
  * @param {Row[]} rows
  * @param {Choice} choice
  * @param {string | undefined} timeField
- * @param {Actions | null} actions
+ * @param {Actions} actions
  */
-export function resultTable(rows, { show, column: chosen }, timeField, actions = null) {
+export function resultTable(rows, { show, column: chosen }, timeField, actions) {
   const isTimeline = rows.some((row) => row.roles), column = [...isTimeline ? Object.keys(ROLE_LABELS) : [], ...chosen];
   const labelOf = (/** @type {string} */ name) => (isTimeline && ROLE_LABELS[/** @type {"@who"} */ (name)]) || visible(name);
   const facts = Object.keys(FACTS).filter((name) => show.includes(name) && !(isTimeline && name === "key")), hasReasons = rows.some((row) => row.undecided);
   /** @type {(label: string, name: string) => unknown} */
-  const head = (label, name) => html`<th scope="col">${!actions || !name ? label : html`<button class="bare head"
+  const head = (label, name) => html`<th scope="col">${!name ? label : html`<button class="bare head"
     title="Count each value of ${label}" aria-pressed=${actions.counted === name} @click=${() => actions.count(name)}>${label.split(".")
       .map((part, at) => (at ? html`.<wbr>${part}` : part))}</button>`}</th>`;
   /** @type {(name: string, texts?: string[], tab?: number) => unknown} */
@@ -103,13 +103,13 @@ export function resultTable(rows, { show, column: chosen }, timeField, actions =
   const factOf = (row, fact) => termButton(actions, FACTS[fact][1], FACTS[fact][2](row),
     fact === "key" ? shown(given(row)) : fact === "author" ? author(authorOf(row)) : when(row.timestamp_ms), -1);
   const line = (/** @type {Row} */ row) => {
-    const address = keyLink(given(row), { index: row.index }), isUnfolded = Boolean(actions?.unfolded.has(row.index));
+    const address = keyLink(given(row), { index: row.index }), isUnfolded = actions.unfolded.has(row.index);
     const unfold = () => {
-      if (!actions?.unfolded.delete(row.index)) actions?.unfolded.add(row.index);
-      actions?.refresh();
+      if (!actions.unfolded.delete(row.index)) actions.unfolded.add(row.index);
+      actions.refresh();
     };
     const time = row.event_ms === undefined ? html`<span class="soft">no time</span>` : when(row.event_ms);
-    return html`<tr aria-current=${actions?.mark === row.index || nothing}><td>${actions ? html`<button class="bare unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button>` : time}</td>
+    return html`<tr aria-current=${actions.mark === row.index || nothing}><td><button class="bare unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button></td>
       ${hasReasons ? html`<td class="unsearched">${REASONS[row.undecided ?? ""]}</td>` : nothing}
       ${isTimeline ? html`<td class="source">${factOf(row, "key")}</td>` : nothing}
       ${column.some((name) => row.fields.has(name)) ? column.map((name) => html`<td class=${widthClass(String(row.fields.get(name)))}>${terms(name, row.fields.get(name))}</td>`)
@@ -117,7 +117,7 @@ export function resultTable(rows, { show, column: chosen }, timeField, actions =
       ${facts.map((fact) => html`<td>${factOf(row, fact)}</td>`)}
       <td class="right"><a href=${address} title="Open and verify">${count(row.index)}</a></td></tr>
       ${!isUnfolded ? nothing : html`<tr class="unfolded"><td colspan=${(column.length || 1) + facts.length + 2 + Number(hasReasons) + Number(isTimeline)}>
-        <p class="row">${actions && row.event_ms !== undefined ? html`<a href=${actions.around(row)}>5 minutes around this event</a>` : nothing}
+        <p class="row">${row.event_ms !== undefined ? html`<a href=${actions.around(row)}>5 minutes around this event</a>` : nothing}
           <a href=${address}>Open entry ${count(row.index)}, and verify it</a></p><dl>
         ${["key", "author"].map((fact) => html`<div><dt>${FACTS[fact][1]}</dt><dd>${factOf(row, fact)}</dd></div>`)}
         ${namesOf([row]).map((name) => html`<div><dt><bdi>${visible(name)}</bdi></dt><dd>${terms(name, row.fields.get(name), 0)}</dd></div>`)}</dl>

@@ -80,7 +80,7 @@ export function eachField(text, take) {
  * The tokens at each path, in the order of the text. A name that comes twice has two. Null if the text is no JSON, or too large.
  * @param {string | null | undefined} text
  */
-export function fieldsOf(text) {
+function fieldsOf(text) {
   /** @type {Map<string, string[]>} */
   const fields = new Map();
   return eachField(text, (parts, token) => {
@@ -88,12 +88,6 @@ export function fieldsOf(text) {
     if (!fields.get(path)?.push(token)) fields.set(path, [token]);
   }) ? fields : null;
 }
-
-/**
- * What a table shows of a field: a string without quotes and escapes, all else as it is written.
- * @param {string[] | undefined} tokens
- */
-export const textOfField = (tokens = []) => (tokens.length === 1 && tokens[0][0] === '"' ? String(JSON.parse(tokens[0])) : tokens.join(", "));
 
 /**
  * The fields that differ between two texts, and how many are the same. Null unless both are JSON.

@@ -1,12 +1,31 @@
 // Downloads the signed result of a search. It checks the file's question, count and end, and verifies no signature.
-import { button, command, count, download, fileName, html, many, nothing, option, pace, shown, size, trust, written } from "./common.js";
+import { button, command, count, download, fileName, html, many, nothing, option, pace, send, shown, size, sleep, trust, written } from "./common.js";
 import { verifierOffer } from "./conclusive.js";
-import { part } from "./handover.js";
 
 /** @typedef {import("./scan.js").Scan} Scan */
 
+const ATTEMPTS = 5;
+
 const refusal = (/** @type {string} */ message, hint = "download it again") =>
   Object.assign(new Error(`the file was not saved: ${message}`), { hint });
+
+/**
+ * One part of the file. A node that is busy is asked again, so that a long download is not lost.
+ * @param {string} path
+ * @param {object} query
+ * @param {AbortSignal} signal
+ */
+async function part(path, query, signal) {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      const response = await send(path, { signal, query });
+      return { text: await response.blob(), next: response.headers.get("scribe-next") };
+    } catch (/** @type {any} */ error) {
+      if (signal.aborted || attempt === ATTEMPTS || ![undefined, 0, 429, 503].includes(error.status)) throw error;
+      await sleep(1000 * attempt);
+    }
+  }
+}
 
 /** Reads the parts of a file, each of which has whole lines. */
 class FileCheck {

@@ -1,7 +1,7 @@
 // What is signed, by whom, and whether it continues what this browser saw before.
-import { age, askKey, block, button, canVerify, command, copy, count, date, download, entries, fileName, forget, get, html, isStaff, moment, NO_CRYPTOGRAPHY,
-  note, nothing, Page, problem, remember, sentence, table, Task, trust, useKey } from "../lib/common.js";
-import { verdictOnFile } from "../lib/dropped.js";
+import { age, askKey, block, button, command, copy, count, date, download, entries, fileName, forget, get, html, isStaff, moment, NO_CRYPTOGRAPHY,
+  note, nothing, Page, problem, quoted, remember, sentence, table, Task, trust, useKey, verdict } from "../lib/common.js";
+import { verifierOffer } from "../lib/conclusive.js";
 import { Proof } from "../lib/proof.js";
 
 const save = (name, text, label = "Download") => button(label, () => download(`${fileName(trust.origin)}.${name}`, text));
@@ -9,7 +9,8 @@ const save = (name, text, label = "Download") => button(label, () => download(`$
 export class Ledger extends Page {
   title = "Ledger";
   witnesses = new Task(this.app);
-  evidence = new Task(this.app);
+  /** The name of an evidence file that was dropped. The console does not verify such a file. */
+  evidence = "";
   files = {};
 
   open() {
@@ -49,10 +50,9 @@ export class Ledger extends Page {
   }
 
   async take([...files]) {
-    this.evidence.clear();
-    if (files.length === 1 && canVerify() && /^\s*\{\s*"scribe_evidence"/.test(await files[0].slice(0, 64).text())) {
-      Object.assign(this, { files: {}, proof: null });
-      return this.evidence.run(async (signal) => ({ name: files[0].name, view: await verdictOnFile(this.app, files[0], signal) }));
+    this.evidence = "";
+    if (files.length === 1 && /^\s*\{\s*"scribe_evidence"/.test(await files[0].slice(0, 64).text())) {
+      return this.set({ evidence: files[0].name, files: {}, proof: null });
     }
     // A second pair, or a whole one at once, has nothing to do with the files before.
     if (files.length > 1 || (this.files.receipt && this.files.value)) this.files = {};
@@ -70,11 +70,12 @@ export class Ledger extends Page {
       <label class="drop" @dragover=${(event) => event.preventDefault()} @drop=${(event) => {
         event.preventDefault();
         this.take(event.dataTransfer.files);
-      }}>${evidence.value ? evidence.value.name
-        : !receipt && !value ? "Drop the evidence file of a history or an index here, or a receipt or an answer with the value’s file. They stay on this computer."
+      }}>${evidence ? evidence
+        : !receipt && !value ? "Drop a receipt or an answer here, with the value’s file. They stay on this computer."
         : `${receipt?.name || "Now its receipt"} · ${value?.name || "and the value’s file"}`}
         <input type="file" multiple @change=${({ target }) => this.take(target.files)}></label>
-      ${evidence.busy ? note("wait", "Verifying the file.") : evidence.value ? evidence.value.view() : problem(evidence.error)}
+      ${evidence ? verdict("wait", "Not verified here", html`${verifierOffer()}<p>Or run this command with the ledger’s policy:</p>
+        ${command(`scribe verify ${quoted(`./${evidence}`)} --policy policy.txt`)}`) : nothing}
       ${this.proof?.view()}</section>`;
   }
 

@@ -346,7 +346,7 @@ export class Search extends Page {
       ${suggested ? html`<p class="soft facts">Times are those of appending.
         <a href=${this.address({ time: suggested })} @click=${() => focus("[name=time]")}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
       ${this.signed.view()}
-      <div class="panels">${bars ? this.chart.view(bars, "event", first.from_ms, first.until_ms, !isWhole) : nothing}${tally ? valueCounts(tally, this.actions) : nothing}</div>
+      <div class="panels">${bars ? this.chart.view(bars, first.from_ms, first.until_ms, !isWhole) : nothing}${tally ? valueCounts(tally, this.actions) : nothing}</div>
       ${rows.length ? this.table(scan) : this.noRows(scan)}`;
   }
   /** @param {Scan} scan */
