@@ -2,6 +2,8 @@
 node_with_events audit/app
 scribe query audit/app user:ann --out march.evidence
 scribe put greeting hello
+scribe put invoices/1 paid
+@type invoice.tlog-proof
 # The walk has no network, and this environment has the packages.
 @replace 'python3 -m venv venv' 'ln -s "$VENV" venv'
 @type verify_evidence.py
