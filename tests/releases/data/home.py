@@ -44,17 +44,6 @@ class Home:
     def keep(self, name: str, *arguments: str) -> None:
         (self.path / name).write_text(self.run(*arguments))
 
-    def has(self, verb: str) -> bool:
-        return Binary(self.binary).has(verb)
-
-    def knows_level_6(self) -> bool:
-        """That level came with `scribe query`."""
-        return self.has("query")
-
-    def knows_level_7(self) -> bool:
-        """That level came with `scribe forward`."""
-        return self.has("forward")
-
     def serving(self, *settings: str, stop: signal.Signals = signal.SIGTERM, variables: Mapping[str, str] = {}) -> Process:
         settings += ("--http-addr", self.address)
         return launch_node(self.binary, self.path, *settings, log=os.devnull, end=stop, variables=variables)

@@ -1,5 +1,6 @@
 //! What each release stored opens, whole. `tests/releases/data/` has one packed folder for each, written by its binary.
 
+mod descriptions;
 mod from_level_4;
 mod from_level_6;
 mod from_level_7;
@@ -24,6 +25,7 @@ use scribe_proof::hash::sha256;
 use scribe_proof::{Leaf, LeafIndex, LeafKind, Policy, SignedCheckpoint, TreeSize};
 use tempfile::TempDir;
 
+use self::descriptions::{columns, described_results, repeats_and_pending_lines};
 use self::from_level_4::{
     encrypted_archive, erasures_and_rules, field_indexes, followed_tables, unfinished_erasure,
 };
@@ -78,12 +80,19 @@ releases! {
         packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows
     ],
-    r687d9fce = "687d9fce": [
-        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive,
+    r687d9fce = "687d9fce": [directory_and_proofs], large: [
+        export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
         packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
         keyed_sources, summaries
+    ],
+    r3c786847 = "3c786847": [
+        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive,
+        field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
+        packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
+        sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
+        keyed_sources, summaries, described_results, columns, repeats_and_pending_lines
     ], large: [evicted],
 }
 

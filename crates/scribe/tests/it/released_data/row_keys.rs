@@ -12,7 +12,7 @@ use crate::erasure_support::files_with;
 use crate::files::files;
 
 /// Writes a file that is too old for a source to wait for more of it.
-fn write_export(path: &Path, content: &str) {
+pub fn write_export(path: &Path, content: &str) {
     fs::write(path, content).unwrap();
     let file = fs::File::options().write(true).open(path).unwrap();
     file.set_modified(SystemTime::now() - Duration::from_secs(3_600)).unwrap();
