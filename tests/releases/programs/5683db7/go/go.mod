@@ -1,7 +1,0 @@
-module scribe.invalid/releases/5683db7
-
-go 1.23
-
-require github.com/scribe-ledger/scribe-ledger/clients/go v0.0.0
-
-replace github.com/scribe-ledger/scribe-ledger/clients/go => ../../../../../clients/go

@@ -1,7 +1,0 @@
-module scribe.invalid/releases/e116450
-
-go 1.23
-
-require github.com/scribe-ledger/scribe-ledger/clients/go v0.0.0
-
-replace github.com/scribe-ledger/scribe-ledger/clients/go => ../../../../../clients/go
