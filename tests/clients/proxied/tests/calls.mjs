@@ -1,4 +1,4 @@
-// See ../proxied.py. Prints `ok` or the error for each call. The client of an early release lacks some of them.
+// See ../run.py. Prints `ok` or the error for each call.
 import { connect } from 'scribe-ledger';
 
 async function all(items) {

@@ -1,4 +1,4 @@
-"""See ../proxied.py. Prints `ok` or the error for each call. The client of an early release lacks some of them."""
+"""See ../run.py. Prints `ok` or the error for each call."""
 
 import json
 import os
@@ -21,5 +21,5 @@ ledgers = {url: scribe.connect(url, vkey=os.environ["LEDGER_VKEY"], deadline=60)
 for call in calls:
     try:
         print("ok" if CALLS[call["call"]](ledgers[call["url"]], call["key"]) else "nothing was found")
-    except (scribe.ScribeError, AttributeError) as error:
+    except scribe.ScribeError as error:
         print(repr(error))

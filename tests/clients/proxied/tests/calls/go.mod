@@ -1,4 +1,4 @@
-module scribe.invalid/releases/calls
+module scribe.invalid/proxied/calls
 
 go 1.23
 

@@ -1,4 +1,4 @@
-// See ../../proxied.py. Prints `ok` or the error for each call. The client of an early release lacks some of them.
+// See ../../run.py. Prints `ok` or the error for each call.
 package main
 
 import (
@@ -19,10 +19,6 @@ var (
 	errNothing = errors.New("nothing was found")
 )
 
-type appender interface {
-	Append(context.Context, string, []any, ...scribe.WriteOption) ([]*scribe.Entry, error)
-}
-
 func errorOf[T any](_ T, err error) error { return err }
 
 func firstError[T any](items iter.Seq2[T, error]) error {
@@ -30,13 +26,6 @@ func firstError[T any](items iter.Seq2[T, error]) error {
 		return err
 	}
 	return errNothing
-}
-
-func appendEvents(ledger *scribe.Ledger, key string, events ...any) error {
-	if found, ok := any(ledger).(appender); ok {
-		return errorOf(found.Append(ctx, key, events))
-	}
-	return errors.ErrUnsupported
 }
 
 func call(ledger *scribe.Ledger, name, key string) error {
@@ -48,9 +37,9 @@ func call(ledger *scribe.Ledger, name, key string) error {
 	case "put_many":
 		return firstError(ledger.PutMany(ctx, slices.Values([]scribe.Write{{Key: key, Value: []byte("a")}})))
 	case "append one":
-		return appendEvents(ledger, key, "a")
+		return errorOf(ledger.Append(ctx, key, []any{"a"}))
 	case "append two":
-		return appendEvents(ledger, key, "a", "b")
+		return errorOf(ledger.Append(ctx, key, []any{"a", "b"}))
 	case "get":
 		return errorOf(ledger.Get(ctx, key))
 	case "latest":
