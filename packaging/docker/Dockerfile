@@ -18,7 +18,7 @@
 # Keep the keys in a volume of their own and out of the backups of the data: a copy of both together can sign a second
 # history. Every setting of scribe.toml is a variable, as its sample says.
 
-ARG RUST_VERSION=1.95
+ARG RUST_VERSION=1.100
 ARG DEBIAN=bookworm
 
 FROM rust:${RUST_VERSION}-slim-${DEBIAN} AS build
