@@ -194,12 +194,12 @@ alerts *binary:
 pods *binary:
     packaging/check pods {{binary}}
 
-# Compare with the last release: responses, the Rust API; a rolling upgrade from each release, and back (builds them once)
+# Compare with the last release: responses, a rolling upgrade and back, and its manual (builds the release once)
 [group("check")]
 releases:
     .ci/run releases
 
-# The program of docs/library.md, built outside the checkout with a new lock file (minutes)
+# The program and the examples of docs/library.md, built outside the checkout with a new lock file (minutes)
 [group("check")]
 library:
     scripts/library

@@ -38,7 +38,7 @@ jobs:
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
       - run: .ci/run fmt lint features clippy doc wasm deny context
         if: matrix.name == 'lints'
-      - run: .ci/run programs clients
+      - run: .ci/run names clients
         if: matrix.name == 'clients'
       - run: .ci/run interop
         if: matrix.name == 'interop'
@@ -58,7 +58,7 @@ jobs:
 
   releases:
     runs-on: ubuntu-latest
-    timeout-minutes: 150
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:
@@ -68,7 +68,7 @@ jobs:
           path: |
             ~/.cache/scribe-releases
             ~/.cache/scribe-interop
-          key: releases-${{ runner.os }}-${{ hashFiles('tests/releases/check') }}
+          key: releases-${{ runner.os }}-${{ hashFiles('tests/releases/last') }}
       - run: rustup toolchain install stable --profile minimal && rustup default stable
       # What `just releases` runs.
       - run: .ci/run releases

@@ -1,15 +1,11 @@
 """Checks that each `#anchor` of a link names a heading, and that each page which a source file names exists.
 
 The test `tidy` checks the files that links between pages lead to.
-
-A released program cannot change its links, so tests/releases/links.txt lists the pages and anchors that must remain.
 """
 
-import argparse
 import functools
 import os
 import re
-import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
@@ -19,18 +15,6 @@ from pages import BLOCK, ROOT, all_tracked
 LINK = re.compile(r"\]\(([^)\s]*)\)")
 # In a message, a comment or the URL of an alert.
 MENTION = re.compile(r"(?:(?<![\w/-])|(?<=/blob/main/)|(?<=\.\./))(docs/[\w./-]+\.md)(?:#([\w-]+))?")
-RELEASED = "tests/releases/links.txt"
-# The sources of messages, alerts, installed files and the clients' documentation.
-SHIPPED = (
-    "crates/*/src/*", "crates/*/ui/*", "packaging", "scribe.toml", "clients",
-    ":!*/tests/*", ":!*/test/*", ":!*tests.rs", ":!*_test.go",
-)  # fmt: skip
-# What no user of a crate's program sees: comments, unit tests, and the line breaks within a string.
-UNSEEN = re.compile(r"^ *(?://|/?\* ).*|^#\[cfg\(test\)\]\nmod \w+ \{(?s:.*?)^\}|\\\n *", re.M)
-
-
-def git(*arguments: str) -> str:
-    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True)
 
 
 def blanked(text: str) -> str:
@@ -43,9 +27,9 @@ def anchor_of(heading: str) -> str:
 
 
 @functools.cache
-def anchors(page: str, commit: str = "") -> set[str]:
+def anchors(page: str) -> set[str]:
     """The anchors that GitHub gives to the headings. A repeated heading gets a number."""
-    text = git("show", f"{commit}:{page}") if commit else (ROOT / page).read_text()
+    text = (ROOT / page).read_text()
     seen: Counter[str] = Counter()
     found = set()
     for heading in re.findall(r"^#{1,6} +(.*?) *$", blanked(text), re.M):
@@ -69,44 +53,11 @@ def references(file: str) -> Iterator[tuple[int, str, str]]:
                     yield number, page, anchor
 
 
-def released_links(commit: str) -> Iterator[str]:
-    """The pages and anchors that a release names. A message may also name a heading after the page and a comma."""
-    for file in git("grep", "-Il", "docs/", commit, "--", *SHIPPED).splitlines():
-        text = git("show", file)
-        if "/src/cli/" in file:
-            # These comments become the text of `--help`.
-            text = text.replace("///", "")
-        if file.startswith(f"{commit}:crates/"):
-            text = UNSEEN.sub("", text)
-        for mention in MENTION.finditer(text):
-            yield mention[0]
-            heading = re.match(r", ([A-Z][\w -]*)", text[mention.end() :])
-            if heading and (anchor := anchor_of(heading[1])) in anchors(mention[1], commit):
-                yield f"{mention[1]}#{anchor}"
-
-
-def frozen_links() -> set[str]:
-    return set((ROOT / RELEASED).read_text().split())
-
-
-def freeze(commit: str) -> None:
-    before = frozen_links()
-    after = before | set(released_links(commit))
-    (ROOT / RELEASED).write_text("".join(f"{link}\n" for link in sorted(after)))
-    print(f"{RELEASED}: {len(after)} links, {len(after - before)} of them new")
-
-
-def lost_links() -> list[str]:
-    """The lines that have left the list since they were committed."""
-    commits = git("log", "--format=%h", "--diff-filter=AM", "--", RELEASED).split()
-    return sorted({link for commit in commits for link in git("show", f"{commit}:{RELEASED}").split()} - frozen_links())
-
-
 def main() -> int:
-    # The files of a release never change.
-    files = all_tracked(":!tests/fuzz/corpus", ":!testdata", ":!tests/releases/data", ":!tests/releases/programs")
+    # The last two name the pages of earlier releases.
+    files = all_tracked(":!tests/fuzz/corpus", ":!testdata", ":!tests/releases/data", ":!tests/releases/accepted.toml")
     found = dict.fromkeys((file, *reference) for file in files for reference in references(file))
-    faults = [f"{RELEASED} has lost the line `{link}`; the list may only grow" for link in lost_links()]
+    faults = []
     for file, number, page, anchor in found:
         if not (ROOT / page).is_file():
             faults.append(f"{file}:{number}: there is no page `{page}`")
@@ -115,16 +66,9 @@ def main() -> int:
     anchored = sum(bool(anchor) for *_, anchor in found)
     if not anchored:
         faults.append("no link with an anchor was found")
-    hints = []
-    if any(fault.startswith(RELEASED) for fault in faults):
-        hints.append(f"hint: released programs refer their users to each line of {RELEASED}; restore what is missing")
-    print(*faults, *hints, f"links: {len(found)} to pages, {anchored} with an anchor; {len(faults)} faults", sep="\n")
+    print(*faults, f"links: {len(found)} to pages, {anchored} with an anchor; {len(faults)} faults", sep="\n")
     return int(bool(faults))
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--freeze", metavar="COMMIT", help="add the links of this release to the list before the check")
-    if release := parser.parse_args().freeze:
-        freeze(release)
     sys.exit(main())

@@ -1,5 +1,6 @@
 """Finds the commands that the project tells people to type."""
 
+import os
 import re
 import shlex
 import subprocess
@@ -8,6 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+# The tree whose pages the walk types.
+MANUAL = Path(os.environ.get("MANUAL", ROOT))
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.S | re.M)
 # These may name commands of other versions, or commands that were refused.
 HISTORY = ("CHANGELOG.md", "docs/decisions/")

@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
-from pages import BLOCK
+from pages import BLOCK, MANUAL
 from steps import Fault, Step, steps_of_block
 
 HERE = Path(__file__).parent
@@ -38,6 +38,12 @@ class Guide:
     def steps(self, directive: str, text: str, *more: str) -> Iterator[Step]:
         if directive == "@replace":
             self.replace(*(part.replace("\\n", "\n") for part in (text, *more)))
+        elif directive == "@save-all":
+            lines = [line for line, (language, _) in self.blocks.items() if language == text]
+            if not lines:
+                raise Fault(f"the scene saves the `{text}` blocks, but none is left")
+            for line in lines:
+                yield Step(line, f"mkdir -p {more[0]}; printf %s {shlex.quote(self.blocks.pop(line)[1])} >{more[0]}/{line:04}")
         elif directive == "@untyped":
             print(f"(not typed: `{text}`, because {more[0]})")
             for line in self.lines_with(text):
@@ -52,7 +58,7 @@ class Guide:
 
 
 def scene_of(page: str) -> Path:
-    return HERE / "scenes" / f"{Path(page).stem}.sh"
+    return MANUAL / "scripts/documented/scenes" / f"{Path(page).stem}.sh"
 
 
 def steps_of_scene(scene: Path, page: str) -> list[Step]:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from pages import ROOT
+from pages import MANUAL, ROOT
 from scene import scene_of, steps_of_scene
 from steps import Fault, Step, steps_of_page
 
@@ -48,8 +48,8 @@ class Terminal:
         checkout = work / "checkout"
         (checkout / "target/debug").mkdir(parents=True)
         (checkout / "target/debug/scribe").symlink_to(scribe)
-        for folder in ("packaging", "examples", "testdata", "tests"):
-            (checkout / folder).symlink_to(ROOT / folder)
+        for folder in ("clients", "packaging", "examples", "testdata", "tests"):
+            (checkout / folder).symlink_to(MANUAL / folder)
         variables = {"PATH": os.environ["PATH"], "HOME": str(work), "TMPDIR": str(work), "LC_ALL": "C.UTF-8"}
         if has_scene:
             variables["PATH"] = f"{checkout}/target/debug:{sys.prefix}/bin:{os.environ['PATH']}"
@@ -87,7 +87,7 @@ def main(scribe: str, page: str) -> int:
     started = time.monotonic()
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as work:
         try:
-            text, scene = (ROOT / page).read_text(), scene_of(page)
+            text, scene = (MANUAL / page).read_text(), scene_of(page)
             found = steps_of_scene(scene, text) if scene.exists() else list(steps_of_page(text))
             if not scene.exists() and not any(step.output for step in found):
                 raise Fault("the page shows no output")

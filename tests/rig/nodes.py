@@ -1,10 +1,9 @@
-"""Real nodes of any release, on loopback.
+"""Real nodes of any version, on loopback.
 
 `Serving` and `LocalCluster` choose their own ports. `Node` keeps its ports from one start to the next.
 """
 
 import contextlib
-import functools
 import http.client
 import json
 import re
@@ -72,21 +71,9 @@ class Scribe:
         return Serving(self.program, self.work, "--raft-addr=127.0.0.1:0", *flags, log=log, variables=self.settings, **options)
 
 
-@functools.cache
-def has_command(path: Path, verb: str) -> bool:
-    return subprocess.run([path, verb, "--help"], capture_output=True).returncode == 0
-
-
 @dataclass(frozen=True)
 class Binary:
     path: Path
-
-    def has(self, verb: str) -> bool:
-        return has_command(self.path, verb)
-
-    def is_first_release(self) -> bool:
-        """The first two releases have the same version number."""
-        return not self.has("access")
 
     def run(self, *arguments: str | Path, cwd: Path, stdin: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(

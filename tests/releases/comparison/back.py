@@ -38,12 +38,8 @@ def compare(trial: Trial, work: Path) -> None:
     new.output("export", "--out", "export", "--server", SOCKET, cwd=node.directory)
     node.stop(signal.SIGKILL)
     trial.expect("back: an upgrade alone raises no level", level_of(node), level)
-    # From 0.1.2 on, a new ledger with an archive has level 6.
-    if level < 6:
-        trial.expect("back: an upgrade alone packs no file and no piece", packed_below(work), [])
-    else:
-        pieces = packed_below(work / "archive/log/0000000001")
-        trial.expect("back: the old binary gets packed pieces to read", bool(pieces), True)
+    pieces = packed_below(work / "archive/log/0000000001")
+    trial.expect("back: the old binary gets packed pieces to read", bool(pieces), True)
 
     audit = ("--vkey", "vkey", "--checkpoint", "checkpoint")
     for name, arguments in {

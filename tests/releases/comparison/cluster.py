@@ -66,12 +66,11 @@ def lead(trial: Trial, nodes: list[Node], leader: Node, stage: str) -> None:
         trial.expect(f"{name}: a condition", wait_for("a condition is judged", refusal), 412)
         node.publish()
         trial.succeeds(f"{name}: the old policy", trial.old, node, "policy", "check", "../policy")
-    if not trial.old.is_first_release():
-        trial.succeeds(f"{name}: an answer", trial.old, leader, "prove", "first/text", "--latest", "--out", f"{stage}.answer")
+    trial.succeeds(f"{name}: an answer", trial.old, leader, "prove", "first/text", "--latest", "--out", f"{stage}.answer")
 
 
 def read_at_now(trial: Trial, nodes: list[Node], stage: str) -> None:
-    """On an idle ledger, a new leader appends a time mark for this read. Old members and old audits must skip it."""
+    """On an idle ledger, the leader appends a time mark for this read, which members and audits of both versions must skip."""
     nodes[0].require("PUT", path_of("stage"), stage)
     for node in nodes:
         # The time must be later than the newest entry's.

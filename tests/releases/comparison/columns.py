@@ -1,4 +1,4 @@
-"""A release opens a directory with columns, erases in it, and signs results beside nodes that count from theirs."""
+"""The release and today's binary count from each other's columns, erase in them, and sign the same results."""
 
 import json
 from pathlib import Path
@@ -44,6 +44,7 @@ def compare(trial: Trial, work: Path) -> None:
     nodes = start_cluster(old, work)
     fill(nodes[0])
     wanted = counts(nodes[0])
+    wait_for("the release has built columns on the first node", lambda: has_columns(nodes[0]))
     for node in nodes:
         node.stop()
         node.start(new)
@@ -57,23 +58,21 @@ def compare(trial: Trial, work: Path) -> None:
     trial.expect("columns: the release counts the same in their directory", counts(back), wanted)
     back.ask(old, "erase", "audit/secret", "--yes", "--wait", "2m")
     wanted |= {"(erased)": wanted.pop(SECRET)}
-    trial.expect("columns: the release removes those that had the value", has_columns(back), False)
-    trial.expect("columns: today's nodes keep theirs", list(map(has_columns, nodes[:2])), [True, True])
+    files = [path for node in nodes for path in node.directory.glob("**/summaries/0000000000")]
+    trial.expect("columns: none has the erased value", [path for path in files if SECRET.encode() in path.read_bytes()], [])
+    wait_for("each node has columns after the erasure", lambda: all(map(has_columns, nodes)))
     trial.expect("columns: each node counts the erasure", [counts(node) for node in nodes], [wanted] * 3)
 
-    if old.has("vkey"):
-        size = size_of(back.publish())
-        for node in nodes:
-            wait_for_checkpoint(node, size)
-        (work / "policy").write_text(back.ask(old, "policy", "show"))
-        for node in (nodes[0], back):
-            file = work / f"{node.directory.name}.evidence"
-            node.ask(node.binary, "query", "audit/", "user=ann", "--out", str(file), "--policy", "../policy")
-            trial.expect(f"columns: all voters sign the result of {node.directory.name}", signers(file), {1, 2, 3})
-    else:
-        wait_for("all voters cosign a checkpoint", lambda: back.publish().count(b"/node/") == 3)
+    size = size_of(back.publish())
+    for node in nodes:
+        wait_for_checkpoint(node, size)
+    (work / "policy").write_text(back.ask(old, "policy", "show"))
+    for node in (nodes[0], back):
+        file = work / f"{node.directory.name}.evidence"
+        node.ask(node.binary, "query", "audit/", "user=ann", "--out", str(file), "--policy", "../policy")
+        trial.expect(f"columns: all voters sign the result of {node.directory.name}", signers(file), {1, 2, 3})
 
     back.stop()
     back.start(new)
-    wait_for("the columns are built again", lambda: has_columns(back))
+    wait_for("the columns remain", lambda: has_columns(back))
     trial.expect("columns: they count the release's erasure", counts(back), wanted)

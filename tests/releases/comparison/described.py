@@ -1,5 +1,6 @@
-"""Voters of two releases sign or refuse a result, and never disagree. Describing a stream changes nothing that is plain."""
+"""Voters of both versions sign plain and described results together, and continue each other's queries."""
 
+import itertools
 import json
 import re
 from pathlib import Path
@@ -14,6 +15,7 @@ from comparison.trial import Trial
 PERIOD = ("--from", "2026-03-01", "--until", "2026-04-01")
 PLAIN = ("audit/", "user=ann", "--time", "at", *PERIOD)
 DESCRIBED = ("audit/", "--who", "ann", *PERIOD)
+QUESTIONS = (("plain", PLAIN, 5), ("described", DESCRIBED, 10))
 DESCRIPTIONS = {
     "audit/app": ("--time=at", "--who=user"),
     "audit/bank": ("--time=Posted", "--format=%m/%d/%Y %I:%M %p", "--zone=America/New_York", "--who=data.User"),
@@ -48,15 +50,6 @@ def signers(file: Path) -> set[int]:
     """The nodes that have signed every page."""
     notes = [line["result"] for line in lines_of(file) if "result" in line]
     return set.intersection(*({int(number) for number in re.findall(r"(?m)^— \S+/node/(\d+) ", note)} for note in notes))
-
-
-def without_signatures(file: Path) -> list[Any]:
-    """The question, the notes and the entries, without what depends on the checkpoint or the clock."""
-    question, *lines = lines_of(file)
-    notes = [re.sub(r"(?m)^(tree|question|—) .*\n", "", line["result"]) for line in lines if "result" in line]
-    # The first three lines of a receipt have its leaf and index.
-    entries = [line | {"entry": line["entry"].splitlines()[:3]} for line in lines if "entry" in line]
-    return [list((question | {"as_of_ms": None}).items()), notes, entries]
 
 
 def pages(nodes: list[Node], at: int) -> list[Any]:
@@ -102,34 +95,18 @@ class Cluster:
         audit = ("audit", node.url, "--policy", "../policy", "--evidence", str(file))
         self.trial.succeeds(f"described: the new audit recomputes {name}", self.trial.new, node, *audit)
 
-    def plain_outputs(self, node: Node) -> dict[str, Any]:
-        plan = node.ask(node.binary, "forget", "T-1", "--in", "audit/", "--filter", "user=ann", "--dry-run", "--output", "json")
-        return {
-            "signed result": without_signatures(self.sign(node.binary, node, *PLAIN, "--at", str(self.at))),
-            "query": pages([node], self.at),
-            # `forget` has no `--at`, and each description adds an entry.
-            "erasure plan": re.sub(r'"(tree_size|since)":\d+', "", plan),
-        }
-
-    def check_plain(self, stage: str) -> None:
+    def check_results(self, stage: str) -> None:
         trial, new, old = self.trial, self.nodes[0], self.nodes[2]
-        for node in self.nodes:
-            for age, binary in self.binaries.items():
-                name = f"{stage}: the {age} command's plain result from {node.directory.name}"
-                file = self.sign(binary, node, *PLAIN)
-                trial.expect(f"described: {name} has all signatures", signers(file), {1, 2, 3})
-                for verifier_age, verifier in self.binaries.items():
-                    self.verify(f"{name} passes the {verifier_age} verifier", verifier, file, 5)
+        for node, (age, binary), (kind, question, results) in itertools.product(self.nodes, self.binaries.items(), QUESTIONS):
+            name = f"{stage}: the {age} command's {kind} result from {node.directory.name}"
+            file = self.sign(binary, node, *question)
+            trial.expect(f"described: {name} has all signatures", signers(file), {1, 2, 3})
+            for verifier_age, verifier in self.binaries.items():
+                self.verify(f"{name} passes the {verifier_age} verifier", verifier, file, results)
         wanted = pages([old], self.at)
         trial.expect(f"described: {stage}: the query has several pages", len(wanted) >= 3, True)
         trial.expect(f"described: {stage}: a new node continues an old node's query", pages([old, new], self.at), wanted)
         trial.expect(f"described: {stage}: an old node continues a new node's query", pages([new, old], self.at), wanted)
-
-    def check_refusal(self, name: str, node: Node, *reasons: str) -> None:
-        file = self.work / "refused.evidence"
-        done = self.trial.new.run("query", *DESCRIBED, "--out", file, cwd=self.work, SCRIBE_SERVER=node.url)
-        is_clear = done.returncode == 2 and not file.exists() and all(reason in done.stderr for reason in reasons)
-        self.trial.check(f"described: {name}", None if is_clear else f"exit {done.returncode}: {done.stderr}")
 
     def check_agreement(self, stage: str) -> None:
         """A restart resets the metric."""
@@ -139,36 +116,16 @@ class Cluster:
 
 
 def compare(trial: Trial, work: Path) -> None:
-    old, new = trial.old, trial.new
-    if old.has("describe"):
-        print("described: both binaries know rules 2")
-        return
     cluster = Cluster(trial, work)
     first, second, third = cluster.nodes
-    released = cluster.sign(old, third, *PLAIN)
-
-    cluster.upgrade(first)
-    before = {node: cluster.plain_outputs(node) for node in (first, third)}
-    for key, flags in DESCRIPTIONS.items():
-        first.ask(new, "describe", key, *flags)
-    for node, outputs in before.items():
-        for name, output in cluster.plain_outputs(node).items():
-            trial.expect(f"described: describing changes no plain {name} of {node.directory.name}", output, outputs[name])
-    cluster.check_plain("1 upgraded")
-    cluster.check_refusal("one upgraded voter cannot sign, and says why", first, "needs a majority", "newer version")
-    cluster.check_refusal("the command reports that a node is too old", third, "too old")
-    cluster.check_agreement("1 upgraded")
-
-    cluster.upgrade(second)
-    cluster.check_plain("2 upgraded")
-    for node in (first, second):
-        name = f"the described result from {node.directory.name}"
-        file = cluster.sign(new, node, *DESCRIBED)
-        trial.expect(f"described: the upgraded voters sign {name}", signers(file), {1, 2})
-        cluster.verify(f"the new verifier accepts {name}", new, file, 10)
-        cluster.audit(name, file)
-        done = old.run("verify", file, "--policy", "policy", cwd=work)
-        trial.expect(f"described: the old verifier needs an upgrade for {name}", done.returncode, 2)
-    cluster.verify("the new verifier accepts the release's result", new, released, 5)
+    released = cluster.sign(trial.old, third, *PLAIN)
+    # Each version adds to the list of descriptions.
+    for binary, (key, flags) in zip((trial.old, trial.new), DESCRIPTIONS.items(), strict=True):
+        first.ask(binary, "describe", key, *flags)
+    for count, node in enumerate((first, second), 1):
+        cluster.upgrade(node)
+        cluster.check_results(f"{count} upgraded")
+        cluster.check_agreement(f"{count} upgraded")
+    cluster.verify("the new verifier accepts the release's result", trial.new, released, 5)
     cluster.audit("the release's result", released)
-    cluster.check_agreement("2 upgraded")
+    cluster.audit("the release's described result", cluster.sign(trial.old, third, *DESCRIBED))

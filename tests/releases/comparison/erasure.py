@@ -23,8 +23,7 @@ def compare(trial: Trial, work: Path) -> None:
 
     for age, first, second in (("new", new, old), ("old", old, new)):
         name, stream = f"erasure: written and erased by the {age} leader", f"audit/{age}"
-        # What a leader of 0.1.1 wrote under `import-17` or to a stream loses its key in an erasure.
-        keys = ["job-17", "import-17"] if first is new else ["job-18"]
+        keys = [f"job-{age}", f"import-{17 if first is new else 18}"]
         puts = {key: request("PUT", path_of(f"{age}/{key}"), "forgotten", {"Idempotency-Key": key}) for key in keys}
         batch = request("POST", f"/v1/streams/{stream}", EVENTS, LINES | {"Idempotency-Key": "batch"})
         make_leader(nodes, first)
@@ -41,11 +40,9 @@ def compare(trial: Trial, work: Path) -> None:
                 for key, put in puts.items():
                     found = (settled(put, node).status, len(versions_of(node, f"{age}/{key}")))
                     trial.expect(f"{name}: the retry under {key} writes nothing", found, (410, 1))
-                if first is new:
-                    again = settled(batch, node)
-                    is_right = again == appended or (node is old and again.status == 410)
-                    trial.check(f"{name}: the stream's retry gets its first outcome", None if is_right else str(again))
-                    trial.expect(f"{name}: the stream's retry writes nothing", len(versions_of(node, stream)), 3)
+                again = settled(batch, node)
+                trial.expect(f"{name}: the stream's retry gets its first outcome", again, appended)
+                trial.expect(f"{name}: the stream's retry writes nothing", len(versions_of(node, stream)), 3)
         search = ("--prefix", "audit/", "--where", "user=ann", "--all")
         first.ask(first.binary, "prove", *search, "--out", "evidence")
         for check in (("verify", "evidence"), ("audit", first.url), ("audit", first.url, "--evidence", "evidence")):
@@ -57,10 +54,8 @@ def compare(trial: Trial, work: Path) -> None:
     places = ("--prefix=people/7/", "--in=audit/", "--filter=user=forgotten")
     file = json.loads(new.ask(trial.new, "forget", "T-17", *places, "--yes", "--json"))["file"]
     for order_check in (("verify", file, "--done", file), ("audit", old.url)):
-        # Lists of receipts came with the same release as that flag.
-        if order_check[0] == "audit" or "--filter" in trial.old.output("verify", "--help", cwd=work):
-            name = f"erasure: `forget` under the old leader, and the old `{order_check[0]}`"
-            trial.succeeds(name, trial.old, new, *order_check, "--policy", "../policy")
+        name = f"erasure: `forget` under the old leader, and the old `{order_check[0]}`"
+        trial.succeeds(name, trial.old, new, *order_check, "--policy", "../policy")
 
     new.stop()
     new.start(trial.old).publish()

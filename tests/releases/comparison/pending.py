@@ -1,4 +1,4 @@
-"""An upgrade finishes the release's pending erasure, and can go back while the release knows the format level."""
+"""An upgrade finishes the release's pending erasure, and can go back, also from a higher format level."""
 
 import hashlib
 from pathlib import Path
@@ -7,11 +7,6 @@ from rig import Binary, Node, make_leader, start_cluster, wait_for
 
 from comparison.ledger import packed_below, path_of, segments_of
 from comparison.trial import Trial
-
-
-def digests(node: Node, pattern: str) -> dict[Path, str]:
-    files = (path for path in node.directory.glob(pattern) if path.is_file())
-    return {path.relative_to(node.directory): hashlib.sha256(path.read_bytes()).hexdigest() for path in files}
 
 
 def erase(node: Node, name: str) -> int:
@@ -28,7 +23,6 @@ def is_done(node: Node, erasure: int) -> bool:
 def compare(trial: Trial, work: Path) -> None:
     nodes = start_cluster(trial.old, work)
     first, second, away = nodes
-    level_max = first.require("GET", "/v1/cluster").json()["format"]["members"][0]["level_max"]
     (work / "policy").write_text(first.ask(trial.old, "policy", "show"))
 
     def stored(node: Node) -> bytes:
@@ -71,18 +65,11 @@ def compare(trial: Trial, work: Path) -> None:
     wait_for("the release's segments are packed", lambda: packed_below(away.directory / "scribe-data/log"))
     finish(erase(first, "raised"), "level 6")
     away.stop()
-    if level_max < 6:
-        before = digests(away, "scribe-*/**/*")
-        refusal = trial.old.run(*away.arguments, cwd=away.directory)
-        is_refused = refusal.returncode != 0 and "it has format 6" in refusal.stderr
-        trial.check("pending: the release refuses level 6", None if is_refused else f"{refusal.returncode}: {refusal.stderr}")
-        trial.expect("pending: the refusal changes no file", digests(away, "scribe-*/**/*"), before)
-    else:
-        away.start(trial.old)
-        finish(erase(away, "packed"), "gone back at level 6")
-        away.publish()
-        trial.succeeds("pending: the old audit at level 6", trial.old, away, "audit", away.url, "--policy", "../policy")
-        away.stop()
-        trial.succeeds("pending: the old binary checks packed files", trial.old, away, "repair", "--check")
+    away.start(trial.old)
+    finish(erase(away, "packed"), "gone back at level 6")
+    away.publish()
+    trial.succeeds("pending: the old audit at level 6", trial.old, away, "audit", away.url, "--policy", "../policy")
+    away.stop()
+    trial.succeeds("pending: the old binary checks packed files", trial.old, away, "repair", "--check")
     away.start(trial.new).publish()
     trial.succeeds("pending: the audit at level 6", trial.new, away, "audit", away.url, "--policy", "../policy")

@@ -1,4 +1,4 @@
-"""An old member that joins gets a snapshot, although it knows no pages of the list of segments."""
+"""An old member that joins gets a snapshot from a new leader, whose list of segments is longer than one page."""
 
 from pathlib import Path
 
@@ -17,8 +17,7 @@ def segment_count(node: Node) -> int:
 
 def compare(trial: Trial, work: Path) -> None:
     leader = Node(work / "leader", "--member")
-    # The first releases cannot make a ledger with small segments. Their first start still gives it their format level.
-    trial.new.output("cluster", "init", cwd=leader.directory, SCRIBE_TEST_SEGMENT_BYTES="4KiB")
+    trial.old.output("cluster", "init", cwd=leader.directory, SCRIBE_TEST_SEGMENT_BYTES="4KiB")
     leader.start(trial.old).publish()
     (work / "policy").write_text(leader.ask(trial.old, "policy", "show"))
     leader.stop()

@@ -1,21 +1,8 @@
 """The two binaries of a comparison, and its results."""
 
-import sys
 from dataclasses import dataclass, field
-from pathlib import Path
 
 from rig import Binary, Node
-
-
-def read_accepted(path: Path) -> dict[str, str]:
-    accepted = {}
-    for line in path.read_text().splitlines():
-        if line.strip() and not line.startswith("#"):
-            name, _, reason = line.partition(" # ")
-            if not reason.strip():
-                sys.exit(f"error: {path}: an accepted break needs a reason after ` # `, found `{line}`")
-            accepted[name.strip()] = reason.strip()
-    return accepted
 
 
 @dataclass
@@ -23,6 +10,7 @@ class Trial:
     old: Binary
     new: Binary
     accepted: dict[str, str]
+    """The upgrade step for each check that may fail."""
     checked: set[str] = field(default_factory=set)
     broken: set[str] = field(default_factory=set)
     unfinished: list[str] = field(default_factory=list)

@@ -1,9 +1,10 @@
 """Each kind of write, in a form that can be sent again."""
 
+import itertools
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 from rig import Binary, Node
 
@@ -34,8 +35,6 @@ class Write:
     """How many versions the key has afterwards, however often the write is sent."""
     resend: Send | None = None
     """The retry, if another program sends it."""
-    derives_keys: Literal["stream", "import"] | None = None
-    """A leader of 0.1.0 cannot recognize the retry of such a write."""
 
 
 def request(method: str, path: str, body: object = None, headers: dict[str, str] | None = None) -> Send:
@@ -57,7 +56,7 @@ def command(binary: Binary, stdin: str, *arguments: str) -> Send:
     return send
 
 
-def named_writes(trial: Trial, node: Node, word: str, number: int) -> Iterator[Write]:
+def named_writes(node: Node, word: str, number: int) -> Iterator[Write]:
     """Under idempotency keys such as `import-17`. The caller sends each write before it takes the next."""
     name = f"{word}-{number}"
 
@@ -74,10 +73,9 @@ def named_writes(trial: Trial, node: Node, word: str, number: int) -> Iterator[W
     refused = write("refused PUT", "PUT", "1", 412, 1, {"If-None-Match": "*"})
     node.require("PUT", path_of(refused.key), "0", {"Idempotency-Key": f"before-{name}"})
     yield refused
-    if not trial.old.is_first_release():
-        # Now the condition is true, and only the ledger's memory refuses the retry.
-        node.require("DELETE", path_of(refused.key), None, {"Idempotency-Key": f"after-{name}"})
-        refused.versions += 1
+    # Now the condition is true, and only the ledger's memory refuses the retry.
+    node.require("DELETE", path_of(refused.key), None, {"Idempotency-Key": f"after-{name}"})
+    refused.versions += 1
 
     key = f"{name}-transaction"
     operations = [{"put": {"key": key, "value": "1"}}, {"delete": {"key": f"{key}-other"}}]
@@ -103,23 +101,20 @@ def streams(number: int, *, with_parts: bool) -> Iterator[Write]:
             key = f"stream-{number}-{len(events)}-{naming}"
             headers = LINES | ({"Idempotency-Key": f"import-{number}"} if naming == "with" else {})
             send = request("POST", f"/v1/streams/{key}", "\n".join(events), headers)
-            yield Write(f"stream of {size} {naming} a key", key, send, 200, len(events), derives_keys="stream")
+            yield Write(f"stream of {size} {naming} a key", key, send, 200, len(events))
 
 
 def imports(trial: Trial, node: Node, number: int) -> Iterator[Write]:
     programs = {"old": trial.old, "new": trial.new}
-    # The importer of 0.1.0 cannot finish what a newer one began.
-    pairs = [("old", "old"), ("old", "new"), ("new", "new"), *([("new", "old")] if trial.old.has("append") else [])]
-    for first, second in pairs:
+    for first, second in itertools.product(programs, repeat=2):
         key = f"import-{number}-{first}-{second}"
         lines = "".join(json.dumps({"key": key, "value": value}) + "\n" for value in "121")
         arguments = ("import", "-", "--format", "bulk", "--idempotency-key", key)
         send, resend = (command(programs[age], lines, *arguments) for age in (first, second))
         kind = f"import by the {first} program, then the {second}"
-        yield Write(kind, key, send, 0, 3, resend, "import" if programs[first].has("append") else None)
-    if trial.old.has("convert"):
-        key = f"converted-{number}"
-        (node.directory / "rows.csv").write_text(f"id,value\n{key},1\n{key},2\n")
-        lines = node.ask(trial.old, "convert", "csv", "rows.csv", "--key", "{id}")
-        send, resend = (command(program, lines, "import", "-") for program in programs.values())
-        yield Write("converted import", key, send, 0, 2, resend)
+        yield Write(kind, key, send, 0, 3, resend)
+    key = f"converted-{number}"
+    (node.directory / "rows.csv").write_text(f"id,value\n{key},1\n{key},2\n")
+    lines = node.ask(trial.old, "convert", "csv", "rows.csv", "--key", "{id}")
+    send, resend = (command(program, lines, "import", "-") for program in programs.values())
+    yield Write("converted import", key, send, 0, 2, resend)

@@ -71,10 +71,9 @@ def metrics(where: str, server: Server) -> Iterator[str]:
 
 
 def one_node(binary: Binary, work: Path) -> dict[str, set[str]]:
-    """With an archive, if the binary knows one, and with a witness."""
+    """With an archive and a witness."""
     (work / "archive").mkdir()
-    has_archive = "--archive" in binary.output("serve", "--help", cwd=work)
-    node = Node(work / "alone", *(["--archive", f"file://{work}/archive"] if has_archive else [])).start(binary)
+    node = Node(work / "alone", "--archive", f"file://{work}/archive").start(binary)
     node.publish()
     witness = Server(work / "witness", "witness", "--log", node.ask(binary, "checkpoint", "--print", "vkey").strip())
     witness.launch(binary)
@@ -83,7 +82,7 @@ def one_node(binary: Binary, work: Path) -> dict[str, set[str]]:
     node.stop()
     node.arguments += ["--witness", f"{key} {witness.url}"]
     node.start(binary)
-    node.require("PUT", f"/v1/keys/a?wait={'archived' if has_archive else 'published'}", "1", {"Content-Type": "text/plain"})
+    node.require("PUT", "/v1/keys/a?wait=archived", "1", {"Content-Type": "text/plain"})
     wait_for("the witness cosigns", lambda: f"— {key.split('+')[0]} ".encode() in node.request("GET", "/checkpoint").body)
     http = set(description(node.require("GET", "/openapi.json").json()))
     for path in READS:
