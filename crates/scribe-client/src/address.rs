@@ -130,7 +130,7 @@ pub fn http_builder(
             if is_encrypted {
                 roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
             }
-            ClientConfig::builder_with_provider(crate::internal::tls_provider())
+            ClientConfig::builder_with_provider(crate::tls::tls_provider())
                 .with_safe_default_protocol_versions()
                 .map_err(|error| Error::InvalidArgument(error.to_string()))?
                 .with_root_certificates(roots)
@@ -165,7 +165,7 @@ fn configuration(
     pins: Vec<Hash>,
     named: Vec<CertificateDer<'static>>,
 ) -> Result<ClientConfig, rustls::Error> {
-    let provider = crate::internal::tls_provider();
+    let provider = crate::tls::tls_provider();
     let mut roots = RootCertStore::empty();
     for certificate in &named {
         roots.add(certificate.clone())?;

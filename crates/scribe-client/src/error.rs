@@ -6,6 +6,9 @@ use crate::wire::Problem;
 use scribe_proof::evidence::EvidenceError;
 use scribe_proof::{AnswerError, LeafKind, PolicyError, ProofError, ReceiptError};
 
+/// The hint for data in a format that is newer than this program.
+pub const NEWER_HINT: &str = "install the version that the ledger's nodes run, or a later one";
+
 /// Why a call failed. After a write, [`Error::outcome`] says what became of it.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

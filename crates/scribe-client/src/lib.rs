@@ -2,7 +2,7 @@
 //!
 //! [`Client`] has every route of the HTTP API, repeats what is safe to repeat, and reports a write whose outcome is
 //! unknown. [`VerifyingClient`] returns only what it verified against a public key or policy that you got another way.
-//! [`wire`] and [`code`] are the API's types; the node uses them too.
+//! [`wire`] and [`ErrorCode`] are the API's types; the node uses them too.
 //!
 //! # Quickstart
 //!
@@ -33,31 +33,21 @@
 #![warn(unreachable_pub)]
 #![warn(clippy::unwrap_used)]
 
-mod address;
 pub mod client;
-pub mod code;
-mod erased;
-pub mod error;
-#[doc(hidden)]
-pub mod internal;
-pub mod order_file;
-mod outcome;
-pub mod retry;
-pub mod token;
 pub mod verify;
 pub mod wire;
-pub mod witness;
 
-#[doc(hidden)]
-pub use address::{http_builder, is_local, trusting_pem};
-#[cfg(any(test, feature = "fuzzing"))]
-#[doc(hidden)]
-pub use client::fuzzing;
+mod address;
+mod erased;
+mod error;
+mod outcome;
+mod retry;
+mod tls;
+
 pub use client::{Client, ClientBuilder, QueryRequest, Wait};
 pub use code::ErrorCode;
 pub use erased::{ErasedVersion, IncludedErasure};
-pub use error::VerificationError;
-pub use error::{Error, TransportError};
+pub use error::{Error, TransportError, VerificationError};
 pub use outcome::Outcome;
 pub use retry::RetryPolicy;
 #[doc(no_inline)]
@@ -66,3 +56,35 @@ pub use scribe_proof::erasure::{Ground, Keys};
 pub use scribe_proof::{AsOf, Included, Policy, Search, VerifierKey};
 pub use token::Token;
 pub use verify::{FilePin, IncludedValue, Latest, MemoryPin, PinStore, VerifyingClient, Written};
+
+// The rest is for the ledger's own crates, and may change with any release.
+#[doc(hidden)]
+pub mod code;
+#[doc(hidden)]
+pub mod event_list;
+#[doc(hidden)]
+pub mod limits;
+#[doc(hidden)]
+pub mod metrics;
+#[doc(hidden)]
+pub mod names;
+#[doc(hidden)]
+pub mod order_file;
+#[doc(hidden)]
+pub mod permissions;
+#[doc(hidden)]
+pub mod schema;
+#[doc(hidden)]
+pub mod token;
+#[doc(hidden)]
+pub mod witness;
+
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub use client::fuzzing;
+#[doc(hidden)]
+pub use {
+    address::{http_builder, is_local, trusting_pem},
+    error::NEWER_HINT,
+    tls::tls_provider,
+};

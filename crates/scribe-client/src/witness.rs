@@ -185,8 +185,8 @@ impl Witness {
         }
     }
 
-    /// See [`crate::internal::witnessed::last_checkpoint`].
-    pub(crate) async fn checkpoint(&self, origin: &str) -> Option<SignedCheckpoint> {
+    /// The last checkpoint of a ledger that this witness has cosigned, unverified. `None` if the witness serves none.
+    pub async fn last_checkpoint(&self, origin: &str) -> Option<SignedCheckpoint> {
         let log_id = sha256(origin.as_bytes()).to_hex();
         let request = self.http.get(format!("{}/{log_id}/checkpoint", self.address.url));
         let (status, _, body) = self.ask(request).await.ok()?;

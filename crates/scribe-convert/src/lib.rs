@@ -2,15 +2,16 @@
 //!
 //! Each source reads one record at a time and adds entries to a [`Conversion`], which prints them once the whole
 //! source is read. A [`Checker`] tells the importer whether that output arrived complete. Nothing here talks to a node.
+//!
+//! This is an inner part of the crate `scribe-ledger`, and its interface may change with any release.
 
 #![warn(missing_docs, clippy::unwrap_used)]
 
 mod conversion;
 mod csv;
 mod error;
+pub mod files;
 pub mod input;
-#[doc(hidden)]
-pub mod internal;
 mod ion;
 mod json;
 mod key_table;

@@ -2,7 +2,7 @@
 
 mod objects;
 mod order;
-pub(crate) mod strays;
+mod strays;
 
 use std::io::BufRead;
 use std::str::FromStr;
@@ -10,6 +10,7 @@ use std::str::FromStr;
 pub use self::objects::CsvObjects;
 use self::order::Times;
 use self::strays::Strays;
+pub use self::strays::is_rounded;
 use crate::conversion::{Conversion, Entry, JSON};
 use crate::csv::{Dialect, Header, Table};
 use crate::error::{Error, Result};

@@ -112,7 +112,7 @@ fn header_and_first_row_fix_the_columns() {
             Vec::from_iter(row_key.split_terminator(',').map(str::to_owned)),
         );
         let mut objects =
-            crate::internal::open_objects(input, &Default::default(), &row_key, true).unwrap();
+            rows::CsvObjects::open(input, &Default::default(), &row_key, true).unwrap();
         assert_eq!(objects.read().unwrap().unwrap(), object);
         let notes = objects.take_notes().concat();
         assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{text}: {notes}");

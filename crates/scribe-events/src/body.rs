@@ -3,7 +3,7 @@
 //! Nothing here drops or changes an event for its content.
 
 use bytes::Bytes;
-use scribe_client::internal::EventList;
+use scribe_client::event_list::EventList;
 
 use super::envelope::is_like_otlp;
 use super::extent::{End, begins, extent};

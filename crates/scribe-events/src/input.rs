@@ -4,11 +4,11 @@ use std::cell::Cell;
 use std::io::{self, BufRead};
 
 use bytes::Bytes;
-use scribe_client::internal::MIB;
+use scribe_client::limits::MIB;
 use scribe_client::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
 use scribe_convert::input::{Encoding, without_mark};
-use scribe_convert::internal::open_objects;
 use scribe_convert::rows;
+use scribe_convert::rows::CsvObjects;
 
 use super::extent::Text;
 use super::found::{Found, ROOM_MAX};
@@ -109,7 +109,7 @@ fn read_rows(
     format: &InputFormat,
     events: &mut Fitter<'_>,
 ) -> Result<(), Fault> {
-    let objects = open_objects(text, options, &format.row_key, format.csv_header.is_none());
+    let objects = CsvObjects::open(text, options, &format.row_key, format.csv_header.is_none());
     let mut objects = objects.map_err(|error| fault_of(error, Some(HEADER_HINT)))?;
     let may_have_summary = format.row_key.is_empty() && format.csv_header.is_none();
     for note in objects.take_notes() {
@@ -121,7 +121,7 @@ fn read_rows(
             .map_err(|error| fault_of(error, may_have_summary.then_some(SUMMARY_HINT)));
         if format.keeps_bad_rows
             && let Err(Fault::Content { rule, hint }) = &object
-            && let Some(row) = scribe_convert::internal::rejected_row(&objects)
+            && let Some(row) = objects.rejected_row()
         {
             let warning = InputWarning::new(rule).hint(hint);
             (events.warn)(InputWarning { instead: Some("the row is stored as text"), ..warning });

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use scribe_client::internal::names;
-use scribe_client::internal::names::operation::{DELETE, MOVE_DELETE, REPAIR_DELETE, UPDATE};
+use scribe_client::names;
+use scribe_client::names::operation::{DELETE, MOVE_DELETE, REPAIR_DELETE, UPDATE};
 use scribe_client::wire::{EntryView, Kind, PrevView, WithErasure};
 use scribe_client::{Client, ErrorCode};
 use scribe_proof::readable::{line, show_key};

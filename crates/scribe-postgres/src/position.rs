@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-pub(crate) use scribe_client::internal::names::{POSITION, SCHEMA};
+pub(crate) use scribe_client::names::{POSITION, SCHEMA};
 use scribe_proof::readable::show_key;
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! A row as the ledger holds it: its key, its JSON, and whether a stored value says the same.
 
-pub(crate) use scribe_client::internal::names::{FORMER_KEY, NEXT_KEY};
+pub(crate) use scribe_client::names::{FORMER_KEY, NEXT_KEY};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 

@@ -50,42 +50,15 @@
 
 extern crate alloc;
 
-pub mod age;
-pub mod answer;
-pub mod checkpoint;
-pub mod commitment;
-pub mod consistency;
-pub mod cosignature;
-pub mod description;
-pub mod erasure;
-pub mod error;
 pub mod evidence;
-pub mod field;
-pub mod field_index;
 pub mod filter;
-pub mod hash;
-pub mod inclusion;
-pub mod index;
-#[doc(hidden)]
-pub mod internal;
-mod json;
-pub mod key;
 pub mod leaf;
-pub mod note;
-pub mod order;
-pub mod policy;
-pub mod policy_update;
 pub mod query;
-pub mod readable;
-pub mod receipt;
-pub mod rotation;
-pub mod search;
-mod shown;
-pub mod summary;
-pub mod tile;
-mod tlog_proof;
 pub mod tree;
-pub mod witness;
+
+mod error;
+mod shown;
+mod tlog_proof;
 
 pub use answer::{Answer, AnswerError, AsOf, Claim, Question};
 pub use checkpoint::{Checkpoint, CheckpointError, SignedCheckpoint};
@@ -113,3 +86,57 @@ pub use tree::{
     Frontier, HashReader, MemoryTree, ProveError, TreeBuilder, root_at, subtree_root, tile_root,
 };
 pub use witness::{AddCheckpoint, NotCosigned, WitnessError};
+
+// These modules are for the ledger's own crates. Apart from the names above, they may change with any release.
+#[doc(hidden)]
+pub mod age;
+#[doc(hidden)]
+pub mod answer;
+#[doc(hidden)]
+pub mod checkpoint;
+#[doc(hidden)]
+pub mod commitment;
+#[doc(hidden)]
+pub mod consistency;
+#[doc(hidden)]
+pub mod cosignature;
+#[doc(hidden)]
+pub mod description;
+#[doc(hidden)]
+pub mod erasure;
+#[doc(hidden)]
+pub mod field;
+#[doc(hidden)]
+pub mod field_index;
+#[doc(hidden)]
+pub mod hash;
+#[doc(hidden)]
+pub mod inclusion;
+#[doc(hidden)]
+pub mod index;
+#[doc(hidden)]
+pub mod json;
+#[doc(hidden)]
+pub mod key;
+#[doc(hidden)]
+pub mod note;
+#[doc(hidden)]
+pub mod order;
+#[doc(hidden)]
+pub mod policy;
+#[doc(hidden)]
+pub mod policy_update;
+#[doc(hidden)]
+pub mod readable;
+#[doc(hidden)]
+pub mod receipt;
+#[doc(hidden)]
+pub mod rotation;
+#[doc(hidden)]
+pub mod search;
+#[doc(hidden)]
+pub mod summary;
+#[doc(hidden)]
+pub mod tile;
+#[doc(hidden)]
+pub mod witness;

@@ -32,3 +32,10 @@ pub use report::{Gap, Open, Report, counted, grouped, moment, period};
 pub use table::{ENTRY_COLUMNS, csv_row, value_cell};
 pub use tally::{FieldCount, GROUP_BYTES_MAX, GROUPS_MAX, Groups, Tally, TooManyValues, Undecided};
 pub use timeline::Timeline;
+
+// What the ledger's store needs to answer queries from columns. These names may change with any release.
+#[doc(hidden)]
+pub use {
+    column_name::{ColumnName, TokenKind, each_token},
+    judge::columns::{ByteSet, Clues, ColumnJudge, Reach, RowShape, RowTimes, Token},
+};

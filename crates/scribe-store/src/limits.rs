@@ -22,7 +22,7 @@ pub const TRANSACTION_OPERATIONS_MAX: usize = scribe_client::wire::TRANSACTION_O
 /// Erasure entries of one order. They are one transaction.
 pub const ERASURES_AT_ONCE_MAX: usize = TRANSACTION_OPERATIONS_MAX;
 /// Bytes of keys, metadata and values in one transaction.
-pub const TRANSACTION_BYTES_MAX: usize = scribe_client::internal::TRANSACTION_BYTES_MAX;
+pub const TRANSACTION_BYTES_MAX: usize = scribe_client::limits::TRANSACTION_BYTES_MAX;
 /// Idempotency key of a client; the ledger keeps only its hash.
 pub const IDEMPOTENCY_KEY_LENGTH_MAX: usize = 255;
 /// How long the outcome of a write is remembered under its idempotency key, in ledger time (24 hours). The documents and
@@ -171,7 +171,7 @@ pub const BULK_RESULTS_BYTES_MAX: usize = 32 * MIB;
 /// Unread results of all bulk uploads, beyond the first MiB of each.
 pub const BULK_RESULTS_ALL_BYTES_MAX: usize = 64 * MIB;
 /// Entries, versions or keys in one listing page.
-pub const PAGE_LIMIT_MAX: usize = scribe_client::internal::PAGE_LIMIT_MAX;
+pub const PAGE_LIMIT_MAX: usize = scribe_client::limits::PAGE_LIMIT_MAX;
 /// Page size when the client names none.
 pub const PAGE_LIMIT_DEFAULT: usize = 100;
 /// Bytes of entries in one page of `/v1/entries`; `next` in the page says where to go on.
@@ -379,4 +379,4 @@ pub const CLIENTS_BYTES_MAX: usize = HTTP_BODIES_BYTES_MAX
 const _: () = assert!(CACHES_BYTES_MAX + CLIENTS_BYTES_MAX <= 928 * MIB);
 
 /// 1,048,576 bytes.
-pub const MIB: usize = scribe_client::internal::MIB;
+pub const MIB: usize = scribe_client::limits::MIB;

@@ -77,7 +77,7 @@ impl Certificates {
         let mut roots = rustls::RootCertStore::empty();
         let ca = CertificateDer::from_pem_slice(self.ca_pem.as_bytes()).unwrap();
         roots.add(ca).unwrap();
-        let provider = scribe_client::internal::tls_provider();
+        let provider = scribe_client::tls_provider();
         let mut config = rustls::ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
             .unwrap()

@@ -41,14 +41,14 @@ fn one_loop_runs_the_duties() {
 
 #[test]
 fn one_function_chooses_the_tls_provider() {
-    let rule = "call `scribe_client::internal::tls_provider` (decision 49)";
+    let rule = "call `scribe_client::tls_provider` (decision 49)";
     let folders = ["crates", "tests/nodes"];
-    only_in(rule, &folders, &["default_provider("], &["scribe-client/src/internal.rs"]);
+    only_in(rule, &folders, &["default_provider("], &["scribe-client/src/tls.rs"]);
 }
 
 #[test]
 fn forget_and_the_senders_share_their_stored_names() {
-    let rule = "`forget` must read what the senders write: use `scribe_client::internal::names`";
+    let rule = "`forget` must read what the senders write: use `scribe_client::names`";
     let folders = [
         "crates/scribe-client/src",
         "crates/scribe-node/src",
@@ -67,7 +67,7 @@ fn forget_and_the_senders_share_their_stored_names() {
         "piece",
     ];
     for name in names {
-        only_in(rule, &folders, &[&format!("\"{name}\"")], &["internal/names.rs"]);
+        only_in(rule, &folders, &[&format!("\"{name}\"")], &["scribe-client/src/names.rs"]);
     }
 }
 

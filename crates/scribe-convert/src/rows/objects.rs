@@ -13,21 +13,18 @@ use crate::input::without_mark;
 /// An event has no key that a wrong row could overwrite. So a row that only looks like a total is kept, with a note.
 #[non_exhaustive]
 pub struct CsvObjects<'a> {
-    pub(crate) table: Table<'a>,
+    table: Table<'a>,
     strays: Option<Strays>,
     notes: Vec<String>,
 }
 
 impl<'a> CsvObjects<'a> {
-    /// Reads the header. Of the options, it uses `delimiter` and `quotes`.
+    /// Reads the header. Of the options, it uses `delimiter` and `quotes`. `has_own_header` is false if the user has
+    /// supplied the first line.
     ///
     /// # Errors
     /// The input is no text, or has no header.
-    pub fn open(input: &'a mut dyn BufRead, options: &Options) -> Result<CsvObjects<'a>> {
-        CsvObjects::open_with(input, options, &[], true)
-    }
-
-    pub(crate) fn open_with(
+    pub fn open(
         input: &'a mut dyn BufRead,
         options: &Options,
         row_key: &[String],
@@ -48,6 +45,11 @@ impl<'a> CsvObjects<'a> {
             ));
         }
         Ok(CsvObjects { strays: Some(Strays::new(&table.names, &[])), table, notes })
+    }
+
+    /// The bytes of the row that [`CsvObjects::read`] has just rejected, if reading can continue with the next row.
+    pub fn rejected_row(&self) -> Option<&[u8]> {
+        self.table.rejected_row()
     }
 
     /// The next row; `None` after the last.

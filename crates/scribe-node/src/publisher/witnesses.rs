@@ -13,7 +13,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe_client::internal::witnessed::last_checkpoint;
 use scribe_client::witness::{NoCosignature, Witness, WitnessAddress, for_witnesses};
 use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
 use scribe_proof::consistency;
@@ -169,7 +168,7 @@ impl Publisher {
     /// A checkpoint under a former key proves nothing: an operator may have gone back deliberately, with new keys.
     pub(crate) async fn witnessed_checkpoint(&self, position: usize) -> Option<Checkpoint> {
         let Shared { outside, keys, .. } = &*self.shared;
-        let signed = last_checkpoint(&outside.get(position)?.client, &keys.origin).await?;
+        let signed = outside.get(position)?.client.last_checkpoint(&keys.origin).await?;
         let named = self.shared.ledger_keys().ok()?;
         // New keys are the newest even before the entry that announces them.
         let newest =

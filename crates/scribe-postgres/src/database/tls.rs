@@ -72,7 +72,7 @@ impl Tls {
             files.map(|file| file.filter(|_| mode != SslMode::Disable));
         let wrong =
             |error: &dyn std::fmt::Display| Error::input(format!("cannot set up TLS: {error}"));
-        let provider = scribe_client::internal::tls_provider();
+        let provider = scribe_client::tls_provider();
         let roots: Vec<CertificateDer<'static>> = match roots {
             Some(path) if path != Path::new("system") => read_all(&path)?,
             Some(_) if mode == SslMode::VerifyFull => {

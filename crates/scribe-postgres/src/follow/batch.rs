@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use scribe_client::internal::names;
+use scribe_client::names;
 use scribe_client::wire::{Operation, PutOperation, TRANSACTION_OPERATIONS_MAX};
 use serde::Serialize;
 

@@ -10,8 +10,8 @@ mod tests;
 
 use std::collections::{BTreeSet, HashMap};
 
-use scribe_client::internal::names;
-use scribe_client::internal::names::operation::{COPY, DELETE, INSERT, UPDATE};
+use scribe_client::names;
+use scribe_client::names::operation::{COPY, DELETE, INSERT, UPDATE};
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Entry, Metadata};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use scribe_client::QueryRequest;
-use scribe_client::internal::names;
-use scribe_client::internal::names::operation::{COPY, MOVE_DELETE, REPAIR, REPAIR_DELETE};
+use scribe_client::names;
+use scribe_client::names::operation::{COPY, MOVE_DELETE, REPAIR, REPAIR_DELETE};
 use scribe_proof::filter::Field;
 
 use super::batch::{Entry, Metadata};

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use scribe_client::internal::metric_text;
+use scribe_client::metrics::metric_text;
 
 use crate::name::Name;
 

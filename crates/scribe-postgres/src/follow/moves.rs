@@ -4,7 +4,7 @@
 //! other key, so that `history` and `scribe forget` find the whole row.
 
 use scribe_client::Client;
-use scribe_client::internal::names::operation::{MOVE, MOVE_DELETE};
+use scribe_client::names::operation::{MOVE, MOVE_DELETE};
 use scribe_client::wire::KEYS_GET_MAX;
 
 use super::batch::{BYTES_MAX, Entry};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use scribe_client::internal::names;
+use scribe_client::names;
 use scribe_client::wire::KEYS_GET_MAX;
 use tokio::time::{Instant, sleep_until, timeout_at};
 

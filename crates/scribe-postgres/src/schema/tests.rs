@@ -171,7 +171,7 @@ fn nodes_and_commands_read_what_the_connector_writes() {
     (table.work.replaces, table.work.was_rekeyed) = (vec!["s.former".to_owned()], true);
 
     let written = serde_json::to_vec(&schema).unwrap();
-    let read = scribe_client::internal::schema::Schema::parse(&written).unwrap();
+    let read = scribe_client::schema::Schema::parse(&written).unwrap();
     let [table] = &read.tables[..] else { panic!("{read:?}") };
     assert_eq!([&table.folder, &table.catalog.schema, &table.catalog.name], ["s.t", "s", "t"]);
     assert!(table.catalog.is_partitioned && table.lineage.was_rekeyed);

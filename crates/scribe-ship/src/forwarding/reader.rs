@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use scribe_client::internal::PAGE_LIMIT_MAX;
+use scribe_client::limits::PAGE_LIMIT_MAX;
 use scribe_client::wire::{At, QueryEntry, QueryPage};
 use scribe_client::{Client, ErrorCode, QueryRequest};
 use scribe_proof::readable::show_key;

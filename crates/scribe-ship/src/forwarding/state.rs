@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::HexHash;
-use scribe_convert::internal::{is_stream, parent_of, read_text};
+use scribe_convert::files::{is_stream, parent_of, read_text};
 use serde::{Deserialize, Serialize};
 
 use super::error::Error;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use scribe_convert::internal::is_rounded;
+use scribe_convert::rows::is_rounded;
 use scribe_events::review::excerpt;
 
 use super::error::{Error, FileProblem, ProblemKind};

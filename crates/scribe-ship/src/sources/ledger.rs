@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use scribe_client::internal::MIB;
+use scribe_client::limits::MIB;
 use scribe_client::wire::RECEIPTS_MAX;
 use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 

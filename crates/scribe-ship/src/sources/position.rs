@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use scribe_client::internal::names;
+use scribe_client::names;
 use scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
 use scribe_convert::shell_word;
 use serde::{Deserialize, Serialize};
@@ -348,7 +348,7 @@ impl Header {
             && version > VERSION
         {
             let rule = format!("{key} has version {version}, this program reads version {VERSION}");
-            return Err(Error::refused(rule, scribe_client::internal::NEWER_HINT));
+            return Err(Error::refused(rule, scribe_client::NEWER_HINT));
         }
         let stored: StoredRecord<T> =
             serde_json::from_slice(value).map_err(|error| foreign(key, error))?;

@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use bytes::Bytes;
-use scribe_client::internal::TRANSACTION_BYTES_MAX;
+use scribe_client::limits::TRANSACTION_BYTES_MAX;
 use scribe_events::input::{self, Fault, InputFormat};
 use scribe_events::review::InputWarning;
 use scribe_events::text::{self, BUFFER_LENGTH, Scrutiny};

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use scribe_client::client::Wait;
-use scribe_client::internal::names::PIECE;
-use scribe_client::internal::{may_read, may_write};
+use scribe_client::names::PIECE;
+use scribe_client::permissions::{may_read, may_write};
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{
     At, EntryView, Kind, MEDIA_JSON, Operation, Principal, PutOperation, RECEIPTS_MAX,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
-use scribe_client::internal::metric_text;
+use scribe_client::metrics::metric_text;
 use serde::Serialize;
 
 /// So many messages are remembered, so that a follower does not repeat them each second.

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use scribe_client::internal::MIB;
+use scribe_client::limits::MIB;
 use scribe_client::wire::RECEIPTS_MAX;
 use scribe_events::input::InputFormat;
 

@@ -1,6 +1,6 @@
 //! Which keys a name covers.
 
-pub use scribe_client::internal::{may_read, may_write};
+pub use scribe_client::permissions::{may_read, may_write};
 use scribe_client::wire::Principal;
 use scribe_proof::erasure::Keys;
 use scribe_proof::readable::show_key;
@@ -109,7 +109,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use scribe_client::internal::covers_key;
+    use scribe_client::permissions::covers_key;
 
     fn range<'a>(start: &'a str, end: &'a str) -> KeyRange<'a> {
         KeyRange { start: start.as_bytes(), end: Some(end.as_bytes()) }

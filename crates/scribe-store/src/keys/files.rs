@@ -9,8 +9,8 @@ use std::os::unix::fs::{
 };
 use std::path::{Path, PathBuf};
 
+pub use scribe_convert::files::parent_of;
 use scribe_convert::input::Document;
-pub use scribe_convert::internal::parent_of;
 use scribe_proof::key::{KeyType, SigningKey};
 
 use super::error::KeyError;

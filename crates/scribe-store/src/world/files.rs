@@ -2,4 +2,4 @@
 //!
 //! `scribe_convert::input` has the rules, which are those for data. Each read has a limit, also from a device or a pipe.
 
-pub use scribe_convert::internal::{is_stream, read_document, read_text};
+pub use scribe_convert::files::{is_stream, read_document, read_text};

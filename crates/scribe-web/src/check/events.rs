@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use scribe_proof::Metadata;
 use scribe_proof::field::show_time;
 use scribe_proof::filter::{Content, Field, Version};
-use scribe_proof::internal::{decode_string, each_token};
+use scribe_proof::json::decode as decode_string;
+use scribe_proof::query::each_token;
 use scribe_proof::query::{Query, Undecided};
 use scribe_proof::readable::{self, show_key};
 

@@ -1,6 +1,6 @@
 //! Indents JSON without parsing it into values, which would round numbers and drop repeated names.
 
-use scribe_proof::internal::each_token;
+use scribe_proof::query::each_token;
 
 /// Deeper levels are not indented further, so that the text stays proportional to the value.
 const DEPTH_MAX: usize = 32;

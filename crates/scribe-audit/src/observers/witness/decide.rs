@@ -4,8 +4,8 @@
 //! wrong order (400), another old size than the last cosigned one (409 with that size), another root at the same size
 //! (409), a proof that does not hold (422).
 
+use scribe_proof::ProofError;
 use scribe_proof::checkpoint::SignedCheckpoint;
-use scribe_proof::error::ProofError;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::{Note, Signature};

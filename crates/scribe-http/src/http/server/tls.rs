@@ -340,7 +340,7 @@ fn read(certificate: &Path, key: &Path) -> Result<Material, HttpTlsError> {
         key: key.to_path_buf(),
         text: error.to_string(),
     };
-    let provider = scribe_client::internal::tls_provider();
+    let provider = scribe_client::tls_provider();
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
         .map_err(mismatch)?

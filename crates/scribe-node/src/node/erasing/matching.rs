@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use scribe_client::internal::names::PIECE;
+use scribe_client::names::PIECE;
 use scribe_proof::Metadata;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::{Judge, Outcome, Query, Report, counted};

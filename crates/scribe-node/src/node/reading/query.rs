@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use scribe_client::internal::names::OPERATION;
+use scribe_client::names::OPERATION;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use scribe_client::internal::names;
-use scribe_client::internal::schema::{Column, Schema, Table};
+use scribe_client::names;
+use scribe_client::schema::{Column, Schema, Table};
 use scribe_proof::description::Description;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Field, Filter};

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-pub use scribe_client::internal::EventList;
-use scribe_client::internal::names::PIECE;
+pub use scribe_client::event_list::EventList;
+use scribe_client::names::PIECE;
 use scribe_client::wire::{MEDIA_JSON, StreamAppended, event_content_type};
 use scribe_proof::leaf::{LeafError, Metadata};
 use tokio::time::Instant;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use scribe_client::internal::names::SCHEMA;
-use scribe_client::internal::schema::{Schema, Table};
+use scribe_client::names::SCHEMA;
+use scribe_client::schema::{Schema, Table};
 use scribe_client::wire::ErasureRequest;
 use scribe_client::{Client, Keys};
 

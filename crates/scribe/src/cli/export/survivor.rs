@@ -1,6 +1,5 @@
 //! Compares the log of a stopped member with its archive and its witnesses, which may know of entries that it lacks.
 
-use scribe_client::internal::witnessed::last_checkpoint;
 use scribe_client::witness::{Witness, WitnessAddress};
 use scribe_node::internal::SurvivorLog;
 use scribe_store::internal::last_archived;
@@ -62,7 +61,7 @@ async fn compare_with_witness(address: &WitnessAddress, log: &SurvivorLog) -> St
     let not_compared =
         |why: &str| format!("not compared with {witness}, which may know of later entries: {why}");
     let signed = match Witness::new(address.clone()) {
-        Ok(client) => last_checkpoint(&client, &log.origin).await,
+        Ok(client) => client.last_checkpoint(&log.origin).await,
         Err(error) => return not_compared(&error.to_string()),
     };
     let Some(signed) = signed else {

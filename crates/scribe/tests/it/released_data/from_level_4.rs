@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use scribe::node::Node;
 use scribe::node::options::NodeOptions;
-use scribe_client::internal::schema::Schema;
+use scribe_client::schema::Schema;
 use serde_json::{Value, json};
 
 use super::{bucket, compare_entries, magic, options, text, unpack, with_archive};

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 use std::io;
 
-use scribe_client::internal::names::operation::{DELETE, INSERT};
-pub(super) use scribe_client::internal::names::{FORMER_KEY, LSN, MIGRATION, NEXT_KEY, OPERATION};
+use scribe_client::names::operation::{DELETE, INSERT};
+pub(super) use scribe_client::names::{FORMER_KEY, LSN, MIGRATION, NEXT_KEY, OPERATION};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 

@@ -3,9 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
-use scribe_client::internal::names::operation::{
-    COPY, MOVE, MOVE_DELETE, REPAIR, REPAIR_DELETE, UPDATE,
-};
+use scribe_client::names::operation::{COPY, MOVE, MOVE_DELETE, REPAIR, REPAIR_DELETE, UPDATE};
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::LeafIndex;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 
-use scribe_client::internal::names;
+use scribe_client::names;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};

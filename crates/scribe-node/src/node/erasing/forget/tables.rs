@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use scribe_client::internal::schema::{Column, Table};
+use scribe_client::schema::{Column, Table};
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Field, Filter};
 use scribe_proof::index::TreeSize;

@@ -4,7 +4,7 @@
 use std::io;
 use std::ops::Range;
 
-use scribe_proof::internal::ColumnJudge;
+use scribe_proof::query::ColumnJudge;
 
 use super::columns::evaluate::{Evaluation, Question, UncountedVersion};
 use super::columns::inventory::ColumnState;

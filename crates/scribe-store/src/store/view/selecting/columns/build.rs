@@ -2,7 +2,7 @@
 
 use hashbrown::HashTable;
 use scribe_proof::filter::{Content, EventTime, Field, Version};
-use scribe_proof::internal::each_token;
+use scribe_proof::query::each_token;
 
 use super::format::stored_length;
 use super::table::{

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use scribe_proof::field::PATH_LENGTH_MAX;
 use scribe_proof::filter::{DAY_MS, EventTime, Field};
-use scribe_proof::internal::TokenKind;
+use scribe_proof::query::TokenKind;
 
 use super::super::summary::{About, LeafSet, PathDays, PathTag, encode, widen};
 use super::table::{Column, Source, Status, Table, Values};

@@ -10,7 +10,7 @@ use hashbrown::HashMap;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::LeafIndex;
-use scribe_proof::internal::{Clues, ColumnJudge, Reach, RowShape, RowTimes, Token, TokenKind};
+use scribe_proof::query::{Clues, ColumnJudge, Reach, RowShape, RowTimes, Token, TokenKind};
 use scribe_proof::query::{Judged, Outcome, Query, Tally};
 
 use super::format::{ColumnEntry, ColumnReader};

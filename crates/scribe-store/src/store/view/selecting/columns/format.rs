@@ -4,7 +4,7 @@
 //! The decoder checks every length and number before it is used, and returns `None` for anything else: the file is only a cache.
 
 use scribe_proof::filter::Field;
-use scribe_proof::internal::{ByteSet, TokenKind};
+use scribe_proof::query::{ByteSet, TokenKind};
 
 use super::table::{
     COLUMNS_MAX, Column, Dictionary, Mark, NAME_LENGTH_MAX, Source, Status, TOKENS_MAX, Table,

@@ -2,7 +2,7 @@
 
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Field, Filter, Version};
-use scribe_proof::internal::ColumnJudge;
+use scribe_proof::query::ColumnJudge;
 use scribe_proof::query::{Outcome, Query};
 
 use super::build::TableBuilder;

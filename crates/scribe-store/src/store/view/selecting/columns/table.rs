@@ -1,7 +1,7 @@
 //! The columns of one segment in memory. A *row* is a leaf, counted from the segment's first.
 
 use scribe_proof::filter::Field;
-use scribe_proof::internal::{ByteSet, ColumnName, Token, TokenKind};
+use scribe_proof::query::{ByteSet, ColumnName, Token, TokenKind};
 
 /// Beyond these three limits, a row overflows. Some logs use IDs as member names.
 pub(super) const COLUMNS_MAX: usize = 4_096;

@@ -1,5 +1,5 @@
 //! The part of a connector's `NAME/schema` that nodes and commands read. A test in `scribe-postgres` checks the field names.
-#![expect(missing_docs, reason = "`schema.rs` in scribe-postgres describes each field")]
+//! `schema.rs` in that crate describes each field.
 
 use serde::Deserialize;
 

@@ -1,27 +1,10 @@
-//! Functions on files that the ledger's own crates share. No release promises these names.
+//! Files that a user names on the command line.
 
 use std::fs::File;
-use std::io::{self, BufRead};
+use std::io;
 use std::path::Path;
 
 use crate::input::Document;
-pub use crate::rows::strays::is_rounded;
-use crate::rows::{CsvObjects, Options};
-
-/// As [`CsvObjects::open`], for `scribe append`. `has_own_header` is false if the user has supplied the first line.
-pub fn open_objects<'a>(
-    input: &'a mut dyn BufRead,
-    options: &Options,
-    row_key: &[String],
-    has_own_header: bool,
-) -> crate::error::Result<CsvObjects<'a>> {
-    CsvObjects::open_with(input, options, row_key, has_own_header)
-}
-
-/// The bytes of the row that [`CsvObjects::read`] has just rejected, if reading can continue with the next row.
-pub fn rejected_row<'a>(objects: &'a CsvObjects<'_>) -> Option<&'a [u8]> {
-    objects.table.rejected_row()
-}
 
 /// A file of at most `length_max` bytes, however an editor saved it.
 pub fn read_document(path: &Path, length_max: u64) -> io::Result<Document> {

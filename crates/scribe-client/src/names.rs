@@ -22,7 +22,6 @@ pub const NEXT_KEY: &str = "source-next-key";
 pub const PIECE: &str = "piece";
 
 /// The values of [`OPERATION`] by which a node follows a row from key to key.
-#[expect(missing_docs, reason = "the manual describes each operation")]
 pub mod operation {
     pub const INSERT: &str = "insert";
     pub const UPDATE: &str = "update";
