@@ -44,7 +44,6 @@ pub const ENCODING_HINT: &str = "name the file's encoding: --encoding windows-12
 
 /// An encoding of text, by a name of the WHATWG Encoding Standard such as `windows-1252`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Encoding(&'static encoding_rs::Encoding);
 
 impl Encoding {
@@ -68,7 +67,6 @@ impl FromStr for Encoding {
 /// A file without its compression and byte order mark.
 ///
 /// UTF-8 passes unchecked, so that the caller can name the line of a wrong byte.
-#[non_exhaustive]
 pub struct Text<R> {
     input: Peeked<Decoded<R>>,
     saved_as: Option<&'static str>,
@@ -275,7 +273,6 @@ fn has_utf8_letters(bytes: &[u8]) -> bool {
 
 /// A whole small file, such as settings, a key or a receipt.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Document {
     /// The content. If all its lines ended with CRLF or all with CR, they end with LF.
     pub bytes: Vec<u8>,

@@ -13,7 +13,6 @@ const PAGE_SLOTS: usize = 32;
 const NAME_LENGTH: usize = 16;
 
 /// `N` numbers for each key.
-#[non_exhaustive]
 pub struct KeyTable<const N: usize> {
     hasher: RandomState,
     /// The page for each value of a hash's last bits.

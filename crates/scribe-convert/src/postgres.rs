@@ -65,27 +65,11 @@ const LAYOUTS: [Layout; 3] = [
 /// What database tools write for an empty cell.
 const NULLS: [&str; 4] = ["NULL", "\\N", "[NULL]", "(null)"];
 
-/// Converts an audit table. Each of `primary_keys` is `[TABLE=]COLUMN[,COLUMN]`; the default is `id`.
-///
-/// # Errors
-/// An unknown kind of table, or the first row that breaks a rule.
-pub fn convert(
-    input: &mut dyn BufRead,
-    primary_keys: &[String],
-    conversion: &mut Conversion,
-) -> Result<()> {
-    convert_with(
-        input,
-        &Options { primary_keys: primary_keys.to_vec(), ..Options::default() },
-        conversion,
-    )
-}
-
-/// As [`convert`], with all options.
+/// Converts an audit table.
 ///
 /// # Errors
 /// An unknown kind of table, an event that contradicts those before it, or an option that nothing used.
-pub fn convert_with(
+pub fn convert(
     input: &mut dyn BufRead,
     options: &Options,
     conversion: &mut Conversion,

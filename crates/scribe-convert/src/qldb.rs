@@ -25,6 +25,10 @@ pub struct Options {
     pub ion: bool,
     /// Verify the chain, but not the documents against their hashes.
     pub chain_only: bool,
+    /// Use the keys `TABLE/TABLE_ID/DOCUMENT`: for a journal in which a table was made again.
+    pub table_ids: bool,
+    /// Of data files that were saved again, and are neither UTF-8 nor UTF-16.
+    pub encoding: Option<Encoding>,
 }
 
 /// Converts exports that follow each other. Each path is a completed manifest, its directory, or a data file.
@@ -32,31 +36,8 @@ pub struct Options {
 /// # Errors
 /// A file that is missing or breaks a rule; a hash that does not match.
 pub fn convert(paths: &[PathBuf], options: Options, conversion: &mut Conversion) -> Result<()> {
-    convert_with(paths, options, Reading::default(), conversion)
-}
-
-/// What a user says where an export can be read in two ways.
-#[derive(Debug, Clone, Copy, Default)]
-#[non_exhaustive]
-pub struct Reading {
-    /// Use the keys `TABLE/TABLE_ID/DOCUMENT`: for a journal in which a table was made again.
-    pub table_ids: bool,
-    /// Of data files that were saved again, and are neither UTF-8 nor UTF-16.
-    pub encoding: Option<Encoding>,
-}
-
-/// As [`convert`], with all options.
-///
-/// # Errors
-/// As [`convert`].
-pub fn convert_with(
-    paths: &[PathBuf],
-    options: Options,
-    reading: Reading,
-    conversion: &mut Conversion,
-) -> Result<()> {
-    let tables = if reading.table_ids { Tables::with_ids_in_keys() } else { Tables::default() };
-    let mut journal = Journal { options, encoding: reading.encoding, tables, ..Journal::default() };
+    let tables = if options.table_ids { Tables::with_ids_in_keys() } else { Tables::default() };
+    let mut journal = Journal { options, tables, ..Journal::default() };
     for path in paths {
         for file in files::list(path).map_err(|error| error.at(path.display()))? {
             journal.add_file(&file, conversion).map_err(|error| error.at(file.display()))?;
@@ -69,7 +50,6 @@ pub fn convert_with(
 #[derive(Default)]
 struct Journal {
     options: Options,
-    encoding: Option<Encoding>,
     tables: Tables,
     first: u64,
     last: Option<(u64, Hash)>,
@@ -81,7 +61,7 @@ struct Journal {
 
 impl Journal {
     fn add_file(&mut self, path: &Path, conversion: &mut Conversion) -> Result<()> {
-        let text = Text::open(files::open(path)?, self.encoding).map_err(Error::read)?;
+        let text = Text::open(files::open(path)?, self.options.encoding).map_err(Error::read)?;
         let mut input = BufReader::new(text);
         let mut reader = Reader::new(&mut input)?;
         let mut found = None;

@@ -66,7 +66,6 @@ impl FromStr for Template {
 
 /// What a user says where a file can be read in two ways.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// In which order the rows are.
     pub order: Order,
@@ -82,7 +81,6 @@ pub struct Options {
 
 /// The order of the rows in a file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Order {
     /// The metadata `time` of each key must not fall.
     #[default]
@@ -93,24 +91,11 @@ pub enum Order {
     File,
 }
 
-/// Converts CSV with a header. Without a `delimiter`, the header shows which it is.
+/// Converts CSV with a header. Without a `delimiter` in the options, the header shows which it is.
 ///
 /// # Errors
 /// The first row that breaks a rule.
 pub fn csv(
-    input: &mut dyn BufRead,
-    delimiter: Option<u8>,
-    mapping: &Mapping,
-    conversion: &mut Conversion,
-) -> Result<()> {
-    csv_with(input, mapping, &Options { delimiter, ..Options::default() }, conversion)
-}
-
-/// As [`csv()`], with options.
-///
-/// # Errors
-/// The first row that breaks a rule.
-pub fn csv_with(
     input: &mut dyn BufRead,
     mapping: &Mapping,
     options: &Options,
@@ -142,18 +127,6 @@ pub fn csv_with(
 /// # Errors
 /// The first line that breaks a rule.
 pub fn jsonl(
-    input: &mut dyn BufRead,
-    mapping: &Mapping,
-    conversion: &mut Conversion,
-) -> Result<()> {
-    jsonl_with(input, mapping, &Options::default(), conversion)
-}
-
-/// As [`jsonl`], with options.
-///
-/// # Errors
-/// The first line that breaks a rule.
-pub fn jsonl_with(
     input: &mut dyn BufRead,
     mapping: &Mapping,
     options: &Options,

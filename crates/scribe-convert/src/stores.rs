@@ -11,7 +11,6 @@ use crate::text::shown;
 
 /// What a user says where an export can be read in two ways.
 #[derive(Debug, Clone, Copy, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// Consul: put partition and namespace before each key.
     pub namespaces: bool,
@@ -23,15 +22,7 @@ pub struct Options {
 ///
 /// # Errors
 /// The first key that breaks a rule.
-pub fn consul(input: &mut dyn BufRead, conversion: &mut Conversion) -> Result<()> {
-    consul_with(input, Options::default(), conversion)
-}
-
-/// As [`consul`], with options.
-///
-/// # Errors
-/// The first key that breaks a rule.
-pub fn consul_with(
+pub fn consul(
     input: &mut dyn BufRead,
     options: Options,
     conversion: &mut Conversion,
@@ -79,20 +70,8 @@ pub fn consul_with(
 /// Converts the output of `etcdctl get --write-out json`.
 ///
 /// # Errors
-/// The first key that breaks a rule, or an answer that lacks keys.
-pub fn etcd(input: &mut dyn BufRead, conversion: &mut Conversion) -> Result<()> {
-    etcd_with(input, Options::default(), conversion)
-}
-
-/// As [`etcd`], with options.
-///
-/// # Errors
 /// The first key that breaks a rule, or an answer that lacks keys or values.
-pub fn etcd_with(
-    input: &mut dyn BufRead,
-    options: Options,
-    conversion: &mut Conversion,
-) -> Result<()> {
+pub fn etcd(input: &mut dyn BufRead, options: Options, conversion: &mut Conversion) -> Result<()> {
     const NUMBERS: [(&str, &str); 4] = [
         ("revision", "mod_revision"),
         ("create-revision", "create_revision"),

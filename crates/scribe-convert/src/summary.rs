@@ -11,7 +11,6 @@ use crate::time::Time;
 
 /// What some records do to their keys.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct Summary {
     /// Versions and deletions.
     pub records: u64,

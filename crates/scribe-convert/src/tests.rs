@@ -57,7 +57,7 @@ fn by(key: &str) -> Mapping {
 }
 
 fn csv(input: impl AsRef<[u8]>) -> Result<String> {
-    convert(|into| rows::csv(&mut input.as_ref(), None, &by("{id}"), into))
+    convert(|into| rows::csv(&mut input.as_ref(), &by("{id}"), &Default::default(), into))
 }
 
 fn testdata(name: &str) -> PathBuf {
@@ -88,7 +88,7 @@ fn spreadsheet_dialects_give_the_same_entries() {
     let long = "id,v\r\n".to_owned() + &format!("\"1\",\"{}\"\r\n", "x\"\"".repeat(512)).repeat(50);
     let mut bytewise = BufReader::with_capacity(1, long.as_bytes());
     assert_eq!(
-        convert(|into| rows::csv(&mut bytewise, None, &by("{id}"), into)).unwrap(),
+        convert(|into| rows::csv(&mut bytewise, &by("{id}"), &Default::default(), into)).unwrap(),
         csv(&long).unwrap()
     );
 }
@@ -143,7 +143,9 @@ fn wrong_csv_is_refused_with_its_line() {
 #[test]
 fn json_numbers_keep_their_digits() {
     let line = r#"{"z":1.10,"a":{"id":123456789012345678901234567890},"gone":true,"e":1E400}"#;
-    let run = |mapping| convert(|into| rows::jsonl(&mut line.as_bytes(), &mapping, into));
+    let run = |mapping| {
+        convert(|into| rows::jsonl(&mut line.as_bytes(), &mapping, &Default::default(), into))
+    };
     assert_eq!(entries(run(by("{a.id}"))), [format!("123456789012345678901234567890={line}")]);
     let mapping = Mapping { value: Some("z".into()), deleted: Some("gone".into()), ..by("{e}") };
     assert_eq!(entries(run(mapping)), ["1E400=1.10", "1E400=deleted"]);
@@ -154,15 +156,21 @@ fn json_numbers_keep_their_digits() {
 fn limits_stop_endless_input() {
     let endless = |byte| BufReader::new(io::repeat(byte));
     refused(
-        convert(|into| rows::jsonl(&mut endless(b'a'), &by("{id}"), into)),
+        convert(|into| rows::jsonl(&mut endless(b'a'), &by("{id}"), &Default::default(), into)),
         "a record has at most",
     );
     refused(
-        convert(|into| rows::csv(&mut endless(b'a'), None, &by("{id}"), into)),
+        convert(|into| rows::csv(&mut endless(b'a'), &by("{id}"), &Default::default(), into)),
         "a record has at most",
     );
-    refused(convert(|into| rows::csv(&mut endless(b','), None, &by("{id}"), into)), "16384 fields");
-    refused(convert(|into| stores::consul(&mut endless(b'['), into)), "200 deep");
+    refused(
+        convert(|into| rows::csv(&mut endless(b','), &by("{id}"), &Default::default(), into)),
+        "16384 fields",
+    );
+    refused(
+        convert(|into| stores::consul(&mut endless(b'['), Default::default(), into)),
+        "200 deep",
+    );
     refused(csv(format!("id\n{}", "k".repeat(1_025))), "found 1025");
     refused(csv(format!("id,v\n1,{}", "v".repeat(crate::VALUE_LENGTH_MAX))), "a value has at most");
 }
@@ -186,7 +194,8 @@ fn checker_notices_every_cut_and_a_change() {
 #[test]
 fn audit_rows_follow_a_new_primary_key_and_truncate() {
     let run = |input: &str, keys: &[String]| {
-        convert(|into| postgres::convert(&mut input.as_bytes(), keys, into))
+        let options = postgres::Options { primary_keys: keys.to_vec(), ..Default::default() };
+        convert(|into| postgres::convert(&mut input.as_bytes(), &options, into))
     };
     let old = r#"s.t/a%2Fb={"id":"a/b","v":null}"#;
     assert_eq!(
@@ -208,7 +217,8 @@ fn audit_rows_follow_a_new_primary_key_and_truncate() {
 
 #[test]
 fn incomplete_etcd_export_is_refused() {
-    let run = |input: &str| convert(|into| stores::etcd(&mut input.as_bytes(), into));
+    let run =
+        |input: &str| convert(|into| stores::etcd(&mut input.as_bytes(), Default::default(), into));
     assert_eq!(entries(run(ETCD)), ["a=", "b=1"]);
     assert!((0..ETCD.len()).all(|end| run(&ETCD[..end]).is_err()));
     refused(run(&ETCD.replace("\"count\"", "\"more\":true,\"count\"")), "all its keys");
@@ -235,7 +245,7 @@ fn qldb_exports_agree_and_say_what_was_verified() {
     assert_eq!(found, entries(run("json")));
     assert!(found[2].contains(r#""Ann Müller","balance":12345678901234567890.10,"#));
     assert_eq!(found[3..], ["Accounts/redacted=null", "Accounts/bob=null", "Accounts/bob=deleted"]);
-    let options = qldb::Options { ion: true, chain_only: true };
+    let options = qldb::Options { ion: true, chain_only: true, ..Default::default() };
     let changed = journal("a.ion", &blocks().replace("Bob", "Rob"), options).unwrap();
     assert!(
         changed.contains(r#"{name:\"Rob\"}"#) && changed.contains(r#"documents_verified\":false"#)
@@ -285,7 +295,7 @@ fn changed_bytes_never_panic() {
             input[at] = byte;
             for input in [&input[..], &input[..=at]] {
                 if seed == AUDIT {
-                    let _ = postgres::convert(&mut &*input, &[], &mut conversion);
+                    let _ = postgres::convert(&mut &*input, &Default::default(), &mut conversion);
                 } else if let Ok(value) =
                     Reader::new(&mut &*input).and_then(|mut reader| reader.read())
                 {

@@ -52,5 +52,5 @@ pub use position::{Compared, Finding};
 pub use progress::Say;
 pub use row::ROW_LENGTH_MAX;
 pub use schema::Unfollowed;
-pub use setup::{SetupOptions, setup, setup_with};
+pub use setup::{SetupOptions, setup};
 pub use status::{Status, TableStatus, status, stop};

@@ -15,7 +15,7 @@ use crate::name::Name;
 use crate::progress::Say;
 use crate::schema::check_pattern;
 
-/// Settings of [`setup_with`].
+/// Settings of [`setup`].
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct SetupOptions {
@@ -249,22 +249,6 @@ fn script(database: &str, groups: &[Group]) -> String {
     script
 }
 
-/// Returns the SQL that lets the role of `address` follow these tables, and those that are published already. It
-/// changes nothing itself. With `who`, triggers name the role of each statement.
-///
-/// # Errors
-/// A table cannot be followed, or the database cannot be asked.
-pub async fn setup(
-    address: &Address,
-    name: &Name,
-    tables: &[String],
-    who: bool,
-    say: Say<'_>,
-) -> Result<String> {
-    let options = SetupOptions { tables: tables.to_vec(), who, ..SetupOptions::default() };
-    setup_with(address, name, &options, say).await
-}
-
 /// Adds all that the exclusions of this run and of earlier ones mean today: by name, by OID, and as partition or heir.
 async fn exclude_tables(
     connection: &mut Connection,
@@ -454,11 +438,12 @@ async fn check_partitions(
     Ok(())
 }
 
-/// As [`setup`], with whole schemas and exclusions.
+/// Returns the SQL that lets the role of `address` follow the tables of `options`, and those that are published
+/// already. It changes nothing itself.
 ///
 /// # Errors
 /// A table that is named cannot be followed, or the database cannot be asked.
-pub async fn setup_with(
+pub async fn setup(
     address: &Address,
     name: &Name,
     options: &SetupOptions,

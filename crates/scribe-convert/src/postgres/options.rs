@@ -2,7 +2,6 @@
 
 /// Settles what an audit table leaves open. A table is named as `TABLE` or `SCHEMA.TABLE`.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// Each is `[TABLE=]COLUMN[,COLUMN]`; the default is `id`.
     pub primary_keys: Vec<String>,
@@ -20,7 +19,6 @@ pub struct Options {
 
 /// What `changed_fields` holds for a column that an update changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ChangedFields {
     /// Its whole value, with its JSON type.
     Json,

@@ -11,7 +11,6 @@ use crate::input::without_mark;
 /// Reads CSV with a header. Each row becomes a JSON object of texts, with the names of the header.
 ///
 /// An event has no key that a wrong row could overwrite. So a row that only looks like a total is kept, with a note.
-#[non_exhaustive]
 pub struct CsvObjects<'a> {
     table: Table<'a>,
     strays: Option<Strays>,

@@ -12,11 +12,11 @@ use crate::{Summary, qldb, shell_word, stores};
 fn csv_with(input: &str, mapping: &Mapping, set: impl FnOnce(&mut Options)) -> Result<String> {
     let mut options = Options::default();
     set(&mut options);
-    convert(|into| rows::csv_with(&mut input.as_bytes(), mapping, &options, into))
+    convert(|into| rows::csv(&mut input.as_bytes(), mapping, &options, into))
 }
 
 fn jsonl(input: &str, mapping: &Mapping) -> Result<String> {
-    convert(|into| rows::jsonl(&mut input.as_bytes(), mapping, into))
+    convert(|into| rows::jsonl(&mut input.as_bytes(), mapping, &Default::default(), into))
 }
 
 fn with_meta(name: &str, field: &str) -> Mapping {
@@ -157,7 +157,7 @@ fn logs_convert_in_each_wrapping() {
     let options = Options { records: Some("items".into()), ..Options::default() };
     let input = format!(r#"{{"n":2,"items":[{one},{two}],"next":null}}"#);
     assert_eq!(
-        convert(|into| rows::jsonl_with(&mut input.as_bytes(), &mapping, &options, into)).unwrap(),
+        convert(|into| rows::jsonl(&mut input.as_bytes(), &mapping, &options, into)).unwrap(),
         plain
     );
     assert!(jsonl(&input, &mapping).unwrap_err().hint.unwrap().contains("--records items"));
@@ -188,7 +188,7 @@ fn only_a_string_is_base64() {
 fn a_snapshot_has_each_key_once_and_its_values() {
     let consul = |input: &str, namespaces| {
         let options = stores::Options { namespaces, ..stores::Options::default() };
-        convert(|into| stores::consul_with(&mut input.as_bytes(), options, into))
+        convert(|into| stores::consul(&mut input.as_bytes(), options, into))
     };
     let two = r#"[{"key":"k","value":"MQ==","namespace":"a"},{"key":"k","value":"Mg==","namespace":"b"}]"#;
     refused(consul(two, false), "different namespaces");
@@ -197,7 +197,7 @@ fn a_snapshot_has_each_key_once_and_its_values() {
     refused(consul(r#"[{"key":"k"}]"#, false), "`value`");
     let etcd = |input: &str, empty_values| {
         let options = stores::Options { empty_values, ..stores::Options::default() };
-        convert(|into| stores::etcd_with(&mut input.as_bytes(), options, into))
+        convert(|into| stores::etcd(&mut input.as_bytes(), options, into))
     };
     let keys_only = r#"{"kvs":[{"key":"YQ=="}],"count":1}"#;
     refused(etcd(keys_only, false), "found none for any");
@@ -212,13 +212,13 @@ fn a_qldb_table_that_was_made_again_stays_apart() {
         .map(|(a, b)| (a.to_owned(), b.to_owned()))
         .unwrap();
     let again = format!("{before}tableId:\"second\"{after}");
-    let options = qldb::Options { ion: false, chain_only: true };
+    let options = qldb::Options { chain_only: true, ..Default::default() };
     refused(journal("a.ion", &again, options), "the table ids `table` and `second`");
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.ion");
     fs::write(&path, again).unwrap();
-    let reading = qldb::Reading { table_ids: true, encoding: None };
-    let output = convert(|into| qldb::convert_with(&[path], options, reading, into)).unwrap();
+    let options = qldb::Options { table_ids: true, ..options };
+    let output = convert(|into| qldb::convert(&[path], options, into)).unwrap();
     assert!(output.contains("Accounts/table/ann") && output.contains("Accounts/second/ann"));
     assert!(output.contains(r#"\"dropped\":true"#));
 }
@@ -265,14 +265,14 @@ fn a_word_survives_a_shell() {
 
 #[test]
 fn a_qldb_export_is_read_in_a_named_encoding() {
-    let options = qldb::Options { ion: false, chain_only: true };
+    let options = qldb::Options { chain_only: true, ..Default::default() };
     let text = blocks().replace("Accounts", "Büro");
     let (western, ..) = encoding_rs::WINDOWS_1252.encode(&text);
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, western).unwrap();
     let with = |encoding| {
-        let reading = qldb::Reading { table_ids: false, encoding };
-        convert(|into| qldb::convert_with(&[file.path().to_owned()], options, reading, into))
+        let options = qldb::Options { encoding, ..options };
+        convert(|into| qldb::convert(&[file.path().to_owned()], options, into))
     };
     refused(with(None), "must be UTF-8");
     assert!(with("windows-1252".parse().ok()).unwrap().contains("Büro/ann"));

@@ -19,7 +19,7 @@ fn run(events: &[&str], set: impl FnOnce(&mut Options)) -> Result<String> {
     }
     let mut options = Options::default();
     set(&mut options);
-    convert(|into| postgres::convert_with(&mut input.as_bytes(), &options, into))
+    convert(|into| postgres::convert(&mut input.as_bytes(), &options, into))
 }
 
 /// The rows that are left, as `key=value`.

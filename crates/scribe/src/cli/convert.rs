@@ -209,32 +209,26 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let into = &mut conversion;
     match arguments.format {
         Format::Csv { input, fields, delimiter, quotes, all_rows } => {
-            let mut options = fields.options();
-            (options.delimiter, options.quotes, options.all_rows) = (delimiter, quotes, all_rows);
-            rows::csv_with(&mut input.open(into)?, &fields.into_mapping(), &options, into)
+            let options = rows::Options { delimiter, quotes, all_rows, ..fields.options() };
+            rows::csv(&mut input.open(into)?, &fields.into_mapping(), &options, into)
         }
         Format::Jsonl { input, fields, records } => {
-            let mut options = fields.options();
-            options.records = records;
-            rows::jsonl_with(&mut input.open(into)?, &fields.into_mapping(), &options, into)
+            let options = rows::Options { records, ..fields.options() };
+            rows::jsonl(&mut input.open(into)?, &fields.into_mapping(), &options, into)
         }
         Format::Postgres { input, tables } => {
-            postgres::convert_with(&mut input.open(into)?, &tables.into_options(), into)
+            postgres::convert(&mut input.open(into)?, &tables.into_options(), into)
         }
         Format::Qldb { export, ion, chain_only, table_ids, encoding } => {
-            let mut reading = qldb::Reading::default();
-            (reading.table_ids, reading.encoding) = (table_ids, encoding);
-            qldb::convert_with(&export, qldb::Options { ion, chain_only }, reading, into)
+            qldb::convert(&export, qldb::Options { ion, chain_only, table_ids, encoding }, into)
         }
         Format::Consul { input, namespaces } => {
-            let mut options = stores::Options::default();
-            options.namespaces = namespaces;
-            stores::consul_with(&mut input.open(into)?, options, into)
+            let options = stores::Options { namespaces, ..Default::default() };
+            stores::consul(&mut input.open(into)?, options, into)
         }
         Format::Etcd { input, empty_values } => {
-            let mut options = stores::Options::default();
-            options.empty_values = empty_values;
-            stores::etcd_with(&mut input.open(into)?, options, into)
+            let options = stores::Options { empty_values, ..Default::default() };
+            stores::etcd(&mut input.open(into)?, options, into)
         }
     }?;
     let today = jiff::Timestamp::now().strftime("%F").to_string();
@@ -261,30 +255,29 @@ impl InputArgs {
 
 impl TableArgs {
     fn into_options(self) -> postgres::Options {
-        let mut options = postgres::Options::default();
-        options.primary_keys = self.primary_key;
-        options.partitions = self.partitions;
-        options.dropped = self.dropped;
-        options.restored = self.restored;
-        options.gaps = self.gaps;
-        options.changed_fields = self.changed_fields.map(|kind| match kind {
-            ChangedFields::Json => postgres::ChangedFields::Json,
-            ChangedFields::Text => postgres::ChangedFields::Text,
-            ChangedFields::Merge => postgres::ChangedFields::Merge,
-        });
-        options
+        postgres::Options {
+            primary_keys: self.primary_key,
+            partitions: self.partitions,
+            dropped: self.dropped,
+            restored: self.restored,
+            gaps: self.gaps,
+            changed_fields: self.changed_fields.map(|kind| match kind {
+                ChangedFields::Json => postgres::ChangedFields::Json,
+                ChangedFields::Text => postgres::ChangedFields::Text,
+                ChangedFields::Merge => postgres::ChangedFields::Merge,
+            }),
+        }
     }
 }
 
 impl FieldArgs {
     fn options(&self) -> rows::Options {
-        let mut options = rows::Options::default();
-        options.order = match self.order {
+        let order = match self.order {
             Order::OldestFirst => rows::Order::OldestFirst,
             Order::NewestFirst => rows::Order::NewestFirst,
             Order::File => rows::Order::File,
         };
-        options
+        rows::Options { order, ..Default::default() }
     }
 
     fn into_mapping(self) -> Mapping {

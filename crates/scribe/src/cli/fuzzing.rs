@@ -9,9 +9,9 @@ pub(crate) use super::import::fuzzing::import_line;
 pub(crate) fn converted_file(data: &[u8]) {
     let mut conversion = Conversion::new(String::new(), None).expect("a temporary file");
     let read = match data.first() {
-        Some(b'[') => stores::consul(&mut &*data, &mut conversion),
-        Some(b'{') => stores::etcd(&mut &*data, &mut conversion),
-        _ => postgres::convert(&mut &*data, &[], &mut conversion),
+        Some(b'[') => stores::consul(&mut &*data, Default::default(), &mut conversion),
+        Some(b'{') => stores::etcd(&mut &*data, Default::default(), &mut conversion),
+        _ => postgres::convert(&mut &*data, &Default::default(), &mut conversion),
     };
     let mut output = Vec::new();
     if read.is_err() || conversion.print("2030-01-02", &mut output).is_err() {

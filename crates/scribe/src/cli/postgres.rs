@@ -291,7 +291,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             (options.tables, options.schemas, options.who) = (tables, schemas, who);
             (options.exclude_tables, options.exclude_columns) = (exclude_tables, exclude_columns);
             print_raw(
-                scribe_postgres::setup_with(&database.address()?, &database.name, &options, &tell)
+                scribe_postgres::setup(&database.address()?, &database.name, &options, &tell)
                     .await?,
             )
         }
