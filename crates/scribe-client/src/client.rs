@@ -47,7 +47,6 @@ pub(crate) use part::Line;
 pub use query::{QueryPages, QueryRequest};
 pub(crate) use read::Told;
 pub use read::{AnswerRequest, Get, Head, KeysGet, Read, ReceiptRequest, Value, ValueHead};
-pub use read::{HistoryRequest, List, ReadEntries, ReadEntry};
 pub use receipts::ReceiptBatch;
 use renewal::{REFRESH_INTERVAL, TokenRenewal, read_token_file};
 pub use search::{EvidenceParts, Find};
@@ -485,7 +484,6 @@ impl Client {
     }
 
     /// Sends a request once and waits for the head of its answer. Also returns the index of the server that was asked.
-    /// With [`Call::takes_erased`], the status 410 is no failure.
     async fn open(
         &self,
         call: &Call,
@@ -496,7 +494,7 @@ impl Client {
         if let Some(body) = body {
             request = request.body(body);
         }
-        let opened = send(request, timeout, call.takes_erased).await;
+        let opened = send(request, timeout).await;
         self.inner.is_leaving.store(false, Ordering::Relaxed);
         Ok((opened.map_err(|failure| self.leave_server(server, failure))?, server))
     }
@@ -505,7 +503,6 @@ impl Client {
 async fn send(
     request: reqwest::RequestBuilder,
     timeout: Duration,
-    takes_erased: bool,
 ) -> Result<reqwest::Response, Failure> {
     let response = match tokio::time::timeout(timeout, request.send()).await {
         Ok(Ok(response)) => response,
@@ -513,7 +510,7 @@ async fn send(
         Err(_) => return Err(Failure::transport(timed_out(timeout))),
     };
     let status = response.status();
-    if status.is_success() || (takes_erased && status == StatusCode::GONE) {
+    if status.is_success() {
         return Ok(response);
     }
     if !status.is_client_error() && !status.is_server_error() {
@@ -544,8 +541,6 @@ struct Call {
     timeout: Option<Duration>,
     /// Whether the code `future` may only mean that this node is behind.
     may_lag: bool,
-    /// Whether the caller reads the body of a 410, which has more fields than a [`Problem`].
-    takes_erased: bool,
 }
 
 impl Call {

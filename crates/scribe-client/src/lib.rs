@@ -48,7 +48,6 @@ pub use client::{Client, ClientBuilder, QueryRequest, Wait};
 pub use code::ErrorCode;
 pub use erased::{ErasedVersion, IncludedErasure};
 pub use error::{Error, TransportError, VerificationError};
-pub use outcome::Outcome;
 pub use retry::RetryPolicy;
 #[doc(no_inline)]
 pub use scribe_proof::erasure::{Ground, Keys};
@@ -56,6 +55,7 @@ pub use scribe_proof::erasure::{Ground, Keys};
 pub use scribe_proof::{AsOf, Included, Policy, Search, VerifierKey};
 pub use token::Token;
 pub use verify::{FilePin, IncludedValue, Latest, MemoryPin, PinStore, VerifyingClient, Written};
+pub use wire::Outcome;
 
 // The rest is for the ledger's own crates, and may change with any release.
 #[doc(hidden)]

@@ -1,53 +1,16 @@
 //! What became of a write that returned an error.
 
-use serde::Serialize;
-
 use crate::code::ErrorCode;
 use crate::error::{Error, VerificationError};
-use crate::retry::HINT_BEFORE_KEY;
-use crate::wire::Problem;
-
-/// What became of a write; see [`Error::outcome`]. All clients use these names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Outcome {
-    /// The write is in the ledger. Under another idempotency key it would be appended again.
-    Written,
-    /// The write may be in the ledger, by this call or an earlier one. Repeat it only with the same idempotency key.
-    Unknown,
-    /// The write was refused. Only `condition_failed` and `idempotency_mismatch` also speak for earlier calls with its key.
-    NotWritten,
-}
-
-impl Outcome {
-    /// `written`, `unknown` or `not_written`.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Outcome::Written => "written",
-            Outcome::Unknown => "unknown",
-            Outcome::NotWritten => "not_written",
-        }
-    }
-}
+use crate::wire::{Outcome, Problem};
 
 impl Problem {
-    /// With `idempotency_mismatch`: what the first request with this idempotency key did, if the node could tell.
-    #[must_use]
-    pub fn first_outcome(&self) -> Option<Outcome> {
-        // This released type gains no member, so the JSON field of this name follows from two others.
-        let is_told =
-            self.error_code() == Some(ErrorCode::IdempotencyMismatch) && self.tree_size.is_some();
-        is_told.then(|| self.current_index.map_or(Outcome::NotWritten, |_| Outcome::Written))
-    }
-
     /// What became of the write, or of the line of an upload, that got this refusal; see [`Error::outcome`].
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match (self.error_code(), self.current_index) {
             (Some(ErrorCode::IdempotencyMismatch), _) => {
-                self.first_outcome().unwrap_or(Outcome::Unknown)
+                self.first_outcome.unwrap_or(Outcome::Unknown)
             }
             (Some(ErrorCode::NotPublished), Some(_)) | (Some(ErrorCode::Erased), None) => {
                 Outcome::Written
@@ -115,9 +78,7 @@ impl Error {
     pub fn idempotency_key(&self) -> Option<&str> {
         match self {
             Error::OutcomeUnknown { idempotency_key, .. } => idempotency_key.as_deref(),
-            Error::Server(problem) if self.code() == Some(ErrorCode::NotPublished) => {
-                problem.hint.as_ref()?.strip_prefix(HINT_BEFORE_KEY)
-            }
+            Error::Server(problem) => problem.idempotency_key.as_deref(),
             _ => None,
         }
     }

@@ -14,10 +14,6 @@ use crate::code::ErrorCode;
 use crate::error::{Error, TransportError};
 use crate::wire::Problem;
 
-/// The hint of `not_published`. It carries the idempotency key, because the released [`Problem`] has no field for that.
-pub(crate) const HINT_BEFORE_KEY: &str =
-    "the entry is safe; read it later, or retry with the idempotency key ";
-
 /// How long calls are repeated, and how long one attempt may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
@@ -201,7 +197,10 @@ where
             if let Error::Server(problem) = &mut appended
                 && let Some(key) = idempotency_key.filter(|key| !key.is_empty())
             {
-                problem.hint = Some(format!("{HINT_BEFORE_KEY}{key}"));
+                problem.hint = Some(format!(
+                    "the entry is safe; read it later, or retry with the idempotency key {key}"
+                ));
+                problem.idempotency_key = Some(key.to_owned());
             }
             return Err(appended);
         }

@@ -15,9 +15,9 @@ mod description;
 mod erasure;
 mod forget;
 mod format;
-mod history;
 pub mod json;
 mod not_ready;
+mod problem;
 mod proof;
 mod query;
 pub mod receipts;
@@ -35,7 +35,7 @@ pub use access::{
     ACCESS_VERSION, Access, AccessChange, AccessChanged, AccessLog, AccessLogEntry, AccessRecord,
     AccessRequest, AccessSelf, AccessToken, KnownPrincipal, Principal, Public,
 };
-pub use archive::{ArchiveRecord, ArchiveReport};
+pub use archive::ArchiveRecord;
 pub use bulk::{
     BulkChange, BulkDone, BulkLine, BulkLineError, BulkOperation, BulkReply, BulkResult,
 };
@@ -46,19 +46,17 @@ pub use cluster::{
 };
 pub use description::{EventRoles, StreamDescription, StreamZone};
 pub use erasure::{
-    ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, EntryPageWithErasures,
-    ErasedProblem, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
-    KeyEntryWithErasure, KeyListWithErasures, KeysGetWithErasures, NodeErasure, OrderPart,
-    WatchEventWithErasures, WithErasure,
+    ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, ErasureList, ErasureOutcome,
+    ErasureRequest, ErasureView, HeldValues, NodeErasure, OrderPart,
 };
 pub use forget::{
     FORGET_PLACES_MAX, ForgetPlan, ForgetRequest, ForgetSearch, HeldPart, ORDER_ENTRIES_MAX,
     OrderFileEnd, OrderFilePage, OrderFileRequest, OrderLine, OrderNote, OrderRequest, OrderStatus,
     RemainingValues, WaitingRequests,
 };
-pub use format::{Format, LevelRequest, MemberFormat, WithFormat};
-pub use history::{AuthoredHistory, AuthoredVersion};
+pub use format::{Format, LevelRequest, MemberFormat};
 pub use not_ready::{NotReady, NotReadyCause};
+pub use problem::{Outcome, Problem};
 pub(crate) use proof::WithProof;
 pub use proof::{HEADER_PROOF_LENGTH, HEADER_PROVE, Proof, ProofConsistency, ProofWanted};
 pub use query::{
@@ -70,15 +68,12 @@ pub use search::{
     FindChart, FindPage, FoundEntry, HEADER_NEXT, IndexList, IndexRequest, IndexView, Unsearched,
 };
 pub use sign_in::{
-    AccessLogEntryWithSignIn, AccessLogWithSignIn, AccessSelfWithIdentity, HEADER_PRINCIPAL,
-    Identity, Issuer, OwnIdentity, SIGN_IN_VERSION, SignInChange, SignInProvider, SignInProviders,
-    SignInRecord, SignInRequest, SignInRules,
+    HEADER_PRINCIPAL, Identity, Issuer, OwnIdentity, SIGN_IN_VERSION, SignInChange, SignInProvider,
+    SignInProviders, SignInRecord, SignInRequest, SignInRules,
 };
 pub use stream::{
     MEDIA_JSON, STREAM_BODY_LENGTH_MAX, StreamAppended, StreamGap, event_content_type,
 };
-
-use crate::code::ErrorCode;
 
 /// Operations in one transaction.
 pub const TRANSACTION_OPERATIONS_MAX: usize = 1_024;
@@ -160,7 +155,8 @@ impl From<LeafKind> for Kind {
 }
 
 /// Answer to `GET /v1/keys/{key}/history?limit=&cursor=`, newest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct History {
     /// The versions of this page.
     pub versions: Vec<Version>,
@@ -184,10 +180,36 @@ pub struct Version {
     /// Media type, if one was given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content_type: Option<String>,
+    /// `p` and the id of a principal, or `n` and the id of an operator's node. Absent for a write without a token.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
+    /// The author, if it is not UTF-8.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author_base64: Option<String>,
+    /// Whether the caller may not read the value. Then `value_length` is 0, and `content_type` is absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub redacted: bool,
+    /// The first entry that erases the value. Then `value_length` is 0, and `content_type` is absent.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased_by: Option<u64>,
+    /// Whether that entry records a loss, and not an order to erase.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost: bool,
+}
+
+impl Version {
+    /// Removes all that the leaf does not show.
+    pub fn redact(&mut self) {
+        (self.value_length, self.content_type, self.redacted) = (0, None, true);
+    }
 }
 
 /// Answer to `GET /v1/keys`, in byte order of the keys.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct KeyList {
     /// The keys of this page.
     pub keys: Vec<KeyVersion>,
@@ -213,6 +235,7 @@ pub struct KeyPrefix {
 
 /// One key in a [`KeyList`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct KeyVersion {
     /// The key, if it is UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -234,6 +257,13 @@ pub struct KeyVersion {
     /// With `details`: the value's content type, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content_type: Option<String>,
+    /// With `details`: the first entry that erases the value.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased_by: Option<u64>,
+    /// Whether that entry records a loss, and not an order to erase.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost: bool,
 }
 
 /// A point in the ledger: a tree size (which sees the indexes below it) or an RFC 3339 time.
@@ -291,7 +321,8 @@ impl KeysGetRequest {
 }
 
 /// Answer to `POST /v1/keys:get`: one consistent read.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct KeysGetResponse {
     /// The tree size the read saw.
     pub tree_size: u64,
@@ -300,7 +331,8 @@ pub struct KeysGetResponse {
 }
 
 /// One key's state in a [`KeysGetResponse`].
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct KeyEntry {
     /// The key, if it is UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -463,6 +495,7 @@ impl<'de> Deserialize<'de> for PrevView {
 ///
 /// Only `?raw=true` adds `leaf_base64`, `salt_base64` and `body_base64`: verifying or importing an export needs them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct EntryView {
     /// Leaf index.
     pub index: u64,
@@ -517,6 +550,43 @@ pub struct EntryView {
     /// A system entry's body.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_base64: Option<String>,
+    /// Leaf index of the first entry that erases it. An erased version has no value, salt or metadata.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased_by: Option<u64>,
+    /// Whether that entry records a loss, and not an order to erase.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost: bool,
+}
+
+impl EntryView {
+    /// An entry at time 0, without any of the optional fields.
+    #[must_use]
+    pub fn new(index: u64, kind: Kind, leaf_hash: HexHash) -> EntryView {
+        EntryView {
+            index,
+            kind,
+            subtype: None,
+            key: None,
+            key_base64: None,
+            timestamp_ms: 0,
+            prev: PrevView::NotAsserted,
+            transaction: None,
+            author: None,
+            author_base64: None,
+            content_type: None,
+            metadata: BTreeMap::new(),
+            value: None,
+            value_base64: None,
+            value_length: 0,
+            leaf_hash,
+            leaf_base64: None,
+            salt_base64: None,
+            body_base64: None,
+            erased_by: None,
+            lost: false,
+        }
+    }
 }
 
 /// An entry's place in its transaction.
@@ -529,7 +599,8 @@ pub struct TransactionPlace {
 }
 
 /// Answer to `GET /v1/entries?from=&limit=`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct EntryPage {
     /// In the order of their indexes, without gaps.
     pub entries: Vec<EntryView>,
@@ -541,11 +612,16 @@ pub struct EntryPage {
 
 /// An event of `GET /v1/watch`. The event's id is the leaf index; resume with `from` = id + 1.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub enum WatchEvent {
     /// An entry, without its value if that has more than 64 KiB.
     Entry(Box<EntryView>),
     /// Nothing matched up to and including this index.
     Progress(WatchProgress),
+    /// A put whose value is erased.
+    Erased(Box<EntryView>),
+    /// With a prefix: an entry that erases values of such keys. Without a prefix, it arrives as a system entry.
+    Erasure(Box<ErasureView>),
 }
 
 impl WatchEvent {
@@ -553,7 +629,8 @@ impl WatchEvent {
     #[must_use]
     pub fn index(&self) -> u64 {
         match self {
-            WatchEvent::Entry(entry) => entry.index,
+            WatchEvent::Entry(entry) | WatchEvent::Erased(entry) => entry.index,
+            WatchEvent::Erasure(erasure) => erasure.index,
             WatchEvent::Progress(progress) => progress.index,
         }
     }
@@ -624,6 +701,8 @@ pub struct LedgerInfo {
     /// Where each of the voters' keys is announced.
     #[serde(default)]
     pub announcements: Vec<KeyAnnouncement>,
+    /// The ledger's format level.
+    pub format: Format,
 }
 
 /// Answer to `GET /v1/witnesses`: the outside witnesses that this node asks for cosignatures.
@@ -663,6 +742,16 @@ pub struct ArchiveState {
     pub problem: Option<String>,
     /// Whether another copy of the ledger writes to the same place. Then an operator must decide which one goes on.
     pub taken: bool,
+    /// What the ledger has recorded about its archive.
+    pub recorded: ArchiveRecord,
+    /// Bytes that the log takes in the store. Only the leader knows them, once it has listed the archive.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_bytes: Option<u64>,
+    /// Bytes of the same objects before compression and encryption.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plain_bytes: Option<u64>,
 }
 
 /// Where a node's cosigning key is announced: a system entry whose inclusion can be proved.
@@ -672,114 +761,6 @@ pub struct KeyAnnouncement {
     pub verifier_key: String,
     /// Leaf index of the entry.
     pub index: u64,
-}
-
-/// Every `type` of a node's refusals begins with this.
-pub(crate) const PROBLEM_URN: &str = "urn:scribe-ledger:problem:";
-
-/// Every refusal: `application/problem+json` (RFC 9457).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Problem {
-    /// A URN that ends in the code.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// A short summary, the same for every occurrence of the code.
-    pub title: String,
-    /// The HTTP status.
-    pub status: u16,
-    /// The stable code; a newer node may send one this version does not know.
-    #[schema(value_type = ErrorCode)]
-    pub code: String,
-    /// The rule, what was found, what is allowed.
-    #[serde(deserialize_with = "bytes::one_line")]
-    pub detail: String,
-    /// A next step, if there is one.
-    #[serde(
-        default,
-        deserialize_with = "bytes::maybe_one_line",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub hint: Option<String>,
-    /// Index of the key's newest version, also a tombstone (`condition_failed`, `deleted`); left out without one.
-    /// With `not_published` and `idempotency_mismatch`, the last entry that is written.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub current_index: Option<u64>,
-    /// Position of the operation in its transaction, from 0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub operation: Option<u64>,
-    /// The refused key, if the request had several and this one is UTF-8.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<String>,
-    /// The key otherwise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key_base64: Option<String>,
-    /// The ledger's tree size (`future`), or its size after the first request (`idempotency_mismatch`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tree_size: Option<u64>,
-    /// When to try again, as in Retry-After but finer.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub retry_after_ms: Option<u64>,
-    /// Address of the leader, where one is known (`not_leader`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub leader: Option<String>,
-    /// Id of the request, as in the header X-Request-Id and in the node's log.
-    #[serde(
-        default,
-        deserialize_with = "bytes::maybe_one_line",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub request_id: Option<String>,
-}
-
-impl Problem {
-    /// A problem with its code's status and title.
-    #[must_use]
-    pub fn new(code: ErrorCode, detail: impl Into<String>) -> Problem {
-        Problem {
-            kind: format!("{PROBLEM_URN}{code}"),
-            title: code.title().to_owned(),
-            status: code.status(),
-            code: code.as_str().to_owned(),
-            detail: detail.into(),
-            hint: None,
-            current_index: None,
-            operation: None,
-            key: None,
-            key_base64: None,
-            tree_size: None,
-            retry_after_ms: None,
-            leader: None,
-            request_id: None,
-        }
-    }
-
-    /// The same problem with a next step.
-    #[must_use]
-    pub fn with_hint(mut self, hint: impl Into<String>) -> Problem {
-        self.hint = Some(hint.into());
-        self
-    }
-
-    /// Whether a node said this, and not a proxy or another web server.
-    #[must_use]
-    pub fn is_from_node(&self) -> bool {
-        self.kind.starts_with(PROBLEM_URN)
-    }
-
-    /// The code, if this version knows it.
-    #[must_use]
-    pub fn error_code(&self) -> Option<ErrorCode> {
-        self.code.parse().ok()
-    }
-
-    /// Whether the same request may succeed later; unknown codes are judged by their status.
-    #[must_use]
-    pub fn is_retryable(&self) -> bool {
-        match self.error_code() {
-            Some(code) => code.is_retryable(),
-            None => matches!(self.status, 408 | 429 | 502 | 503 | 504),
-        }
-    }
 }
 
 /// Reads the bytes that a type carries in two members.

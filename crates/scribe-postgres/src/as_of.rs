@@ -112,12 +112,12 @@ impl Positions<'_> {
         for (_, length) in &late.position.parts {
             let (mut committed, mut keys) = (None, Vec::new());
             for index in start..start + length {
-                let entry = self.client.entry(index).with_erasures().send().await?;
-                keys.extend(entry.version.key.filter(|key| {
+                let entry = self.client.entry(index).send().await?;
+                keys.extend(entry.key.filter(|key| {
                     key.starts_with(&self.prefix)
                         || self.prefix.strip_suffix('/') == Some(key.as_str())
                 }));
-                let text = entry.version.metadata.get("source-time");
+                let text = entry.metadata.get("source-time");
                 committed = text.and_then(|text| text.parse::<Timestamp>().ok());
                 if committed.is_some() {
                     break;
@@ -274,8 +274,8 @@ pub async fn rows(
     let tail = positions.locate(time, say).await?;
     let (size, mut newer) = (tail.start, BTreeMap::new());
     for index in tail.clone() {
-        let entry = client.entry(index).with_erasures().send().await?;
-        let key = entry.version.key_bytes().map_err(Error::other)?;
+        let entry = client.entry(index).send().await?;
+        let key = entry.key_bytes().map_err(Error::other)?;
         newer.insert(key, Value::of(entry)?);
     }
     if later.is_empty() && !positions.has_looked(time, positions.end).await? {

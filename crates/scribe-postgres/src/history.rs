@@ -5,7 +5,7 @@ use std::fmt;
 
 use scribe_client::names;
 use scribe_client::names::operation::{DELETE, MOVE_DELETE, REPAIR_DELETE, UPDATE};
-use scribe_client::wire::{EntryView, Kind, PrevView, WithErasure};
+use scribe_client::wire::{EntryView, Kind, PrevView};
 use scribe_client::{Client, ErrorCode};
 use scribe_proof::readable::{line, show_key};
 use serde::Serialize;
@@ -96,24 +96,22 @@ impl fmt::Display for RowVersion {
     }
 }
 
-type Version = WithErasure<EntryView>;
-
-fn operation(version: &Version) -> &str {
-    match version.version.metadata.get(names::OPERATION) {
-        _ if version.version.kind == Kind::Delete => "tombstone",
+fn operation(version: &EntryView) -> &str {
+    match version.metadata.get(names::OPERATION) {
+        _ if version.kind == Kind::Delete => "tombstone",
         _ if version.erased_by.is_some() => "erased",
         Some(operation) => operation,
         None => "put",
     }
 }
 
-fn is_delete(version: &Version) -> bool {
+fn is_delete(version: &EntryView) -> bool {
     matches!(operation(version), DELETE | REPAIR_DELETE | MOVE_DELETE | "detach")
 }
 
 /// Empty if it has no row.
-fn columns(version: &Version) -> Map<String, Value> {
-    let text = version.version.value.as_deref();
+fn columns(version: &EntryView) -> Map<String, Value> {
+    let text = version.value.as_deref();
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
@@ -168,8 +166,8 @@ impl Context<'_> {
 
     async fn describe(
         &mut self,
-        version: &Version,
-        before: Option<&Version>,
+        version: &EntryView,
+        before: Option<&EntryView>,
     ) -> Result<Option<RowVersion>> {
         let Some(mut plain) = describe(version, before, None) else { return Ok(None) };
         if plain.columns.iter().any(|column| column.is_migrated)
@@ -181,13 +179,13 @@ impl Context<'_> {
         }
         // An erasure's tombstone names the version before it.
         if plain.operation == "tombstone"
-            && !matches!(version.version.prev, PrevView::Version(_))
+            && !matches!(version.prev, PrevView::Version(_))
             && let Some(index) = self.last(self.folder, plain.index).await?
-            && before.is_some_and(|before| before.version.index < index)
+            && before.is_some_and(|before| before.index < index)
         {
             "truncate".clone_into(&mut plain.operation);
-            if let Ok(note) = self.client.entry(index).with_erasures().send().await {
-                plain.metadata = note.version.metadata;
+            if let Ok(note) = self.client.entry(index).send().await {
+                plain.metadata = note.metadata;
             }
         }
         Ok(Some(plain))
@@ -196,8 +194,8 @@ impl Context<'_> {
 
 /// `None` for the tombstone of a delete, which has a version of its own.
 fn describe(
-    version: &Version,
-    before: Option<&Version>,
+    version: &EntryView,
+    before: Option<&EntryView>,
     table: Option<&Table>,
 ) -> Option<RowVersion> {
     let (old, new) = match operation(version) {
@@ -225,11 +223,11 @@ fn describe(
             && !new.is_empty()
             && old.contains_key(name) != new.contains_key(name),
     };
-    let EntryView { index, timestamp_ms, ref metadata, .. } = version.version;
+    let EntryView { index, timestamp_ms, ref metadata, .. } = *version;
     let (operation, metadata) = (operation(version).to_owned(), metadata.clone());
     Some(RowVersion {
         index,
-        key: version.version.key.clone().unwrap_or_default(),
+        key: version.key.clone().unwrap_or_default(),
         timestamp_ms,
         operation,
         metadata,
@@ -267,7 +265,7 @@ async fn former_versions(client: &Client, moved: &EntryView) -> Result<Vec<(u64,
         Vec::from_iter(all.split(|(_, kind)| *kind == Kind::Delete).filter_map(<[_]>::split_last));
     rows.sort_by_key(|((last, _), _)| last.abs_diff(moved.index));
     for ((last, _), earlier) in rows {
-        let last = client.entry(*last).with_erasures().send().await?.version;
+        let last = client.entry(*last).send().await?;
         if last.metadata.get(NEXT_KEY) == moved.key.as_ref() {
             return Ok(earlier.iter().filter(|(index, _)| *index < moved.index).copied().collect());
         }
@@ -312,19 +310,19 @@ pub async fn history(
     // The versions that are still to come, the next one last. A row that has returned to a key is listed twice.
     let mut waiting = own;
     let mut shown = BTreeSet::new();
-    let mut newer = None::<Version>;
+    let mut newer = None::<EntryView>;
     while let Some((index, _)) = waiting.pop() {
         if !shown.insert(index) {
             continue;
         }
-        let version = client.entry(index).with_erasures().send().await?;
+        let version = client.entry(index).send().await?;
         if let Some(newer) = &newer
             && let Some(one) = context.describe(newer, Some(&version)).await?
             && !show(&one)
         {
             return Ok(());
         }
-        waiting.extend(former_versions(client, &version.version).await?);
+        waiting.extend(former_versions(client, &version).await?);
         newer = Some(version);
     }
     if let Some(first) = newer.and_then(|first| describe(&first, None, None)) {

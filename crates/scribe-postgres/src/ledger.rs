@@ -1,6 +1,6 @@
 //! Reads from the ledger, without proofs.
 
-use scribe_client::wire::{At, EntryView, KEYS_GET_MAX, Kind, PrevView, WithErasure};
+use scribe_client::wire::{At, EntryView, KEYS_GET_MAX, Kind, PrevView};
 use scribe_client::{Client, ErrorCode};
 use serde::de::DeserializeOwned;
 
@@ -34,7 +34,7 @@ pub(crate) async fn read_at<T: DeserializeOwned>(
     key: &str,
     index: u64,
 ) -> Result<Option<T>> {
-    match Value::of(client.entry(index).with_erasures().send().await?)? {
+    match Value::of(client.entry(index).send().await?)? {
         Value::Present(value) => parse(key, &value).map(Some),
         Value::Absent | Value::Erased(_) => Ok(None),
     }
@@ -132,16 +132,14 @@ impl<T> From<Option<T>> for Value<T> {
 }
 
 impl Value {
-    pub(crate) fn of(
-        WithErasure { version, erased_by, .. }: WithErasure<EntryView>,
-    ) -> Result<Value> {
-        match (version, erased_by) {
-            (EntryView { kind: Kind::Delete, .. }, _) => Ok(Value::Absent),
-            (EntryView { index, .. }, Some(by)) => {
+    pub(crate) fn of(entry: EntryView) -> Result<Value> {
+        match entry {
+            EntryView { kind: Kind::Delete, .. } => Ok(Value::Absent),
+            EntryView { index, erased_by: Some(by), .. } => {
                 Ok(Value::Erased(Erased { index, by: Some(by), is_deleted: false }))
             }
-            (EntryView { value: Some(text), .. }, _) => Ok(Value::Present(text.into_bytes())),
-            (entry, _) => entry
+            EntryView { value: Some(text), .. } => Ok(Value::Present(text.into_bytes())),
+            entry => entry
                 .value_bytes()
                 .map(Value::Present)
                 .map_err(|error| Error::other(format!("entry {}: {error}", entry.index))),
@@ -176,8 +174,8 @@ fn deleted_version(entry: &EntryView) -> Option<u64> {
 pub(crate) async fn taken(client: &Client, key: &str) -> Result<Option<(u64, bool)>> {
     let latest = Values::new().entries(client, &[key], None).await?.pop().flatten();
     Ok(latest.and_then(|latest| match latest.erased_by {
-        Some(_) => Some((latest.version.index, false)),
-        None => deleted_version(&latest.version).map(|index| (index, true)),
+        Some(_) => Some((latest.index, false)),
+        None => deleted_version(&latest).map(|index| (index, true)),
     }))
 }
 
@@ -223,8 +221,8 @@ impl Values {
         at: Option<u64>,
     ) -> Result<Vec<Value>> {
         let entries = self.entries(client, keys, at).await?;
-        let deleted = |(place, entry): (usize, &Option<WithErasure<EntryView>>)| {
-            let tombstone = &entry.as_ref()?.version;
+        let deleted = |(place, entry): (usize, &Option<EntryView>)| {
+            let tombstone = entry.as_ref()?;
             Some((tombstone.index, deleted_version(tombstone)?, place))
         };
         let mut deleted: Vec<_> = entries.iter().enumerate().filter_map(deleted).collect();
@@ -236,7 +234,7 @@ impl Values {
             let asked: Vec<_> = deleted.iter().map(|(.., place)| &keys[*place]).collect();
             let mut before = self.entries(client, &asked, Some(oldest)).await?.into_iter();
             deleted.retain(|&(tombstone, index, place)| {
-                let found = before.next().flatten().filter(|found| found.version.index == index);
+                let found = before.next().flatten().filter(|found| found.index == index);
                 if let Some(by) = found.as_ref().map(|found| found.erased_by) {
                     values[place] = Value::Erased(Erased { index, by, is_deleted: true });
                 }
@@ -252,16 +250,13 @@ impl Values {
         client: &Client,
         keys: &[Vec<u8>],
     ) -> Result<Vec<Option<bool>>> {
-        type Found = Option<WithErasure<EntryView>>;
+        type Found = Option<EntryView>;
         let tombstone = |entry: &Found| {
-            let version = &entry.as_ref()?.version;
+            let version = entry.as_ref()?;
             (version.kind == Kind::Delete).then_some(version.index)
         };
         let has_value = |entry: &Found| {
-            let version = entry
-                .as_ref()
-                .filter(|entry| entry.erased_by.is_none())
-                .map(|entry| &entry.version);
+            let version = entry.as_ref().filter(|entry| entry.erased_by.is_none());
             version.is_some_and(|it| {
                 it.kind != Kind::Delete && !it.value.as_deref().is_some_and(is_stand_in)
             })
@@ -296,7 +291,7 @@ impl Values {
         client: &Client,
         keys: &[K],
         at: Option<u64>,
-    ) -> Result<Vec<Option<WithErasure<EntryView>>>> {
+    ) -> Result<Vec<Option<EntryView>>> {
         /// Bytes of values that a response should have.
         const WANTED: u64 = 2 << 20;
         while !keys.is_empty() {
@@ -305,7 +300,7 @@ impl Values {
             if let Some(size) = at {
                 request = request.at(At::Size(size));
             }
-            let entries = match request.send_with_erasures().await {
+            let entries = match request.send().await {
                 Err(error) if error.code() == Some(ErrorCode::BodyTooLarge) && keys.len() > 1 => {
                     self.count = keys.len().div_ceil(16);
                     continue;
@@ -315,11 +310,8 @@ impl Values {
             if entries.len() != keys.len() {
                 return Err(Error::other("the ledger returns other keys than it was asked for"));
             }
-            let bytes: u64 = entries
-                .iter()
-                .flat_map(|one| &one.entry)
-                .map(|entry| entry.version.value_length)
-                .sum();
+            let bytes: u64 =
+                entries.iter().flat_map(|one| &one.entry).map(|entry| entry.value_length).sum();
             let fitting = (WANTED * keys.len() as u64 / bytes.max(1)) as usize;
             self.count = fitting.clamp(1, (self.count * 2).min(KEYS_GET_MAX));
             return Ok(entries.into_iter().map(|one| one.entry).collect());

@@ -72,7 +72,7 @@ impl Asker<'_> {
             let Some(problem) = error.problem().filter(|problem| problem.status == 503) else {
                 return Err(error.into());
             };
-            let working = problem.not_ready().filter(|work| work.failure.is_none());
+            let working = problem.not_ready.as_ref().filter(|work| work.failure.is_none());
             if working.is_some_and(|work| work.cause == NotReadyCause::SortingKeys) {
                 seen = Instant::now();
             } else if seen.elapsed() > self.patience {
@@ -158,8 +158,8 @@ impl<'a> Cut<'a> {
             parts.iter().take_while(|(commit, _)| *commit < lsn).map(|part| part.1).sum();
         let (mut versions, mut values) = (Vec::new(), Vec::new());
         for index in before..before + earlier {
-            let entry = client.entry(index).with_erasures().send().await?;
-            let key = entry.version.key_bytes().map_err(Error::other)?;
+            let entry = client.entry(index).send().await?;
+            let key = entry.key_bytes().map_err(Error::other)?;
             let value = Value::of(entry)?;
             let kind = if value == Value::Absent { LeafKind::Delete } else { LeafKind::Put };
             versions.push(Version { key, index: LeafIndex::new(index), kind });
@@ -230,7 +230,7 @@ impl<'a> Cut<'a> {
                     // An erasure may have come between the value and its receipt.
                     Err(ReceiptError::Redacted) => {
                         let again = verifying.client().entry(version.index.get());
-                        *value = Value::of(again.with_erasures().send().await?)?;
+                        *value = Value::of(again.send().await?)?;
                     }
                     Err(_) => {}
                 }

@@ -52,11 +52,11 @@ pub(crate) async fn read<T: Spelled>(
     name: &Name,
     index: u64,
 ) -> Result<Option<T>> {
-    let place = client.entry(index).with_erasures().send().await?.version.transaction;
+    let place = client.entry(index).send().await?.transaction;
     let first = index.saturating_sub(place.map_or(0, |place| place.position.into()));
     let (prefix, mut pieces) = (prefix::<T>(name), Vec::new());
     for index in (first..index).rev() {
-        let entry = client.entry(index).with_erasures().send().await?.version;
+        let entry = client.entry(index).send().await?;
         let key = entry.key.as_deref().filter(|_| entry.kind == Kind::Delete);
         let Some((number, piece)) = key.and_then(|key| key.strip_prefix(&prefix)?.split_once('/'))
         else {

@@ -87,7 +87,7 @@ pub async fn ask(
     signed: &[&Checkpoint],
 ) -> Option<NeedsNewerVersion> {
     // A static copy has no such route.
-    let level = client.ledger_with_format().await.map(|ledger| ledger.format.level);
+    let level = client.ledger().await.map(|ledger| ledger.format.level);
     let mut reading = Reading::new(tree, signed, level.map_or(FormatLevel::BASE, FormatLevel::new));
     while reading.tree.size() < reading.end() {
         let found = leaves(client, reading.tree.size(), reading.end()).await.ok()?;

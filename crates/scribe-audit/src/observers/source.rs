@@ -4,7 +4,7 @@
 
 use scribe_client::verify::{check_entry, check_erased_entry};
 use scribe_client::wire::bytes::from_base64;
-use scribe_client::wire::{EntryView, Kind, WithErasure};
+use scribe_client::wire::{EntryView, Kind};
 use scribe_client::{Client, Error, ErrorCode};
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::TILE_WIDTH;
@@ -12,9 +12,6 @@ use scribe_proof::{Hash, Metadata, TreeSize, leaf_hash};
 
 use crate::ledger::batch::PrivateRecord;
 use crate::limits;
-
-/// An entry, and the erasure that the source names for it.
-pub type Served = WithErasure<EntryView>;
 
 /// Why a source gave no page.
 #[derive(Debug, thiserror::Error)]
@@ -70,15 +67,14 @@ pub async fn entries(
     from: TreeSize,
     size: TreeSize,
     stale: bool,
-) -> Result<Vec<Served>, SourceError> {
+) -> Result<Vec<EntryView>, SourceError> {
     let limit = (size.get() - from.get()).min(limits::PAGE_LIMIT_MAX as u64);
     let request = client.entries(from.get()).limit(limit).raw();
     let request = if stale { request.stale() } else { request };
-    let mut entries = request.with_erasures().send().await?.entries;
+    let mut entries = request.send().await?.entries;
     entries.truncate(limit as usize);
-    if let Some((index, view)) = (from.get()..)
-        .zip(entries.iter().map(|entry| &entry.version))
-        .find(|(index, view)| view.index != *index)
+    if let Some((index, view)) =
+        (from.get()..).zip(&entries).find(|(index, view)| view.index != *index)
     {
         let reason = format!(
             "entries follow each other without gaps: found index {}, expected {index}",
@@ -112,7 +108,7 @@ pub(crate) async fn leaves(
 /// Consecutive entries, at least one.
 #[derive(Debug)]
 pub(crate) enum Page {
-    Whole(Vec<Served>),
+    Whole(Vec<EntryView>),
     /// Without values.
     Leaves(Vec<Vec<u8>>),
 }
@@ -175,8 +171,7 @@ impl Page {
     }
 }
 
-fn hashed(served: &Served) -> Result<Hashed, WrongEntry> {
-    let view = &served.version;
+fn hashed(view: &EntryView) -> Result<Hashed, WrongEntry> {
     let is_missing = view.kind == Kind::Put && view.salt_base64.is_none();
     let wrong = |reason: String| WrongEntry {
         index: view.index,
@@ -187,13 +182,12 @@ fn hashed(served: &Served) -> Result<Hashed, WrongEntry> {
     let hash = hash.map_err(|error| wrong(error.to_string()))?;
     let leaf = from_base64("leaf", view.leaf_base64.as_deref().unwrap_or_default());
     let leaf = leaf.map_err(|error| wrong(error.to_string()))?;
-    let erased_by = served.erased_by.filter(|_| is_missing);
+    let erased_by = view.erased_by.filter(|_| is_missing);
     Ok(Hashed { leaf, hash, value_length: view.value_length, is_missing, erased_by })
 }
 
 /// The leaf of an entry that holds, and what opens it if it is a put.
-pub(crate) fn opened(served: &Served) -> Result<(Vec<u8>, Option<PrivateRecord>), WrongEntry> {
-    let view = &served.version;
+pub(crate) fn opened(view: &EntryView) -> Result<(Vec<u8>, Option<PrivateRecord>), WrongEntry> {
     let opening = || {
         let salt = from_base64("salt", view.salt_base64.as_deref()?).ok()?;
         let pairs = view.metadata.clone().into_iter().collect();
@@ -204,5 +198,5 @@ pub(crate) fn opened(served: &Served) -> Result<(Vec<u8>, Option<PrivateRecord>)
             value: view.value_bytes().ok()?.into(),
         })
     };
-    Ok((hashed(served)?.leaf, (view.kind == Kind::Put).then(opening).flatten()))
+    Ok((hashed(view)?.leaf, (view.kind == Kind::Put).then(opening).flatten()))
 }

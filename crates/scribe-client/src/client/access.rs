@@ -4,8 +4,7 @@ use super::{Call, Client};
 use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
-    Access, AccessChanged, AccessLog, AccessLogWithSignIn, AccessRequest, AccessSelf,
-    AccessSelfWithIdentity, SignInRequest, SignInRules,
+    Access, AccessChanged, AccessLog, AccessRequest, AccessSelf, SignInRequest, SignInRules,
 };
 
 impl Client {
@@ -34,18 +33,10 @@ impl Client {
         self.call_json(&Call::get("/v1/access/log"), Safety::Read).await
     }
 
-    /// As [`Client::access_log`], with the changes of issuers and identities.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn access_log_with_sign_in(&self) -> Result<AccessLogWithSignIn, Error> {
-        self.call_json(&Call::get("/v1/access/log"), Safety::Read).await
-    }
-
     /// Asks for the issuers of JWTs, and the identities of each principal.
     ///
     /// # Errors
-    /// See [`Error`]. The code is `no_such_path` if the node is too old.
+    /// See [`Error`].
     pub async fn sign_in_rules(&self) -> Result<SignInRules, Error> {
         self.call_json(&Call::get("/v1/access/issuers"), Safety::Read).await
     }
@@ -58,15 +49,7 @@ impl Client {
         self.call_json(&Call::post("/v1/access/issuers", request)?, Safety::Write(None)).await
     }
 
-    /// As [`Client::access_self`], and whom this client's JWT names.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn access_self_with_identity(&self) -> Result<AccessSelfWithIdentity, Error> {
-        self.call_json(&Call::get("/v1/access/self"), Safety::Read).await
-    }
-
-    /// Asks what this client's token may do.
+    /// Asks what this client's token may do, and whom a JWT names.
     ///
     /// # Errors
     /// See [`Error`].

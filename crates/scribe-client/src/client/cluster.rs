@@ -9,9 +9,8 @@ use super::{Call, Client};
 use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
-    ArchiveRecord, ArchiveReport, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest,
-    Diagnosis, Format, KeyRotated, Leader, LeaderRequest, LevelRequest, Member, Members,
-    ReplaceRequest, WithFormat,
+    ArchiveRecord, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis, Format,
+    KeyRotated, Leader, LeaderRequest, LevelRequest, Member, Members, ReplaceRequest,
 };
 
 /// How long the client waits for a change, which may need an election. The node gives up after 30 s.
@@ -23,14 +22,6 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn cluster(&self) -> Result<Cluster, Error> {
-        self.call_json(&Call::get("/v1/cluster"), Safety::Read).await
-    }
-
-    /// As [`Client::cluster`], with the ledger's format level and the highest level that each member knows.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn cluster_with_format(&self) -> Result<WithFormat<Cluster>, Error> {
         self.call_json(&Call::get("/v1/cluster"), Safety::Read).await
     }
 
@@ -122,14 +113,6 @@ impl Client {
     /// See [`Error`]. The code is `cluster_refused` while a voter cannot be reached.
     pub async fn rotate_ledger_key(&self) -> Result<KeyRotated, Error> {
         self.send_change(Call::post("/v1/cluster/ledger-key", &serde_json::Map::new())?).await
-    }
-
-    /// As [`Client::archive`], with what the ledger has recorded about its archive.
-    ///
-    /// # Errors
-    /// As [`Client::archive`].
-    pub async fn archive_report(&self) -> Result<ArchiveReport, Error> {
-        self.call_json(&Call::get("/v1/archive"), Safety::Read).await
     }
 
     /// Makes the voters' `archive` and `archive_first` facts of the ledger. Raises the ledger's format level to 3.

@@ -10,15 +10,15 @@ use scribe_proof::{Claim, LeafIndex, Question, Receipt, SignedCheckpoint, TilePa
 use serde::de::DeserializeOwned;
 
 use super::{Answer, Call, Client, not_understood};
+use crate::code::ErrorCode;
 use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
-    ArchiveState, At, AuthoredHistory, ConsistencyProof, EntryPage, EntryView, HEADER_INDEX,
-    HEADER_LEAF_HASH, HEADER_META_PREFIX, HEADER_MIN_INDEX, HEADER_PROOF_LENGTH, HEADER_PROVE,
-    HEADER_TIMESTAMP, HEADER_TREE_SIZE, Health, HexHash, History, InclusionProof, KeyList,
-    KeysGetRequest, KeysGetResponse, LedgerInfo, Proof, ProofWanted, bytes::to_members,
+    ArchiveState, At, ConsistencyProof, EntryPage, EntryView, HEADER_INDEX, HEADER_LEAF_HASH,
+    HEADER_META_PREFIX, HEADER_MIN_INDEX, HEADER_PROOF_LENGTH, HEADER_PROVE, HEADER_TIMESTAMP,
+    HEADER_TREE_SIZE, Health, HexHash, History, InclusionProof, KeyList, KeysGetRequest,
+    KeysGetResponse, LedgerInfo, Problem, Proof, ProofWanted, bytes::to_members,
 };
-use crate::wire::{EntryPageWithErasures, KeysGetWithErasures, WithErasure};
 
 /// How long the client waits for a node's health. The node itself waits at most two seconds for others.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(6);
@@ -96,11 +96,6 @@ impl Client {
 
     /// Reads the versions of `key`, newest first.
     pub fn history(&self, key: impl AsRef<[u8]>) -> Read<'_, History> {
-        self.read(Call::for_key(Method::GET, key.as_ref(), "/history"))
-    }
-
-    /// As [`Client::history`], with the author of each version.
-    pub fn history_with_authors(&self, key: impl AsRef<[u8]>) -> Read<'_, AuthoredHistory> {
         self.read(Call::for_key(Method::GET, key.as_ref(), "/history"))
     }
 
@@ -236,28 +231,14 @@ impl Client {
         self.call_json(&Call::get("/v1/ledger"), Safety::Read).await
     }
 
-    /// As [`Client::ledger`], with the ledger's format level.
+    /// As [`Client::ledger`]. A node without a majority answers by its last rules of access.
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn ledger_with_format(&self) -> Result<crate::wire::WithFormat<LedgerInfo>, Error> {
-        self.call_json(&Call::get("/v1/ledger"), Safety::Read).await
-    }
-
-    /// As [`Client::ledger_with_format`]. A node without a majority answers by its last rules of access.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn stale_ledger(&self) -> Result<crate::wire::WithFormat<LedgerInfo>, Error> {
+    pub async fn stale_ledger(&self) -> Result<LedgerInfo, Error> {
         let mut call = Call::get("/v1/ledger");
         call.query("consistency", "stale");
-        match self.call_json(&call, Safety::Read).await {
-            // Version 0.1.0 does not know the parameter, and does not need it.
-            Err(error) if error.code() == Some(crate::code::ErrorCode::InvalidArgument) => {
-                self.ledger_with_format().await
-            }
-            response => response,
-        }
+        self.call_json(&call, Safety::Read).await
     }
 
     /// Lists the outside witnesses that the node asks for cosignatures.
@@ -396,20 +377,15 @@ impl Get<'_> {
         if let Some(wanted) = wanted {
             self.call.header(HEADER_PROVE, &wanted.to_string())?;
         }
-        self.call.takes_erased = true;
-        let Some(mut answer) = self.client.version(&self.call).await? else {
-            return Ok(None);
-        };
-        if answer.status == reqwest::StatusCode::GONE {
-            let problem = super::read_problem(answer.status, &answer.body);
-            if problem.error_code() != Some(crate::code::ErrorCode::Erased) {
-                return Err(Error::Server(Box::new(problem)));
+        let mut answer = match self.client.version(&self.call).await {
+            Ok(Some(answer)) => answer,
+            Ok(None) => return Ok(None),
+            Err(Error::Server(problem)) if problem.error_code() == Some(ErrorCode::Erased) => {
+                let Problem { index, erased_by, .. } = *problem;
+                return Ok(Some(Told::Erased { index, erased_by }));
             }
-            let fields: serde_json::Value =
-                serde_json::from_slice(&answer.body).unwrap_or_default();
-            let (index, erased_by) = (fields["index"].as_u64(), fields["erased_by"].as_u64());
-            return Ok(Some(Told::Erased { index, erased_by }));
-        }
+            Err(error) => return Err(error),
+        };
         let mut proof = None;
         if answer.headers.contains_key(HEADER_PROOF_LENGTH) {
             let length = answer.parsed::<usize>(HEADER_PROOF_LENGTH)?.min(answer.body.len());
@@ -459,15 +435,6 @@ pub struct Read<'a, T> {
     answer: PhantomData<T>,
 }
 
-/// What [`Client::history`] returns.
-pub type HistoryRequest<'a> = Read<'a, History>;
-/// What [`Client::list`] returns.
-pub type List<'a> = Read<'a, KeyList>;
-/// What [`Client::entry`] returns.
-pub type ReadEntry<'a> = Read<'a, EntryView>;
-/// What [`Client::entries`] returns.
-pub type ReadEntries<'a> = Read<'a, EntryPage>;
-
 impl<T: DeserializeOwned> Read<'_, T> {
     parameters!(stale min_index);
 
@@ -481,23 +448,14 @@ impl<T: DeserializeOwned> Read<'_, T> {
 }
 
 impl Read<'_, History> {
-    parameters!(limit cursor);
-}
-
-impl Read<'_, AuthoredHistory> {
     parameters!(limit cursor at);
 }
 
-impl<'a> Read<'a, EntryView> {
+impl Read<'_, EntryView> {
     parameters!(raw);
-
-    /// Also tells which entry erased the value, if one did. Call it last.
-    pub fn with_erasures(self) -> Read<'a, WithErasure<EntryView>> {
-        self.client.read(self.call)
-    }
 }
 
-impl<'a> Read<'a, EntryPage> {
+impl Read<'_, EntryPage> {
     parameters!(limit raw);
 
     /// Only the entries of this key, or below this name that ends in `/`, have their value, salt and metadata. Then the token
@@ -505,11 +463,6 @@ impl<'a> Read<'a, EntryPage> {
     pub fn values_below(mut self, name: &str) -> Self {
         self.call.query("values_below", name);
         self
-    }
-
-    /// Also tells which entries are erased. Call it last.
-    pub fn with_erasures(self) -> Read<'a, EntryPageWithErasures> {
-        self.client.read(self.call)
     }
 }
 
@@ -558,15 +511,6 @@ impl KeysGet<'_> {
     /// # Errors
     /// See [`Error`].
     pub async fn send(mut self) -> Result<KeysGetResponse, Error> {
-        self.call.json(&self.request)?;
-        self.client.call_json(&self.call, Safety::Read).await
-    }
-
-    /// As [`KeysGet::send`], and tells which versions are erased. There, such a put only lacks its value.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn send_with_erasures(mut self) -> Result<KeysGetWithErasures, Error> {
         self.call.json(&self.request)?;
         self.client.call_json(&self.call, Safety::Read).await
     }

@@ -13,7 +13,6 @@ use crate::error::Error;
 use crate::retry::{self, Failure, Safety};
 use crate::wire::{
     EVENT_ENTRY, EVENT_ERASED, EVENT_ERASURE, EVENT_ERROR, EVENT_PROGRESS, WatchEvent,
-    WatchEventWithErasures, WatchProgress,
 };
 
 /// A watch reconnects when nothing arrives for this long, not even a comment.
@@ -93,25 +92,9 @@ impl Watch<'_> {
     /// last index seen. Once a node has responded, the watch outlasts any outage, and ends only with a final
     /// refusal. `condition_failed` means that the ledger is an older copy, without the last entry seen.
     ///
-    /// An erased put comes as progress: [`open_with_erasures`](Watch::open_with_erasures) shows it.
-    ///
     /// # Errors
     /// See [`Error`]. Without [`from`](Watch::from) the client first asks for the ledger's size.
     pub async fn open(self) -> Result<BoxStream<'static, Result<WatchEvent, Error>>, Error> {
-        let plain = |event| match event {
-            WatchEventWithErasures::Plain(event) => event,
-            other => WatchEvent::Progress(WatchProgress { index: other.index() }),
-        };
-        Ok(self.open_with_erasures().await?.map(move |event| event.map(plain)).boxed())
-    }
-
-    /// As [`open`](Watch::open), with the erased puts. With a prefix, also each erasure of such keys.
-    ///
-    /// # Errors
-    /// As [`open`](Watch::open).
-    pub async fn open_with_erasures(
-        self,
-    ) -> Result<BoxStream<'static, Result<WatchEventWithErasures, Error>>, Error> {
         let next = match self.from {
             Some(from) => from,
             None => self.client.size_now(&self.keys, 0).await?,
@@ -162,14 +145,14 @@ struct Watching {
     last_id: Option<String>,
     response: Option<reqwest::Response>,
     events: Events,
-    ready: VecDeque<Result<WatchEventWithErasures, Error>>,
+    ready: VecDeque<Result<WatchEvent, Error>>,
     /// Connections in a row that broke without an event.
     failures: u32,
     ended: bool,
 }
 
 impl Watching {
-    async fn next(&mut self) -> Result<WatchEventWithErasures, Error> {
+    async fn next(&mut self) -> Result<WatchEvent, Error> {
         loop {
             if let Some(event) = self.ready.pop_front() {
                 return event;
@@ -259,28 +242,22 @@ fn too_long() -> Error {
 }
 
 /// Returns `None` for events of unknown kinds, and for errors that end with a reconnect.
-fn read_event(event: &Event) -> Result<Option<WatchEventWithErasures>, Error> {
-    use WatchEventWithErasures::{Erased, Erasure, Plain};
+fn read_event(event: &Event) -> Result<Option<WatchEvent>, Error> {
     let unreadable = |error: serde_json::Error| {
         super::unreadable(format_args!("a {} event", event.name), &error)
     };
-    match event.name.as_str() {
-        EVENT_ENTRY => serde_json::from_str(&event.data)
-            .map(|entry| Some(Plain(WatchEvent::Entry(entry))))
-            .map_err(unreadable),
-        EVENT_PROGRESS => serde_json::from_str(&event.data)
-            .map(|progress| Some(Plain(WatchEvent::Progress(progress))))
-            .map_err(unreadable),
-        EVENT_ERASED => serde_json::from_str(&event.data).map(Erased).map(Some).map_err(unreadable),
-        EVENT_ERASURE => {
-            serde_json::from_str(&event.data).map(Erasure).map(Some).map_err(unreadable)
-        }
+    let read = match event.name.as_str() {
+        EVENT_ENTRY => serde_json::from_str(&event.data).map(WatchEvent::Entry),
+        EVENT_PROGRESS => serde_json::from_str(&event.data).map(WatchEvent::Progress),
+        EVENT_ERASED => serde_json::from_str(&event.data).map(WatchEvent::Erased),
+        EVENT_ERASURE => serde_json::from_str(&event.data).map(WatchEvent::Erasure),
         EVENT_ERROR => {
             let failure =
                 Failure::refused(serde_json::from_str(&event.data).map_err(unreadable)?, None);
             // A node that stops says so and closes: the reconnect finds another node.
-            if failure.retryable { Ok(None) } else { Err(failure.error) }
+            return if failure.retryable { Ok(None) } else { Err(failure.error) };
         }
-        _ => Ok(None),
-    }
+        _ => return Ok(None),
+    };
+    read.map(Some).map_err(unreadable)
 }

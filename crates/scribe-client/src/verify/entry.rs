@@ -175,25 +175,18 @@ mod tests {
         };
         let bytes = leaf.encode().unwrap();
         EntryView {
-            index: 3,
-            kind: Kind::Put,
-            subtype: None,
             key: Some("k".into()),
-            key_base64: None,
             timestamp_ms: 5,
             prev: PrevView::None,
             transaction: Some(TransactionPlace { position: 1, length: 2 }),
             author: Some("me".into()),
-            author_base64: None,
             content_type: Some("text/plain".into()),
             metadata: pairs.into_iter().collect(),
             value: Some("v".into()),
-            value_base64: None,
             value_length: 1,
-            leaf_hash: HexHash(leaf_hash(&bytes).0),
             leaf_base64: Some(to_base64(&bytes)),
             salt_base64: Some(to_base64(&salt)),
-            body_base64: None,
+            ..EntryView::new(3, Kind::Put, HexHash(leaf_hash(&bytes).0))
         }
     }
 

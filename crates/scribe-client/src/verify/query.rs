@@ -114,7 +114,7 @@ impl VerifiedQuery {
                 _ => return Err(not_asked(index, "it does not match the filter and the period")),
             };
             let is_erased_since =
-                matches!(version, QueryVersion::Erased(_)) && told.erased_by.is_none();
+                matches!(version, QueryVersion::Erased(_)) && told.entry.erased_by.is_none();
             if let Some(reason) = undecided.filter(|_| is_erased_since) {
                 recount(&mut page.counts, told, reason);
                 if !request.undecided {
@@ -151,8 +151,8 @@ impl VerifiedQuery {
 
     /// Proves the value that the page has, or that it is erased.
     async fn opened(&self, proved: Proved, told: &QueryEntry) -> Result<QueryVersion, Error> {
-        let has_value = match told.erased_by {
-            Some(_) => Err(self.verifying.erased(&proved.0, told.erased_by).await),
+        let has_value = match told.entry.erased_by {
+            Some(_) => Err(self.verifying.erased(&proved.0, told.entry.erased_by).await),
             None => self.verifying.expect_opening(&proved.0).await,
         };
         let value = match has_value {

@@ -13,7 +13,7 @@ use crate::client::{OutagePolicy, WatchedKeys};
 use crate::erased::{ErasedVersion, IncludedErasure};
 use crate::error::{Error, VerificationError};
 use crate::retry::backoff;
-use crate::wire::{EntryView, Kind, RECEIPTS_MAX, WatchEvent, WatchEventWithErasures};
+use crate::wire::{EntryView, Kind, RECEIPTS_MAX, WatchEvent};
 
 /// How a leaf of the ledger's own begins, whatever its subtype: version and kind.
 const OWN_LEAF: [u8; 2] = [1, 3];
@@ -140,7 +140,7 @@ impl VerifiedWatch<'_> {
             watch = watch.end_at_outage();
         }
         let waits = watch.outage == OutagePolicy::Wait;
-        let events = watch.open_with_erasures().await.map_err(not_missing)?;
+        let events = watch.open().await.map_err(not_missing)?;
         let following = Following {
             verifying: verifying.clone(),
             events: events.ready_chunks(RECEIPTS_MAX),
@@ -195,7 +195,7 @@ impl Told {
 
 struct Following {
     verifying: VerifyingClient,
-    events: ReadyChunks<BoxStream<'static, Result<WatchEventWithErasures, Error>>>,
+    events: ReadyChunks<BoxStream<'static, Result<WatchEvent, Error>>>,
     keys: WatchedKeys,
     with_erasures: bool,
     /// Indexes of erasure entries that were not yielded yet.
@@ -263,21 +263,20 @@ impl Following {
         }
     }
 
-    fn take(&mut self, event: WatchEventWithErasures) {
-        use WatchEventWithErasures::{Erased, Erasure, Plain};
+    fn take(&mut self, event: WatchEvent) {
         let index = event.index();
         self.seen = index.saturating_add(1);
         let is_erasure = match event {
             _ if index >= self.end => false,
-            Plain(WatchEvent::Entry(view)) if view.kind != Kind::System => {
+            WatchEvent::Entry(view) if view.kind != Kind::System => {
                 return self.told.push_back(Told::new(&view, None));
             }
-            Erased(view) => {
-                return self.told.push_back(Told::new(&view.version, Some(view.erased_by)));
+            WatchEvent::Erased(view) => {
+                return self.told.push_back(Told::new(&view, Some(view.erased_by)));
             }
-            Plain(WatchEvent::Entry(view)) => view.subtype == Some(SystemKind::Erasure as u16),
-            Plain(WatchEvent::Progress(_)) => false,
-            Erasure(_) => true,
+            WatchEvent::Entry(view) => view.subtype == Some(SystemKind::Erasure as u16),
+            WatchEvent::Progress(_) => false,
+            WatchEvent::Erasure(_) => true,
         };
         if is_erasure && self.with_erasures {
             self.erasures.push_back(index);

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
-use super::HexHash;
+use super::{HexHash, OwnIdentity, SignInRecord};
 
 /// The version of [`AccessRecord`].
 pub const ACCESS_VERSION: u32 = 1;
@@ -218,6 +218,10 @@ pub struct AccessSelf {
     pub operator: bool,
     /// Whether requests need a token.
     pub closed: bool,
+    /// Only for a JWT. The principal then has only the permissions that the token gets.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<OwnIdentity>,
 }
 
 /// One change that was made.
@@ -230,10 +234,15 @@ pub struct AccessLogEntry {
     /// What was changed, and by whom; `null` for a change of issuers or identities, and if a later version wrote it.
     #[serde(default, deserialize_with = "if_known")]
     pub record: Option<AccessRecord>,
+    /// A change of issuers or identities, unless a later version wrote it.
+    #[schema(nullable = false)]
+    #[serde(default, deserialize_with = "if_known", skip_serializing_if = "Option::is_none")]
+    pub sign_in: Option<SignInRecord>,
 }
 
 /// Answer to `GET /v1/access/log`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct AccessLog {
     /// All changes, newest first.
     pub changes: Vec<AccessLogEntry>,

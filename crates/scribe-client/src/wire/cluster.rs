@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::HexHash;
+use super::{Format, HexHash};
 
 /// Answer to `GET /health/live` and `/health/ready` (200 or 503).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -55,6 +55,11 @@ pub struct Cluster {
     pub failures_tolerated: u64,
     /// A weakness of this membership, such as two voters, which tolerate no failure.
     pub warning: Option<String>,
+    /// The ledger's format level, and the highest level that each member knows.
+    pub format: Format,
+    /// Round trip and lag of the members that responded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<MemberLink>,
 }
 
 /// Answer to `GET /v1/cluster/members`.

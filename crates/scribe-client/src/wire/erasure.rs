@@ -1,138 +1,18 @@
-//! Erasures, their rules, and the responses that can have an erased version.
+//! Erasures and their rules.
 
 use scribe_proof::erasure::{Action, Erasure, InArchive, Keys};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::bytes::{from_members, to_members};
-use super::{EntryView, KeyPrefix, KeyVersion, Problem, WatchEvent, capped};
+use super::capped;
 
 /// Leaf indexes in one `POST /v1/erasures`.
 pub const ERASURE_INDEXES_MAX: usize = 1_024;
-/// Name of a watch event that carries a put without its value: an [`EntryView`] with `erased_by`.
+/// Name of a watch event that carries a put without its value: an [`EntryView`](super::EntryView) with `erased_by`.
 pub const EVENT_ERASED: &str = "erased";
 /// Name of a watch event that carries an [`ErasureView`].
 pub const EVENT_ERASURE: &str = "erasure";
-
-/// A version together with its field `erased_by`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct WithErasure<T> {
-    /// All other fields. An erased version has no value, salt or metadata.
-    #[serde(flatten)]
-    pub version: T,
-    /// Leaf index of the first entry that erases it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub erased_by: Option<u64>,
-    /// Whether that entry records a loss, and no order to erase. Nodes of 0.1.1 do not say.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub lost: bool,
-}
-
-impl<T> WithErasure<T> {
-    /// Adds the field `erased_by` to a version.
-    pub fn new(version: T, erased_by: Option<u64>) -> Self {
-        Self { version, erased_by, lost: false }
-    }
-}
-
-/// An [`EntryPage`](super::EntryPage) that tells which entries are erased.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct EntryPageWithErasures {
-    /// In the order of their indexes, without gaps.
-    pub entries: Vec<WithErasure<EntryView>>,
-    /// The next page's `from`; `null` if this page reached the end of the ledger.
-    pub next: Option<u64>,
-    /// The tree size the page was read at.
-    pub tree_size: u64,
-}
-
-/// A [`KeyList`](super::KeyList) whose details tell which versions are erased.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct KeyListWithErasures {
-    /// The keys of this page.
-    pub keys: Vec<WithErasure<KeyVersion>>,
-    /// With `delimiter`: the folders of this page.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub prefixes: Vec<KeyPrefix>,
-    /// The next page's `cursor`; `null` at the end. Opaque.
-    pub next: Option<String>,
-    /// The tree size the page was read at.
-    pub tree_size: u64,
-}
-
-/// A [`KeysGetResponse`](super::KeysGetResponse) that tells which versions are erased.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct KeysGetWithErasures {
-    /// The tree size the read saw.
-    pub tree_size: u64,
-    /// One per key asked for.
-    pub entries: Vec<KeyEntryWithErasure>,
-}
-
-/// One key's state in a [`KeysGetWithErasures`].
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct KeyEntryWithErasure {
-    /// The key, if it is UTF-8.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<String>,
-    /// The key otherwise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key_base64: Option<String>,
-    /// Its version, possibly a tombstone; `null` if it never had one.
-    pub entry: Option<WithErasure<EntryView>>,
-}
-
-/// The refusal of a read of an erased version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ErasedProblem {
-    /// All other fields.
-    #[serde(flatten)]
-    pub problem: Problem,
-    /// Leaf index of the version.
-    pub index: u64,
-    /// Leaf index of the first entry that erases it.
-    pub erased_by: u64,
-    /// Whether that entry records a loss, and no order to erase. Nodes of 0.1.1 do not say.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub lost: bool,
-}
-
-impl ErasedProblem {
-    /// Adds both indexes to a problem.
-    pub fn new(problem: Problem, index: u64, erased_by: u64) -> Self {
-        Self { problem, index, erased_by, lost: false }
-    }
-}
-
-/// An event of `GET /v1/watch`, those of erasures included.
-#[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
-pub enum WatchEventWithErasures {
-    /// An entry that is not erased, or progress.
-    Plain(WatchEvent),
-    /// A put whose value is erased.
-    Erased(Box<WithErasure<EntryView>>),
-    /// With a prefix: an entry that erases values of such keys. Without one, it is an entry of the ledger's own.
-    Erasure(Box<ErasureView>),
-}
-
-impl WatchEventWithErasures {
-    /// The index to resume after.
-    #[must_use]
-    pub fn index(&self) -> u64 {
-        match self {
-            Self::Plain(event) => event.index(),
-            Self::Erased(entry) => entry.version.index,
-            Self::Erasure(erasure) => erasure.index,
-        }
-    }
-}
 
 /// Declares a type with the fields that name a range of keys. `flatten` would let unknown fields pass.
 macro_rules! with_keys {

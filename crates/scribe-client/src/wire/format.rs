@@ -3,33 +3,6 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::cluster::MemberLink;
-
-/// The level of a ledger whose node does not name one.
-const UNRECORDED_LEVEL: u32 = 2;
-
-/// A response together with its field `format`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct WithFormat<T> {
-    /// All other fields.
-    #[serde(flatten)]
-    pub response: T,
-    /// The ledger's format level.
-    #[serde(default)]
-    pub format: Format,
-    /// In `GET /v1/cluster`: round trip and lag of the members that answered.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub links: Vec<MemberLink>,
-}
-
-impl<T> WithFormat<T> {
-    /// Adds the field `format` to a response.
-    pub fn new(response: T, level: u32, members: Vec<MemberFormat>) -> Self {
-        Self { response, format: Format { level, members }, links: Vec::new() }
-    }
-}
-
 /// Body of `POST /v1/cluster/level`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -53,9 +26,10 @@ pub struct Format {
     pub members: Vec<MemberFormat>,
 }
 
-impl Default for Format {
-    fn default() -> Self {
-        Self { level: UNRECORDED_LEVEL, members: Vec::new() }
+impl Format {
+    /// A ledger at this level.
+    pub fn new(level: u32, members: Vec<MemberFormat>) -> Self {
+        Self { level, members }
     }
 }
 

@@ -1,15 +1,14 @@
 //! Why a node says "not yet", with its progress.
 //!
-//! Released errors and peer messages carry a reason only as text, and released programs read its words. So the words are a
-//! format. Only this module writes and reads them.
+//! A client reads the field `not_ready`. But inside a node and between peers the reason travels as text, and the clients of
+//! 0.1.5 parse that text in `detail`. So the words are a format, and only this module writes and reads them.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Problem;
-use crate::code::ErrorCode;
+use super::bytes::maybe_one_line;
 
 /// What a request waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -57,7 +56,7 @@ pub struct NotReady {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<u64>,
     /// Why the last attempt at that work failed. Then waiting alone may not help.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "maybe_one_line")]
     pub failure: Option<String>,
 }
 
@@ -86,7 +85,8 @@ impl NotReady {
         matches!(self.cause, NotReadyCause::BuildingIndex | NotReadyCause::VotersBuildIndex)
     }
 
-    /// Finds it in the reason of an error, also in that of an earlier release.
+    /// Finds it in the reason of an error.
+    #[doc(hidden)]
     #[must_use]
     pub fn in_reason(reason: &str) -> Option<NotReady> {
         let (reason, failure) = match reason.split_once(BEFORE_FAILURE) {
@@ -129,22 +129,13 @@ impl fmt::Display for NotReady {
     }
 }
 
-impl Problem {
-    /// What the node waits for, if that is why it refused.
-    #[must_use]
-    pub fn not_ready(&self) -> Option<NotReady> {
-        self.error_code().filter(|code| *code == ErrorCode::Unavailable)?;
-        NotReady::in_reason(&self.detail)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::NotReadyCause::*;
     use super::*;
 
     #[test]
-    fn words_of_the_releases_are_written_and_read() {
+    fn words_are_written_and_read() {
         let away = Some("the archive does not answer: timeout".to_owned());
         for (reason, expected) in [
             (
@@ -169,8 +160,7 @@ mod tests {
         ] {
             assert!(reason.contains(&expected.to_string()), "{expected}");
             let detail = format!("the node is unavailable: {reason}");
-            assert_eq!(Problem::new(ErrorCode::Unavailable, detail).not_ready(), Some(expected));
-            assert_eq!(Problem::new(ErrorCode::NotFound, reason).not_ready(), None);
+            assert_eq!(NotReady::in_reason(&detail), Some(expected));
         }
         assert_eq!(
             NotReady::in_reason("the index of a below is being built: cannot be built"),

@@ -60,20 +60,15 @@ pub struct QueryEntry {
     /// Why it is undecided: `lost`, `erased`, `unreadable` or `untimed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided: Option<String>,
-    /// Leaf index of the first entry that erases it, or that records its loss.
-    // `EntryView` declares this field, too. Generators of clients need both to have one type.
-    #[schema(nullable = false)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub erased_by: Option<u64>,
     /// With `described`: who did what to which object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roles: Option<EventRoles>,
 }
 
 impl QueryEntry {
-    /// A result that is not erased.
+    /// A result that is not undecided.
     pub fn new(entry: EntryView, event_ms: Option<u64>) -> Self {
-        Self { entry, event_ms, undecided: None, erased_by: None, roles: None }
+        Self { entry, event_ms, undecided: None, roles: None }
     }
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::access::{AccessChange, AccessLogEntry, AccessSelf, if_known};
+use super::access::AccessChange;
 
 /// The version of [`SignInRecord`].
 pub const SIGN_IN_VERSION: u32 = 1;
@@ -168,26 +168,6 @@ pub struct SignInProvider {
     pub returns_iss: bool,
 }
 
-/// Response to `GET /v1/access/self`, with its member `identity`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct AccessSelfWithIdentity {
-    /// All other members. The principal has only the rights that the token gets.
-    #[serde(flatten)]
-    pub access: AccessSelf,
-    /// Only for a JWT.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub identity: Option<OwnIdentity>,
-}
-
-impl AccessSelfWithIdentity {
-    /// Joins the two.
-    #[must_use]
-    pub fn new(access: AccessSelf, identity: Option<OwnIdentity>) -> Self {
-        Self { access, identity }
-    }
-}
-
 /// Whom the JWT of a request names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -202,34 +182,6 @@ pub struct OwnIdentity {
     pub expires_ms: u64,
     /// Whether its reads are recorded.
     pub records_reads: bool,
-}
-
-/// Response to `GET /v1/access/log`, with the changes of issuers and identities.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct AccessLogWithSignIn {
-    /// All changes, newest first.
-    pub changes: Vec<AccessLogEntryWithSignIn>,
-}
-
-/// An [`AccessLogEntry`] with its member `sign_in`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct AccessLogEntryWithSignIn {
-    /// All other members. A change of issuers or identities has no `record`.
-    #[serde(flatten)]
-    pub entry: AccessLogEntry,
-    /// Such a change, unless a later version wrote it.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "if_known")]
-    pub sign_in: Option<SignInRecord>,
-}
-
-impl AccessLogEntryWithSignIn {
-    /// Joins the two.
-    #[must_use]
-    pub fn new(entry: AccessLogEntry, sign_in: Option<SignInRecord>) -> Self {
-        Self { entry, sign_in }
-    }
 }
 
 /// Reads a type that always writes all its members. So a member that it does not write back is unknown.

@@ -33,6 +33,10 @@ pub struct StreamAppended {
     /// Ranges of indexes between the first and the last that other writers got.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<StreamGap>,
+    /// Advice if the events may not be stored as the sender intended.
+    #[schema(nullable = false)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// Entries of other writers between two events of one request.

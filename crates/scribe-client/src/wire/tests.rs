@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use serde::de::DeserializeOwned;
 
 use super::*;
+use crate::code::ErrorCode;
 
 /// The value writes exactly this JSON, and the JSON reads back as the value.
 fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, json: &str) {
@@ -37,6 +38,11 @@ fn history_and_lists() {
         value_length: 0,
         leaf_hash: hash(),
         content_type: None,
+        author: None,
+        author_base64: None,
+        redacted: false,
+        erased_by: None,
+        lost: false,
     };
     check(
         &History { versions: vec![version], next: None },

@@ -10,7 +10,9 @@ use crate::server::{Response, Server};
 #[tokio::test]
 async fn error_tells_outcome_index_and_key() {
     let at_7 = |code: ErrorCode| {
-        Response::json(code.status(), &Problem { current_index: Some(7), ..Problem::new(code, "") })
+        let mut problem = Problem::new(code, "");
+        problem.current_index = Some(7);
+        Response::json(code.status(), &problem)
     };
     for (response, outcome, index, has_key) in [
         (at_7(ErrorCode::NotPublished), "written", Some(7), true),
@@ -21,7 +23,7 @@ async fn error_tells_outcome_index_and_key() {
         (Response::HangUp, "unknown", None, true),
         (Response::text("no JSON"), "unknown", None, true),
         (Response::problem(ErrorCode::Internal), "unknown", None, true),
-        // From an older node, and from a stream whose first events are in the ledger.
+        // From a node that cannot tell, and from a stream whose first events are in the ledger.
         (Response::problem(ErrorCode::IdempotencyMismatch), "unknown", None, false),
         (at_7(ErrorCode::IdempotencyMismatch), "unknown", None, false),
     ] {

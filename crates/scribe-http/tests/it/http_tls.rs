@@ -38,7 +38,7 @@ async fn api_works_over_tls() {
     let event = loop {
         match events.next().await.unwrap().unwrap() {
             WatchEvent::Entry(entry) => break entry,
-            WatchEvent::Progress(_) => {}
+            _ => {}
         }
     };
     assert_eq!(event.index, appended.index);

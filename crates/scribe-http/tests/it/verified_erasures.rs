@@ -67,7 +67,7 @@ async fn each_read_proves_the_erasure_and_watches_cross_it() {
     let entries = ledger.entries_verified(&keys).await.unwrap();
     assert!(ledger.erasure_of(&entries[0]).await.unwrap().is_some());
     assert!(ledger.erasure_of(&entries[1]).await.unwrap().is_none());
-    let many = client.get_many(["a/1"]).send_with_erasures().await.unwrap();
+    let many = client.get_many(["a/1"]).send().await.unwrap();
     assert_eq!(many.entries[0].entry.as_ref().unwrap().erased_by, Some(by));
 
     for prefix in ["", "a/"] {
@@ -84,7 +84,7 @@ async fn each_read_proves_the_erasure_and_watches_cross_it() {
         assert_eq!(all, [("erased", index), ("version", kept), ("erasure", by)]);
     }
     let mut plain = client.watch().from(index).open().await.unwrap();
-    assert!(matches!(plain.try_next().await, Ok(Some(WatchEvent::Progress(_)))));
+    assert!(matches!(plain.try_next().await, Ok(Some(WatchEvent::Erased(_)))));
 }
 
 #[tokio::test(flavor = "multi_thread")]

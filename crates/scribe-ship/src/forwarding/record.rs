@@ -69,7 +69,7 @@ impl RecordFormat {
         let is_value_omitted = (entry.value.is_some() || entry.value_base64.is_some())
             && (self.value_length_max.is_some_and(|most| entry.value_length > most)
                 || self.skipped_values.contains(&entry.index));
-        let members = members_of(entry, found.erased_by, is_value_omitted);
+        let members = members_of(entry, is_value_omitted);
         let written = if self.is_hec {
             serde_json::to_vec(&HecEnvelope {
                 time: entry.timestamp_ms as f64 / 1_000.0,
@@ -86,8 +86,8 @@ impl RecordFormat {
     }
 }
 
-fn members_of(entry: &EntryView, erased_by: Option<u64>, is_value_omitted: bool) -> Members<'_> {
-    let has_value = entry.kind == Kind::Put && erased_by.is_none() && !is_value_omitted;
+fn members_of(entry: &EntryView, is_value_omitted: bool) -> Members<'_> {
+    let has_value = entry.kind == Kind::Put && entry.erased_by.is_none() && !is_value_omitted;
     let text = entry.value.as_deref().filter(|_| has_value);
     let event = text.and_then(object_in_one_line);
     Members {
@@ -104,7 +104,7 @@ fn members_of(entry: &EntryView, erased_by: Option<u64>, is_value_omitted: bool)
         event,
         value_base64: entry.value_base64.as_deref().filter(|_| has_value),
         omitted_bytes: is_value_omitted.then_some(entry.value_length),
-        erased_by,
+        erased_by: entry.erased_by,
     }
 }
 

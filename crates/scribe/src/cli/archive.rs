@@ -261,28 +261,27 @@ fn describe(recorded: &ArchiveRecord) -> Option<String> {
 }
 
 async fn status(arguments: &ClientArgs) -> Result<(), Failure> {
-    let report = arguments.connect()?.archive_report().await?;
-    let state = &report.state;
+    let state = arguments.connect()?.archive().await?;
     let mut text = format!("{}\nholds {} of {} entries", state.url, state.size, state.tree_size);
     if state.behind_ms > 0 {
         text += &format!("; the next ones wait since {} s", state.behind_ms / 1_000);
     }
-    arguments.output().print(text, &report)?;
+    arguments.output().print(text, &state)?;
     // A node starts counting at 0. Only a leader that has listed the archive knows that 0 is its real size.
-    if state.size == 0 && report.stored_bytes.is_none() {
+    if state.size == 0 && state.stored_bytes.is_none() {
         say(
             "note: this node does not know the archive's size yet, so it may hold more than 0 entries",
         );
     }
     if !arguments.output().is_json() {
         // Not on stdout: scripts read its last line.
-        say(match report.stored_bytes.zip(report.plain_bytes) {
+        say(match state.stored_bytes.zip(state.plain_bytes) {
             Some((stored, plain)) => {
                 format!("its log takes {stored} bytes in the store, for {plain} plain bytes")
             }
             None => "only the leader knows whether uploads fail, and the archive's bytes once it has listed them".to_owned(),
         });
-        say(describe(&report.recorded).unwrap_or_else(|| {
+        say(describe(&state.recorded).unwrap_or_else(|| {
             "the ledger has not recorded this archive: see `scribe archive record --help`"
                 .to_owned()
         }));

@@ -162,7 +162,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         None => (),
     }
     let with_author = arguments.author || std::io::stdout().is_terminal();
-    let mut request = client.history_with_authors(key);
+    let mut request = client.history(key);
     if let Some(at) = arguments.at {
         request = request.at(at);
     }
@@ -170,13 +170,13 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         request = request.limit(left.min(PAGE_LIMIT_MAX as u64));
         let page = request.clone().send().await?;
         left = left.saturating_sub(page.versions.len() as u64);
-        for authored in &page.versions {
-            let (version, author) = (&authored.version, authored.author.as_deref());
-            let author = from_members("author", author, authored.author_base64.as_deref());
+        for version in &page.versions {
+            let author = version.author.as_deref();
+            let author = from_members("author", author, version.author_base64.as_deref());
             // A script may take the last column for the leaf hash.
             let author = with_author.then(|| author.unwrap_or_default());
-            let length = match (authored.erased_by, authored.redacted) {
-                (Some(by), _) => show_gone(by, authored.lost),
+            let length = match (version.erased_by, version.redacted) {
+                (Some(by), _) => show_gone(by, version.lost),
                 (None, true) => "-".to_owned(),
                 (None, false) => format!("{} bytes", version.value_length),
             };
@@ -188,7 +188,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 show_hash(version.leaf_hash),
             );
             let content = output.content(&client, version.index, None).await?;
-            output.print(text, author.as_deref(), authored, content)?;
+            output.print(text, author.as_deref(), version, content)?;
         }
         request = match page.next {
             Some(next) if !page.versions.is_empty() => request.cursor(next),

@@ -118,7 +118,8 @@ async fn complete(
     let found = request.send().await?;
     for version in &found.versions {
         let (index, (key, key_base64)) = (version.index.get(), to_members(&version.key));
-        let json = KeyVersion { key, key_base64, index, ..KeyVersion::default() };
+        let mut json = KeyVersion::default();
+        (json.key, json.key_base64, json.index) = (key, key_base64, index);
         arguments
             .client
             .output()

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use scribe_client::verify::Watched;
-use scribe_client::wire::{At, EntryView, ErasureView, Kind, WatchEvent, WatchEventWithErasures};
+use scribe_client::wire::{At, EntryView, ErasureView, Kind, WatchEvent};
 use scribe_client::{Client, Error, ErrorCode};
 
 use super::args::{ClientArgs, read_key};
@@ -75,13 +75,13 @@ impl WatchedKeys {
     async fn end(&self, client: &Client, at: Option<At>) -> Result<u64, Error> {
         match self {
             WatchedKeys::One(key) => {
-                let mut history = client.history_with_authors(key).limit(1);
+                let mut history = client.history(key).limit(1);
                 if let Some(at) = at {
                     history = history.at(at);
                 }
                 match history.send().await {
                     Err(error) if error.code() == Some(ErrorCode::NotFound) => Ok(0),
-                    page => Ok(page?.versions.first().map_or(0, |newest| newest.version.index + 1)),
+                    page => Ok(page?.versions.first().map_or(0, |newest| newest.index + 1)),
                 }
             }
             WatchedKeys::Prefix(prefix) => {
@@ -170,23 +170,23 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         true => (watch.end_at_outage(), keys.end(&client, None).await?),
         false => (watch.patient(), u64::MAX),
     };
-    let (mut events, mut seen) = (watch.open_with_erasures().await?, arguments.from.unwrap_or(0));
+    let (mut events, mut seen) = (watch.open().await?, arguments.from.unwrap_or(0));
     while left > 0 && seen < end {
         let event = next(&mut events, &arguments).await?;
         let event = event.ok_or_else(|| Failure::unexpected("the node ended the watch"))?;
         seen = event.index().saturating_add(1);
         match event {
             _ if seen > end => {}
-            WatchEventWithErasures::Plain(WatchEvent::Entry(entry)) => {
+            WatchEvent::Entry(entry) => {
                 output.print(show_entry(&entry, None)?, &entry)?;
                 left -= 1;
             }
-            WatchEventWithErasures::Erased(entry) => {
+            WatchEvent::Erased(entry) => {
                 let gone = entry.erased_by.map(|by| show_gone(by, entry.lost));
-                output.print(show_entry(&entry.version, gone)?, &entry)?;
+                output.print(show_entry(&entry, gone)?, &entry)?;
                 left -= 1;
             }
-            WatchEventWithErasures::Erasure(erasure) => note(&erasure),
+            WatchEvent::Erasure(erasure) => note(&erasure),
             _ => {}
         }
     }

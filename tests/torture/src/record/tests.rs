@@ -1,8 +1,6 @@
 //! A ledger that kept all promises passes. Each way to break one is found.
 
-use std::collections::BTreeMap;
-
-use scribe_client::wire::{HexHash, PrevView};
+use scribe_client::wire::HexHash;
 use scribe_oracle::{Read, Write};
 use scribe_proof::hash::leaf_hash;
 use scribe_proof::{Checkpoint, Hash, SignedCheckpoint, SigningKey, TreeSize};
@@ -21,27 +19,12 @@ fn operation(index: u64) -> Operation {
 
 fn entry(index: u64) -> EntryView {
     let operation = operation(index);
-    EntryView {
-        index,
-        kind: Kind::Put,
-        subtype: None,
-        key: Some(operation.key()),
-        key_base64: None,
-        timestamp_ms: 1_000 + index,
-        prev: PrevView::NotAsserted,
-        transaction: None,
-        author: None,
-        author_base64: None,
-        content_type: None,
-        metadata: BTreeMap::new(),
-        value: Some(operation.value(operation.filler())),
-        value_base64: None,
-        value_length: 0,
-        leaf_hash: HexHash::from(leaf_hash(&index.to_be_bytes())),
-        leaf_base64: None,
-        salt_base64: None,
-        body_base64: None,
-    }
+    let hash = HexHash::from(leaf_hash(&index.to_be_bytes()));
+    let mut entry = EntryView::new(index, Kind::Put, hash);
+    entry.key = Some(operation.key());
+    entry.timestamp_ms = 1_000 + index;
+    entry.value = Some(operation.value(operation.filler()));
+    entry
 }
 
 fn promise(record: &Record, index: u64, at: u64) {
@@ -163,7 +146,7 @@ fn doubled_entry_is_found() {
 #[test]
 fn entry_without_a_write_is_found() {
     let mut strange = ledger();
-    strange.push(EntryView { key: Some("other".into()), ..entry(ENTRIES) });
+    strange.push_mut(entry(ENTRIES)).key = Some("other".into());
     is_found(&record(), &strange, "no client wrote");
 }
 
@@ -205,7 +188,8 @@ fn timestamp_that_goes_back_is_found() {
     back[8].timestamp_ms = 1;
     is_found(&record(), &back, "the entry at index 8 had time");
     let mut back = ledger();
-    back.push(EntryView { kind: Kind::System, timestamp_ms: 1, ..entry(ENTRIES) });
+    let last = back.push_mut(entry(ENTRIES));
+    (last.kind, last.timestamp_ms) = (Kind::System, 1);
     is_found(&record(), &back, "time decreases");
 }
 

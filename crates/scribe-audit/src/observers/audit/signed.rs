@@ -76,8 +76,8 @@ pub fn compare_signed(
     })?;
     scan.end_notes_before(u64::MAX)?;
     if let (None, Source::Live(client, runtime)) = (next_ms, source) {
-        let page = runtime.block_on(client.entries(asked.at).limit(1).with_erasures().send())?;
-        next_ms = page.entries.first().map(|next| next.version.timestamp_ms);
+        let page = runtime.block_on(client.entries(asked.at).limit(1).send())?;
+        next_ms = page.entries.first().map(|next| next.timestamp_ms);
     }
     if let Some(ms) = next_ms.or(after_tree_ms).filter(|ms| *ms <= asked.as_of_ms) {
         let reason = format!(

@@ -15,7 +15,7 @@ use http::{HeaderValue, Response, StatusCode};
 use scribe_client::Outcome;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
-use scribe_client::wire::{ErasedProblem, MEDIA_PROBLEM, NotReady, Problem};
+use scribe_client::wire::{MEDIA_PROBLEM, NotReady, Problem};
 use scribe_node::internal::FirstWrite;
 use scribe_node::internal::budget::NoMemory;
 use scribe_node::internal::rooms;
@@ -49,50 +49,11 @@ struct Inner {
     /// Length of the value, for status 416.
     value_length: Option<usize>,
     request_unread: bool,
-    erased: Option<Erased>,
-    filter_at: Option<FilterAt>,
-}
-
-/// The bytes of a filter that have a mistake.
-#[derive(Debug, Clone, Copy, Serialize)]
-struct FilterAt(usize, usize);
-
-/// The fields that the refusal of an erased version has besides those of a [`Problem`].
-#[derive(Debug, Clone, Copy)]
-struct Erased {
-    index: LeafIndex,
-    by: LeafIndex,
-    is_lost: bool,
-}
-
-#[derive(Serialize)]
-struct WithCause<'a> {
-    #[serde(flatten)]
-    problem: &'a Problem,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    not_ready: Option<NotReady>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    first_outcome: Option<Outcome>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    filter_at: Option<FilterAt>,
 }
 
 /// A problem has only text, numbers and options: writing it as JSON cannot fail.
-fn to_json(problem: &Problem, erased: Option<Erased>, filter_at: Option<FilterAt>) -> Vec<u8> {
-    let json = match erased {
-        None => serde_json::to_vec(&WithCause {
-            problem,
-            not_ready: problem.not_ready(),
-            first_outcome: problem.first_outcome(),
-            filter_at,
-        }),
-        Some(Erased { index, by, is_lost }) => {
-            let mut problem = ErasedProblem::new(problem.clone(), index.get(), by.get());
-            problem.lost = is_lost;
-            serde_json::to_vec(&problem)
-        }
-    };
-    json.unwrap_or_default()
+fn to_json(problem: &Problem) -> Vec<u8> {
+    serde_json::to_vec(problem).unwrap_or_default()
 }
 
 impl ApiError {
@@ -104,8 +65,6 @@ impl ApiError {
             choices: None,
             value_length: None,
             request_unread: false,
-            erased: None,
-            filter_at: None,
         }))
     }
 
@@ -155,7 +114,7 @@ impl ApiError {
     /// Names the bytes of the filter that have the mistake.
     #[must_use]
     pub(crate) fn about_filter(mut self, bytes: Range<usize>) -> ApiError {
-        self.0.filter_at = Some(FilterAt(bytes.start, bytes.end));
+        self.0.problem.filter_at = Some([bytes.start, bytes.end]);
         self
     }
 
@@ -204,11 +163,13 @@ impl ApiError {
         }
         problem.tree_size = Some(indexes.end);
         if indexes.is_empty() {
+            problem.first_outcome = Some(Outcome::NotWritten);
             problem.detail += "; its condition failed, so it wrote nothing";
             return self.hint("send this request with a new idempotency key");
         }
         let last = indexes.end - 1;
         problem.current_index = Some(last);
+        problem.first_outcome = Some(Outcome::Written);
         problem.detail += &format!("; that one is in the ledger at index {last}");
         self.hint("if both are the same operation, it is done, and a new key would write it twice; only another write takes a new key")
     }
@@ -286,7 +247,9 @@ impl ApiError {
         };
         let mut error = ApiError::new(ErrorCode::Erased, detail)
             .hint(format!("`scribe erasure status {by}` says when and why"));
-        error.0.erased = Some(Erased { index, by, is_lost });
+        let problem = &mut error.0.problem;
+        (problem.index, problem.erased_by, problem.lost) =
+            (Some(index.get()), Some(by.get()), is_lost);
         error
     }
 
@@ -485,9 +448,10 @@ impl ApiError {
     pub fn unavailable(reason: impl Display) -> ApiError {
         let reason = reason.to_string();
         let (reason, hint) = crate::codec::split_hint(&reason);
-        ApiError::new(ErrorCode::Unavailable, format!("the node is unavailable: {reason}"))
-            .hint_if_any(hint)
-            .retry_after(1_000)
+        let mut error =
+            ApiError::new(ErrorCode::Unavailable, format!("the node is unavailable: {reason}"));
+        error.0.problem.not_ready = NotReady::in_reason(reason);
+        error.hint_if_any(hint).retry_after(1_000)
     }
 
     /// A field index is being built. Released programs know that by `tree_size`.
@@ -502,9 +466,8 @@ impl ApiError {
     }
 
     pub fn into_reply(self) -> Response<ReplyBody> {
-        let Inner { code, problem, choices, value_length, request_unread, erased, filter_at } =
-            *self.0;
-        let mut reply = Response::new(ReplyBody::full(to_json(&problem, erased, filter_at)));
+        let Inner { code, problem, choices, value_length, request_unread } = *self.0;
+        let mut reply = Response::new(ReplyBody::full(to_json(&problem)));
         *reply.status_mut() =
             StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let fields = reply.headers_mut();
@@ -536,15 +499,8 @@ impl ApiError {
         if let Some(wait) = problem.retry_after_ms {
             fields.insert(RETRY_AFTER, HeaderValue::from(wait.div_ceil(1_000)));
         }
-        if let Some(index) = problem.current_index {
+        if let Some(index) = problem.index.or(problem.current_index) {
             fields.insert(headers::SCRIBE_INDEX, HeaderValue::from(index));
-        }
-        if let Some(erased) = erased {
-            fields.insert(headers::SCRIBE_INDEX, HeaderValue::from(erased.index.get()));
-            reply.extensions_mut().insert(erased);
-        }
-        if let Some(filter_at) = filter_at {
-            reply.extensions_mut().insert(filter_at);
         }
         if request_unread {
             reply.extensions_mut().insert(RequestUnread);
@@ -558,9 +514,7 @@ impl ApiError {
 pub(crate) fn name_request(reply: &mut Response<ReplyBody>, id: &str) -> Option<Problem> {
     let mut problem = reply.extensions_mut().remove::<Problem>()?;
     problem.request_id = Some(id.to_owned());
-    let (erased, filter_at) =
-        (reply.extensions().get().copied(), reply.extensions().get().copied());
-    *reply.body_mut() = ReplyBody::full(to_json(&problem, erased, filter_at));
+    *reply.body_mut() = ReplyBody::full(to_json(&problem));
     // The router has counted the old body.
     reply.headers_mut().remove(http::header::CONTENT_LENGTH);
     Some(problem)
@@ -750,7 +704,7 @@ mod tests {
     fn refusal_has_its_cause_and_progress_as_a_field() {
         let sent = |reason: String| -> Value {
             let problem = ApiError::from(ReadError::Unavailable(reason)).into_problem();
-            serde_json::from_slice(&to_json(&problem, None, None)).unwrap()
+            serde_json::from_slice(&to_json(&problem)).unwrap()
         };
         let building = sent(NotReady::new(NotReadyCause::BuildingIndex).at(12, 70).to_string());
         assert_eq!(building["code"], "unavailable");

@@ -5,10 +5,7 @@ use std::net::IpAddr;
 use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
-use scribe_client::wire::{
-    AccessLogWithSignIn, AccessSelf, AccessSelfWithIdentity, KnownPrincipal, OwnIdentity,
-    SignInProviders,
-};
+use scribe_client::wire::{AccessLog, AccessSelf, KnownPrincipal, OwnIdentity, SignInProviders};
 use scribe_node::internal::rooms;
 use serde::de::DeserializeOwned;
 
@@ -104,7 +101,7 @@ pub(crate) async fn providers(State(app): State<App>) -> Reply {
 pub(crate) async fn log(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
     app.node.barrier().await?;
-    let mut log = AccessLogWithSignIn::default();
+    let mut log = AccessLog::default();
     log.changes = Box::pin(rooms(&app.node).access.access_log()).await?;
     Ok(fresh(json_reply(&log)))
 }
@@ -114,8 +111,6 @@ pub(crate) async fn own(Extension(caller): Extension<Caller>) -> Reply {
     let principal = caller
         .principal()
         .map(|(id, principal)| KnownPrincipal { id, principal: principal.clone() });
-    let access =
-        AccessSelf { principal, operator: caller.operator().is_some(), closed: caller.is_closed() };
     let identity = caller.signed_in().map(|signed_in| {
         let mut identity = OwnIdentity::default();
         identity.issuer.clone_from(&signed_in.issuer.name);
@@ -125,5 +120,6 @@ pub(crate) async fn own(Extension(caller): Extension<Caller>) -> Reply {
         identity.records_reads = signed_in.issuer.record_reads.is_some();
         identity
     });
-    Ok(fresh(json_reply(&AccessSelfWithIdentity::new(access, identity))))
+    let (operator, closed) = (caller.operator().is_some(), caller.is_closed());
+    Ok(fresh(json_reply(&AccessSelf { principal, operator, closed, identity })))
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{
-    CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, HexHash, KeyRotated,
-    Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat,
+    CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Format, HexHash,
+    KeyRotated, Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest,
 };
 use scribe_node::internal::rooms;
 use serde::Deserialize;
@@ -62,10 +62,10 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
             }
         },
         members,
+        format: Format::new(app.node.format_level().get(), formats),
+        links,
     };
-    let mut response = WithFormat::new(cluster, app.node.format_level().get(), formats);
-    response.links = links;
-    Ok(fresh(json_reply(&response)))
+    Ok(fresh(json_reply(&cluster)))
 }
 
 /// `GET /v1/cluster/members`
@@ -176,7 +176,7 @@ pub(crate) async fn raise_level(
     let LevelRequest { level, dry_run, .. } = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
     rooms(&app.node).members.raise_level(level, dry_run).await?;
-    Ok(fresh(json_reply(&WithFormat::new((), app.node.format_level().get(), Vec::new()).format)))
+    Ok(fresh(json_reply(&Format::new(app.node.format_level().get(), Vec::new()))))
 }
 
 /// An empty JSON object.

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use scribe_client::wire::bytes::{to_base64, to_members};
 use scribe_client::wire::{
     self, EntryView, HexHash, Kind, PrevView, TransactionEntry, TransactionPlace, Version,
-    WithErasure,
 };
 use scribe_node::internal::rooms;
 use scribe_proof::hash::Hash;
@@ -42,27 +41,10 @@ impl View {
 /// An entry of an unknown kind is shown as a system entry, with only its hash and raw bytes.
 pub fn entry(entry: &Entry, view: View) -> EntryView {
     let raw = |bytes: &[u8]| view.raw.then(|| to_base64(bytes));
-    let mut shown = EntryView {
-        index: entry.index.get(),
-        kind: Kind::System,
-        subtype: None,
-        key: None,
-        key_base64: None,
-        timestamp_ms: 0,
-        prev: PrevView::NotAsserted,
-        transaction: None,
-        author: None,
-        author_base64: None,
-        content_type: None,
-        metadata: std::collections::BTreeMap::new(),
-        value: None,
-        value_base64: None,
-        value_length: 0,
-        leaf_hash: hex(&entry.leaf_hash()),
-        leaf_base64: raw(&entry.leaf),
-        salt_base64: entry.private.as_ref().and_then(|private| raw(&private.salt)),
-        body_base64: None,
-    };
+    let mut shown = EntryView::new(entry.index.get(), Kind::System, hex(&entry.leaf_hash()));
+    shown.leaf_base64 = raw(&entry.leaf);
+    shown.salt_base64 = entry.private.as_ref().and_then(|private| raw(&private.salt));
+    shown.erased_by = erased_by(entry);
     let Ok(leaf) = Leaf::parse(&entry.leaf) else {
         return shown;
     };
@@ -101,19 +83,19 @@ pub fn entry(entry: &Entry, view: View) -> EntryView {
     shown
 }
 
-/// As [`entry`], with the entry that erased its value.
-pub fn shown(node: &Node, found: &Entry, view: View) -> Result<WithErasure<EntryView>, ReadError> {
-    let mut shown = WithErasure::new(entry(found, view), erased_by(found));
+/// As [`entry`], and says whether an erased value was lost.
+pub fn shown(node: &Node, found: &Entry, view: View) -> Result<EntryView, ReadError> {
+    let mut shown = entry(found, view);
     shown.lost = is_lost(node, found)?;
     Ok(shown)
 }
 
 /// Whether the entry that covers a value records its loss.
-pub fn is_lost(node: &Node, entry: &Entry) -> Result<bool, ReadError> {
+fn is_lost(node: &Node, entry: &Entry) -> Result<bool, ReadError> {
     entry.erased_by.map_or(Ok(false), |by| rooms(node).erasing.is_loss(by))
 }
 
-pub fn erased_by(entry: &Entry) -> Option<u64> {
+fn erased_by(entry: &Entry) -> Option<u64> {
     entry.erased_by.map(LeafIndex::get)
 }
 
@@ -129,25 +111,24 @@ pub fn check_value(entry: &Entry) -> Result<(), ApiError> {
 }
 
 /// An entry in its key's history.
-pub fn version(entry: &Entry) -> Version {
+pub fn version(node: &Node, entry: &Entry) -> Result<Version, ReadError> {
     let leaf = Leaf::parse(&entry.leaf).ok();
     let content_type = entry.metadata().unwrap_or_default().content_type;
-    Version {
+    let author = leaf.map(|leaf| leaf.author).filter(|author| !author.is_empty());
+    let (author, author_base64) = author.map(to_members).unwrap_or_default();
+    Ok(Version {
         index: entry.index.get(),
         timestamp_ms: leaf.map_or(0, |leaf| leaf.timestamp_ms),
         kind: leaf.map_or(Kind::System, |leaf| leaf.kind.into()),
         value_length: entry.value().len() as u64,
         leaf_hash: hex(&entry.leaf_hash()),
         content_type: (!content_type.is_empty()).then_some(content_type),
-    }
-}
-
-/// As [`version`], with the author.
-pub fn authored_version(node: &Node, entry: &Entry) -> Result<wire::AuthoredVersion, ReadError> {
-    let author = Leaf::parse(&entry.leaf).map_or(&[][..], |leaf| leaf.author);
-    let mut version = wire::AuthoredVersion::new(version(entry), author);
-    (version.erased_by, version.lost) = (erased_by(entry), is_lost(node, entry)?);
-    Ok(version)
+        author,
+        author_base64,
+        redacted: false,
+        erased_by: erased_by(entry),
+        lost: is_lost(node, entry)?,
+    })
 }
 
 /// Writes [`wire::Appended`] as JSON by hand, because every write pays for it.

@@ -5,7 +5,7 @@ use axum::extract::{Request, State};
 use bytes::Bytes;
 use http::HeaderValue;
 use scribe_client::code::ErrorCode;
-use scribe_client::wire::EntryPageWithErasures;
+use scribe_client::wire::EntryPage;
 use scribe_proof::erasure::{Erasure, Keys};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
@@ -171,7 +171,7 @@ pub(crate) async fn page(
                 .try_for_each(convert::check_value)?;
             let next = entries.last().map_or(from, |last| last.index.next());
             let view = View { raw, ..View::WHOLE };
-            let mut page = EntryPageWithErasures::default();
+            let mut page = EntryPage::default();
             let shown = entries.iter().map(|entry| convert::shown(&node, entry, view));
             page.entries = shown.collect::<Result<_, _>>()?;
             (page.next, page.tree_size) = (size.contains(next).then_some(next.get()), size.get());

@@ -521,15 +521,15 @@ async fn history(
         return Err(ApiError::not_found("the key has no version"));
     }
     let next = match versions.last() {
-        Some(last) if more => {
-            Some(HistoryCursor { below: TreeSize::new(last.version.index) }.encode())
-        }
+        Some(last) if more => Some(HistoryCursor { below: TreeSize::new(last.index) }.encode()),
         _ => None,
     };
     if sight == Sight::Leaves {
-        versions.iter_mut().for_each(wire::AuthoredVersion::redact);
+        versions.iter_mut().for_each(wire::Version::redact);
     }
-    let mut reply = json_reply(&wire::AuthoredHistory::new(versions, next));
+    let mut page = wire::History::default();
+    (page.versions, page.next) = (versions, next);
+    let mut reply = json_reply(&page);
     reply.headers_mut().insert(headers::SCRIBE_TREE_SIZE, HeaderValue::from(size.get()));
     Ok(reply)
 }
@@ -541,7 +541,7 @@ fn versions_below(
     key: &[u8],
     mut below: TreeSize,
     limit: usize,
-) -> Result<(Vec<wire::AuthoredVersion>, bool), ApiError> {
+) -> Result<(Vec<wire::Version>, bool), ApiError> {
     let mut versions = Vec::new();
     let mut step = 16;
     // One more than `limit` shows whether there is a next page.
@@ -553,7 +553,7 @@ fn versions_below(
         let bytes: usize = entries.iter().map(|entry| entry.value().len()).sum();
         let found = entries.len();
         for entry in &entries {
-            versions.push(convert::authored_version(node, entry)?);
+            versions.push(convert::version(node, entry)?);
         }
         if found < wanted {
             break;

@@ -5,8 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use axum::extract::{Request, State};
 use scribe_client::wire::{
-    ArchiveRecord, ArchiveReport, ArchiveState, KeyAnnouncement, LedgerInfo, WithFormat,
-    WitnessState, Witnesses,
+    ArchiveRecord, ArchiveState, Format, KeyAnnouncement, LedgerInfo, WitnessState, Witnesses,
 };
 use scribe_node::internal::rooms;
 use scribe_proof::index::TreeSize;
@@ -43,9 +42,10 @@ pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
             .into_iter()
             .map(|(verifier_key, index)| KeyAnnouncement { verifier_key, index: index.get() })
             .collect(),
+        // Read after the tree size: the level must cover every entry below it.
+        format: Format::new(app.node.format_level().get(), Vec::new()),
     };
-    // Read after the tree size: the level must cover every entry below it.
-    Ok(json_reply(&WithFormat::new(info, app.node.format_level().get(), Vec::new())))
+    Ok(json_reply(&info))
 }
 
 /// The newest time that a cosignature names.
@@ -61,17 +61,18 @@ pub(crate) async fn archive(State(app): State<App>) -> Reply {
     // A node that lags would say that the archive holds all entries.
     app.node.barrier().await?;
     let status = app.node.archive_status().ok_or_else(ApiError::no_archive)?;
-    let state = ArchiveState {
+    let (stored_bytes, plain_bytes) = rooms(&app.node).archiving.archive_bytes().unzip();
+    Ok(json_reply(&ArchiveState {
         url: status.url,
         size: status.size.get(),
         tree_size: app.node.applied_size().get(),
         behind_ms: status.behind_ms,
         problem: status.problem,
         taken: status.taken,
-    };
-    let mut report = ArchiveReport::new(state, record_of(app.node.archive_facts().as_deref()));
-    (report.stored_bytes, report.plain_bytes) = rooms(&app.node).archiving.archive_bytes().unzip();
-    Ok(json_reply(&report))
+        recorded: record_of(app.node.archive_facts().as_deref()),
+        stored_bytes,
+        plain_bytes,
+    }))
 }
 
 pub(super) fn record_of(facts: Option<&ArchiveFacts>) -> ArchiveRecord {

@@ -13,9 +13,9 @@ use utoipa::openapi::schema::{
     AdditionalProperties, KnownFormat, ObjectBuilder, SchemaFormat, Type,
 };
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
-use utoipa::openapi::{Array, ContentBuilder, HttpMethod, OpenApi, Ref, RefOr, Required, Schema};
+use utoipa::openapi::{ContentBuilder, HttpMethod, OpenApi, Ref, RefOr, Required, Schema};
 
-use self::parameters::{ValueType, parameter};
+use self::parameters::parameter;
 use self::responses::response;
 
 /// The schemas; [`document`] adds the paths.
@@ -112,47 +112,12 @@ pub(super) struct Described {
 
 pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
     let mut document = Schemas::openapi();
-    // Released types gain no member, so these fields come from the types around them.
+    // A node writes `proof` by hand, after the other fields of a write's response.
     for (name, schema) in document.components.iter_mut().flat_map(|all| &mut all.schemas) {
-        let named = |name: &str| RefOr::<Schema>::from(Ref::from_schema_name(name));
-        let plain = |kind: Type| RefOr::<Schema>::from(ObjectBuilder::new().schema_type(kind));
-        let fields = match &**name {
-            "Cluster" => {
-                let links = Array::new(named("MemberLink"));
-                vec![("format", named("Format")), ("links", RefOr::T(Schema::Array(links)))]
-            }
-            "AccessSelf" => vec![("identity", named("OwnIdentity"))],
-            "AccessLogEntry" => vec![("sign_in", named("SignInRecord"))],
-            "LedgerInfo" => vec![("format", named("Format"))],
-            "Appended" | "TransactionResponse" => vec![("proof", named("Proof"))],
-            "StreamAppended" => vec![("warning", plain(Type::String))],
-            "ArchiveState" => vec![
-                ("recorded", named("ArchiveRecord")),
-                ("stored_bytes", plain(Type::Integer)),
-                ("plain_bytes", plain(Type::Integer)),
-            ],
-            "Version" => vec![
-                ("author", plain(Type::String)),
-                ("author_base64", plain(Type::String)),
-                ("redacted", plain(Type::Boolean)),
-                ("erased_by", plain(Type::Integer)),
-                ("lost", plain(Type::Boolean)),
-            ],
-            "EntryView" | "KeyVersion" => {
-                vec![("erased_by", plain(Type::Integer)), ("lost", plain(Type::Boolean))]
-            }
-            "Problem" => vec![
-                ("index", plain(Type::Integer)),
-                ("erased_by", plain(Type::Integer)),
-                ("lost", plain(Type::Boolean)),
-                ("not_ready", named("NotReady")),
-                ("first_outcome", ValueType::Choice(&["written", "not_written"]).schema()),
-                ("filter_at", RefOr::T(Schema::Array(Array::new(plain(Type::Integer))))),
-            ],
-            _ => continue,
-        };
-        if let RefOr::T(Schema::Object(object)) = schema {
-            object.properties.extend(fields.into_iter().map(|(name, of)| (name.to_owned(), of)));
+        if let ("Appended" | "TransactionResponse", RefOr::T(Schema::Object(object))) =
+            (&**name, schema)
+        {
+            object.properties.insert("proof".to_owned(), Ref::from_schema_name("Proof").into());
         }
     }
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));

@@ -286,7 +286,6 @@ fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: boo
     let mut page = QueryPage::default();
     for (entry, judged, _) in found.listed {
         let mut listed = QueryEntry::new(convert::entry(&entry, View::WHOLE), judged.event_ms);
-        listed.erased_by = convert::erased_by(&entry);
         if let Outcome::Undecided(reason) = judged.outcome {
             listed.undecided = Some(reason.name().to_owned());
         }

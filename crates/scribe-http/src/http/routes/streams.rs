@@ -56,14 +56,6 @@ struct Head {
     whole: bool,
 }
 
-#[derive(serde::Serialize)]
-struct WithWarning {
-    #[serde(flatten)]
-    appended: StreamAppended,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    warning: Option<String>,
-}
-
 pub(crate) async fn answer(
     app: &App,
     caller: &Caller,
@@ -92,7 +84,7 @@ pub(crate) async fn answer(
             memory: app.writes.of(caller.id()),
             stopping: &app.stopping,
         };
-        let (appended, outcome) = rooms(&app.node).writing.append_stream(&request).await;
+        let (mut appended, outcome) = rooms(&app.node).writing.append_stream(&request).await;
         app.metrics.count_events(&appended);
         outcome.map_err(|error| interrupted(error, &appended, events.list.spans.len()))?;
         let unopened = events.unopened.as_ref();
@@ -102,7 +94,7 @@ pub(crate) async fn answer(
             Doubt::Unopened(path) => format!("{count} of the events seem to hold a list of events, and each is stored as one; hint: ?events_in={path} opens such a list, and drops all fields around it"),
             _ => format!("{count} of the events lack the list that events_in names, and each is stored as one"),
         });
-        let warning = warning.or_else(|| {
+        appended.warning = warning.or_else(|| {
             let names = events.dropped_fields.as_ref()?;
             Some(format!("events_in drops the fields around the list: {names}"))
         });
@@ -112,7 +104,7 @@ pub(crate) async fn answer(
         Ok(match head.format {
             // The message `ExportLogsServiceResponse` of a full success has no bytes.
             Format::Protobuf => as_protobuf(Response::new(ReplyBody::empty()), Vec::new()),
-            Format::Lines | Format::Any => json_reply(&WithWarning { appended, warning }),
+            Format::Lines | Format::Any => json_reply(&appended),
         })
     };
     append.await.map_err(|error: ApiError| error.for_shippers(RETRY_AFTER_MAX_MS))

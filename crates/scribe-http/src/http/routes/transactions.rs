@@ -10,10 +10,7 @@ use http::header::CACHE_CONTROL;
 use http::{HeaderValue, StatusCode};
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
-use scribe_client::wire::{
-    self, KeyEntryWithErasure, KeyListWithErasures, KeyPrefix, KeyVersion, KeysGetWithErasures,
-    WithErasure,
-};
+use scribe_client::wire::{self, KeyEntry, KeyList, KeyPrefix, KeyVersion, KeysGetResponse};
 use scribe_node::internal::rooms;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -173,7 +170,7 @@ pub(crate) async fn keys_get(
         caught_up!(app, {
             let (node, keys) = (app.node.clone(), Arc::clone(&keys));
             let read = move || -> Reply {
-                let mut found = KeysGetWithErasures::default();
+                let mut found = KeysGetResponse::default();
                 (found.tree_size, found.entries) = (size.get(), entries_of(&node, &keys, size)?);
                 Ok(json_reply(&found))
             };
@@ -184,11 +181,7 @@ pub(crate) async fn keys_get(
     Ok(reply)
 }
 
-fn entries_of(
-    node: &Node,
-    keys: &[Vec<u8>],
-    size: TreeSize,
-) -> Result<Vec<KeyEntryWithErasure>, ApiError> {
+fn entries_of(node: &Node, keys: &[Vec<u8>], size: TreeSize) -> Result<Vec<KeyEntry>, ApiError> {
     let mut byte_length = 0;
     keys.iter()
         .map(|key| {
@@ -204,7 +197,7 @@ fn entries_of(
                 )
                 .hint("ask for fewer keys at once; `at` gives every request the same view"));
             }
-            let mut found = KeyEntryWithErasure::default();
+            let mut found = KeyEntry::default();
             (found.key, found.key_base64) = to_members(key);
             found.entry =
                 entry.map(|entry| convert::shown(node, &entry, View::WHOLE)).transpose()?;
@@ -256,7 +249,7 @@ pub(crate) async fn list(
         }
     })?;
     if sight == Sight::Leaves {
-        for WithErasure { version: key, .. } in &mut page.keys {
+        for key in &mut page.keys {
             (key.value_length, key.content_type) = (None, None);
         }
     }
@@ -298,7 +291,7 @@ fn scan_page(
     limit: usize,
     folders: Option<&Folders>,
     details: bool,
-) -> Result<KeyListWithErasures, ApiError> {
+) -> Result<KeyList, ApiError> {
     let KeyRange { mut start, end } = range;
     let mut keys = Vec::new();
     let mut prefixes = Vec::new();
@@ -344,7 +337,7 @@ fn scan_page(
             break rest.map(|key| KeysCursor::before(size, prefix, &key, key.clone()));
         }
     };
-    let mut page = KeyListWithErasures::default();
+    let mut page = KeyList::default();
     (page.keys, page.prefixes) = (keys, prefixes);
     (page.next, page.tree_size) = (next.map(|cursor| cursor.encode()), size.get());
     Ok(page)
@@ -355,26 +348,18 @@ fn key_version(
     key: &Bytes,
     index: LeafIndex,
     details: bool,
-) -> Result<WithErasure<KeyVersion>, ApiError> {
-    let entry = if details { node.version(key, index)? } else { None };
-    let version = entry.as_ref().map(convert::version);
-    let erased_by = entry.as_ref().and_then(convert::erased_by);
-    let (key, key_base64) = to_members(key);
-    let version = KeyVersion {
-        key,
-        key_base64,
-        index: index.get(),
-        kind: None,
-        timestamp_ms: version.as_ref().map(|version| version.timestamp_ms),
-        value_length: version
-            .as_ref()
-            .filter(|_| erased_by.is_none())
-            .map(|found| found.value_length),
-        content_type: version.and_then(|version| version.content_type),
-    };
-    let mut version = WithErasure::new(version, erased_by);
-    version.lost = entry.map_or(Ok(false), |entry| convert::is_lost(node, &entry))?;
-    Ok(version)
+) -> Result<KeyVersion, ApiError> {
+    let mut listed = KeyVersion::default();
+    (listed.key, listed.key_base64) = to_members(key);
+    listed.index = index.get();
+    if details && let Some(entry) = node.version(key, index)? {
+        let version = convert::version(node, &entry)?;
+        listed.timestamp_ms = Some(version.timestamp_ms);
+        listed.value_length = version.erased_by.is_none().then_some(version.value_length);
+        listed.content_type = version.content_type;
+        (listed.erased_by, listed.lost) = (version.erased_by, version.lost);
+    }
+    Ok(listed)
 }
 
 /// The next possible key in byte order.

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use scribe_client::wire::{
-    ACCESS_VERSION, AccessChange, AccessChanged, AccessLogEntry, AccessLogEntryWithSignIn,
-    AccessRecord, AccessRequest, SignInChange, SignInRecord, SignInRequest,
+    ACCESS_VERSION, AccessChange, AccessChanged, AccessLogEntry, AccessRecord, AccessRequest,
+    SignInChange, SignInRecord, SignInRequest,
 };
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::sign_in::{
@@ -203,19 +203,19 @@ impl Access {
         }
     }
 
-    /// As [`crate::node::Node::access_log`], with the changes of issuers and identities.
-    pub async fn access_log(&self) -> Result<Vec<AccessLogEntryWithSignIn>, ReadError> {
+    /// Every change of principals, issuers and identities, newest first.
+    pub async fn access_log(&self) -> Result<Vec<AccessLogEntry>, ReadError> {
         let store = self.base.store.clone();
         let read = crate::world::blocking::io(move || {
             let mut changes = Vec::new();
             system_entries(&store, LeafIndex::FIRST, |entry| {
                 if changes_rules(entry.subtype) {
-                    let logged = AccessLogEntry {
+                    changes.push(AccessLogEntry {
                         index: entry.index.get(),
                         timestamp_ms: entry.timestamp_ms,
                         record: parse(entry.body),
-                    };
-                    changes.push(AccessLogEntryWithSignIn::new(logged, parse_sign_in(entry.body)));
+                        sign_in: parse_sign_in(entry.body),
+                    });
                 }
                 false
             })?;

@@ -123,7 +123,7 @@ impl Node {
     /// # Errors
     /// An entry cannot be read.
     pub async fn access_log(&self) -> Result<Vec<AccessLogEntry>, ReadError> {
-        Ok(self.inner.access.access_log().await?.into_iter().map(|logged| logged.entry).collect())
+        self.inner.access.access_log().await
     }
 
     /// Finds out who sends a request. `token` is the hash of its token. Operators need no admission.

@@ -126,7 +126,7 @@ pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Fa
         ..failure
     })?;
     let raises_level = wanted.issuers.as_ref().is_some_and(|all| !all.is_empty())
-        && client.ledger_with_format().await?.format.level < FEATURE.level.get();
+        && client.ledger().await?.format.level < FEATURE.level.get();
     let mut lines = Vec::new();
     let (_, changed) = change_with_sign_in(client, false, async |access: &Access| {
         let mut changes = Changes {

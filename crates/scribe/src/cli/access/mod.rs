@@ -499,9 +499,8 @@ fn list(
 }
 
 async fn log(client: &Client, output: Output) -> Result<(), Failure> {
-    for logged in client.access_log_with_sign_in().await?.changes {
-        let entry = &logged.entry;
-        let what = match (&entry.record, &logged.sign_in) {
+    for entry in client.access_log().await?.changes {
+        let what = match (&entry.record, &entry.sign_in) {
             (None, None) => "a change that this version does not know".to_owned(),
             (None, Some(record)) => {
                 format!(
@@ -529,7 +528,7 @@ async fn log(client: &Client, output: Output) -> Result<(), Failure> {
             }
         };
         let time = show_time(entry.timestamp_ms);
-        output.print(format_args!("{}\t{time}\t{what}", entry.index), &logged)?;
+        output.print(format_args!("{}\t{time}\t{what}", entry.index), &entry)?;
     }
     Ok(())
 }

@@ -54,13 +54,13 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
     let mut committed_before = None;
     loop {
-        let asked = client.cluster_with_format().await;
+        let asked = client.cluster().await;
         let waits_for = asked.as_ref().ok().map(|asked| {
-            let now = committed(&asked.response);
+            let now = committed(asked);
             // After an outage, an earlier response may say too little.
             let before = committed_before.take().unwrap_or(now);
-            committed_before = unsettled(&asked.response, 0).is_empty().then_some(now);
-            unsettled(&asked.response, before)
+            committed_before = unsettled(asked, 0).is_empty().then_some(now);
+            unsettled(asked, before)
         });
         // A node that has just been started does not answer yet.
         let is_settled = waits_for.as_ref().is_some_and(Vec::is_empty);
@@ -77,12 +77,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             asked => asked?,
         };
-        let cluster = &asked.response;
+        let cluster = &asked;
         if clear {
             clear_terminal()?;
         }
-        let table = show(cluster) + &abilities(&asked.links) + &links(cluster, &asked.links);
-        output.print(table + &versions(cluster, &asked.format), &asked)?;
+        let table = show(cluster) + &abilities(&cluster.links) + &links(cluster, &cluster.links);
+        output.print(table + &versions(cluster, &cluster.format), cluster)?;
         if !output.is_json() {
             for remark in remarks(cluster) {
                 say(remark);

@@ -270,6 +270,8 @@ mod tests {
             leader: None,
             members,
             failures_tolerated: 1,
+            format: Format::new(7, Vec::new()),
+            links: Vec::new(),
             warning: None,
         }
     }

@@ -1,6 +1,6 @@
 //! Reads and updates the ledger's list of descriptions.
 
-use scribe_client::wire::{AuthoredVersion, Kind, StreamDescription};
+use scribe_client::wire::{Kind, StreamDescription, Version};
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_proof::description::{Description, Descriptions, LIST_KEY};
 
@@ -29,13 +29,13 @@ pub(super) struct StoredList {
     is_in_use: bool,
 }
 
-fn is_by_principal(version: &AuthoredVersion) -> bool {
+fn is_by_principal(version: &Version) -> bool {
     version.author.as_ref().is_some_and(|author| author.starts_with('p'))
 }
 
 impl StoredList {
     pub(super) async fn read(client: &Client) -> Result<StoredList, Failure> {
-        let mut page = match client.history_with_authors(LIST_KEY).send().await {
+        let mut page = match client.history(LIST_KEY).send().await {
             Err(error) if error.code() == Some(ErrorCode::NotFound) => {
                 return Ok(StoredList {
                     list: Descriptions::default(),
@@ -49,7 +49,7 @@ impl StoredList {
         while let Some(cursor) =
             page.next.as_ref().filter(|_| page.versions.iter().all(is_by_principal))
         {
-            page = client.history_with_authors(LIST_KEY).cursor(cursor).send().await?;
+            page = client.history(LIST_KEY).cursor(cursor).send().await?;
         }
         let mut is_in_use = !newest.as_ref().is_some_and(is_by_principal);
         if !is_in_use {
@@ -58,19 +58,17 @@ impl StoredList {
             ));
         }
         let list = match page.versions.iter().find(|version| !is_by_principal(version)) {
-            Some(AuthoredVersion { erased_by: Some(_), .. }) => {
+            Some(Version { erased_by: Some(_), .. }) => {
                 say(
                     "warning: the earlier descriptions were erased, so every stream must be described again",
                 );
                 is_in_use = false;
                 Descriptions::default()
             }
-            Some(found) if found.version.kind == Kind::Put => {
-                list_at(client, found.version.index).await?
-            }
+            Some(found) if found.kind == Kind::Put => list_at(client, found.index).await?,
             _ => Descriptions::default(),
         };
-        let current = newest.filter(|it| it.version.kind == Kind::Put).map(|it| it.version.index);
+        let current = newest.filter(|it| it.kind == Kind::Put).map(|it| it.index);
         Ok(StoredList { list, current, is_in_use })
     }
 

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use scribe_client::Client;
-use scribe_client::wire::WithFormat;
 use scribe_node::internal::SurvivorLog;
 use scribe_proof::TreeSize;
 
@@ -144,9 +143,9 @@ fn say_gaps(exported: &Exported, checked: &str, path: &Path) {
 async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
     let client = arguments.client.connect()?;
     let (ledger, size, level) = if arguments.stale {
-        let WithFormat { response, format, .. } = client.stale_ledger().await?;
-        let size = response.tree_size;
-        (response, size, known_level(FormatLevel::new(format.level))?)
+        let ledger = client.stale_ledger().await?;
+        let (size, level) = (ledger.tree_size, FormatLevel::new(ledger.format.level));
+        (ledger, size, known_level(level)?)
     } else {
         let ledger = client.ledger().await?;
         // That size is what one node has applied. The size of a page comes from behind a read barrier.
@@ -166,7 +165,7 @@ async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Expor
         // A node without a majority has nothing newer, and no receipts.
         true => {
             let now = client.stale_ledger().await?;
-            now.response.tree_size > size.get() && has_erasures(FormatLevel::new(now.format.level))
+            now.tree_size > size.get() && has_erasures(FormatLevel::new(now.format.level))
         }
         false => has_erasures(served_level(&client).await?),
     };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scribe_audit::export::lines::entry_of_view;
 use scribe_client::Client;
+use scribe_client::wire::EntryView;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tile::TilePath;
 use scribe_proof::tree::Frontier;
@@ -14,7 +15,7 @@ use crate::ledger::opening::ImportedEntry;
 use crate::limits;
 use crate::node::{Entry, FormatLevel, Node, Published, ReadError};
 use crate::observers::later;
-use crate::observers::source::{self, Served, SourceError, has_no_api};
+use crate::observers::source::{self, SourceError, has_no_api};
 use crate::world::blocking;
 
 /// An entry, and the erasure that the source names for it.
@@ -100,10 +101,9 @@ pub(super) async fn served_entries(
         SourceError::Wrong { reason, .. } => Failure::verification(reason),
         other => Failure::unexpected(other.to_string()),
     })?;
-    let entry = |served: &Served| {
-        let view = &served.version;
+    let entry = |view: &EntryView| {
         entry_of_view(view)
-            .map(|entry| (entry, served.erased_by))
+            .map(|entry| (entry, view.erased_by))
             .map_err(|error| Failure::verification(format!("entry {}: {error}", view.index)))
     };
     views.iter().map(entry).collect()
@@ -167,7 +167,7 @@ pub(super) async fn later_erasures(
 
 /// The format level that a server names. Refuses one that this program could not export faithfully.
 pub(super) async fn served_level(client: &Client) -> Result<FormatLevel, Failure> {
-    let level = match client.ledger_with_format().await {
+    let level = match client.ledger().await {
         Ok(ledger) => FormatLevel::new(ledger.format.level),
         // A static copy has no such route.
         Err(error) if has_no_api(&error) => FormatLevel::BASE,

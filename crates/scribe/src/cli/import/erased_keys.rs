@@ -128,16 +128,16 @@ impl<'a> ErasedKeys<'a> {
     }
 
     async fn search_history(&self, key: &[u8]) -> Result<Option<u64>, Error> {
-        let history = || self.client.history_with_authors(key).limit(PAGE_LIMIT_MAX as u64);
+        let history = || self.client.history(key).limit(PAGE_LIMIT_MAX as u64);
         let mut request = Some(history());
         while let Some(next) = request {
             let page = next.send().await?;
             for found in page.versions {
-                if found.version.timestamp_ms < self.since_ms {
+                if found.timestamp_ms < self.since_ms {
                     return Ok(None);
                 }
                 if found.erased_by.is_some() {
-                    return Ok(Some(found.version.timestamp_ms));
+                    return Ok(Some(found.timestamp_ms));
                 }
             }
             request = page.next.map(|cursor| history().cursor(cursor));

@@ -198,7 +198,7 @@ impl<'a> Decoded<'a> {
             None => Ok(entry.author.clone().unwrap_or_default().into_bytes()),
         };
         let mut opening = None;
-        if entry.kind == Kind::Put && told.erased_by.is_none() {
+        if entry.kind == Kind::Put && told.entry.erased_by.is_none() {
             let pairs = entry.metadata.clone().into_iter().collect();
             let metadata = Metadata::new(entry.content_type.clone().unwrap_or_default(), pairs);
             let value = entry.value_bytes().map_err(|error| unexpected(&error))?;

@@ -112,7 +112,8 @@ impl<'a> Rows<'a> {
     }
 
     pub(crate) fn told(&mut self, told: &QueryEntry, query: &Query) -> Result<(), Failure> {
-        let (decoded, event_ms, erased_by) = (Decoded::new(told)?, told.event_ms, told.erased_by);
+        let (decoded, event_ms, erased_by) =
+            (Decoded::new(told)?, told.event_ms, told.entry.erased_by);
         let (index, undecided) = (told.entry.index, told.undecided.as_deref());
         self.write(
             &Row {

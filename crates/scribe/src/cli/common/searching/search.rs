@@ -153,7 +153,7 @@ impl Waiting {
         let is_building =
             matches!(index_of(client, prefix, field).await, Ok(Some((index, _))) if index.building);
         // A proof also waits for other nodes than the one that is asked. Then only the refusal tells.
-        if !is_building && !problem.not_ready().is_some_and(|work| work.is_field_index()) {
+        if !is_building && !problem.not_ready.as_ref().is_some_and(|work| work.is_field_index()) {
             return Err(error.into());
         }
         say(format_args!("waiting: {error}"));
