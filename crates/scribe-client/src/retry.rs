@@ -433,7 +433,7 @@ mod tests {
                 let problem = Problem {
                     status,
                     kind: match code {
-                        Some(code) => format!("{}{code}", crate::wire::PROBLEM_URN),
+                        Some(code) => format!("urn:scribe-ledger:problem:{code}"),
                         None => "about:blank".to_owned(),
                     },
                     code: code.map_or_else(|| format!("status_{status}"), str::to_owned),

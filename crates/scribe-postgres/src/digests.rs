@@ -126,16 +126,7 @@ impl Digests {
     ) -> Result<Vec<Option<Digest>>> {
         let (first, size) = (number * WIDTH, checkpoint.size);
         let count = size.get().saturating_sub(first).min(WIDTH);
-        let request = || client.entries(first).limit(count).raw();
-        let page = async {
-            match request().values_below(&self.prefix).send().await {
-                // An older node gives blocks only to a token that may read all.
-                Err(error) if error.code() == Some(ErrorCode::UnknownParameter) => {
-                    request().send().await
-                }
-                page => page,
-            }
-        };
+        let page = client.entries(first).limit(count).raw().values_below(&self.prefix).send();
         let (page, proof) = tokio::join!(page, client.inclusion(LeafIndex::new(first), size));
         let entries = match page {
             Ok(page) if page.entries.len() as u64 == count => page.entries,

@@ -181,11 +181,8 @@ pub(crate) async fn taken(client: &Client, key: &str) -> Result<Option<(u64, boo
 
 /// False if the ledger has no erasure of keys that the token may read.
 pub(crate) async fn may_have_erasures(client: &Client) -> Result<bool> {
-    match client.erasures(0).action("erase").limit(1).send().await {
-        // An older node.
-        Err(error) if error.is_not_found() => Ok(false),
-        page => Ok(page.map(|page| !page.erasures.is_empty() || page.next.is_some())?),
-    }
+    let page = client.erasures(0).action("erase").limit(1).send().await?;
+    Ok(!page.erasures.is_empty() || page.next.is_some())
 }
 
 /// The leaf's time of a key's value; `None` if it has none, or if that is erased.

@@ -177,10 +177,6 @@ impl Client {
         }
         let mut call = request.call("/v1/evidence")?;
         call.query("proves", "query");
-        // So an older node always refuses with `unknown_parameter`.
-        if !request.undecided {
-            call.query("undecided", "false");
-        }
         if let Some(limit) = limit {
             call.query("limit", limit.to_string());
         }
@@ -255,9 +251,8 @@ impl QueryPages {
     /// empty. With 0 it only counts. After an error, or if you drop the future, call it again to go on.
     ///
     /// # Errors
-    /// See [`Error`]. The code is `no_such_path` if the node is too old, and `invalid_argument` if the field of
-    /// `count_by` has too many values. For a described query, it is `not_found` if the ledger has no descriptions, and
-    /// `unknown_parameter` if the node is too old.
+    /// See [`Error`]. The code is `invalid_argument` if the field of `count_by` has too many values. For a described
+    /// query, it is `not_found` if the ledger has no descriptions.
     pub async fn next(&mut self, limit: u64) -> Result<Option<QueryPage>, Error> {
         let Some(page) = self.fetch(limit).await? else { return Ok(None) };
         self.add(&page)?;
@@ -295,11 +290,7 @@ impl QueryPages {
         if let Some(cursor) = &self.cursor {
             call.query("cursor", cursor);
         }
-        let page = self
-            .client
-            .call_json(&call, Safety::Read)
-            .await
-            .map_err(|error| too_old(error, self.request.query.is_described()))?;
+        let page = self.client.call_json(&call, Safety::Read).await?;
         match self.broken_rule(&page, limit) {
             Some(rule) => Err(not_understood(&call, &rule)),
             None => Ok(Some(page)),
@@ -383,24 +374,6 @@ impl QueryPages {
         self.last = page.entries.last().map(|found| found.entry.index).or(self.last);
         (self.tree_size, self.progress) = (Some(page.tree_size), page.progress);
         Ok(())
-    }
-}
-
-/// A node without the route must not pass for one without results.
-fn too_old(error: Error, is_described: bool) -> Error {
-    match error.problem() {
-        Some(problem)
-            if problem.status == 404
-                && problem.is_from_node()
-                && !(is_described && error.code() == Some(ErrorCode::NotFound)) =>
-        {
-            refusal(
-                ErrorCode::NoSuchPath,
-                "the node is too old for queries".to_owned(),
-                "upgrade it, or use find with an index",
-            )
-        }
-        _ => error,
     }
 }
 

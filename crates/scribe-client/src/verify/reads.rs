@@ -159,7 +159,7 @@ impl VerifyingClient {
         Ok(proved)
     }
 
-    /// As [`Self::prove`], with the proof that came with a write or a read. Older nodes send none. `known` is as for
+    /// As [`Self::prove`], with the proof that came with a write or a read. A node may send none. `known` is as for
     /// [`Self::accept`].
     pub(super) async fn prove_with(
         &self,

@@ -74,14 +74,16 @@ async fn values_of_all_pages_have_the_bound_of_one() {
 }
 
 #[tokio::test]
-async fn old_node_and_wrong_question_never_give_no_results() {
-    let old = Server::start(|_| Response::json(404, &Problem::new(ErrorCode::NotFound, "x"))).await;
-    let (client, request) = (Client::new(&old.url).unwrap(), QueryRequest::new("t/", "").unwrap());
+async fn missing_route_and_wrong_question_never_give_no_results() {
+    let server =
+        Server::start(|_| Response::json(404, &Problem::new(ErrorCode::NoSuchPath, "x"))).await;
+    let (client, request) =
+        (Client::new(&server.url).unwrap(), QueryRequest::new("t/", "").unwrap());
     let error = client.query(&request).next(1).await.unwrap_err();
-    assert!(!error.is_not_found() && error.to_string().contains("too old"), "{error}");
+    assert!(!error.is_not_found() && error.code() == Some(ErrorCode::NoSuchPath), "{error}");
 
     let empty = client.query(&request.between(Some(5), Some(5))).next(1).await.unwrap_err();
     let wrong = QueryRequest::new("t/", "a!=b").unwrap_err();
     assert!(matches!([empty, wrong], [Error::InvalidArgument(_), Error::InvalidArgument(_)]));
-    assert_eq!(old.targets().len(), 1);
+    assert_eq!(server.targets().len(), 1);
 }

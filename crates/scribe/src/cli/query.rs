@@ -17,7 +17,7 @@ use scribe_proof::readable;
 use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, read_key};
-use super::common::searching::described::{field_for, filter_of, parse_name, query_failure};
+use super::common::searching::described::{field_for, filter_of, parse_name};
 use super::common::searching::filter::{ScanBar, ScopeArgs, note_rounded_size};
 use super::common::searching::rows::Rows;
 use super::common::searching::search::{counted, grouped};
@@ -200,15 +200,14 @@ impl Source {
             let limit = most.saturating_sub(rows.written());
             match self {
                 Source::Unverified(pages) => {
-                    let page = pages.next(limit).await.map_err(query_failure)?.unwrap_or_default();
+                    let page = pages.next(limit).await?.unwrap_or_default();
                     let query = &pages.report().query;
                     bar.suspend(|| {
                         page.entries.iter().try_for_each(|told| rows.told(told, query))
                     })?;
                 }
                 Source::Verified(query) => {
-                    let results =
-                        query.next(limit).await.map_err(query_failure)?.unwrap_or_default();
+                    let results = query.next(limit).await?.unwrap_or_default();
                     let query = &query.report().query;
                     bar.suspend(|| {
                         results.iter().try_for_each(|found| rows.verified(found, query))

@@ -133,7 +133,7 @@ pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Fa
             principals: allowed_changes(arguments, &wanted, access)?,
             sign_in: Vec::new(),
         };
-        let now = issuers::read_rules(client).await?;
+        let now = client.sign_in_rules().await?;
         if let Some(all) = &wanted.issuers {
             changes.sign_in = issuers::sign_in_changes(all, &wanted.identities, &now);
         }
@@ -158,12 +158,13 @@ pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Fa
         ));
     }
     lines.into_iter().for_each(say);
-    let rules = issuers::read_rules(client).await;
+    let rules = client.sign_in_rules().await;
     if !changed.indexes.is_empty() {
         say(summary(&changed, rules.as_ref().ok().filter(|_| wanted.issuers.is_some())));
     }
-    let rules = rules
-        .map_err(|failure| failure.after("the file was read, but the issuers cannot be listed"))?;
+    let rules = rules.map_err(|error| {
+        Failure::from(error).after("the file was read, but the issuers cannot be listed")
+    })?;
     if wanted.issuers.is_none() && !rules.issuers.is_empty() {
         say(
             "note: the file has no `issuers`, so issuers and identities stay as they are; an empty [issuers] removes all",

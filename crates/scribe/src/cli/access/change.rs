@@ -119,10 +119,6 @@ pub(super) async fn change_with_sign_in(
             client.change_sign_in(&request).await
         };
         match sent {
-            Err(error) if error.code() == Some(ErrorCode::NoSuchPath) => {
-                return Err(Failure::user("this node is too old for issuers; nothing was changed")
-                    .hint("upgrade each member first: docs/upgrading.md"));
-            }
             Err(Error::Server(problem))
                 if problem.error_code() == Some(ErrorCode::ConditionFailed) => {}
             Err(Error::OutcomeUnknown { last, .. }) => {

@@ -1,7 +1,7 @@
 //! The right to erase. It is an erasure entry, and no part of the principal's own entry.
 
 use scribe_client::wire::{ErasureRequest, ErasureView};
-use scribe_client::{Client, ErrorCode, Keys};
+use scribe_client::{Client, Keys};
 
 use crate::access::reach::keys_of;
 use crate::cli::common::erasure::erasures::{entries, send};
@@ -12,14 +12,8 @@ pub(super) struct Erasers(Vec<ErasureView>);
 
 impl Erasers {
     pub(super) async fn read(client: &Client) -> Result<Erasers, Failure> {
-        match entries(client, Some("allow")).await {
-            Ok((all, _)) => {
-                Ok(Erasers(all.into_iter().filter(|one| one.state == "in_force").collect()))
-            }
-            // A node of an older release.
-            Err(error) if error.code() == Some(ErrorCode::NoSuchPath) => Ok(Erasers(Vec::new())),
-            Err(error) => Err(error.into()),
-        }
+        let (all, _) = entries(client, Some("allow")).await?;
+        Ok(Erasers(all.into_iter().filter(|one| one.state == "in_force").collect()))
     }
 
     /// The rights of a principal, each with the index of its entry.

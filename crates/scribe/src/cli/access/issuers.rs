@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::{Identity, Issuer, SignInChange, SignInRules};
-use scribe_client::{Client, ErrorCode};
 use scribe_proof::query::counted;
 use scribe_store::internal::sign_in::{KEY_SET_LENGTH_MAX, KeySetError, parse_key_set};
 use serde::Deserialize;
@@ -113,14 +112,6 @@ impl IdentityTable {
         identity.issuer = self.issuer;
         identity.narrow = self.narrow;
         Ok(identity)
-    }
-}
-
-/// The node's issuers and identities. A node that is too old for them has none.
-pub(super) async fn read_rules(client: &Client) -> Result<SignInRules, Failure> {
-    match client.sign_in_rules().await {
-        Err(error) if error.code() == Some(ErrorCode::NoSuchPath) => Ok(SignInRules::default()),
-        rules => Ok(rules?),
     }
 }
 

@@ -253,12 +253,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Revoke { name } => revoke(&client, &name).await,
         Verb::List { output } => {
             let (access, erasers) = (client.access().await?, Erasers::read(&client).await?);
-            list(
-                &access,
-                &erasers,
-                &issuers::read_rules(&client).await?,
-                Output::new(output.output),
-            )
+            list(&access, &erasers, &client.sign_in_rules().await?, Output::new(output.output))
         }
         Verb::Can { name, action, key } => {
             let (id, principal) = find(&client.access().await?, &name)?;

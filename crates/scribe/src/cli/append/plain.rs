@@ -270,10 +270,7 @@ async fn send_verified(
 }
 
 fn failure_at_start(error: Error) -> Failure {
-    let failure = match error {
-        error if error.code() == Some(ErrorCode::NoSuchPath) => {
-            Failure::from(error).hint("a node of an earlier version has no streams")
-        }
+    let failure: Failure = match error {
         Error::OutcomeUnknown { last, .. } => (*last).into(),
         error => error.into(),
     };

@@ -29,12 +29,7 @@ pub struct Arguments {
 /// A member does not know the level or does not answer (exit 1), or there is no leader.
 pub async fn run(Arguments { level, yes, client }: Arguments) -> Result<(), Failure> {
     let (output, client) = (client.output(), client.connect()?);
-    let format = client.raise_level(level, !yes).await.map_err(|error| match error.code() {
-        Some(scribe_client::ErrorCode::NoSuchPath) => {
-            Failure::from(error).hint("upgrade each member first: docs/upgrading.md")
-        }
-        _ => error.into(),
-    })?;
+    let format = client.raise_level(level, !yes).await?;
     output.print(format_args!("the ledger has format level {}", format.level), &format)?;
     if format.level < level {
         say(format_args!("each member knows level {level}; read replicas were not asked"));

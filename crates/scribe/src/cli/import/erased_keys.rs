@@ -89,12 +89,7 @@ impl<'a> ErasedKeys<'a> {
 
     async fn poll(&mut self) -> Result<(), Failure> {
         loop {
-            let page = self.client.erasures(self.next).limit(PAGE_LIMIT_MAX as u64).send();
-            let page = match page.await {
-                // A node of version 0.1.0 has no erasures.
-                Err(Error::Server(problem)) if problem.status == 404 => return Ok(()),
-                page => page?,
-            };
+            let page = self.client.erasures(self.next).limit(PAGE_LIMIT_MAX as u64).send().await?;
             page.erasures.iter().try_for_each(|entry| self.add(entry))?;
             self.next = page.next.unwrap_or(page.tree_size);
             if page.next.is_none() {

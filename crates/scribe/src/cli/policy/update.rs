@@ -87,7 +87,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             "nothing was written: no checkpoint covers entry {} yet, so the policy would lose a node and lack the new one",
             late.index
         ))
-        .hint("repeat the command. A leader of 0.1.1 makes that checkpoint only after the next write"));
+        .hint("rerun the command"));
     }
     let announced = fetch(&client, &ledger, &old, &newest).await?;
     let (text, rotated) = match is_retired {

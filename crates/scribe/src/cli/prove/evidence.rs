@@ -61,12 +61,6 @@ pub(super) async fn fetch(
                 waiting.unless_building(client, search, error).await?;
                 continue;
             }
-            (Err(error), _) if error.code() == Some(scribe_client::ErrorCode::NoSuchPath) => {
-                return Err(Failure::unexpected(
-                    "this result needs an evidence file, and the node's version writes none",
-                )
-                .hint("upgrade the node"));
-            }
             (Err(error), _) => return Err(error.into()),
         };
         for line in part.split_inclusive(|byte| *byte == b'\n') {

@@ -105,22 +105,6 @@ async fn fetch(
             {
                 continue;
             }
-            Err(error)
-                if matches!(
-                    error.code(),
-                    Some(ErrorCode::UnknownParameter | ErrorCode::NoSuchPath)
-                ) =>
-            {
-                return Err(Failure::unexpected(format!(
-                    "the node is too old for {}",
-                    if request.query.is_described() {
-                        "described queries"
-                    } else {
-                        "signed results"
-                    }
-                ))
-                .hint("ask an upgraded node; a majority of the voters must be upgraded"));
-            }
             Err(error) => return Err(error.into()),
         };
         last_part = Instant::now();

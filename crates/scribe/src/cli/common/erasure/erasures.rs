@@ -114,9 +114,6 @@ pub(crate) async fn send(
             "the outcome is unknown, the entry may be appended: {last}"
         ))
         .hint("`scribe erasure list` shows it if so"),
-        error if error.code() == Some(scribe_client::ErrorCode::NoSuchPath) => {
-            Failure::from(error).hint("erasure needs a newer version on every node")
-        }
         error => error.into(),
     })
 }

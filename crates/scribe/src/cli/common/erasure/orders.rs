@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
+use scribe_client::Error;
 use scribe_client::order_file::day_of;
 use scribe_client::wire::{ErasureView, OrderStatus, QueryProgress};
-use scribe_client::{Error, ErrorCode};
 use scribe_node::internal::forget::names_order;
 use scribe_proof::readable;
 
@@ -30,11 +30,6 @@ pub(crate) fn call_failed(error: Error) -> Failure {
     match error {
         Error::OutcomeUnknown { last, .. } => {
             Failure::unexpected(format!("the order may be written in part: {last}"))
-        }
-        _ if matches!(error.code(), Some(ErrorCode::NoSuchPath | ErrorCode::MethodNotAllowed)) => {
-            Failure::user("this node's version knows no orders by reference").hint(
-                "ask a node with a newer version, or use `scribe erase` and the index of an entry",
-            )
         }
         _ => error.into(),
     }

@@ -1,6 +1,6 @@
 //! What the commands share for described queries: the filter of `--who`, and the descriptions of a prefix.
 
-use scribe_client::{Client, Error, ErrorCode, QueryRequest};
+use scribe_client::{Client, ErrorCode, QueryRequest};
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{Field, Filter, quoted};
 use scribe_proof::readable::line;
@@ -65,19 +65,8 @@ pub(crate) async fn descriptions_for(
     let mut pages = client.query(&QueryRequest::described(prefix, "")?.from_index(u64::MAX));
     match pages.next(0).await {
         Err(error) if error.code() == Some(ErrorCode::NotFound) => Ok(Descriptions::default()),
-        Err(error) => Err(query_failure(error)),
+        Err(error) => Err(error.into()),
         Ok(_) => Ok(pages.report().query.streams.clone()),
-    }
-}
-
-/// The failure of a query. Only the parameter `described` can be unknown to a node that has the route.
-pub(crate) fn query_failure(error: Error) -> Failure {
-    match error.code() {
-        Some(ErrorCode::UnknownParameter) => {
-            Failure::unexpected("the node is too old for described queries")
-                .hint("ask an upgraded node; a signed result needs a majority of upgraded voters")
-        }
-        _ => error.into(),
     }
 }
 
