@@ -10,8 +10,8 @@ import (
 // How many checkpoints are known to be signed. The nodes of a cluster, and concurrent calls, show several in turn.
 const signedMax = 16
 
-// along is the proof that came with a write or a read. It is verified as any other. Older nodes send none, nor does a
-// node that could not make it.
+// along is the proof that came with a write or a read. It is verified as any other. A node that could not
+// generate it sends none.
 type along struct {
 	Receipts    []string
 	Consistency *struct {

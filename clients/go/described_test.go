@@ -172,17 +172,12 @@ func TestDescribed(t *testing.T) {
 		}
 	})
 
-	t.Run("refusals", func(t *testing.T) { // [QUERY-15] [SIGNED-7] a ledger without descriptions, and a node that does not know the option
-		old := changing(t, replacing("described", "later"), strings.Clone)
-		for said, ledger := range map[string]*Ledger{
-			"not_found: no stream has a description":                                      connect(t, startNode(t)),
-			"unknown_parameter: the node is too old for described queries; hint: upgrade": must(Connect(old, VKey(node.vkey)))(t),
-		} {
-			_, err := ledger.Query(ctx, march).Count()
-			fails(t, err, new(*Refused), said)
-			fails(t, ledger.Unverified().DownloadSignedResult(ctx, file, march), new(*Refused), said)
-		}
-		must(must(Connect(old, VKey(node.vkey), Nodes(node.urls[0])))(t).Query(ctx, march).Count())(t)
+	t.Run("refusals", func(t *testing.T) { // [QUERY-15] [SIGNED-7] a ledger without descriptions
+		const said = "not_found: no stream has a description"
+		ledger := connect(t, startNode(t))
+		_, err := ledger.Query(ctx, march).Count()
+		fails(t, err, new(*Refused), said)
+		fails(t, ledger.Unverified().DownloadSignedResult(ctx, file, march), new(*Refused), said)
 	})
 
 	t.Run("download", func(t *testing.T) { // [SIGNED-7] the file has the rules that were requested

@@ -14,10 +14,7 @@ import (
 	"strings"
 )
 
-var (
-	tooOldCodes = []string{"unknown_parameter", "no_such_path"}
-	pageRange   = regexp.MustCompile(`^\{"result":".*?\\nrange (\d{1,18}) (\d{1,18})\\n`)
-)
+var pageRange = regexp.MustCompile(`^\{"result":".*?\\nrange (\d{1,18}) (\d{1,18})\\n`)
 
 // DownloadSignedResult writes the result of a query to a file that the voters have signed. It does not verify the file:
 // `scribe verify` does. It checks only that the file has this question, and ends whole. After an error, the path is as it was.
@@ -33,10 +30,7 @@ func (u Unverified) DownloadSignedResult(ctx context.Context, path string, query
 	}
 	call := scan.call
 	call.path = "/v1/evidence"
-	call.doubted = append(call.doubted, tooOldCodes...)
 	call.query.Set("proves", "query")
-	// An old node does not know this parameter, so it refuses each question with the same code.
-	call.query.Set("oldest_first", strconv.FormatBool(query.OldestFirst))
 	if query.Limit != 0 {
 		call.query.Set("limit", strconv.Itoa(query.Limit))
 	}
@@ -72,12 +66,6 @@ func (s *scan) download(file io.Writer) error {
 	var done, total uint64
 	for {
 		part, header, err := s.ledger.client.send(s.ctx, s.call, "", foundLengthMax)
-		if refused := new(Refused); errors.As(err, &refused) && hasCode(err, tooOldCodes...) {
-			refused.Detail, refused.Hint = "the node is too old for signed results", "upgrade the nodes"
-			if s.Time == Described {
-				refused.Detail = "the node is too old for described queries"
-			}
-		}
 		if err == nil && !s.call.query.Has("cursor") {
 			total, err = s.checkQuestion(part)
 		}

@@ -60,9 +60,8 @@ func TestDownloadSignedResult(t *testing.T) {
 			})
 		})
 	}
-	old := rewording("oldest_first", "later")
 
-	t.Run("failures", func(t *testing.T) { // [SIGNED-2] [SIGNED-3] [SIGNED-4] [SIGNED-5] each leaves the old file
+	t.Run("failures", func(t *testing.T) { // [SIGNED-2] [SIGNED-3] [SIGNED-4] each leaves the old file
 		undecided := bounded
 		undecided.Undecided = true
 		for _, name := range strings.Fields("prefix filter time from until since appended_since at limit oldest_first undecided") {
@@ -72,7 +71,7 @@ func TestDownloadSignedResult(t *testing.T) {
 			fails(t, download(Query{Filter: "n:1"}, omitting(gone)), new(*UnexpectedAnswer), text)
 		}
 		fails(t, download(Query{}, rewording(`cursor=[^&]*&`, "")), new(*UnexpectedAnswer), "does not lead")
-		fails(t, download(Query{}, old), new(*Refused), "too old for signed results; hint: upgrade")
+		fails(t, download(Query{}, rewording("proves=", "later=1&proves=")), new(*Refused), "unknown_parameter")
 		fails(t, download(Query{CountBy: "n"}, node.urls[0]), new(*InvalidArgument), "CountBy")
 		fails(t, direct.Unverified().DownloadSignedResult(ctx, folder, Query{}), new(*InvalidArgument), "regular file")
 		ending, cancel := context.WithCancel(ctx)
@@ -93,12 +92,12 @@ func TestDownloadSignedResult(t *testing.T) {
 		fails(t, err, new(*NeedsNewerVersion), "`scribe verify FILE` does")
 	})
 
-	t.Run("other nodes", func(t *testing.T) { // [SIGNED-1] [SIGNED-5] it passes over an old node, and continues at the next one after a failure
+	t.Run("other nodes", func(t *testing.T) { // [SIGNED-1] it continues at the next one after a failure
 		dying := forge(t, node.urls[0], func(*http.Request) {}, func(response *http.Response) {
 			if response.Request.URL.Query().Has("cursor") {
 				response.StatusCode = http.StatusBadGateway
 			}
 		})
-		verifies(t, download(Query{Prefix: "log"}, old, dying, node.urls[0]), len(events))
+		verifies(t, download(Query{Prefix: "log"}, dying, node.urls[0]), len(events))
 	})
 }

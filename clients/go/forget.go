@@ -315,13 +315,8 @@ func (l *Ledger) callLong(ctx context.Context, path string, body any, reference 
 	call.header.Set("Accept", "application/x-ndjson")
 	read := func(response *http.Response) *failure { return readLastLine(response, result) }
 	err = l.client.retry(ctx, reference, func() *failure { return l.client.attempt(ctx, call, read) })
-	switch found := err.(type) {
-	case *OutcomeUnknown:
+	if found, ok := err.(*OutcomeUnknown); ok {
 		return orderUnknown(reference, found.Last)
-	case *Refused:
-		if hasCode(found, "method_not_allowed", "no_such_path") {
-			found.Hint = "the node is too old for this call: update it, or use Erase"
-		}
 	}
 	return err
 }

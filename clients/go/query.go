@@ -217,7 +217,6 @@ func newScan(ctx context.Context, ledger *Ledger, query Query) *scan {
 		s.call.query.Set("described", "true")
 		// not_found says that the ledger has no descriptions.
 		s.call.missing = missingPossible
-		s.call.doubted = append(s.call.doubted, "unknown_parameter")
 	}
 	for name, isSet := range map[string]bool{"oldest_first": s.OldestFirst, "undecided": s.Undecided} {
 		if isSet {
@@ -285,11 +284,6 @@ func (s *scan) page(limit int) ([]ListedResult, error) {
 	}
 	s.call.query.Set("limit", strconv.Itoa(limit))
 	text, _, err := s.ledger.client.send(s.ctx, s.call, "", foundLengthMax)
-	if refused := new(Refused); errors.As(err, &refused) && refused.Code == "no_such_path" {
-		refused.Detail, refused.Hint = "the node is too old for queries", "upgrade it, or use Find with an index"
-	} else if s.Time == Described && hasCode(err, "unknown_parameter") {
-		refused.Detail, refused.Hint = "the node is too old for described queries", "upgrade the nodes"
-	}
 	if err != nil {
 		return nil, err
 	}

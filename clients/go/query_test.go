@@ -201,8 +201,8 @@ func TestQuery(t *testing.T) {
 				t.Errorf("%s: found %v", said, err)
 			}
 		}
-		old := serve(t, func(w http.ResponseWriter, _ *http.Request) { refuse(w, 404, "no_such_path") })
-		if _, err := old.Query(ctx, march).Count(); !hasCode(err, "no_such_path") || !strings.Contains(err.Error(), "too old") {
+		routeless := serve(t, func(w http.ResponseWriter, _ *http.Request) { refuse(w, 404, "no_such_path") })
+		if _, err := routeless.Query(ctx, march).Count(); !hasCode(err, "no_such_path") {
 			t.Errorf("found %v", err)
 		}
 	})
@@ -219,7 +219,7 @@ func TestQuery(t *testing.T) {
 		}
 	})
 
-	t.Run("early and ahead", func(t *testing.T) { // [QUERY-8] [QUERY-9] of all pages, or 0 from an older node; the forms of time that logs use
+	t.Run("early and ahead", func(t *testing.T) { // [QUERY-8] [QUERY-9] of all pages; the forms of time that logs use
 		const due, untimed = `{"at":"2999-01-02"}`, `{"at":"soon"}`
 		must(direct.Append(ctx, "due", []any{due, untimed, due, untimed, due}))(t)
 		for _, from := range []Moment{"2999-01-01 00:00:00,5 UTC", "2999-01-01 01:00:00.500 +01:00", "2998-12-31 23:00:00,500 -0100"} {
@@ -228,13 +228,6 @@ func TestQuery(t *testing.T) {
 			if results.EarlyCounts() != (EarlyCounts{Early: 2, Ahead: 3}) || MomentOf(results.Summary().From) != "2999-01-01T00:00:00.500Z" {
 				t.Errorf("%s: found %+v, %+v", from, results.EarlyCounts(), results.Summary())
 			}
-		}
-		results := through(t, "", func(page object) {
-			delete(page["counts"].(object), "early")
-			delete(page["counts"].(object), "ahead")
-		}).Query(ctx, Query{Prefix: "due", Time: "at", From: "2999-01-01"})
-		if summary := must(results.Count())(t); summary.Results != 3 || results.EarlyCounts() != (EarlyCounts{}) {
-			t.Errorf("found %+v, %+v", summary, results.EarlyCounts())
 		}
 	})
 }

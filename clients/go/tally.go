@@ -43,7 +43,7 @@ type QueryCounts struct {
 	Fields   []FieldCount
 }
 
-// EarlyCounts say whether old undecided versions matter to a query. They are the node's word, and 0 from an older node.
+// EarlyCounts say whether old undecided versions matter to a query. They are the node's word.
 type EarlyCounts struct {
 	// Early counts the undecided versions that were appended over a day before the period began.
 	Early uint64

@@ -252,10 +252,10 @@ export interface QuerySummary {
   readonly untimed: number;
   /** Events whose time has no zone, and counted as UTC. */
   readonly zoneless: number;
-  /** Undecided versions that were appended over a day before the period began. The client always sets it and `ahead`: to 0 for an older node. */
-  readonly early?: number;
+  /** Undecided versions that were appended over a day before the period began. */
+  readonly early: number;
   /** Events whose time is over a day after their appending. An early version could match only with such a time. */
-  readonly ahead?: number;
+  readonly ahead: number;
   readonly fields: readonly FieldCount[];
   /** Fields of the query that no event has, which may be mistyped, and roles that some event lacks. */
   readonly missingFields: readonly string[];

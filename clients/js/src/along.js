@@ -1,5 +1,5 @@
-// The proof that comes along with a write or a read. It is verified as any other. Older nodes send none, nor does a node
-// that could not make it.
+// The proof that comes along with a write or a read. It is verified as any other. A node that could not generate it
+// sends none.
 import { parse, UnexpectedAnswer } from './errors.js';
 
 /**

@@ -1,12 +1,11 @@
 // Downloads a signed result (docs/format-results.md). No signature, receipt or value is verified here.
 import { target } from './bytes.js';
 import { TIME_FIELD } from './described.js';
-import { exact, InvalidArgument, parse, Refused, show, UnexpectedAnswer, VerificationFailed } from './errors.js';
+import { exact, InvalidArgument, parse, show, UnexpectedAnswer, VerificationFailed } from './errors.js';
 import { builtin, replaceFile } from './files.js';
 import { PART_LENGTH_MAX } from './find.js';
 import { checkOptions } from './options.js';
 import { OPTIONS, toParameters, toWhole } from './query.js';
-import { DOUBTED } from './requests.js';
 
 /**
  * @typedef {import('./requests.js').Requests} Requests
@@ -14,7 +13,6 @@ import { DOUBTED } from './requests.js';
  * @typedef {ReturnType<typeof toParameters> & { limit?: number }} Question
  */
 
-const TOO_OLD = ['unknown_parameter', 'no_such_path'];
 const PAGE_RANGE = /(?:^|\n)\{"result":"[^\n]*?\\nrange (\d+) (\d+)\\n/g;
 
 /**
@@ -75,16 +73,10 @@ function checkQuestion(part, asked) {
  */
 function fetchPart(requests, asked, cursor) {
   const read = async (/** @type {any} */ answer) => ({ bytes: await answer.bytes(PART_LENGTH_MAX), next: answer.headers.get('scribe-next') });
-  // An old node does not know `oldest_first`, so it refuses each question with the same code.
-  const path = target('/v1/evidence', { proves: 'query', ...asked, oldest_first: asked.oldest_first ?? 'false', cursor });
+  const path = target('/v1/evidence', { proves: 'query', ...asked, cursor });
   // `not_found` says that the ledger has no descriptions.
   const missing = asked.described && 'possible';
-  return requests.call(path, { read, missing, doubted: [...DOUBTED, ...TOO_OLD] }).catch((error) => {
-    if (!TOO_OLD.includes(error.code)) throw error;
-    const detail = `the node is too old for ${asked.described ? 'described queries' : 'signed results'}`;
-    const hint = 'upgrade the nodes';
-    throw new Refused(`${error.code}: ${detail}; hint: ${hint}`, { ...error, detail, hint });
-  });
+  return requests.call(path, { read, missing });
 }
 
 /**

@@ -114,10 +114,6 @@ async function call(client, path, json, convert, reference) {
   await client.meet();
   const request = { method: json ? 'POST' : 'GET', headers, body, read, idempotencyKey: reference };
   return client.requests.call(`/v1/erasures/${path}`, /** @type {any} */ (request)).catch((error) => {
-    if (['method_not_allowed', 'no_such_path'].includes(error.code)) {
-      error.hint = 'the node is too old for this call: update it, or use erase';
-      error.message = `${error.code}: ${error.detail}; hint: ${error.hint}`;
-    }
     throw reference && error instanceof OutcomeUnknown ? unknown(reference, error.cause) : error;
   });
 }

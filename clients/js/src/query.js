@@ -2,12 +2,11 @@
 import { fromMember, target } from './bytes.js';
 import { rolesOf } from './described.js';
 import { stoppable } from './ending.js';
-import { Erased, exact, InvalidArgument, listOf, parse, Refused, show, showTyped, UnexpectedAnswer, VerificationFailed } from './errors.js';
+import { Erased, exact, InvalidArgument, listOf, parse, show, showTyped, UnexpectedAnswer, VerificationFailed } from './errors.js';
 import { covers } from './evidence.js';
 import { parseTime } from './field.js';
 import { PART_LENGTH_MAX } from './find.js';
 import { checkOptions } from './options.js';
-import { DOUBTED } from './requests.js';
 import { Tally } from './tally.js';
 
 /**
@@ -204,16 +203,9 @@ class Scan {
    */
   async #page(requests, limit) {
     const read = async (/** @type {any} */ answer) => parse(await answer.text(PART_LENGTH_MAX));
-    const { described } = this.#asked;
     // `not_found` says that the ledger has no descriptions.
-    const options = { read, ...described && { missing: 'possible', doubted: [...DOUBTED, 'unknown_parameter'] } };
-    const page = await requests.call(target('/v1/query', { ...this.#asked, limit, cursor: this.#cursor }), options).catch((error) => {
-      if (error.code !== 'no_such_path' && !(described && error.code === 'unknown_parameter')) throw error;
-      const [detail, hint] = error.code === 'no_such_path'
-        ? ['the node is too old for queries', 'upgrade it, or use find with an index']
-        : ['the node is too old for described queries', 'upgrade the nodes'];
-      throw new Refused(`${error.code}: ${detail}; hint: ${hint}`, { ...error, detail, hint });
-    });
+    const missing = this.#asked.described && 'possible';
+    const page = await requests.call(target('/v1/query', { ...this.#asked, limit, cursor: this.#cursor }), { read, missing });
     const entries = listOf(page, 'entries');
     if (entries.length > limit) throw new UnexpectedAnswer(`a page may have ${limit} entries, found ${entries.length}`);
     for (const entry of entries) exact(entry?.index);

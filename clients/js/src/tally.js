@@ -6,9 +6,7 @@ import { encode } from './verify.js';
 const GROUPS_MAX = 10_000;
 const GROUP_BYTES_MAX = 4 * 1024 * 1024;
 const NOTES_MAX = 100;
-/** An older node does not send these. */
-const OPTIONAL = { early: 0, ahead: 0 };
-const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, ...OPTIONAL };
+const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0 };
 
 /**
  * @param {any} source
@@ -87,7 +85,7 @@ export class Tally {
     const scope = { treeSize: countOf(page, 'tree_size'), fromMs, untilMs }, isLast = page.next == null;
     const done = countOf(page.progress, 'done'), total = countOf(page.progress, 'total');
     const counts = { ...this.#counts };
-    for (const name of /** @type {(keyof typeof NONE)[]} */ (Object.keys(NONE))) counts[name] += countOf({ ...OPTIONAL, ...page.counts }, name);
+    for (const name of /** @type {(keyof typeof NONE)[]} */ (Object.keys(NONE))) counts[name] += countOf(page.counts, name);
     const fields = /** @type {unknown[]} */ (listOf(page.counts, 'fields')).map((one, at) => ({
       name: textOf(one, 'name'),
       events: countOf(one, 'events') + (this.#fields[at]?.events ?? 0),

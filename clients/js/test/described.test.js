@@ -117,19 +117,12 @@ describe('described queries with a real node', { skip: !process.env.SCRIBE && 'S
     }
   });
 
-  test('[QUERY-15] [SIGNED-7] a ledger without descriptions, and a node that does not know the option', async (t) => {
+  test('[QUERY-15] [SIGNED-7] a ledger without descriptions', async () => {
     const empty = await rig.node('--data-dir', 'empty', '--key-dir', 'empty-keys');
-    change(t, (url) => url.includes('/old/') ? url.replace('/old/', '/').replace('described', 'later') : url);
-    for (const [url, { vkey }, code, message] of [
-      [empty.url, empty, 'not_found', /no stream has a description/],
-      [`${node.url}/old`, node, 'unknown_parameter', /too old for described queries; hint: upgrade/],
-    ]) {
-      const client = await connect(url, { vkey });
-      await assert.rejects(collect(client.query('log/', '', MARCH)), { name: 'Refused', code, message });
-      await assert.rejects(client.unverified.downloadSignedResult(file, 'log/', '', MARCH), { name: 'Refused', code, message });
-    }
-    const several = await connect([`${node.url}/old`, node.url], { vkey: node.vkey });
-    assert.equal((await several.query('log/', '@who:ann', MARCH).count()).results, 3);
+    const client = await connect(empty.url, { vkey: empty.vkey });
+    const refused = { name: 'Refused', code: 'not_found', message: /no stream has a description/ };
+    await assert.rejects(collect(client.query('log/', '', MARCH)), refused);
+    await assert.rejects(client.unverified.downloadSignedResult(file, 'log/', '', MARCH), refused);
   });
 
   test('[SIGNED-7] the file has the rules that were requested', async (t) => {

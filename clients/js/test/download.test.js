@@ -54,8 +54,8 @@ describe('signed results with a real node', { skip: !process.env.SCRIBE && 'SCRI
     await assert.rejects(verifyEvidence([readFileSync(file)]), { name: 'NeedsNewerVersion', step: 'evidence', message: /`scribe verify FILE` does$/ });
   });
 
-  test('[SIGNED-1] [SIGNED-5] it passes over an old node, and continues at the next one after a failure', async (t) => {
-    const several = await connect([`${node.url}/old`, `${node.url}/dying`, node.url], { vkey: node.vkey });
+  test('[SIGNED-1] it continues at the next one after a failure', async (t) => {
+    const several = await connect([`${node.url}/dying`, node.url], { vkey: node.vkey });
     changeParts(t, (url) => {
       if (/\/dying.*cursor/.test(url)) throw new TypeError('fetch failed');
       return url.replace('/dying', '');
@@ -65,7 +65,7 @@ describe('signed results with a real node', { skip: !process.env.SCRIBE && 'SCRI
     assert.deepEqual([verdict(), isDone[0], isDone.at(-1)], [[COUNT, []], false, true]);
   });
 
-  test('[SIGNED-2] [SIGNED-3] [SIGNED-4] [SIGNED-5] a signal, another question, a broken file or an old node leaves the old file', async (t) => {
+  test('[SIGNED-2] [SIGNED-3] [SIGNED-4] a signal, another question, a broken file or a rejection leaves the old file', async (t) => {
     const abort = new AbortController();
     await assert.rejects(download('log', '', { signal: abort.signal, progress: () => abort.abort() }), { name: 'Unreachable' });
     for (const name of 'prefix filter time from until since appended_since at limit oldest_first undecided'.split(' ')) {
@@ -78,8 +78,8 @@ describe('signed results with a real node', { skip: !process.env.SCRIBE && 'SCRI
     }
     changeParts(t, (url) => url.split('&cursor')[0]);
     await assert.rejects(download('log'), { name: 'UnexpectedAnswer', message: /does not lead/ });
-    changeParts(t, (url) => url.replace('oldest_first', 'later'));
-    await assert.rejects(download('log'), { name: 'Refused', status: 400, message: /too old for signed results; hint: upgrade/ });
+    changeParts(t, (url) => `${url}&later=1`);
+    await assert.rejects(download('log'), { name: 'Refused', code: 'unknown_parameter' });
     assert.deepEqual([readdirSync(folder), readFileSync(file, 'utf8')], [['result'], 'old']);
   });
 });

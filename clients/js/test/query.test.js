@@ -150,7 +150,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
       await assert.rejects(collect(ledger.unverified.query('log/a', '', { countBy: 'did' })), { name, message });
     }
     changePages(t, (url) => url.replace('/v1/query', '/v1/later'));
-    await assert.rejects(collect(ledger.query('log/a')), { name: 'Refused', code: 'no_such_path', message: /too old/ });
+    await assert.rejects(collect(ledger.query('log/a')), { name: 'Refused', code: 'no_such_path' });
   });
 
   test('[QUERY-6] a value that is erased between page and receipt is counted, and no alarm', async (t) => {
@@ -161,7 +161,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
     assert.deepEqual([results.summary.results, results.summary.erased, results.summary.open], [1, 1, ['unproved', 'undecided']]);
   });
 
-  test('[QUERY-8] [QUERY-9] early and ahead of all pages, or 0 from an older node; the forms of time that logs use', async (t) => {
+  test('[QUERY-8] [QUERY-9] early and ahead of all pages, which must have them; the forms of time that logs use', async (t) => {
     await ledger.append('due', ['2999-01-02', 'soon', '2999-01-02', 'soon', '2999-01-03'].map((time) => ({ at: time })));
     changePages(t, shortPages);
     for (const from of ['2999-01-01 00:00:00,5 UTC', '2999-01-01 01:00:00.500 +01:00', '2998-12-31 23:00:00,500 -0100']) {
@@ -170,7 +170,6 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
       assert.deepEqual([found.summary.early, found.summary.ahead, found.summary.from], [2, 3, new Date('2999-01-01T00:00:00.500Z')]);
     }
     changePages(t, String, (page) => Object.assign(page.counts, { early: undefined, ahead: undefined }));
-    const { results, early, ahead } = await ledger.query('due', '', { time: 'at', from: '2999-01-01' }).count();
-    assert.deepEqual([results, early, ahead], [3, 0, 0]);
+    await assert.rejects(ledger.query('due', '', { time: 'at', from: '2999-01-01' }).count(), { name: 'UnexpectedAnswer', message: /early/ });
   });
 });

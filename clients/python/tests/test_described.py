@@ -124,19 +124,14 @@ def test_wrong_pages(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F81
             list(ledger.query("log/", described=described))
 
 
-def test_refusals(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> None:  # noqa: F811
-    """[QUERY-15] [SIGNED-7] a ledger without descriptions, and a node that does not know the option"""
-    liar.path = lambda path: path.replace("described", "later")
+def test_refusals(connect: Any, tmp_path: Path) -> None:
+    """[QUERY-15] [SIGNED-7] a ledger without descriptions"""
     with Node(tmp_path) as empty:
-        for ledger, said in [
-            (connect(empty.url, vkey=empty.vkey), "not_found: no stream has a description"),
-            (connect(liar.url, vkey=node.vkey), "unknown_parameter: the node is too old for described queries; hint: upgrade"),
-        ]:
-            with pytest.raises(scribe.Refused, match=said):
-                list(ledger.query("log/", described=True))
-            with pytest.raises(scribe.Refused, match=said):
-                ledger.unverified.download_signed_result(tmp_path / "result", "log/", described=True)
-    assert connect(liar.url, node.url, vkey=node.vkey).query("log/", "@who:ann", **MARCH).count().results == 3
+        ledger, said = connect(empty.url, vkey=empty.vkey), "not_found: no stream has a description"
+        with pytest.raises(scribe.Refused, match=said):
+            list(ledger.query("log/", described=True))
+        with pytest.raises(scribe.Refused, match=said):
+            ledger.unverified.download_signed_result(tmp_path / "result", "log/", described=True)
 
 
 def test_download(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> None:  # noqa: F811

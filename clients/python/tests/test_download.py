@@ -64,7 +64,7 @@ def test_download(node: Node, ledger: Any, tmp_path: Path) -> None:
 
 
 def test_wrong_answers(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> None:  # noqa: F811
-    """[SIGNED-2] [SIGNED-3] [SIGNED-4] [SIGNED-5] another question, a broken file or an old node leaves the old file"""
+    """[SIGNED-2] [SIGNED-3] [SIGNED-4] another question, a broken file or a rejection leaves the old file"""
     file = tmp_path / "result"
     file.write_text("old")
     download = connect(liar.url, vkey=node.vkey).unverified.download_signed_result
@@ -81,13 +81,10 @@ def test_wrong_answers(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> 
     liar.path = lambda path: path.partition("&cursor")[0]
     with pytest.raises(scribe.UnexpectedAnswer, match="does not lead"):
         download(file, "log")
-    for known in ("evidence", "oldest_first"):
-        liar.path = lambda path: path.replace(known, "later")
-        with pytest.raises(scribe.Refused, match="too old for signed results; hint: upgrade"):
-            download(file, "log")
+    liar.path = lambda path: path.replace("evidence", "later")
+    with pytest.raises(scribe.Refused, match="no_such_path"):
+        download(file, "log")
     assert list(tmp_path.iterdir()) == [file] and file.read_text() == "old"
-    connect(liar.url, node.url, vkey=node.vkey).unverified.download_signed_result(file, "log", "n:1")
-    assert verdict(file, node.vkey) == (1, [])
 
 
 def test_cancelled(node: Node, tmp_path: Path) -> None:

@@ -179,7 +179,7 @@ def test_lies(node: Node, liar: Liar, connect: Any, written: Any) -> None:  # no
     assert (results.summary.results, results.summary.erased, results.summary.open) == (1, 1, ("unproved", "undecided"))
 
     liar.path, liar.answer = lambda path: path.replace("/v1/query", "/v1/later"), lambda _, body: body
-    with pytest.raises(scribe.Refused, match="no_such_path: the node is too old"):
+    with pytest.raises(scribe.Refused, match="no_such_path"):
         list(ledger.query("log/a"))
 
 
@@ -188,7 +188,7 @@ def values(page: int, count: int, length: int) -> list[dict[str, Any]]:
 
 
 def test_early_and_ahead(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811
-    """[QUERY-8] [QUERY-9] the counts of all pages, or 0 from an older node; the forms of time that logs use"""
+    """[QUERY-8] [QUERY-9] the counts of all pages, which must have them; the forms of time that logs use"""
     ledger = connect(liar.url, vkey=node.vkey)
     since = ledger.append("due", [{"at": "2999-01-02"}, {"at": "soon"}] * 2 + [{"at": "2999-01-03"}])[0].index
     liar.path = short_pages
@@ -197,5 +197,5 @@ def test_early_and_ahead(node: Node, liar: Liar, connect: Any) -> None:  # noqa:
         assert (len(list(results)), results.summary.early, results.summary.ahead) == (3, 2, 3)
         assert results.summary.from_time == datetime(2999, 1, 1, microsecond=500_000, tzinfo=UTC)
     liar.answer = pages(lambda page: [page["counts"].pop(name) for name in ("early", "ahead")])
-    summary = ledger.query("due", time="at", from_time="2999-01-01", since=since).count()
-    assert (summary.results, summary.early, summary.ahead) == (3, 0, 0)
+    with pytest.raises(scribe.UnexpectedAnswer, match="early"):
+        ledger.query("due", time="at", from_time="2999-01-01", since=since).count()

@@ -18,7 +18,7 @@ class Along(NamedTuple):
 
 
 def along(proof: object) -> Along | None:
-    """Reads the member `proof` of a response. Older nodes send none, nor does a node that could not make it."""
+    """Reads the member `proof` of a response. A node that could not generate it sends none."""
     if proof is None:
         return None
     receipts = member(proof, "receipts", list)

@@ -11,13 +11,12 @@ from .answers import Json, member
 from .core import Core, get
 from .described import TIME_FIELD
 from .draft import Draft
-from .errors import InvalidArgument, Refused, UnexpectedAnswer, VerificationFailed, visible
+from .errors import InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
 from .find import PART_MAX
 from .query import QueryOptions, Scan
 from .steps import Answer, Run, Steps
 
-_TOO_OLD = ("unknown_parameter", "no_such_path")
 _PAGE_RANGE = re.compile(rb'^\{"result":".*?\\nrange (\d{1,20}) (\d{1,20})\\n', re.MULTILINE)
 
 
@@ -29,8 +28,6 @@ def download(core: Core, draft: Draft, prefix: str, filter: str, options: QueryO
         raise InvalidArgument("a signed result cannot begin at a cursor; hint: leave it out to get all results")
     if asked["limit"] == 0:
         raise InvalidArgument("the limit of a signed result is 1 or more, found 0; hint: leave it out to get all results")
-    # An old node does not know this parameter, so it refuses each question with the same code.
-    asked["oldest_first"] = asked["oldest_first"] or "false"
     part = yield from _fetch(core, asked)
     total = _check_question(part.body, asked)
     done = 0
@@ -53,17 +50,11 @@ def download(core: Core, draft: Draft, prefix: str, filter: str, options: QueryO
 
 
 def _fetch(core: Core, parameters: Json) -> Steps[Answer]:
-    call = get("/v1/evidence", parameters, limit=PART_MAX, doubted=("unauthorized", "forbidden", *_TOO_OLD))
+    call = get("/v1/evidence", parameters, limit=PART_MAX)
     if parameters["described"]:
         # `not_found` says that the ledger has no descriptions.
         call = replace(call, missing="possible")
-    try:
-        return (yield from core.send(call, lambda answer: answer))
-    except Refused as error:
-        if error.code not in _TOO_OLD:
-            raise
-        detail = "the node is too old for " + ("described queries" if parameters["described"] else "signed results")
-        raise Refused(error.code, error.status, detail, "upgrade the nodes", request_id=error.request_id) from None
+    return (yield from core.send(call, lambda answer: answer))
 
 
 def _check_question(part: bytes, asked: Json) -> int:

@@ -184,11 +184,6 @@ def _call(core: Core, path: str, body: Json | None, read: Callable[[Json], T], r
         return (yield from core.send(call, last_line, reference))
     except OutcomeUnknown as error:
         raise _unknown(error.idempotency_key, error.last) from None
-    except Refused as error:
-        if error.code not in ("method_not_allowed", "no_such_path"):
-            raise
-        hint = "the node is too old for this call: update it, or use erase"
-        raise Refused(error.code, error.status, error.detail, hint, request_id=error.request_id) from None
 
 
 def _unknown(reference: str, last: ScribeError) -> OutcomeUnknown:

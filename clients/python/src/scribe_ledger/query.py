@@ -14,10 +14,10 @@ from .arguments import either
 from .core import PAGE, Core, get
 from .described import ROLES, roles_of
 from .entries import EPOCH, Entry, Included, Unverified, included_value, load_value, save_with_receipt, to_time
-from .errors import Erased, InvalidArgument, Refused, UnexpectedAnswer, VerificationFailed, visible
+from .errors import Erased, InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
 from .find import PART_MAX
-from .steps import Call, Emit, Steps
+from .steps import Emit, Steps
 from .tally import Tally
 from .verify import Proof
 
@@ -246,17 +246,8 @@ class Scan:
         call = get("/v1/query", self._asked | {"limit": limit, "cursor": self._cursor}, limit=PART_MAX)
         if self._described:
             # `not_found` says that the ledger has no descriptions.
-            call = replace(call, missing="possible", doubted=(*Call.doubted, "unknown_parameter"))
-        try:
-            page = yield from self._core.send(call, json_object)
-        except Refused as error:
-            if error.code == "no_such_path":
-                detail, hint = "the node is too old for queries", "upgrade it, or use find with an index"
-            elif error.code == "unknown_parameter" and self._described:
-                detail, hint = "the node is too old for described queries", "upgrade the nodes"
-            else:
-                raise
-            raise Refused(error.code, error.status, detail, hint, request_id=error.request_id) from None
+            call = replace(call, missing="possible")
+        page = yield from self._core.send(call, json_object)
         told = [_told(view, self._described) for view in member(page, "entries", list)]
         if len(told) > limit:
             raise UnexpectedAnswer(f"a page may have {limit} entries, found {len(told)}")

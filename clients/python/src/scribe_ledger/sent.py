@@ -72,7 +72,7 @@ class Sent:
         """The write of a `put` or a `delete`."""
         check_names(call, options, PutOptions.__optional_keys__)
         more = dict(options)
-        # Released programs pass None to mean no condition, so it cannot be refused.
+        # The README allows None for no condition, but it may also be the index of a key that was not found.
         if more.get("if_index", 0) is None and "if_absent" not in more:
             hint = "also pass if_absent: True for a new key, or False to replace any version"
             warnings.warn(f"if_index=None writes without a condition; hint: {hint}", stacklevel=3)

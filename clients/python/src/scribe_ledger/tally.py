@@ -17,9 +17,7 @@ from .errors import Refused, UnexpectedAnswer, visible
 GROUPS_MAX = 10_000
 GROUP_BYTES_MAX = 4 * 1024 * 1024
 _NOTES_MAX = 100
-_COUNTS = ("results", "events", "erased", "lost", "unreadable", "untimed", "zoneless")
-# An older node does not send these.
-_OPTIONAL_COUNTS = ("early", "ahead")
+_COUNTS = ("results", "events", "erased", "lost", "unreadable", "untimed", "zoneless", "early", "ahead")
 
 
 class FieldCount(NamedTuple):
@@ -45,9 +43,9 @@ class QuerySummary:
     untimed: int
     zoneless: int
     """Events whose time has no zone, and counted as UTC."""
-    early: int = 0
-    """Undecided versions that were appended over a day before the period began. 0 from an older node, as is `ahead`."""
-    ahead: int = 0
+    early: int
+    """Undecided versions that were appended over a day before the period began."""
+    ahead: int
     """Events whose time is over a day after their appending. An early version could match only with such a time."""
     fields: tuple[FieldCount, ...]
     missing_fields: tuple[str, ...]
@@ -100,7 +98,6 @@ class Tally:
         scope = _count(page, "tree_size"), number(page, "from_ms"), number(page, "until_ms")
         done, total = _count(progress, "done"), _count(progress, "total")
         added = {name: _count(counts, name) for name in _COUNTS}
-        added |= {name: _count(counts, name) for name in _OPTIONAL_COUNTS if name in counts}
         fields = [
             FieldCount(member(one, "name", str), _count(one, "events"), _count(one, "objects"))
             for one in member(counts, "fields", list)
@@ -152,7 +149,7 @@ class Tally:
             "undecided": any(counts[name] for name in ("erased", "lost", "unreadable", "untimed")),
         }
         return QuerySummary(
-            **{name: counts[name] for name in (*_COUNTS, *_OPTIONAL_COUNTS, "without")},
+            **{name: counts[name] for name in (*_COUNTS, "without")},
             fields=tuple(self._fields),
             missing_fields=missing,
             groups=None if self._groups is None else dict(sorted(self._groups.items(), key=lambda pair: (-pair[1], pair[0]))),
