@@ -125,7 +125,7 @@ func TestEvents(t *testing.T) {
 		}{
 			{"17", nil, []uint64{early, kept}},
 			{"17", []FindOption{all}, []uint64{early, sold, kept}},
-			{"17", []FindOption{all, Since(march(3)), Until(march(4))}, []uint64{sold}},
+			{"17", []FindOption{all, FromTime(march(3)), Until(march(4))}, []uint64{sold}},
 			{"a b+é&", []FindOption{all}, []uint64{odd}},
 			{"", []FindOption{all}, nil},
 		} {
@@ -184,7 +184,7 @@ func TestEvents(t *testing.T) {
 		errorOf := func(_ *Matches, err error) error { return err }
 		for _, err := range []error{
 			errorOf(ledger.Find(ctx, "", "a", "b")), errorOf(ledger.Find(ctx, "a/", "a..b", "c")), errorOf(ledger.Find(ctx, "a/", "b", "\xff")),
-			errorOf(ledger.Find(ctx, "a/", "b", "c", Until(time.Time{}))), errorOf(ledger.Find(ctx, "a/", "b", "c", Since(time.Unix(5, 0)), Until(time.Unix(5, 0)))),
+			errorOf(ledger.Find(ctx, "a/", "b", "c", Until(time.Time{}))), errorOf(ledger.Find(ctx, "a/", "b", "c", FromTime(time.Unix(5, 0)), Until(time.Unix(5, 0)))),
 		} {
 			if !errors.As(err, new(*InvalidArgument)) {
 				t.Errorf("found %v", err)

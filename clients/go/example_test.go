@@ -68,7 +68,7 @@ func ExampleLedger_PutMany() {
 }
 
 func ExampleLedger_Watch() {
-	for entry, err := range ledger.Watch(ctx, scribe.Prefix("invoice/"), scribe.From(0)) {
+	for entry, err := range ledger.Watch(ctx, scribe.Prefix("invoice/"), scribe.FromIndex(0)) {
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -78,10 +78,7 @@ type finding struct {
 func AllVersions() FindOption { return func(f *finding) { f.all = true } }
 
 // FromTime is the first event time of a search.
-func FromTime(moment time.Time) FindOption { return Since(moment) }
-
-// Since is another name of [FromTime].
-func Since(moment time.Time) FindOption { return func(f *finding) { f.since = &moment } }
+func FromTime(moment time.Time) FindOption { return func(f *finding) { f.since = &moment } }
 
 // Until is the first event time after the period of a search.
 func Until(moment time.Time) FindOption { return func(f *finding) { f.until = &moment } }

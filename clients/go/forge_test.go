@@ -468,7 +468,7 @@ func TestEndlessLine(t *testing.T) { // [LIMIT-2] a line of a stream ends at 48 
 			}
 		}
 	})
-	for _, err := range ledger.Watch(context.Background(), From(0)) {
+	for _, err := range ledger.Watch(context.Background(), FromIndex(0)) {
 		if !errors.As(err, new(*UnexpectedAnswer)) {
 			t.Errorf("found %v", err)
 		}

@@ -224,7 +224,7 @@ func TestNode(t *testing.T) {
 	t.Run("large value", func(t *testing.T) { // [READ-4] 8 MiB, also through a watch, which leaves it out
 		large := bytes.Repeat([]byte("0123456\xff"), 1<<20)
 		put := must(ledger.Put(ctx, "large/1", large))(t)
-		for entry, err := range ledger.Watch(ctx, From(put.Index), Prefix("large/")) {
+		for entry, err := range ledger.Watch(ctx, FromIndex(put.Index), Prefix("large/")) {
 			if !bytes.Equal(must(entry, err)(t).Value, large) {
 				t.Error("found another value")
 			}
@@ -244,13 +244,13 @@ func TestNode(t *testing.T) {
 			found += must(entry, err)(t).Key + " "
 			must(ledger.Put(ctx, "then/later", []byte("x")))(t)
 		}
-		for entry, err := range ledger.Unverified().Watch(ctx, From(put.Index), Prefix("then/2"), UntilNow()) {
+		for entry, err := range ledger.Unverified().Watch(ctx, FromIndex(put.Index), Prefix("then/2"), UntilNow()) {
 			found += must(entry, err)(t).Key + " "
 		}
 		for entry, err := range ledger.Watch(ctx, Prefix("never/"), UntilNow()) {
 			t.Errorf("found %+v, %v", entry, err)
 		}
-		for entry, err := range ledger.Watch(ctx, From(must(ledger.Checkpoint(ctx))(t).Size), UntilNow()) {
+		for entry, err := range ledger.Watch(ctx, FromIndex(must(ledger.Checkpoint(ctx))(t).Size), UntilNow()) {
 			t.Errorf("found %+v, %v", entry, err)
 		}
 		if found != "then/1 then/2 then/2 " {
@@ -278,7 +278,7 @@ func TestNode(t *testing.T) {
 		for name, listed := range map[string]func(func(*Listed, error) bool){
 			"get": func(yield func(*Listed, error) bool) { yield(unverified.Get(ctx, "un/1")) }, "keys": unverified.Keys(ctx, "un/"),
 			"history": unverified.History(ctx, "un/1"), "entries": unverified.Entries(ctx, put.Index),
-			"watch": unverified.Watch(ctx, From(put.Index)),
+			"watch": unverified.Watch(ctx, FromIndex(put.Index)),
 		} {
 			for entry, err := range listed {
 				if entry = must(entry, err)(t); entry.Key != "un/1" || entry.Index != put.Index ||
@@ -441,7 +441,7 @@ func TestClosedLedger(t *testing.T) { // [TRUST-4] the line that `scribe access 
 	if _, err := ledger.Put(ctx, "b", nil); !errors.As(err, &refused) || refused.Code != "forbidden" {
 		t.Errorf("found %v", err)
 	}
-	for entry, err := range ledger.Watch(ctx, From(0), Prefix("a/")) {
+	for entry, err := range ledger.Watch(ctx, FromIndex(0), Prefix("a/")) {
 		if must(entry, err)(t).Key != "a/1" {
 			t.Errorf("found %+v", entry)
 		}
@@ -475,7 +475,7 @@ func TestLeaderIsKilled(t *testing.T) { // [WRITE-4] [READ-4] [RETRY-1] nothing 
 	watched := make(chan map[string]bool)
 	go func() {
 		values, last := map[string]bool{}, uint64(0)
-		for entry, err := range connect(t, cluster, Deadline(60*time.Second)).Watch(ctx, From(0), Prefix("many/")) {
+		for entry, err := range connect(t, cluster, Deadline(60*time.Second)).Watch(ctx, FromIndex(0), Prefix("many/")) {
 			if err != nil {
 				t.Errorf("watch: %v", err)
 				break

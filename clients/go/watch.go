@@ -57,13 +57,10 @@ func NextIndex(err error) (uint64, bool) {
 func Key(key string) WatchOption { return func(w *watching) { w.key = &key } }
 
 // FromIndex begins with the entry at this index. Without it, a watch begins at its call.
-func FromIndex(index uint64) WatchOption { return From(index) }
+func FromIndex(index uint64) WatchOption { return func(w *watching) { w.from = &index } }
 
-// From is another name of [FromIndex].
-func From(index uint64) WatchOption { return func(w *watching) { w.from = &index } }
-
-// UntilNow ends a watch with the newest entry that the ledger has when the watch begins. Without [From], it begins with the
-// first entry.
+// UntilNow ends a watch with the newest entry that the ledger has when the watch begins. Without [FromIndex], it begins
+// with the first entry.
 func UntilNow() WatchOption { return func(w *watching) { w.untilNow = true } }
 
 // Prefix leaves out keys that do not begin with this.
@@ -113,7 +110,7 @@ func (c *client) outlast(ctx context.Context, watch *watching, read func() error
 	}
 }
 
-// Watch yields entries in the order of the ledger, each verified, tombstones included: past ones with [From], then new
+// Watch yields entries in the order of the ledger, each verified, tombstones included: past ones with [FromIndex], then new
 // ones as they come. After a lost connection it goes on at the next node, without a gap or a repetition. Without [UntilNow]
 // it outlasts any outage once a node has answered. It ends with an error when the context ends, the ledger refuses, or a
 // proof is wrong; [NextIndex] says where. The call itself asks the node where "now" is.

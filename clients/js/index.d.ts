@@ -176,14 +176,10 @@ export interface QueryOptions extends CallOptions {
   described?: boolean;
   /** The first moment of the period. */
   fromTime?: Moment;
-  /** Another name of `fromTime`. */
-  from?: Moment;
   /** The first moment after the period. */
   until?: Moment;
   /** Only entries from this index on. */
   fromIndex?: number;
-  /** Another name of `fromIndex`. */
-  since?: number;
   /** Only entries that the ledger took from this moment on. */
   appendedSince?: Moment;
   /** Only what the ledger had at this tree size or time. */
@@ -293,8 +289,6 @@ export interface FindOptions extends CallOptions {
   all?: boolean;
   /** The first event time. Text is a time with its zone, or a day in UTC such as `2026-03-01`. */
   fromTime?: Date | string;
-  /** Another name of `fromTime`. */
-  from?: Date | string;
   /** The first event time after the period. */
   until?: Date | string;
 }
@@ -442,7 +436,7 @@ export interface Places {
   /** The same for all keys below these names. Each ends in `/`. */
   prefixes?: readonly string[];
   /** As in a query, but without ages. The results go, and their keys stay. */
-  searches?: readonly { prefix: string; filter: string; time?: string; fromTime?: Moment; from?: Moment; until?: Moment }[];
+  searches?: readonly { prefix: string; filter: string; time?: string; fromTime?: Moment; until?: Moment }[];
   /** Fields of the filters that are spelled right, although no event may have them. */
   mayLack?: readonly string[];
 }
@@ -522,8 +516,6 @@ export interface WatchOptions extends CallOptions {
   key?: Data;
   /** The first index. Unless set, the watch begins at the call, or with the first entry if it is `untilNow`. */
   fromIndex?: number;
-  /** Another name of `fromIndex`. */
-  from?: number;
   /** Ends the watch with the newest entry of now. */
   untilNow?: boolean;
 }
@@ -628,9 +620,9 @@ export interface Unverified {
    */
   downloadSignedResult(path: string, prefix: string, filter?: string, options?: DownloadOptions): Promise<void>;
   find(prefix: string, field: string, value: FieldValue, options?: FindOptions): AsyncGenerator<Version & EventTime, void, void>;
-  erasures(options?: CallOptions & { fromIndex?: number; from?: number; action?: Erasure['action'] }): AsyncGenerator<ErasureView, void, void>;
+  erasures(options?: CallOptions & { fromIndex?: number; action?: Erasure['action'] }): AsyncGenerator<ErasureView, void, void>;
   erasureStatus(index: number, options?: CallOptions): Promise<ErasureView>;
-  entries(options?: CallOptions & { fromIndex?: number; from?: number }): AsyncGenerator<Version, void, void>;
+  entries(options?: CallOptions & { fromIndex?: number }): AsyncGenerator<Version, void, void>;
   watch(options?: WatchOptions): AsyncGenerator<Version, void, void> & WatchStart;
 }
 

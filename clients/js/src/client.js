@@ -12,7 +12,7 @@ import { builtin } from './files.js';
 import { evidenceParts, findPages, sortResults, toQuestion } from './find.js';
 import { decideOrder, forget, orderStatus, planForget } from './forget.js';
 import { BUNDLE_LENGTH_MAX, bundlePath, verifyBundle, WIDTH } from './leaves.js';
-import { checkCondition, checkOptions, checkWait, isRecord, warnOnce, wrong } from './options.js';
+import { checkCondition, checkOptions, checkWait, isRecord, wrong } from './options.js';
 import { label, newProgress, withOutcome } from './outcome.js';
 import { query } from './query.js';
 import { DOUBTED, Failure, notMissing, refusal } from './requests.js';
@@ -61,7 +61,7 @@ export class Appended {
 
   /** Waits until a signed checkpoint covers the entry, and verifies that it is the one that was sent. */
   async verify(options) {
-    return this.#verify(checkOptions(options, 'write', 'verify', ['signal']).signal);
+    return this.#verify(checkOptions(options, 'verify', ['signal']).signal);
   }
 }
 
@@ -135,9 +135,16 @@ function tellSentAhead(error) {
   return error;
 }
 
+let hasWarnedOfUnreadUpload = false;
+
+function warnOfUnreadUpload() {
+  if (!hasWarnedOfUnreadUpload) console.warn('scribe-ledger: putMany has sent nothing yet; hint: it sends while you iterate over its results with `for await`');
+  hasWarnedOfUnreadUpload = true;
+}
+
 /** A line of an upload. */
 function toLine(write) {
-  checkOptions(write ?? null, 'write', 'a write of putMany', ['key', 'value', 'contentType', 'metadata', 'idempotencyKey', 'delete']);
+  checkOptions(write ?? null, 'a write of putMany', ['key', 'value', 'contentType', 'metadata', 'idempotencyKey', 'delete']);
   const isDelete = Boolean(write.delete), { idempotencyKey, mayBeRepeat } = newProgress(write.idempotencyKey);
   const key = toKey(write.key), metadata = toMetadata(write.metadata), { value, contentType } = isDelete ? {} : encodeValue(write.value, write.contentType);
   if (isDelete && (write.value || Object.keys(metadata).length)) {
@@ -211,7 +218,7 @@ export class Ledger {
 
   /** The value that the node calls the key's current one, verified; null if the node says that there is none. */
   async get(key, options) {
-    const { index, at, signal } = checkOptions(options, 'read', 'get', ['index', 'at', 'signal']);
+    const { index, at, signal } = checkOptions(options, 'get', ['index', 'at', 'signal']);
     key = toKey(key);
     const known = this.#known();
     const requests = this.#requests.until(signal), { version: told, proof } = await fetchVersion(requests, key, { index, at }, this.#askProof())
@@ -227,7 +234,7 @@ export class Ledger {
    * chooses it, but not below what this client has verified or written.
    */
   async latest(key, options) {
-    const { at, signal } = checkOptions(options, 'read', 'latest', ['at', 'signal']);
+    const { at, signal } = checkOptions(options, 'latest', ['at', 'signal']);
     key = toKey(key);
     const { found, text } = await this.#answer(this.#requests.until(signal), { claim: LATEST, key }, { proves: 'latest', key }, at);
     const result = { asOf: found.at, version: null, deleted: null, answer: text };
@@ -241,7 +248,7 @@ export class Ledger {
 
   /** All keys with a value that begin so, proved complete as of a number of entries, as in `latest`. */
   async keys(prefix = '', options = undefined) {
-    const { at: asked, signal } = checkOptions(options, 'read', 'keys', ['at', 'signal']);
+    const { at: asked, signal } = checkOptions(options, 'keys', ['at', 'signal']);
     let start = toBytes(prefix, 'a prefix'), at = asked;
     const end = endOf(start), keys = [], answers = [];
     for (;;) {
@@ -260,7 +267,7 @@ export class Ledger {
 
   /** The indexes of all versions of a key, newest first, proved complete as of a number of entries, as in `latest`. */
   async versions(key, options) {
-    const { at: asked, signal } = checkOptions(options, 'read', 'versions', ['at', 'signal']), requests = this.#requests.until(signal);
+    const { at: asked, signal } = checkOptions(options, 'versions', ['at', 'signal']), requests = this.#requests.until(signal);
     const name = toKey(key), indexes = [], answers = [];
     for (let at = asked, asOf; ;) {
       const { found, text } = await this.#answer(requests, { claim: HISTORY, key: name }, { proves: 'history', key: name }, at);
@@ -290,7 +297,7 @@ export class Ledger {
    * Each is proved to be in the ledger, and to match. Only `complete` proves that they are current, and that none is missing.
    */
   async find(prefix, field, value, options) {
-    const { complete, signal, ...period } = checkOptions(options, 'find', 'find', ['all', 'fromTime', 'from', 'until', 'complete', 'signal']);
+    const { complete, signal, ...period } = checkOptions(options, 'find', ['all', 'fromTime', 'until', 'complete', 'signal']);
     const requests = this.#requests.until(signal), question = toQuestion(prefix, field, value, period);
     return complete ? this.#findComplete(requests, question) : this.#findIncluded(requests, question);
   }
@@ -360,13 +367,13 @@ export class Ledger {
   /** Appends a version. Returns when a signed checkpoint covers it, and it is verified. */
   async put(key, value, options) {
     const taken = ['contentType', 'metadata', 'ifAbsent', 'ifIndex', 'idempotencyKey', 'wait', 'signal'];
-    const checked = checkOptions(options, 'write', 'put', taken);
+    const checked = checkOptions(options, 'put', taken);
     return this.#write('PUT', key, { ...checked, ...encodeValue(value, checked.contentType) });
   }
 
   /** Appends a tombstone. Earlier versions stay. */
   async delete(key, options) {
-    return this.#write('DELETE', key, checkOptions(options, 'write', 'delete', ['ifAbsent', 'ifIndex', 'idempotencyKey', 'wait', 'signal']));
+    return this.#write('DELETE', key, checkOptions(options, 'delete', ['ifAbsent', 'ifIndex', 'idempotencyKey', 'wait', 'signal']));
   }
 
   /** Writes that take effect together or not at all: `await ledger.transaction().put(…).delete(…).check(…).commit()`. */
@@ -451,7 +458,7 @@ export class Ledger {
 
   /** The versions of a key, newest first, each proved included, without values. That the list is complete is not proved. */
   async *history(key, options) {
-    const { at, signal } = checkOptions(options, 'read', 'history', ['at', 'signal']), bytes = toKey(key);
+    const { at, signal } = checkOptions(options, 'history', ['at', 'signal']), bytes = toKey(key);
     let batch = [], before = Infinity;
     const proveBatch = async () => {
       const versions = (await this.#prove(this.#requests.until(signal), batch)).map(entryOf);
@@ -536,14 +543,14 @@ export class Ledger {
    * while one is verified. If you stop early, or a proof fails, that part may be appended too.
    */
   putMany(writes, options) {
-    const unread = setTimeout(warnOnce, 0, 'putMany has sent nothing yet; hint: it sends while you iterate over its results with `for await`');
+    const unread = setTimeout(warnOfUnreadUpload);
     return this.#putMany(writes, options, unread);
   }
 
   async *#putMany(writes, options, unread) {
     clearTimeout(unread);
     checkItems(writes, 'putMany takes a list of writes');
-    const { progress, sendAhead, signal } = checkOptions(options, 'write', 'putMany', ['progress', 'sendAhead', 'signal']);
+    const { progress, sendAhead, signal } = checkOptions(options, 'putMany', ['progress', 'sendAhead', 'signal']);
     const requests = this.#requests.until(signal);
     const total = writes.length ?? writes.size ?? null;
     // `held` is a part that is appended, and is verified while the next one is uploaded.
@@ -600,7 +607,7 @@ export class Ledger {
    */
   async append(key, events, options) {
     const taken = ['contentType', 'metadata', 'idempotencyKey', 'signal'];
-    const { contentType, idempotencyKey: given, signal } = checkOptions(options, 'write', 'append', taken);
+    const { contentType, idempotencyKey: given, signal } = checkOptions(options, 'append', taken);
     const name = toKey(key), { idempotencyKey, mayBeRepeat } = newProgress(given), metadata = toMetadata(options?.metadata), results = [];
     if (!/^[!-~]{1,200}$/.test(idempotencyKey)) throw new InvalidArgument('the idempotency key of append has 1 to 200 visible ASCII characters');
     const writes = (await toValues(events, contentType, VALUE_LENGTH_MAX))
@@ -759,13 +766,13 @@ export class Ledger {
 
   /** Waits until the erasure at this index is carried out on all nodes and in the archive. Returns the done entry. */
   async waitErased(index, options) {
-    const { timeoutMs = 600_000, signal } = checkOptions(options, 'read', 'waitErased', ['timeoutMs', 'signal']), requests = this.#requests.until(signal);
+    const { timeoutMs = 600_000, signal } = checkOptions(options, 'waitErased', ['timeoutMs', 'signal']), requests = this.#requests.until(signal);
     return waitDone(requests, index, timeoutMs, (at) => this.#erasure(requests, at));
   }
 
   /** The erasure entry at an index, with its receipt. */
   async erasure(index, options) {
-    return this.#erasure(this.#requests.until(checkOptions(options, 'read', 'erasure', ['signal']).signal), toIndex(index));
+    return this.#erasure(this.#requests.until(checkOptions(options, 'erasure', ['signal']).signal), toIndex(index));
   }
 
   async #erasure(requests, index) {
@@ -805,7 +812,7 @@ export class Ledger {
 
   /** The newest checkpoint, verified. */
   async checkpoint(options) {
-    return this.#checkpoint(this.#requests.until(checkOptions(options, 'read', 'checkpoint', ['signal']).signal));
+    return this.#checkpoint(this.#requests.until(checkOptions(options, 'checkpoint', ['signal']).signal));
   }
 
   async #checkpoint(requests) {
@@ -821,7 +828,7 @@ export class Ledger {
 
   /** Verifies a receipt from anywhere, for this key and value if they are given. */
   async verify(receipt, options) {
-    const given = checkOptions(options, 'read', 'verify', ['key', 'value', 'signal']);
+    const given = checkOptions(options, 'verify', ['key', 'value', 'signal']);
     const key = given.key === undefined ? undefined : toKey(given.key), value = given.value === undefined ? undefined : encodeValue(given.value).value;
     const found = await verifyReceipt(receipt, this.#trust, { key, value });
     return this.#include(this.#requests.until(given.signal), found, receipt, { value, known: 0 });

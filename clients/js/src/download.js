@@ -112,7 +112,7 @@ async function* parts(requests, asked, progress) {
  * @param {DownloadOptions | undefined} given
  */
 export async function download(requests, path, prefix, filter, given) {
-  const options = checkOptions(given, 'query', 'downloadSignedResult', OPTIONS.filter((name) => !['countBy', 'onWarning'].includes(name)));
+  const options = checkOptions(given, 'downloadSignedResult', OPTIONS.filter((name) => !['countBy', 'onWarning'].includes(name)));
   const asked = { ...toParameters(prefix, filter, options), limit: toWhole(options.limit, 'limit') };
   if (asked.limit === 0) throw new InvalidArgument('the limit of a signed result is 1 or more, found 0; hint: leave it out to get all results');
   if (typeof path !== 'string' || !path) throw new InvalidArgument(`the path of a file is text that is not empty, found ${show(path)}`);

@@ -36,18 +36,18 @@ function toMs(time, name) {
  * @param {unknown} prefix
  * @param {unknown} field
  * @param {unknown} given
- * @param {{ all?: unknown, from?: unknown, until?: unknown }} options
+ * @param {{ all?: unknown, fromTime?: unknown, until?: unknown }} options
  * @returns {Question}
  */
-export function toQuestion(prefix, field, given, { all = false, from, until }) {
+export function toQuestion(prefix, field, given, { all = false, fromTime, until }) {
   // A fraction has many spellings, and only one of them would be found.
   const value = Number.isSafeInteger(given) || ['boolean', 'bigint'].includes(typeof given) ? String(given) : given;
   if (!isText(prefix, 1024) || !prefix) throw new InvalidArgument(`the prefix of a search is text of 1 to 1,024 bytes, found ${show(prefix)}`);
   if (!isText(field, 255) || !parsePath(field)) throw new InvalidArgument(`a field is a path of 1 to 255 bytes, such as a.b or /a/b; found ${show(field)}`);
   if (!isText(value, 4096)) throw new InvalidArgument(`the value of a search is text of up to 4,096 bytes, a whole number, true or false; found ${show(given)}`);
   if (typeof all !== 'boolean') throw new InvalidArgument(`all is true or false, found ${showTyped(all)}`);
-  const fromMs = toMs(from, 'from') ?? 0, untilMs = toMs(until, 'until') ?? TIME_END;
-  if (fromMs >= untilMs) throw new InvalidArgument(`a period ends after it begins, found from ${show(from ?? 1970)} until ${show(until)}`);
+  const fromMs = toMs(fromTime, 'fromTime') ?? 0, untilMs = toMs(until, 'until') ?? TIME_END;
+  if (fromMs >= untilMs) throw new InvalidArgument(`a period ends after it begins, found from ${show(fromTime ?? 1970)} until ${show(until)}`);
   return { prefix, field, value, all, fromMs, untilMs };
 }
 

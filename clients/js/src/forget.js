@@ -61,10 +61,9 @@ function toReference(text) {
 
 /** @param {unknown} given */
 function toSearch(given) {
-  const search = only(given, 'a search', ['prefix', 'filter', 'time', 'fromTime', 'from', 'until']);
-  demand(!('fromTime' in search && 'from' in search), 'fromTime and from are one option', 'both');
+  const search = only(given, 'a search', ['prefix', 'filter', 'time', 'fromTime', 'until']);
   // An end that is undefined by mistake must not widen the search.
-  const [from, until] = ['from' in search ? 'from' : 'fromTime', 'until'].map((name) => {
+  const [from, until] = ['fromTime', 'until'].map((name) => {
     try {
       return name in search ? Number(toMoment(search[name] ?? '', name, false)) : undefined;
     } catch {

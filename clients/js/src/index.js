@@ -61,7 +61,7 @@ async function loadPin(store, trust) {
 /** Connects to a ledger by one address, or those of several nodes. See README.md for the options. */
 export async function connect(addresses, options) {
   const { vkey, policy, firstUse, pin, deadlineMs = 10_000, token, tokenFile, principal, signal }
-    = checkOptions(options, 'connect', 'connect', ['vkey', 'policy', 'firstUse', 'pin', 'deadlineMs', 'token', 'tokenFile', 'principal', 'signal']);
+    = checkOptions(options, 'connect', ['vkey', 'policy', 'firstUse', 'pin', 'deadlineMs', 'token', 'tokenFile', 'principal', 'signal']);
   if ([vkey, policy, firstUse].filter((given) => given !== undefined).length !== 1) {
     throw new InvalidArgument('say whom to trust: exactly one of `vkey`, `policy` and `firstUse`. '
       + 'The ledger\'s operator has the key: `scribe checkpoint --print vkey` prints it, and so does a node when it starts');

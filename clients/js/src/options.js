@@ -1,21 +1,6 @@
 // Checks the options of a call. Types do not help plain JavaScript, and a dropped condition replaces a value.
 import { InvalidArgument, show, showTyped } from './errors.js';
 
-/** For each group of calls, the options that change a result. */
-const DECISIVE = {
-  connect: ['vkey', 'policy', 'firstUse', 'pin', 'token', 'tokenFile', 'principal', 'ca', 'deadline', 'deadlineMs'],
-  read: ['index', 'at', 'asOf', 'from', 'fromIndex', 'fromTime', 'untilNow', 'prefix', 'start', 'end', 'limit', 'key', 'value', 'signal'],
-  find: ['all', 'from', 'fromTime', 'fromIndex', 'since', 'start', 'after', 'until', 'to', 'end', 'before', 'complete', 'proved', 'at', 'asOf', 'limit', 'signal'],
-  query: ['filter', 'time', 'timeField', 'from', 'fromTime', 'fromIndex', 'since', 'appendedSince', 'start', 'after', 'until', 'to', 'end', 'before', 'at', 'asOf',
-    'limit', 'oldestFirst', 'newestFirst', 'order', 'reverse', 'undecided', 'described', 'countBy', 'groupBy', 'all', 'complete', 'proved', 'signal'],
-  write: ['wait', 'contentType', 'metadata', 'idempotencyKey', 'delete', 'signal', 'meta', 'mimeType', 'headers', 'encoding', 'dryRun', 'ttl', 'overwrite', 'nx'],
-};
-/**
- * For each group, the names that all clients share, and the older name of each, which the code reads.
- * @type {Record<string, Record<string, string>>}
- */
-const OLDER_NAMES = { read: { fromIndex: 'from' }, find: { fromTime: 'from' }, query: { fromTime: 'from', fromIndex: 'since' } };
-
 /**
  * The options of each type, the rule, and its test.
  * @type {[string[], string, (value: any) => boolean][]}
@@ -53,61 +38,29 @@ export function checkType(name, value) {
   }
 }
 
-/** @type {Set<string>} */
-const warned = new Set();
-
-/** @param {string} text */
-export function warnOnce(text) {
-  if (warned.has(text) || warned.size >= 100) return;
-  warned.add(text);
-  console.warn(`scribe-ledger: ${text}`);
-}
-
-/** @param {string} name */
-const plain = (name) => name.toLowerCase().replace(/[-_]/g, '');
-
 /**
- * Whether two names are the same, but for one slip of the finger in a long one.
- * @param {string} given
- * @param {string} name
- */
-function resembles(given, name) {
-  if (name.length < 5) return given === name;
-  let at = 0;
-  while (at < name.length && given[at] === name[at]) at++;
-  const [a, b] = [given.slice(at), name.slice(at)];
-  return a.slice(1) === b.slice(1) || a.slice(1) === b || a === b.slice(1) || a === b[1] + b[0] + b.slice(2);
-}
-
-/**
- * Refuses an option that this call does not take if it could change the result. Warns of any other, once.
+ * Returns a copy of the options, because the caller may change its object while the call runs. Rejects an option that
+ * the call does not take. Undefined stands for one that is left out.
  * @template {object} T
  * @param {T | undefined} options
- * @param {keyof typeof DECISIVE} group
  * @param {string} call
  * @param {string[]} taken
  * @returns {Partial<T>}
  */
-export function checkOptions(options, group, call, taken) {
+export function checkOptions(options, call, taken) {
   if (options === undefined) return {};
   if (!isRecord(options)) throw wrong(`the options of ${call} are an object`, options, `it takes ${taken.join(', ')}`);
-  // A copy: the caller may change its object while the call runs.
+  for (const [name, value] of Object.entries(options)) {
+    if (value !== undefined && !taken.includes(name)) throw new InvalidArgument(`${call} has no option "${show(name)}"; hint: it takes ${taken.join(', ')}`);
+  }
   /** @type {any} */
   const checked = {};
   for (const name of taken) {
-    const value = Reflect.get(options, name), own = OLDER_NAMES[group]?.[name] ?? name;
+    const value = Reflect.get(options, name);
     if (value === undefined) continue;
-    if (own in checked) throw new InvalidArgument(`${call} got the option ${own} under two names; hint: leave ${own} out`);
     // `connect` takes a principal's name, and an order its id.
-    if (group !== 'connect' || name !== 'principal') checkType(name, value ?? undefined);
-    checked[own] = value;
-  }
-  for (const [name, value] of Object.entries(options)) {
-    if (taken.includes(name) || value === undefined) continue;
-    const text = `${call} has no option "${show(name)}"; it takes ${taken.join(', ')}`;
-    const isCondition = group === 'write' && /^(if|onlyif|unless|expect|condition)/.test(plain(name));
-    if (isCondition || DECISIVE[group].some((known) => resembles(plain(name), plain(known)))) throw new InvalidArgument(text);
-    warnOnce(text);
+    if (call !== 'connect' || name !== 'principal') checkType(name, value ?? undefined);
+    checked[name] = value;
   }
   return checked;
 }

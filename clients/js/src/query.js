@@ -18,7 +18,7 @@ import { Tally } from './tally.js';
  */
 
 const PAGE = 1000;
-export const OPTIONS = ['time', 'described', 'fromTime', 'from', 'until', 'fromIndex', 'since', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
+export const OPTIONS = ['time', 'described', 'fromTime', 'until', 'fromIndex', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
 
 /**
  * @param {unknown} text
@@ -70,14 +70,14 @@ const msOf = (moment, otherwise) => moment instanceof Date ? moment.getTime() : 
  * @param {unknown} filter
  * @param {QueryOptions} options
  */
-export function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, described = false, since, at, ...moments }) {
+export function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, described = false, fromIndex, at, ...moments }) {
   for (const [name, flag] of Object.entries({ oldestFirst, undecided, described })) {
     if (typeof flag !== 'boolean') throw new InvalidArgument(`${name} is true or false, found ${showTyped(flag)}`);
   }
   if (described && time != null) throw new InvalidArgument('time and described cannot be used together; hint: each description names its time field');
-  const from = toMoment(moments.from, 'from'), until = toMoment(moments.until, 'until');
+  const from = toMoment(moments.fromTime, 'fromTime'), until = toMoment(moments.until, 'until');
   if (msOf(from, 0) >= msOf(until, Infinity)) {
-    throw new InvalidArgument(`a period ends after it begins, found from ${show(moments.from ?? 1970)} until ${show(moments.until)}`);
+    throw new InvalidArgument(`a period ends after it begins, found from ${show(moments.fromTime ?? 1970)} until ${show(moments.until)}`);
   }
   return {
     prefix: toText(prefix, 'prefix') || undefined,
@@ -86,7 +86,7 @@ export function toParameters(prefix, filter, { time, countBy, oldestFirst = fals
     count_by: countBy == null ? undefined : toText(countBy, 'countBy'),
     from,
     until,
-    since: toWhole(since, 'since', '; hint: it is an index, and a period begins with from'),
+    since: toWhole(fromIndex, 'fromIndex', '; hint: a period begins with fromTime'),
     appended_since: toMoment(moments.appendedSince, 'appendedSince'),
     at: typeof at === 'number' ? toWhole(at, 'at') : toMoment(at, 'at', false),
     oldest_first: oldestFirst ? 'true' : undefined,
@@ -258,7 +258,7 @@ class Scan {
  * @param {QueryOptions | undefined} given
  */
 export function query(requests, reader, prefix, filter, given) {
-  const options = checkOptions(given, 'query', 'query', [...OPTIONS, 'cursor']), scan = new Scan(prefix, filter, options);
+  const options = checkOptions(given, 'query', [...OPTIONS, 'cursor']), scan = new Scan(prefix, filter, options);
   const results = stoppable((stop) => scan.results(requests.until(options.signal, stop), reader));
   const count = async () => {
     await results.return();

@@ -34,7 +34,7 @@ export class Transaction {
    * @param {Options} [options]
    */
   put(key, given, options) {
-    const checked = checkOptions(options, 'write', 'put in a transaction', ['contentType', 'metadata', 'ifAbsent', 'ifIndex']);
+    const checked = checkOptions(options, 'put in a transaction', ['contentType', 'metadata', 'ifAbsent', 'ifIndex']);
     const { value, contentType } = encodeValue(given, checked.contentType);
     return this.#add('put', key, value, { ...checked, contentType });
   }
@@ -45,7 +45,7 @@ export class Transaction {
    * @param {Options} [options]
    */
   delete(key, options) {
-    return this.#add('delete', key, undefined, checkOptions(options, 'write', 'delete in a transaction', ['ifIndex']));
+    return this.#add('delete', key, undefined, checkOptions(options, 'delete in a transaction', ['ifIndex']));
   }
 
   /**
@@ -54,7 +54,7 @@ export class Transaction {
    * @param {Options} options
    */
   check(key, options) {
-    const checked = checkOptions(options, 'write', 'check', ['ifAbsent', 'ifIndex']);
+    const checked = checkOptions(options, 'check', ['ifAbsent', 'ifIndex']);
     if (!checked.ifAbsent && checked.ifIndex === undefined) throw new InvalidArgument('a check has one condition: ifAbsent or ifIndex');
     return this.#add('check', key, undefined, checked);
   }
@@ -79,7 +79,7 @@ export class Transaction {
    * @param {CommitOptions} [options]
    */
   async commit(options) {
-    const checked = checkOptions(options, 'write', 'commit', ['idempotencyKey', 'wait', 'signal']);
+    const checked = checkOptions(options, 'commit', ['idempotencyKey', 'wait', 'signal']);
     checkWait(checked.wait, ['published', 'archived']);
     if (!this.#writes.length || this.#operations.length > OPERATIONS_MAX) {
       throw new InvalidArgument(`a transaction has 1 to ${OPERATIONS_MAX} operations, with a put or delete; `

@@ -82,14 +82,14 @@ export class Unverified {
 
   /** The value of a key, or null. `index` and `at` (a tree size or a Date) ask for older versions. */
   async get(key, options) {
-    const { index, at, signal } = checkOptions(options, 'read', 'get', ['index', 'at', 'signal']);
+    const { index, at, signal } = checkOptions(options, 'get', ['index', 'at', 'signal']);
     key = toKey(key);
     return (await fetchVersion(this.#requests.until(signal), key, { index, at }))?.version ?? null;
   }
 
   /** Keys and the index of their newest version, in byte order. */
   async *keys(options) {
-    const { prefix, start, end, at, signal } = checkOptions(options, 'read', 'keys', ['prefix', 'start', 'end', 'at', 'signal']);
+    const { prefix, start, end, at, signal } = checkOptions(options, 'keys', ['prefix', 'start', 'end', 'at', 'signal']);
     for (let cursor = null; ;) {
       const page = await this.#requests.until(signal).call(target('/v1/keys', { prefix, start, end, at, cursor, limit: 1000 }));
       for (const entry of listOf(page, 'keys')) yield { key: readable(fromMember(entry, 'key')), index: exact(entry.index) };
@@ -99,7 +99,7 @@ export class Unverified {
 
   /** The versions of a key, newest first, without their values. */
   async *history(key, options) {
-    const { at, signal } = checkOptions(options, 'read', 'history', ['at', 'signal']), requests = this.#requests.until(signal);
+    const { at, signal } = checkOptions(options, 'history', ['at', 'signal']), requests = this.#requests.until(signal);
     key = toKey(key);
     for (let cursor = null; ;) {
       const page = await orNull(requests.call(keyTarget(key, '/history', { at, cursor, limit: 1000 }), { missing: 'possible' }));
@@ -123,7 +123,7 @@ export class Unverified {
 
   /** The versions whose field has this value, oldest event first. */
   async *find(prefix, field, value, options) {
-    const { signal, ...period } = checkOptions(options, 'find', 'unverified.find', ['all', 'fromTime', 'from', 'until', 'signal']);
+    const { signal, ...period } = checkOptions(options, 'unverified.find', ['all', 'fromTime', 'until', 'signal']);
     for await (const { entries } of findPages(this.#requests.until(signal), toQuestion(prefix, field, value, period))) {
       for (const entry of entries) yield Object.assign(fromEntry(entry), { eventTime: new Date(entry.event_ms) });
     }
@@ -131,8 +131,8 @@ export class Unverified {
 
   /** All entries in order, the ledger's own (`kind` is `system`) included, up to now. */
   async *entries(options) {
-    const { from: first = 0, signal } = checkOptions(options, 'read', 'entries', ['fromIndex', 'from', 'signal']);
-    for (let from = first; from !== null;) {
+    const { fromIndex = 0, signal } = checkOptions(options, 'entries', ['fromIndex', 'signal']);
+    for (let from = fromIndex; from !== null;) {
       const page = await this.#requests.until(signal).call(target('/v1/entries', { from, limit: 1000 }));
       for (const entry of listOf(page, 'entries')) yield fromEntry(entry);
       from = page.next;
@@ -141,8 +141,8 @@ export class Unverified {
 
   /** The erasure entries with their `state`, oldest first, as `GET /v1/erasures` has them. */
   async *erasures(options) {
-    const { from: first = 0, action, signal } = checkOptions(options, 'read', 'erasures', ['fromIndex', 'from', 'action', 'signal']);
-    for (let from = first; from !== null;) {
+    const { fromIndex = 0, action, signal } = checkOptions(options, 'erasures', ['fromIndex', 'action', 'signal']);
+    for (let from = fromIndex; from !== null;) {
       const page = await this.#requests.until(signal).call(target('/v1/erasures', { from, action, limit: 1000 }));
       yield* listOf(page, 'erasures');
       from = page.next ?? null;
@@ -151,7 +151,7 @@ export class Unverified {
 
   /** One erasure entry, and who still has its bytes, as `GET /v1/erasures/{index}` has it. */
   async erasureStatus(index, options) {
-    return statusOf(this.#requests.until(checkOptions(options, 'read', 'erasureStatus', ['signal']).signal), index);
+    return statusOf(this.#requests.until(checkOptions(options, 'erasureStatus', ['signal']).signal), index);
   }
 
   /** Entries as they come. Values over 64 KiB and erased versions are left out. */

@@ -490,9 +490,10 @@ export function parseReceipt(text) {
  */
 export async function verifyReceipt(text, trust, options = {}) {
   let { key, value, ...others } = options;
-  // A mistyped name, or a value in place of the options, would skip the check. Released programs may pass other names.
-  const other = Object.keys(others).find((name) => value === undefined && /^(v[aelu]{2,4}s?|0)$/i.test(name));
-  if (other !== undefined) throw new TypeError(`the options are { key, value }, found ${typeof options === 'string' ? 'text' : `the name ${visible(other)}`}`);
+  // A mistyped name, or a value in place of the options, would skip the check.
+  if (typeof options !== 'object' || ArrayBuffer.isView(options)) throw new TypeError('the options are { key, value }, found a value in their place');
+  const other = Object.keys(others).find((name) => others[name] !== undefined);
+  if (other !== undefined) throw new TypeError(`the options are { key, value }, found the name ${visible(other)}`);
   if (key !== undefined) key = toBytes(key, 'a key');
   if (value !== undefined) value = toBytes(value, 'a value');
   const { index, leafBytes, leaf, opening, hashes, checkpoint } = parseReceipt(text), { size, rootHash, origin } = checkpoint;

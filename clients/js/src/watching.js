@@ -11,7 +11,7 @@ import { Failure, PASSING } from './requests.js';
  * @typedef {import('../index.js').WatchOptions & { onErased?: (erased: any) => unknown }} Options
  */
 
-export const WATCH_OPTIONS = ['prefix', 'key', 'fromIndex', 'from', 'untilNow', 'signal'];
+export const WATCH_OPTIONS = ['prefix', 'key', 'fromIndex', 'untilNow', 'signal'];
 const OUTAGE_PAUSE_MS = 400;
 
 /** The arguments of one watch, and its position. */
@@ -25,7 +25,7 @@ class WatchState {
    * @param {Requests} requests
    * @param {Options} options
    */
-  constructor(requests, { prefix, key, from, untilNow, onErased }) {
+  constructor(requests, { prefix, key, fromIndex, untilNow, onErased }) {
     this.requests = requests;
     this.prefix = toBytes(prefix ?? '', 'a prefix');
     this.key = key === undefined ? undefined : toKey(key);
@@ -34,9 +34,9 @@ class WatchState {
     this.untilNow = untilNow;
     this.onErased = onErased;
     /** The caller has all entries before this index. */
-    this.nextIndex = from === undefined || from === null ? undefined : Number(from);
+    this.nextIndex = fromIndex === undefined || fromIndex === null ? undefined : Number(fromIndex);
     // Refuses a wrong index before anything is sent.
-    target('', { from, fromIndex: this.nextIndex });
+    for (const index of [fromIndex, this.nextIndex]) target('', { fromIndex: index });
   }
 
   /** @param {Uint8Array} key */
@@ -96,7 +96,7 @@ export function openWatch(requests, given, taken, known, entries) {
   /** @type {WatchState} */
   let watch;
   const ready = (async () => {
-    const options = checkOptions(given, 'read', 'watch', taken);
+    const options = checkOptions(given, 'watch', taken);
     watch = new WatchState(requests.until(options.signal, stop.signal), options);
     await watch.locate(known);
   })();

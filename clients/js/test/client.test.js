@@ -172,7 +172,7 @@ test('[PROOF-1] text is verified as UTF-8, also if it is empty', async () => {
   fake.append(toBytes('ä'), toBytes('paid'));
   assert.equal(await step({ key: 'ä', value: 'paid' }, 0), 'value');
   assert.deepEqual([await step({ key: 'ä', vaule: 'paid' }, 0), await step('paid', 0)], ['TypeError', 'TypeError']);
-  assert.equal(await step({ key: 'ä', note: 'mine' }, 0), 'valid');
+  assert.equal(await step({ key: 'ä', note: 'mine' }, 0), 'TypeError');
   assert.equal(await step({ key: 'ä', value: 'paid' }, 1), 'valid');
   assert.equal(await step({ value: '' }, 1), 'value');
   assert.equal(await step({ key: '' }, 1), 'key');
@@ -245,7 +245,7 @@ test('[READ-4] a watch that is cut off at any byte goes on without a gap or a re
       response.writeHead(200).write(answer.body.slice(0, length + cut), () => response.destroy());
       return null;
     };
-    const found = await collect((await connect(other.url, { vkey: fake.vkey })).watch({ from: 0 }), 4);
+    const found = await collect((await connect(other.url, { vkey: fake.vkey })).watch({ fromIndex: 0 }), 4);
     assert.deepEqual(found.map((entry) => `${entry.index} ${entry.key} ${entry.text()}`), ['0 k0 v0', '1 k1 v1', '2 k2 v2', '3 k3 v3'], `cut at ${cut}`);
     assert.ok(cuts > 1);
   }));

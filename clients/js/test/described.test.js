@@ -7,7 +7,7 @@ import { after, before, describe, test } from 'node:test';
 import { Rig } from '../../../tests/rig/nodes.mjs';
 import { connect } from '../src/index.js';
 
-const MARCH = { described: true, from: '2026-03-01', until: '2026-04-01' };
+const MARCH = { described: true, fromTime: '2026-03-01', until: '2026-04-01' };
 const ANN = { at: '2026-03-02T08:00:00Z', user: 'ann', did: 'login' };
 const EVENTS = {
   'log/app': [ANN, { ...ANN, user: 'bob' }, ANN, { ...ANN, at: '2026-04-01T00:00:00Z' }],

@@ -10,7 +10,7 @@ import { connect, InvalidArgument } from '../src/index.js';
 
 // One more than a part has.
 const COUNT = 1001;
-const BOUNDS = { time: '"at"', from: '2026-03-01', until: new Date('2026-04-01'), since: 1, appendedSince: '1h', at: 500, limit: 2, oldestFirst: true };
+const BOUNDS = { time: '"at"', fromTime: '2026-03-01', until: new Date('2026-04-01'), fromIndex: 1, appendedSince: '1h', at: 500, limit: 2, oldestFirst: true };
 
 describe('signed results with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does not name the binary', timeout: 180_000 }, () => {
   const real = fetch;
@@ -47,7 +47,7 @@ describe('signed results with a real node', { skip: !process.env.SCRIBE && 'SCRI
   test('[SIGNED-1] [SIGNED-4] [SIGNED-6] each option; a private file stays private; the older verifier names the command', async () => {
     await download('log', ' n>3\n', BOUNDS);
     assert.deepEqual([verdict(), statSync(file).mode & 0o777], [[2, ['partial']], 0o600]);
-    await download('', undefined, { since: 1e6, undecided: true });
+    await download('', undefined, { fromIndex: 1e6, undecided: true });
     assert.deepEqual(verdict(), [0, ['partial', 'empty']]);
     for (const options of [{ countBy: 'n' }, { limit: 0 }, { limt: 1 }]) await assert.rejects(download('log', '', options), InvalidArgument);
     await assert.rejects(ledger.unverified.downloadSignedResult(folder, 'log'), InvalidArgument);

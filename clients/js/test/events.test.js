@@ -80,7 +80,7 @@ describe('events with a real node', { skip: !SCRIBE && 'SCRIBE does not name the
     await ledger.put('cars/d', '{"owner":{"id":17},"owner":{"id":18}}');
     const facts = (matches) => matches.map((match) => [match.index, match.text(), match.eventTime]);
     for (const [value, options, expected] of [['17', {}, [early, kept]], [17, { all: true }, [early, sold, kept]], ['a b+é&', { all: true }, [odd]], ['', { all: true }, []],
-      ['17', { all: true, from: new Date('2026-03-03T02:00+02:00'), until: '2026-03-04' }, [sold]]]) {
+      ['17', { all: true, fromTime: new Date('2026-03-03T02:00+02:00'), until: '2026-03-04' }, [sold]]]) {
       const found = await ledger.find('cars/', 'owner.id', value, options), complete = await ledger.find('cars/', 'owner.id', value, { ...options, complete: true });
       assert.deepEqual(found.map(({ index }) => index), expected);
       assert.deepEqual([facts(complete), facts(await collect(ledger.unverified.find('cars/', 'owner.id', value, options)))], [facts(found), facts(found)]);
@@ -110,7 +110,7 @@ describe('events with a real node', { skip: !SCRIBE && 'SCRIBE does not name the
 
   test('[FIND-5] [LIFE-3] a wrong question is not sent', async () => {
     for (const question of [['', 'a', 'b'], ['a/', 'a..b', 'c'], ['a/', 'b', 1.5], ['a/', 'b', 'x'.repeat(4097)],
-      ...[{ from: '2026-03-01T00:00:00' }, { until: new Date(NaN) }, { from: 5 }, { from: '2026-03-01', until: '2026-03-01' }, { since: new Date() }, { compete: true }]
+      ...[{ fromTime: '2026-03-01T00:00:00' }, { until: new Date(NaN) }, { fromTime: 5 }, { fromTime: '2026-03-01', until: '2026-03-01' }, { since: new Date() }, { compete: true }]
         .map((options) => ['a/', 'b', 'c', options])]) {
       await assert.rejects(ledger.find(...question), InvalidArgument);
     }

@@ -64,7 +64,7 @@ test('[FORGET-2] [FORGET-3] [FORGET-4] wrong answers and arguments', options, as
   await assert.rejects(forget('plans', { progress: {} }), Unreachable);
   for (const path of ['orders', 'files']) await assert.rejects(forget(path, { progress: {} }), { name: 'OutcomeUnknown', message: /the same call/ });
 
-  const sent = mock.callCount(), changes = [{ filter: undefined }, { until: undefined }, { until: 5 }, { from: '7d' }, { from: new Date(NaN) }, { untl: '2021-01-01' }];
+  const sent = mock.callCount(), changes = [{ filter: undefined }, { until: undefined }, { until: 5 }, { fromTime: '7d' }, { fromTime: new Date(NaN) }, { untl: '2021-01-01' }];
   for (const wrong of [
     ...['keys', 'prefixes', 'searches'].flatMap((name) => ['a/', undefined, [undefined], [7], ['']].map((given) => ({ [name]: given }))),
     ...changes.map((change) => ({ searches: [{ prefix: 'a/', filter: 'id=1', ...change }] })),

@@ -138,16 +138,16 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
       assert.deepEqual([found.key, found.index], [key, index]);
       assert.match(showKey(found.key), typeof key === 'string' ? /./ : /^base64:/);
       assert.equal((await collect(ledger.history(key))).length, 1);
-      assert.deepEqual((await collect(ledger.watch({ prefix: key, from: index }), 1))[0].key, key);
+      assert.deepEqual((await collect(ledger.watch({ prefix: key, fromIndex: index }), 1))[0].key, key);
     }
   });
 
   test('[READ-4] a watch fetches long values and leaves the ledger\'s own entries out', async () => {
     await ledger.put('watched/1', new Uint8Array(100_000).fill(65));
     await ledger.delete('watched/1');
-    const found = await collect(ledger.watch({ prefix: 'watched/', from: 0 }), 2);
+    const found = await collect(ledger.watch({ prefix: 'watched/', fromIndex: 0 }), 2);
     assert.deepEqual(found.map(({ kind, value }) => [kind, value?.length]), [['put', 100_000], ['delete', undefined]]);
-    const [first] = await collect(ledger.watch({ from: 0 }), 1);
+    const [first] = await collect(ledger.watch({ fromIndex: 0 }), 1);
     assert.deepEqual([first.index, first.kind], [3, 'put']);
   });
 
@@ -162,9 +162,9 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
     }
     assert.deepEqual(found, ['then/1', 'then/2']);
     assert.deepEqual(await collect(ledger.watch({ prefix: 'never/', untilNow: true })), []);
-    const told = await collect(ledger.unverified.watch({ from: index, untilNow: true }));
+    const told = await collect(ledger.unverified.watch({ fromIndex: index, untilNow: true }));
     assert.deepEqual(told.map(({ key }) => key).slice(0, 2), ['then/2', 'other']);
-    assert.deepEqual(await collect(ledger.watch({ from: (await ledger.checkpoint()).size, untilNow: true })), []);
+    assert.deepEqual(await collect(ledger.watch({ fromIndex: (await ledger.checkpoint()).size, untilNow: true })), []);
   });
 
   test('[WRITE-4] many writes, of which some are refused or long', async () => {
@@ -233,7 +233,7 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
     const { policy } = await (await fetch(`${cluster.urls[0]}/v1/ledger`)).json();
     const writer = await connect(urls, { vkey: cluster.vkey }), reader = await connect(urls, { policy });
     const expected = Array.from({ length: 3_500 }, (_, i) => `k/${i}`);
-    const watching = collect(reader.watch({ prefix: 'k/', from: 0 }), expected.length);
+    const watching = collect(reader.watch({ prefix: 'k/', fromIndex: 0 }), expected.length);
     const written = [];
     for await (const { key, error } of writer.putMany(expected.map((key) => ({ key, value: 'x' })))) {
       assert.equal(error, undefined);

@@ -20,8 +20,8 @@ const silence = (fake, path) => new Promise((done) => {
   fake.lie = (answer, call) => call.path.startsWith(path) ? done(call) : answer;
 });
 
-test('[LIFE-3] an option that could change the result is refused, any other gets a warning', async (t) => {
-  const [fake, ledger] = await start(t), warn = t.mock.method(console, 'warn', () => {});
+test('[LIFE-3] every unknown option is rejected, and nothing is sent', async (t) => {
+  const [fake, ledger] = await start(t);
   for (const call of [() => ledger.put('a', '1', { if_absent: true }), () => ledger.put('a', '1', { ifVersion: 1 }), () => ledger.put('a', '1', { wait: 'archive' }),
     () => ledger.put('a', '1', { metdata: {} }), () => ledger.get('a', 5), () => ledger.latest('a', { index: 1 }), () => ledger.watch({ from_index: 1 }).next(),
     () => ledger.watch({ perfix: 'a' }).next(), () => ledger.unverified.entries({ prefix: 'a' }).next(), () => connect(fake.url, { vkey: fake.vkey, Pin: 'x' }),
@@ -30,14 +30,14 @@ test('[LIFE-3] an option that could change the result is refused, any other gets
   }
   const { value: { error } } = await ledger.putMany([{ key: 'a', value: '1', ifAbsent: true }]).next();
   assert.ok(error instanceof InvalidArgument);
+  await assert.rejects(ledger.put('a', '1', { colour: 'red' }), { name: 'InvalidArgument', message: /put has no option "colour"/ });
   assert.equal(fake.requests.length, 0);
-  for (const value of '12') assert.equal((await ledger.put('a', value, { colour: 'red' })).text(), value);
-  assert.deepEqual(warn.mock.calls.map((call) => /put has no option "colour"/.test(call.arguments[0])), [true]);
+  assert.equal((await ledger.put('a', '1', { colour: undefined })).text(), '1');
 });
 
 test('[LIFE-1] a signal, close() and return() end what waits', async (t) => {
   const [fake, ledger] = await start(t), stop = new AbortController();
-  for (const watch of [ledger.watch({ from: 0 }), ledger.unverified.watch({ from: 0 })]) {
+  for (const watch of [ledger.watch({ fromIndex: 0 }), ledger.unverified.watch({ fromIndex: 0 })]) {
     const asked = silence(fake, '/v1/watch'), waiting = watch.next();
     (await asked).response.writeHead(200).write(': quiet\n\n');
     await watch.return();
@@ -50,14 +50,14 @@ test('[LIFE-1] a signal, close() and return() end what waits', async (t) => {
   await assert.rejects(write, (error) => error instanceof OutcomeUnknown && /ended by the caller/.test(error.message));
   await assert.rejects(ledger.put('a', '1', { signal: stop.signal, wait: 'appended' }), Unreachable);
   asked = silence(fake, '/v1/watch');
-  const waiting = ledger.watch({ from: 0 }).next();
+  const waiting = ledger.watch({ fromIndex: 0 }).next();
   await asked;
   ledger.close();
   await assert.rejects(waiting, (error) => error instanceof Unreachable && /closed/.test(error.message));
 });
 
 test('[RETRY-1] a watch whose node breaks off continues at the next node', async (t) => {
-  const [first] = await start(t), [second] = await start(t, first), watch = (await connect([first.url, second.url], { vkey: first.vkey })).watch({ from: 0 });
+  const [first] = await start(t), [second] = await start(t, first), watch = (await connect([first.url, second.url], { vkey: first.vkey })).watch({ fromIndex: 0 });
   const asked = silence(first, '/v1/watch'), next = silence(second, '/v1/watch'), waiting = watch.next();
   const { response } = await asked, again = silence(first, '/v1/watch');
   response.writeHead(200).end(': quiet\n\n');

@@ -5,7 +5,7 @@ import { setTimeout } from 'node:timers/promises';
 import { Rig } from '../../../tests/rig/nodes.mjs';
 import { connect, Included, InvalidArgument } from '../src/index.js';
 
-const MARCH = { time: 'at', from: '2026-03-01', until: new Date('2026-04-01') };
+const MARCH = { time: 'at', fromTime: '2026-03-01', until: new Date('2026-04-01') };
 const EVENTS = [
   { user: 'ann', did: 'login', at: '2026-03-02T09:30:00Z' },
   { user: 'bob', did: 'login', at: '2026-03-03T00:00:00Z', org: { id: 1 } },
@@ -64,10 +64,10 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
       for (const [filter, options, expected] of [
         ['user:ann', undefined, [4, 3, 2, 0]],
         ['user:ann', { oldestFirst: true, limit: 3 }, [0, 2, 3]],
-        ['user:ann', { since: at[2], at: at[8] }, [4, 3, 2]],
+        ['user:ann', { fromIndex: at[2], at: at[8] }, [4, 3, 2]],
         ['user:ann', { at: written[0].time }, [0]],
-        ['user:ann', { appendedSince: written[1].time, from: '24h' }, [4, 3, 2]],
-        [undefined, { from: written[0].time, until: written[1].time.toJSON().slice(0, -1) }, [0]],
+        ['user:ann', { appendedSince: written[1].time, fromTime: '24h' }, [4, 3, 2]],
+        [undefined, { fromTime: written[0].time, until: written[1].time.toJSON().slice(0, -1) }, [0]],
         ['user:ann', MARCH, [2, 0]],
         ['user:ann', { limit: 0 }, []],
       ]) {
@@ -78,7 +78,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
       const reasons = await collect(client.query('log/a', 'user:ann', { ...MARCH, undecided: true }), ({ undecided }) => undecided);
       assert.deepEqual(reasons, ['lost', 'erased', 'unreadable', 'untimed']);
     }
-    assert.deepEqual(await collect(ledger.query('log/a', '', { since: at[6], at: at[8] }), ({ erasure }) => erasure.ground), ['lost', 'request']);
+    assert.deepEqual(await collect(ledger.query('log/a', '', { fromIndex: at[6], at: at[8] }), ({ erasure }) => erasure.ground), ['lost', 'request']);
   });
 
   test('[QUERY-1] [QUERY-3] [QUERY-5] [LIFE-1] a caller stops early, counts the rest, or aborts', async (t) => {
@@ -97,7 +97,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
     assert.ok(treeSize > at[8]);
     assert.deepEqual(summary, {
       results: 2, events: 5, erased: 1, lost: 1, unreadable: 1, untimed: 1, zoneless: 1, early: 0, ahead: 0, missingFields: [], groups: null, without: 0,
-      fields: ['user', 'at'].map((name) => ({ name, events: 4, objects: 0 })), from: new Date(MARCH.from), until: MARCH.until, open,
+      fields: ['user', 'at'].map((name) => ({ name, events: 4, objects: 0 })), from: new Date(MARCH.fromTime), until: MARCH.until, open,
     });
 
     const abort = new AbortController(), aborted = ledger.query('log/a', '', { signal: abort.signal });
@@ -121,8 +121,8 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
     const onWarning = (text) => assert.fail(text);
     await assert.rejects(collect(ledger.query('log/a', '-usr:ann', { limit: 1, onWarning })), /no event read so far has «usr»/);
     await assert.rejects(collect(ledger.query('log/a', 'user:ann did!=login')), ({ code, filterAt }) => code === 'invalid_argument' && filterAt[0] >= 9);
-    for (const options of [{ from: 'yesterday' }, { from: 5 }, { until: new Date(NaN) }, { from: '2026-03-01', until: '2026-03-01' },
-      { since: '2026-03-01' }, { at: '24h' }, { limit: -1 }, { complete: true }, { count_by: 'did' }, { oldestFirst: 'no' }]) {
+    for (const options of [{ fromTime: 'yesterday' }, { fromTime: 5 }, { until: new Date(NaN) }, { fromTime: '2026-03-01', until: '2026-03-01' },
+      { fromIndex: '2026-03-01' }, { at: '24h' }, { limit: -1 }, { complete: true }, { count_by: 'did' }, { oldestFirst: 'no' }]) {
       assert.throws(() => ledger.query('log/a', '', options), InvalidArgument);
     }
     assert.throws(() => ledger.query('log/a', { limit: 1 }), InvalidArgument);
@@ -130,7 +130,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
 
   test('[QUERY-2] [QUERY-5] [QUERY-7] [QUERY-8] a node that drops a bound, never ends, or is old', async (t) => {
     for (const [name, options] of [
-      ['since', { since: at[1] }], ['at', { at: at[8] }], ['at', { at: written[0].time }], ['from', { from: written[1].time }],
+      ['since', { fromIndex: at[1] }], ['at', { at: at[8] }], ['at', { at: written[0].time }], ['from', { fromTime: written[1].time }],
       ['until', { until: written[8].time }], ['appended_since', { appendedSince: written[1].time, time: 'at' }],
     ]) {
       changePages(t, (url) => url.replace(new RegExp(`&${name}=[^&]*`), ''));
@@ -165,11 +165,11 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
     await ledger.append('due', ['2999-01-02', 'soon', '2999-01-02', 'soon', '2999-01-03'].map((time) => ({ at: time })));
     changePages(t, shortPages);
     for (const from of ['2999-01-01 00:00:00,5 UTC', '2999-01-01 01:00:00.500 +01:00', '2998-12-31 23:00:00,500 -0100']) {
-      const found = ledger.unverified.query('due', '', { time: 'at', from });
+      const found = ledger.unverified.query('due', '', { time: 'at', fromTime: from });
       await collect(found);
       assert.deepEqual([found.summary.early, found.summary.ahead, found.summary.from], [2, 3, new Date('2999-01-01T00:00:00.500Z')]);
     }
     changePages(t, String, (page) => Object.assign(page.counts, { early: undefined, ahead: undefined }));
-    await assert.rejects(ledger.query('due', '', { time: 'at', from: '2999-01-01' }).count(), { name: 'UnexpectedAnswer', message: /early/ });
+    await assert.rejects(ledger.query('due', '', { time: 'at', fromTime: '2999-01-01' }).count(), { name: 'UnexpectedAnswer', message: /early/ });
   });
 });

@@ -33,18 +33,18 @@ const listed: (string | Uint8Array)[] = (await ledger.keys('a/')).keys;
 `${latest?.index} ${listed.length}`;
 const together: Included[] = await ledger.transaction().put('a', 'b').check('c', { ifAbsent: true }).commit({ signal: AbortSignal.timeout(1) });
 `${together[0].replayed} ${(await ledger.keys()).answers.length}`;
-const queried = ledger.query('audit/', 'user:ann', { from: '24h', until: new Date(), countBy: 'action', progress: (done, total) => done / total });
+const queried = ledger.query('audit/', 'user:ann', { fromTime: '24h', until: new Date(), countBy: 'action', progress: (done, total) => done / total });
 for await (const event of queried) `${event.receipt} ${event.eventTime?.getTime()} ${event.undecided}`;
 `${queried.summary.missingFields.length} ${(await ledger.unverified.query('').count()).groups?.get('login')}`;
 const described = ledger.query('audit/', '@who:ann', { described: true });
 for await (const event of described) `${event.roles?.who.join()} ${described.summary.streams?.[0]?.zone?.offsets.length}`;
 ledger.query('audit/', '', { limit: 25, cursor: queried.cursor });
 // @ts-expect-error: it is an index
-ledger.query('audit/', '', { since: '24h' });
-await ledger.unverified.downloadSignedResult('ann.evidence', 'audit/', 'user:ann', { from: '24h', limit: 5 });
+ledger.query('audit/', '', { fromIndex: '24h' });
+await ledger.unverified.downloadSignedResult('ann.evidence', 'audit/', 'user:ann', { fromTime: '24h', limit: 5 });
 // @ts-expect-error
 await ledger.unverified.downloadSignedResult('ann.evidence', 'audit/', '', { countBy: 'action' });
-const cars = await ledger.find('cars/', 'owner', 17, { complete: true, from: '2026-03-01' });
+const cars = await ledger.find('cars/', 'owner', 17, { complete: true, fromTime: '2026-03-01' });
 await cars.save(`${cars.asOf} ${cars.length} ${cars[0].eventTime.getTime()} ${(await ledger.append('log', [{ a: 1 }, 'b']))[0].receipt}`);
 // @ts-expect-error: only a complete search has evidence
 (await ledger.find('cars/', 'owner', '17')).evidence;

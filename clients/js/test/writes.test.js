@@ -77,7 +77,7 @@ describe('writes and watches', { skip: !process.env.SCRIBE && 'SCRIBE does not n
     const { index } = await ledger.put('j', '\ufeffa');
     assert.deepEqual((await collect(ledger.query('j', '', { fromIndex: index }))).map((each) => each.text()), ['\ufeffa']);
     assert.deepEqual(await collect(ledger.query('j', '', { fromTime: '2999-01-01', onWarning() {} })), []);
-    await assert.rejects(ledger.watch({ from: 1, fromIndex: 1 }).ready, InvalidArgument);
+    await assert.rejects(ledger.watch({ from: 1 }).ready, InvalidArgument);
     assert.equal((await ledger.verify(`\ufeff ${put.receipt.replaceAll('\n', '\r\n').trim()}`, { value: { a: ['é', 1] } })).receipt, put.receipt);
     await ledger.putMany([{ key: 'j', value: 'v' }]);
     assert.match(await new Promise((done) => { t.mock.method(console, 'warn', done); }), /sent nothing/);

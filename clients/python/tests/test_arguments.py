@@ -127,7 +127,7 @@ def test_one_shape(node: Node, connect: Any, tmp_path: Path) -> None:
     later = connect(node.url, vkey=str(file)).put("k", 7)
     assert [each.text for each in ledger.query("k", from_index=later.index)] == ["7"]
     for call in (
-        lambda: ledger.query("k", from_index=1, since=1),
+        lambda: ledger.query("k", since=1),
         lambda: ledger.find("k", "a", 1, from_time="2026-02-01", until="2026-01-01"),
     ):
         with pytest.raises(scribe.InvalidArgument):

@@ -21,7 +21,7 @@ from scribe_ledger.verify import Trust
 
 # One more than a part has.
 COUNT = 1_001
-BOUNDS: dict[str, Any] = {"time": '"at"', "from_time": "2026-03-01", "until": "2026-04-01", "since": 1, "appended_since": "1h"}
+BOUNDS: dict[str, Any] = {"time": '"at"', "from_time": "2026-03-01", "until": "2026-04-01", "from_index": 1, "appended_since": "1h"}
 BOUNDS |= {"at": 500, "limit": 2, "oldest_first": True}
 
 
@@ -51,7 +51,7 @@ def test_download(node: Node, ledger: Any, tmp_path: Path) -> None:
     download = ledger.unverified.download_signed_result
     download(file, "log", " n>3\n", **BOUNDS)
     assert verdict(file, node.vkey) == (2, ["partial"]) and file.stat().st_mode & 0o777 == 0o600
-    download(file, "", since=10**6, undecided=True)
+    download(file, "", from_index=10**6, undecided=True)
     assert verdict(file, node.vkey) == (0, ["partial", "empty"])
     for path, options in [(file, {"count_by": "n"}), (file, {"limit": 0}), (file, {"limt": 1}), (tmp_path, {})]:
         with pytest.raises(scribe.InvalidArgument):

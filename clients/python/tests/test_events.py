@@ -106,7 +106,7 @@ def test_find(node: Node, ledger: Any, tmp_path: Path) -> None:
     put("cars/a", "a b+é&", 4)
     put("carsx", 17, 1)
     ledger.put("cars/d", '{"owner":{"id":17},"owner":{"id":18}}')
-    period = {"since": (MARCH + timedelta(2)).astimezone(timezone(timedelta(hours=2))), "until": "2026-03-04"}
+    period = {"from_time": (MARCH + timedelta(2)).astimezone(timezone(timedelta(hours=2))), "until": "2026-03-04"}
     for value, options, expected in [
         ("17", {}, [early, kept]),
         (17, {"all": True}, [early, sold, kept]),
@@ -158,10 +158,10 @@ def test_find_in_parts(node: Node) -> None:
 @pytest.mark.parametrize(
     "wrong",
     [
-        {"since": datetime(2026, 3, 1)},
+        {"from_time": datetime(2026, 3, 1)},
         {"until": "2026-03-01T00:00:00"},
-        {"since": MARCH, "until": MARCH},
-        {"since": 5},
+        {"from_time": MARCH, "until": MARCH},
+        {"from_time": 5},
         {"prefix": ""},
         {"field": "a..b"},
         {"value": 1.5},

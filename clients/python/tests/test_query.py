@@ -78,7 +78,7 @@ def test_results(node: Node, liar: Liar, connect: Any, written: Any, tmp_path: P
         for text, options, expected in [
             ("user:ann", {}, [4, 3, 2, 0]),
             ("user:ann", {"oldest_first": True, "limit": 3}, [0, 2, 3]),
-            ("user:ann", {"since": at[2], "at": written[8].index}, [4, 3, 2]),
+            ("user:ann", {"from_index": at[2], "at": written[8].index}, [4, 3, 2]),
             ("user:ann", {"at": written[0].time, "from_time": timedelta(hours=1)}, [0]),
             ("user:ann", {"appended_since": written[1].time, "from_time": "24h"}, [4, 3, 2]),
             ("", {"from_time": written[0].time, "until": written[1].time.replace(tzinfo=None).isoformat()}, [0]),
@@ -108,7 +108,7 @@ def test_results(node: Node, liar: Liar, connect: Any, written: Any, tmp_path: P
     summary = results.summary
     assert (summary.erased, summary.lost, summary.unreadable, summary.untimed, summary.zoneless) == (1, 1, 1, 1, 1)
     assert (summary.events, summary.fields, summary.until) == (5, (("user", 4, 0), ("at", 4, 0)), MARCH["until"])
-    assert [result.erasure.ground for result in ledger.query("log/a", since=at[6], at=written[8].index)] == ["lost", "request"]
+    assert [result.erasure.ground for result in ledger.query("log/a", from_index=at[6], at=written[8].index)] == ["lost", "request"]
 
 
 def test_mistakes(ledger: Any, written: Any) -> None:
@@ -134,7 +134,7 @@ def test_mistakes(ledger: Any, written: Any) -> None:
     for wrong in [
         *({"from_time": moment} for moment in ("yesterday", 5, datetime(2026, 3, 1), timedelta(-1))),
         {"from_time": "2026-03-01", "until": "2026-03-01"},
-        {"since": "2026-03-01"},
+        {"from_index": "2026-03-01"},
         {"at": "24h"},
         {"limit": -1},
         {"complete": True},
@@ -147,7 +147,7 @@ def test_lies(node: Node, liar: Liar, connect: Any, written: Any) -> None:  # no
     """[QUERY-2] [QUERY-5] [QUERY-6] [QUERY-7] [QUERY-8] a node that drops a bound, never ends, erases meanwhile, or is old"""
     ledger = connect(liar.url, vkey=node.vkey)
     for name, options in [
-        ("since", {"since": written[1].index}),
+        ("since", {"from_index": written[1].index}),
         ("at", {"at": written[8].index}),
         ("at", {"at": written[0].time}),
         ("from", {"from_time": written[1].time}),
@@ -174,7 +174,7 @@ def test_lies(node: Node, liar: Liar, connect: Any, written: Any) -> None:  # no
     direct = connect(node.url, vkey=node.vkey)
     kept, gone = direct.append("raced", [{"a": 1}] * 2)
     liar.path, liar.answer = str, pages(lambda _: command(node, "erase", "raced", "--index", gone.index, "--yes"))
-    results = ledger.query("raced", "a:1", since=kept.index)
+    results = ledger.query("raced", "a:1", from_index=kept.index)
     assert indexes(results) == [kept.index]
     assert (results.summary.results, results.summary.erased, results.summary.open) == (1, 1, ("unproved", "undecided"))
 
@@ -193,9 +193,9 @@ def test_early_and_ahead(node: Node, liar: Liar, connect: Any) -> None:  # noqa:
     since = ledger.append("due", [{"at": "2999-01-02"}, {"at": "soon"}] * 2 + [{"at": "2999-01-03"}])[0].index
     liar.path = short_pages
     for moment in ("2999-01-01 00:00:00,5 UTC", "2999-01-01 01:00:00.500 +01:00", "2998-12-31 23:00:00,500 -0100"):
-        results = ledger.unverified.query("due", time="at", from_time=moment, since=since)
+        results = ledger.unverified.query("due", time="at", from_time=moment, from_index=since)
         assert (len(list(results)), results.summary.early, results.summary.ahead) == (3, 2, 3)
         assert results.summary.from_time == datetime(2999, 1, 1, microsecond=500_000, tzinfo=UTC)
     liar.answer = pages(lambda page: [page["counts"].pop(name) for name in ("early", "ahead")])
     with pytest.raises(scribe.UnexpectedAnswer, match="early"):
-        ledger.query("due", time="at", from_time="2999-01-01", since=since).count()
+        ledger.query("due", time="at", from_time="2999-01-01", from_index=since).count()

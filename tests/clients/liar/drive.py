@@ -51,7 +51,7 @@ def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Incl
         case "find" | "find_complete":
             since, until = (ms and datetime.fromtimestamp(ms / 1000, UTC) for ms in (call.get("from_ms"), call.get("until_ms")))
             question, complete = (call["prefix"], call["field"], call["value"]), call["call"] == "find_complete"
-            matches = ledger.find(*question, all=call["all"], since=since, until=until, complete=complete)
+            matches = ledger.find(*question, all=call["all"], from_time=since, until=until, complete=complete)
             if isinstance(matches, scribe.CompleteMatches):
                 result |= {"as_of": matches.as_of, "unreadable": matches.unreadable, "erased": matches.erased}
             yield from matches

@@ -10,12 +10,10 @@ from dataclasses import fields, is_dataclass
 from datetime import date, datetime
 from decimal import Decimal
 from numbers import Number
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from .errors import InvalidArgument, visible
-
-T = TypeVar("T")
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
@@ -34,13 +32,6 @@ def check_names(call: str, options: Iterable[str], taken: Collection[str]) -> No
     for name in options:
         if name not in taken:
             raise UnknownOption(f"{call} has no option {visible(name)}; hint: it takes {', '.join(sorted(taken))}")
-
-
-def either(name: str, found: T | None, older_name: str, older: T | None) -> T | None:
-    """The value of an option that has two names."""
-    if found is not None and older is not None:
-        raise InvalidArgument(f"{name} and {older_name} are one option, found both; hint: pass only {name}")
-    return older if found is None else found
 
 
 def check_callback(found: object, name: str) -> None:

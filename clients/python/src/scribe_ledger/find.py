@@ -11,7 +11,6 @@ from functools import partial
 from typing import Any, TypedDict, TypeVar, overload
 
 from .answers import Json, json_object, member, unverified
-from .arguments import either
 from .core import PAGE, Core, get
 from .entries import EPOCH, Entry, IncludedValue, Unverified, included_value, to_time
 from .errors import InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
@@ -34,8 +33,6 @@ class FindOptions(TypedDict, total=False):
     """Each version that ever matched, not only current ones."""
     from_time: datetime | str | None
     """The first event time."""
-    since: datetime | str | None
-    """Another name of `from_time`."""
     until: datetime | str | None
     """The first event time after the period."""
 
@@ -127,7 +124,6 @@ def to_search(
     *,
     all: bool = False,
     from_time: datetime | str | None = None,
-    since: datetime | str | None = None,
     until: datetime | str | None = None,
 ) -> Search:
     def is_text(text: object, length_max: int) -> bool:
@@ -141,10 +137,10 @@ def to_search(
         raise InvalidArgument(f"a field is a path of 1 to 255 bytes, such as a.b or /a/b; found {visible(repr(field))}")
     if not is_text(text, 4096):
         raise InvalidArgument(f"a search is for text of up to 4096 bytes, an int or a bool; found {visible(repr(value))}")
-    since = either("from_time", from_time, "since", since)
-    from_ms, until_ms = 0 if since is None else _ms(since, "from_time"), TIME_END if until is None else _ms(until, "until")
+    from_ms = 0 if from_time is None else _ms(from_time, "from_time")
+    until_ms = TIME_END if until is None else _ms(until, "until")
     if from_ms >= until_ms:
-        raise InvalidArgument(f"a period ends after it begins, found from {since or 1970} until {until}")
+        raise InvalidArgument(f"a period ends after it begins, found from {from_time or 1970} until {until}")
     return Search(prefix, field, text, bool(all), from_ms, until_ms)
 
 

@@ -10,7 +10,6 @@ from datetime import datetime, timedelta
 from typing import Any, TypedDict
 
 from .answers import Json, json_object, member, number, unverified
-from .arguments import either
 from .core import PAGE, Core, get
 from .described import ROLES, roles_of
 from .entries import EPOCH, Entry, Included, Unverified, included_value, load_value, save_with_receipt, to_time
@@ -44,8 +43,6 @@ class QueryOptions(TypedDict, total=False):
     """The first moment after the period."""
     from_index: int | None
     """Only entries from this index on."""
-    since: int | None
-    """Another name of `from_index`."""
     appended_since: Moment | None
     """Only entries that the ledger took from this moment on."""
     at: int | datetime | str | None
@@ -171,10 +168,7 @@ class Scan:
         self._core, self._progress = core, options.get("progress")
         self._prefix = _text(prefix, "prefix").encode()
         self._limit = _whole(options.get("limit"), "limit")
-        first = either("from_index", options.get("from_index"), "since", options.get("since"))
-        self._since = _whole(
-            first, "since" if "since" in options else "from_index", "; hint: it is an index, and a period begins with from_time"
-        )
+        self._since = _whole(options.get("from_index"), "from_index", "; hint: a period begins with from_time")
         self._oldest_first, self._undecided = bool(options.get("oldest_first")), bool(options.get("undecided"))
         self._asked: Json = {"prefix": prefix or None, "filter": _text(filter, "filter") or None, "since": self._since}
         for name, path in (("time", options.get("time")), ("count_by", options.get("count_by"))):

@@ -79,7 +79,7 @@ func (c call) finding() (options []scribe.FindOption) {
 	if c.UntilMs != 0 {
 		options = append(options, scribe.Until(time.UnixMilli(c.UntilMs)))
 	}
-	return append(options, scribe.Since(time.UnixMilli(c.FromMs)))
+	return append(options, scribe.FromTime(time.UnixMilli(c.FromMs)))
 }
 
 func (c call) query() scribe.Query {
@@ -226,7 +226,7 @@ func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
 		}
 	case "watch":
 		onErased := scribe.OnErased(func(erased *scribe.Erased) { r.addVersion(erased.Version) })
-		return r.addAll(ledger.Watch(ctx, scribe.Prefix(c.Prefix), scribe.From(c.From), scribe.UntilNow(), onErased))
+		return r.addAll(ledger.Watch(ctx, scribe.Prefix(c.Prefix), scribe.FromIndex(c.From), scribe.UntilNow(), onErased))
 	default:
 		return write(ctx, ledger, c, r)
 	}

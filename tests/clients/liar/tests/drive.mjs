@@ -5,7 +5,7 @@ import { connect } from '../../../../clients/js/src/index.js';
 const options = ({ if_index: ifIndex, if_absent: ifAbsent, idempotency_key: idempotencyKey, by }) =>
   ({ ifIndex, ifAbsent, idempotencyKey, metadata: by && { by } });
 const question = (call) =>
-  ({ oldestFirst: call.oldest_first, described: call.described, from: call.from_ms && new Date(call.from_ms), until: call.until_ms && new Date(call.until_ms) });
+  ({ oldestFirst: call.oldest_first, described: call.described, fromTime: call.from_ms && new Date(call.from_ms), until: call.until_ms && new Date(call.until_ms) });
 let ledger;
 
 async function* run(call, result) {
@@ -35,7 +35,7 @@ async function* run(call, result) {
     }
     case 'find': case 'find_complete': {
       const [from, until] = [call.from_ms, call.until_ms].map((ms) => ms && new Date(ms));
-      const found = await ledger.find(prefix, call.field, value, { all: call.all, from, until, complete: call.call === 'find_complete' });
+      const found = await ledger.find(prefix, call.field, value, { all: call.all, fromTime: from, until, complete: call.call === 'find_complete' });
       Object.assign(result, { as_of: found.asOf, unreadable: found.unreadable, erased: found.erased });
       return yield* found;
     }
@@ -54,7 +54,7 @@ async function* run(call, result) {
     case 'history':
       return yield* ledger.history(key);
     case 'watch':
-      return yield* ledger.watch({ prefix, from: call.from, untilNow: true, onErased: ({ entry }) => result.entries.push({ index: entry.index, value: null, erased_by: entry.erasure.index }) });
+      return yield* ledger.watch({ prefix, fromIndex: call.from, untilNow: true, onErased: ({ entry }) => result.entries.push({ index: entry.index, value: null, erased_by: entry.erasure.index }) });
     case 'put':
       return yield ledger.put(key, value, options(call));
     case 'delete':

@@ -25,7 +25,7 @@ process.once('SIGTERM', () => {
 });
 
 try {
-  for await (const entry of ledgers.tcp.watch({ prefix: 'orders/', from: 0, signal: stopping.signal })) console.log(entry.index);
+  for await (const entry of ledgers.tcp.watch({ prefix: 'orders/', fromIndex: 0, signal: stopping.signal })) console.log(entry.index);
 } catch (error) {
   if (!stopping.signal.aborted) throw error;
 }
