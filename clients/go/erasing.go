@@ -300,7 +300,7 @@ func (l *Ledger) WaitErased(ctx context.Context, index uint64) (*Erasure, error)
 			return done, nil
 		}
 		if !sleep(ctx, erasurePoll) {
-			return nil, &Unreachable{fmt.Errorf("%w; erasure %d goes on: nodes %+v, archive %+v", ctx.Err(), index, status.Nodes, status.Archive)}
+			return nil, &Unreachable{Err: fmt.Errorf("%w; erasure %d goes on: nodes %+v, archive %+v", ctx.Err(), index, status.Nodes, status.Archive)}
 		}
 	}
 }

@@ -66,6 +66,8 @@ func (e *Erasure) Covers(key string, index uint64) bool {
 type Erased struct {
 	Version *Version
 	Erasure *Erasure
+
+	attachment
 }
 
 // Lost says whether the erasure records a loss, and is no order.
@@ -90,7 +92,7 @@ func (v *Version) erasedBy(erasure *Erasure) (*Erased, error) {
 		return nil, failed("erasure", fmt.Errorf("entry %d does not erase entry %d", erasure.Index, v.Index), v.Receipt, erasure.Receipt)
 	}
 	v.Erasure = erasure
-	return &Erased{v, erasure}, nil
+	return &Erased{Version: v, Erasure: erasure}, nil
 }
 
 // checkDone verifies that this entry reports the erasure as carried out.

@@ -16,6 +16,8 @@ var ErrNotFound = errors.New("not found")
 type Unreachable struct {
 	// Err says why.
 	Err error
+
+	attachment
 }
 
 func (e *Unreachable) Error() string {
@@ -51,6 +53,12 @@ type Refused struct {
 	Lost bool
 	// FilterAt is where the mistake in a query's filter begins and ends, in bytes. It is nil for other refusals.
 	FilterAt *[2]int
+
+	// With the code "idempotency_mismatch": what the first request with that idempotency key did, if the node could tell.
+	firstOutcome Outcome
+	// A 4xx response that no node sent. Its code may equal one of a node's.
+	isByGateway bool
+	attachment
 }
 
 func (e *Refused) Error() string {
@@ -74,6 +82,8 @@ type VerificationFailed struct {
 	// Evidence is the receipt. With the step "consistency" it is two signed checkpoints, the remembered one first: if no
 	// node can prove that one extends the other, they show that the ledger has two histories.
 	Evidence []string
+
+	attachment
 }
 
 func (e *VerificationFailed) Error() string {
@@ -81,7 +91,7 @@ func (e *VerificationFailed) Error() string {
 }
 
 func failed(step string, err error, evidence ...string) error {
-	return &VerificationFailed{step, shown(err.Error()), evidence}
+	return &VerificationFailed{Step: step, Detail: shown(err.Error()), Evidence: evidence}
 }
 
 // NeedsNewerVersion means that this package does not know the format. That is no sign of a forgery, and nothing was
@@ -90,6 +100,8 @@ type NeedsNewerVersion struct {
 	failure *VerificationFailed
 	// The entry that is proved to be in the ledger, if it is one.
 	index *uint64
+
+	attachment
 }
 
 func (e *NeedsNewerVersion) Error() string { return e.failure.Detail }
@@ -98,7 +110,7 @@ func (e *NeedsNewerVersion) Error() string { return e.failure.Detail }
 func (e *NeedsNewerVersion) Unwrap() error { return e.failure }
 
 func newer(step, what string, index *uint64, evidence ...string) error {
-	return &NeedsNewerVersion{&VerificationFailed{step, what + ": it needs a newer version of this package", evidence}, index}
+	return &NeedsNewerVersion{failure: &VerificationFailed{Step: step, Detail: what + ": it needs a newer version of this package", Evidence: evidence}, index: index}
 }
 
 // notMissing keeps [ErrNotFound], which is the node's word, out of a call that asked for a proof.
@@ -116,6 +128,8 @@ type OutcomeUnknown struct {
 	// Last is the last attempt's error. [errors.As] does not look at it: a refusal of the last attempt says nothing about
 	// the ones before.
 	Last error
+
+	attachment
 }
 
 func (e *OutcomeUnknown) Error() string {
@@ -133,21 +147,29 @@ func (e *OutcomeUnknown) Is(target error) bool {
 }
 
 // InvalidArgument means that an argument cannot be used. Nothing was sent.
-type InvalidArgument struct{ Detail string }
+type InvalidArgument struct {
+	Detail string
+
+	attachment
+}
 
 func (e *InvalidArgument) Error() string { return e.Detail }
 
 func invalid(format string, arguments ...any) error {
-	return &InvalidArgument{fmt.Sprintf(format, arguments...)}
+	return &InvalidArgument{Detail: fmt.Sprintf(format, arguments...)}
 }
 
 // UnexpectedAnswer means that the answer is not of this API, or of a newer one.
-type UnexpectedAnswer struct{ Detail string }
+type UnexpectedAnswer struct {
+	Detail string
+
+	attachment
+}
 
 func (e *UnexpectedAnswer) Error() string { return "unexpected answer: " + e.Detail }
 
 func unexpected(format string, arguments ...any) error {
-	return &UnexpectedAnswer{shown(fmt.Sprintf(format, arguments...))}
+	return &UnexpectedAnswer{Detail: shown(fmt.Sprintf(format, arguments...))}
 }
 
 // shown makes text from elsewhere fit for a terminal: what does not print is escaped, and the text is cut.

@@ -71,7 +71,7 @@ func (l *Ledger) Append(ctx context.Context, key string, events []any, options .
 		}
 	}
 	if done < len(writes) {
-		return entries, &OutcomeUnknown{shared.IdempotencyKey, fmt.Errorf("event %d has no result", done)}
+		return entries, &OutcomeUnknown{IdempotencyKey: shared.IdempotencyKey, Last: fmt.Errorf("event %d has no result", done)}
 	}
 	return entries, shared.progress(OutcomeOf(erased).Index).label(erased)
 }
@@ -93,7 +93,7 @@ func (l *Ledger) sendEvents(ctx context.Context, writes []Write) iter.Seq2[*Entr
 	if refused := new(Refused); errors.As(err, &refused) && !isUnknown {
 		switch {
 		case refused.Code == "not_published":
-			err = &OutcomeUnknown{write.IdempotencyKey, refused}
+			err = &OutcomeUnknown{IdempotencyKey: write.IdempotencyKey, Last: refused}
 		// Append does not report the first request's outcome as its own.
 		case refused.Code == "idempotency_mismatch":
 			err = attach(err, WriteOutcome{Outcome: Unknown})
@@ -108,10 +108,9 @@ func needsUpload(err error) bool {
 	if unknown := new(OutcomeUnknown); errors.As(err, &unknown) {
 		err = unknown.Last
 	}
-	_, isByGateway := attached[gatewayRejection](err)
 	var refused *Refused
 	return errors.As(err, &refused) &&
-		(isByGateway || refused.Code == "metadata_invalid" || refused.Status == http.StatusRequestHeaderFieldsTooLarge)
+		(refused.isByGateway || refused.Code == "metadata_invalid" || refused.Status == http.StatusRequestHeaderFieldsTooLarge)
 }
 
 // endedAt is the error of Append after `done` events were verified. If an event is appended or may be, it must not say that
@@ -121,7 +120,7 @@ func endedAt(err error, done int, isPartial bool, idempotencyKey string) error {
 	var unknown *OutcomeUnknown
 	switch {
 	case errors.As(err, &unknown):
-		return &OutcomeUnknown{idempotencyKey, unknown.Last}
+		return &OutcomeUnknown{IdempotencyKey: idempotencyKey, Last: unknown.Last}
 	case errors.As(err, &refused):
 		named := *refused
 		named.Operation = &done
@@ -132,7 +131,7 @@ func endedAt(err error, done int, isPartial bool, idempotencyKey string) error {
 		named.Detail = fmt.Sprintf("event %d was refused%s: %s", done, earlier, refused.Detail)
 		return &named
 	case isPartial && !errors.As(err, new(*VerificationFailed)):
-		return &OutcomeUnknown{idempotencyKey, err}
+		return &OutcomeUnknown{IdempotencyKey: idempotencyKey, Last: err}
 	}
 	return err
 }

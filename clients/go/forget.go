@@ -124,6 +124,8 @@ type NotForgotten struct {
 	// File is the order's verified file so far. It may be empty.
 	File   string
 	Detail string
+
+	attachment
 }
 
 func (e *NotForgotten) Error() string { return e.Detail }
@@ -159,7 +161,7 @@ func (l *Ledger) ForgetPlanned(ctx context.Context, plan *ForgetPlan, options Fo
 	progress.isPartial = status.State != "none"
 	defer func() { err = progress.label(err) }()
 	stopped := func(reason, file, why string) (*Forgotten, error) {
-		return nil, &NotForgotten{reason, status, file, shown("order " + reference + " " + why)}
+		return nil, &NotForgotten{Reason: reason, Status: status, File: file, Detail: shown("order " + reference + " " + why)}
 	}
 	if len(status.Waiting) > 0 {
 		return stopped("waiting", "", "has requests that wait; hint: repeat the call after their confirmation")
@@ -284,7 +286,7 @@ func orderProgress(reference string) writeProgress {
 }
 
 func orderUnknown(reference string, last error) error {
-	return &OutcomeUnknown{reference, fmt.Errorf("order %s may be written, and %w: %w", reference, errRepeatOrder, last)}
+	return &OutcomeUnknown{IdempotencyKey: reference, Last: fmt.Errorf("order %s may be written, and %w: %w", reference, errRepeatOrder, last)}
 }
 
 func (l *Ledger) sendOrder(ctx context.Context, reference string, body map[string]any) (*OrderStatus, error) {

@@ -219,13 +219,13 @@ func transportFailure(ctx context.Context, err error, connected bool) *failure {
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		err = fmt.Errorf("%w; hint: connect with the whole line of `scribe access add NAME --url`, it names the ledger's own CA", err)
 	}
-	failed.err = &Unreachable{err}
+	failed.err = &Unreachable{Err: err}
 	return failed
 }
 
 // lostConnection is the failure of an answer that had begun.
 func lostConnection(err error) *failure {
-	return &failure{err: &Unreachable{err}, effect: effectUnknown, retryable: true, elsewhere: true, silent: err == errSilent}
+	return &failure{err: &Unreachable{Err: err}, effect: effectUnknown, retryable: true, elsewhere: true, silent: err == errSilent}
 }
 
 // readProblem reads a refusal. A proxy or another web server sends none: then it is made from the status.

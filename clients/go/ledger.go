@@ -477,7 +477,7 @@ func (l *Ledger) accept(ctx context.Context, found *Checkpoint, known uint64, ca
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()
 	case <-ctx.Done():
-		return &Unreachable{ctx.Err()}
+		return &Unreachable{Err: ctx.Err()}
 	}
 	// The call that held the turn may have accepted the same tree.
 	if isAccepted() {

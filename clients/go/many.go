@@ -149,7 +149,7 @@ func endOfPart(part []*line) (end uint64, isWhole bool) {
 func unverifiable(ahead []*line) []*line {
 	for _, line := range ahead {
 		if line.appended != nil {
-			line.err = &OutcomeUnknown{line.write.IdempotencyKey, errors.New("an earlier write could not be verified")}
+			line.err = &OutcomeUnknown{IdempotencyKey: line.write.IdempotencyKey, Last: errors.New("an earlier write could not be verified")}
 		}
 	}
 	return ahead
@@ -274,7 +274,7 @@ func (l *Ledger) upload(ctx context.Context, part []*line) bool {
 
 func (l *line) giveUp(err error) {
 	if l.err = err; l.unknown {
-		l.err = &OutcomeUnknown{l.write.IdempotencyKey, err}
+		l.err = &OutcomeUnknown{IdempotencyKey: l.write.IdempotencyKey, Last: err}
 	}
 }
 
@@ -377,7 +377,7 @@ func (l *Ledger) proveLines(ctx context.Context, part []*line) bool {
 		case at == len(versions):
 			line.err = unproved(asSent(err), line.write)
 		default:
-			line.err = &OutcomeUnknown{line.write.IdempotencyKey, err}
+			line.err = &OutcomeUnknown{IdempotencyKey: line.write.IdempotencyKey, Last: err}
 		}
 	}
 	return err == nil

@@ -75,13 +75,12 @@ func (p writeProgress) outcome(err error) (Outcome, *uint64) {
 		return Written, p.index
 	}
 	if refused := new(Refused); errors.As(err, &refused) {
-		first, _ := attached[Outcome](err)
 		switch {
 		case refused.Code == "erased" && refused.Index != 0:
 			return Written, &refused.Index
-		case refused.Code == "erased" || refused.Code == "not_published" || first == Written:
+		case refused.Code == "erased" || refused.Code == "not_published" || refused.firstOutcome == Written:
 			return Written, refused.CurrentIndex
-		case refused.Code == "idempotency_mismatch" && first != NotWritten:
+		case refused.Code == "idempotency_mismatch" && refused.firstOutcome != NotWritten:
 			return Unknown, nil
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -143,7 +142,6 @@ func TestWritesAndWatches(t *testing.T) {
 				}
 				script.replies.Store("", row.reply)
 				err := fmt.Errorf("wrapped: %w", errors.Join(write("k", IdempotencyKey(row.key))))
-				runtime.GC()
 				if status := row.reply.status; status != 0 && row.outcome != Written && IsRetryable(err) != (status > 501) {
 					t.Errorf("write %d, %+v: IsRetryable is %v", at, row, IsRetryable(err))
 				}

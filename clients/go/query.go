@@ -142,7 +142,7 @@ func (r *QueryResults[T]) All() iter.Seq2[*T, error] {
 			taken, roles := 0, scan.pageRoles
 			for result, err := range r.open(told) {
 				if err == nil && scan.ctx.Err() != nil {
-					err = &Unreachable{scan.ctx.Err()}
+					err = &Unreachable{Err: scan.ctx.Err()}
 				}
 				if err != nil {
 					yield(nil, err)

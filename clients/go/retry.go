@@ -43,9 +43,6 @@ type failure struct {
 // A passingFailure is attached to the error of a read whose attempts only the deadline has ended.
 type passingFailure struct{}
 
-// A gatewayRejection is attached to a 4xx response that no node sent. Its code may equal one of a node's.
-type gatewayRejection struct{}
-
 // A problem is the body of a refusal.
 type problem struct {
 	Type         string
@@ -65,12 +62,16 @@ type problem struct {
 }
 
 func (p *problem) refused() *Refused {
-	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID), p.Operation, p.Index, p.ErasedBy, p.Lost, p.FilterAt}
+	return &Refused{
+		Code: shown(p.Code), Status: p.Status, Detail: shown(p.Detail), Hint: shown(p.Hint), CurrentIndex: p.CurrentIndex,
+		RequestID: shown(p.RequestID), Operation: p.Operation, Index: p.Index, ErasedBy: p.ErasedBy, Lost: p.Lost, FilterAt: p.FilterAt,
+	}
 }
 
 // failure judges a refusal. Codes that are not named here, also a newer node's, are judged by their status.
 func (p *problem) failure() *failure {
-	found := &failure{err: p.refused(), effect: effectUnknown, after: time.Duration(p.RetryAfterMs) * time.Millisecond}
+	refused := p.refused()
+	found := &failure{err: refused, effect: effectUnknown, after: time.Duration(p.RetryAfterMs) * time.Millisecond}
 	isFromNode := strings.HasPrefix(p.Type, "urn:scribe-ledger:problem:")
 	switch p.Status {
 	case http.StatusRequestTimeout, http.StatusTooManyRequests:
@@ -83,17 +84,13 @@ func (p *problem) failure() *failure {
 		found.effect = effectNone
 	}
 	if !isFromNode {
-		if p.Status/100 == 4 {
-			found.err = attach(found.err, gatewayRejection{})
-		}
+		refused.isByGateway = p.Status/100 == 4
 		return found
 	}
 	if p.Status < 500 || p.Status == http.StatusServiceUnavailable {
 		found.effect = effectNone
 	}
-	if p.FirstOutcome != "" {
-		found.err = attach(found.err, p.FirstOutcome)
-	}
+	refused.firstOutcome = p.FirstOutcome
 	switch p.Code {
 	case "condition_failed", "erased", "idempotency_mismatch":
 		found.forGood = true
@@ -132,9 +129,9 @@ func (c *client) retry(ctx context.Context, idempotencyKey string, attempt func(
 		switch {
 		case failure.doubted && len(pauses.doubters) < pauses.nodes && hasCode(failure.err, "future"):
 			behind := fmt.Errorf("one node is behind what this client has verified, and no other answers: %v", failure.err)
-			return attach(&Unreachable{behind}, passingFailure{})
+			return attach(&Unreachable{Err: behind}, passingFailure{})
 		case idempotencyKey == "" && failure.retryable && ctx.Err() != nil:
-			return &Unreachable{ctx.Err()}
+			return &Unreachable{Err: ctx.Err()}
 		case idempotencyKey == "" && failure.retryable:
 			return attach(failure.err, passingFailure{})
 		case idempotencyKey == "":
@@ -142,7 +139,7 @@ func (c *client) retry(ctx context.Context, idempotencyKey string, attempt func(
 		case appended != nil:
 			return appended
 		case unknown && !failure.forGood:
-			return &OutcomeUnknown{idempotencyKey, failure.err}
+			return &OutcomeUnknown{IdempotencyKey: idempotencyKey, Last: failure.err}
 		}
 		return failure.err
 	}

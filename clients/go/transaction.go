@@ -102,7 +102,7 @@ func (t *Transaction) Commit(ctx context.Context, options ...WriteOption) (_ []*
 		Proof   *along
 	}
 	if err := json.Unmarshal(text, &answer); err != nil || len(answer.Entries) != len(t.writes) {
-		return nil, &OutcomeUnknown{whole.IdempotencyKey, unexpected("the answer does not have %d results", len(t.writes))}
+		return nil, &OutcomeUnknown{IdempotencyKey: whole.IdempotencyKey, Last: unexpected("the answer does not have %d results", len(t.writes))}
 	}
 	progress.index = &answer.Entries[0].Index
 	whole.replayed = header.Get("Scribe-Replayed") == "true"

@@ -105,7 +105,7 @@ func (c *client) outlast(ctx context.Context, watch *watching, read func() error
 			return err
 		}
 		if !sleep(ctx, outagePause) {
-			return &Unreachable{ctx.Err()}
+			return &Unreachable{Err: ctx.Err()}
 		}
 	}
 }
@@ -143,7 +143,7 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 				}
 			})
 			if ended == nil && ctx.Err() != nil {
-				ended = &Unreachable{ctx.Err()}
+				ended = &Unreachable{Err: ctx.Err()}
 			}
 		}()
 		for event := range events {
@@ -309,7 +309,7 @@ func (c *client) follow(ctx context.Context, watch *watching, stream *eventStrea
 		}
 		// A caller that leaves the loop lost no node.
 		if !sleep(ctx, backoff(failures)) {
-			return &Unreachable{ctx.Err()}
+			return &Unreachable{Err: ctx.Err()}
 		}
 		c.leave(current)
 	}

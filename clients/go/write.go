@@ -178,7 +178,7 @@ func unproved(err error, write *Write) error {
 	if hasCode(err, "forbidden") {
 		err = fmt.Errorf("%w; %w", err, errNoReceipt)
 	}
-	return &OutcomeUnknown{write.IdempotencyKey, fmt.Errorf("the write is appended, but cannot be verified: %w", err)}
+	return &OutcomeUnknown{IdempotencyKey: write.IdempotencyKey, Last: fmt.Errorf("the write is appended, but cannot be verified: %w", err)}
 }
 
 // Appended is a write that a node says is in the ledger. See [Unverified.Put].
@@ -337,7 +337,7 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (_ *Appe
 		Proof       *along
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
-		return nil, &OutcomeUnknown{write.IdempotencyKey, unexpected("the answer to a write cannot be read: %v", err)}
+		return nil, &OutcomeUnknown{IdempotencyKey: write.IdempotencyKey, Last: unexpected("the answer to a write cannot be read: %v", err)}
 	}
 	if write.replayed = answer.Replayed; wait == "appended" {
 		l.client.learn(answer.Index + 1)
