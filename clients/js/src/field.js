@@ -91,7 +91,7 @@ export class Scanner {
  */
 export function textOf(written) {
   if (written[0] !== '"') return written;
-  return written.includes('\\') ? JSON.parse(written).replace(/\p{Surrogate}/gu, '\ufffd') : written.slice(1, -1);
+  return written.includes('\\') ? JSON.parse(written).toWellFormed() : written.slice(1, -1);
 }
 
 /**
@@ -99,7 +99,7 @@ export function textOf(written) {
  * @param {string} path
  */
 export function parsePath(path) {
-  if (/\p{Surrogate}/u.test(path) || new TextEncoder().encode(path).length > 255) return null;
+  if (!path.isWellFormed() || new TextEncoder().encode(path).length > 255) return null;
   if (!path.startsWith('/')) return path.split('.').every(Boolean) ? path.split('.') : null;
   return /~(?![01])/.test(path) ? null : path.slice(1).split('/').map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'));
 }

@@ -5,7 +5,7 @@ import { InvalidArgument } from './errors.js';
 export function builtin(name) {
   const found = globalThis.process?.getBuiltinModule?.(name);
   if (found) return found;
-  throw new InvalidArgument('this needs files or sockets, which Node (20.16 or later) and Deno have, and browsers do not');
+  throw new InvalidArgument('this needs files or sockets, which Node.js and Deno have, and browsers do not');
 }
 
 /** Keeps one text in a file, which is replaced as a whole. */

@@ -17,7 +17,7 @@ export const PART_LENGTH_MAX = 128 * 1024 * 1024;
  * @returns {text is string}
  */
 function isText(text, lengthMax) {
-  return typeof text === 'string' && !/\p{Surrogate}/u.test(text) && new TextEncoder().encode(text).length <= lengthMax;
+  return typeof text === 'string' && text.isWellFormed() && new TextEncoder().encode(text).length <= lengthMax;
 }
 
 /**

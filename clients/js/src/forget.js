@@ -49,7 +49,7 @@ function only(given, what, taken) {
  * @param {string} name
  */
 function toText(text, name) {
-  demand(typeof text === 'string' && /^\P{Surrogate}+$/u.test(text), `${name} is text that is not empty`, text);
+  demand(typeof text === 'string' && text !== '' && text.isWellFormed(), `${name} is text that is not empty`, text);
   return text;
 }
 

@@ -8,7 +8,7 @@ import { InvalidArgument, show, showTyped } from './errors.js';
 const TYPES = [
   [['ifAbsent', 'delete', 'sendAhead', 'dryRun', 'tombstones', 'secondAuthor'], 'true or false', (value) => [true, false, 0, 1].includes(value)],
   [['below', 'ageMs', 'principal', 'basis'], 'a whole number from 0 to 2^53 - 1', (value) => Number.isSafeInteger(value) && value >= 0],
-  [['contentType', 'wait', 'reference', 'ground'], 'text without lone surrogates', (value) => typeof value === 'string' && !/\p{Cs}/u.test(value)],
+  [['contentType', 'wait', 'reference', 'ground'], 'text without lone surrogates', (value) => typeof value === 'string' && value.isWellFormed()],
   [['idempotencyKey'], '1 to 255 visible ASCII characters',
     (value) => (['string', 'bigint'].includes(typeof value) || Number.isSafeInteger(value)) && /^[!-~]{1,255}$/.test(value)],
   [['progress', 'onErased'], 'a function', (value) => typeof value === 'function'],

@@ -25,7 +25,7 @@ export const OPTIONS = ['time', 'described', 'fromTime', 'until', 'fromIndex', '
  * @param {string} name
  */
 function toText(text, name) {
-  if (typeof text === 'string' && !/\p{Surrogate}/u.test(text)) return text;
+  if (typeof text === 'string' && text.isWellFormed()) return text;
   throw new InvalidArgument(`the ${name} of a query is text, found ${show(text)}`);
 }
 

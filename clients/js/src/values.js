@@ -59,7 +59,7 @@ export function toMetadata(given) {
   if (!isRecord(given)) throw wrong('metadata is a plain object', given, 'convert a Map with Object.fromEntries');
   const pairs = Object.entries(given);
   for (const [name, text] of pairs) {
-    if (/\p{Cs}/u.test(name) || typeof text !== 'string' || /\p{Cs}/u.test(text)) {
+    if (!name.isWellFormed() || typeof text !== 'string' || !text.isWellFormed()) {
       throw wrong(`metadata "${show(name)}" is text without lone surrogates`, text, 'convert it with String(), or leave it out');
     }
   }

@@ -369,7 +369,7 @@ test('[LIMIT-2] endless answers are not read to the end', async () => {
   const ledger = await connect(fake.url, { vkey: fake.vkey });
   fake.lie = (answer, { response }) => {
     response.writeHead(400);
-    const write = () => response.writable && response.write(Buffer.alloc(65536, 'x'), write);
+    const write = (error) => error || response.write(Buffer.alloc(65536, 'x'), write);
     write();
     return null;
   };
