@@ -5,7 +5,6 @@
 #![warn(missing_docs)]
 #![warn(clippy::unwrap_used)]
 
-mod aliases;
 pub mod cluster;
 pub mod consensus;
 pub mod internal;

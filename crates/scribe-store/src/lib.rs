@@ -6,7 +6,6 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod access;
-mod aliases;
 pub mod archive;
 mod bulk_hash;
 pub mod codec;

@@ -3,9 +3,6 @@
 //! Sizes are in bytes; names of times end in their unit. The settings of a user are in `cli/settings/`; here
 //! are their defaults and hard ceilings.
 
-#[doc(hidden)]
-pub use crate::aliases::in_limits::*;
-
 /// Longest key. Keys are in the leaf, and a leaf must stay far below the 65,535 bytes of a C2SP entry bundle.
 pub const KEY_LENGTH_MAX: usize = scribe_proof::leaf::KEY_LENGTH_MAX;
 /// Longest value unless configured otherwise.

@@ -42,7 +42,6 @@
 #![warn(missing_docs)]
 #![warn(clippy::unwrap_used)]
 
-mod aliases;
 pub mod cli;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
@@ -56,9 +55,6 @@ pub use scribe_http::http;
 pub use scribe_node::{cluster, consensus, node, publisher, sequencer};
 #[doc(hidden)]
 pub use scribe_store::{access, archive, codec, keys, ledger, limits, store, world};
-
-#[doc(hidden)]
-pub use crate::aliases::in_root::*;
 
 #[doc(inline)]
 pub use crate::consensus::ConsensusNode;

@@ -12,6 +12,3 @@ pub mod join;
 pub mod messages;
 pub mod peer;
 pub mod token;
-
-#[doc(hidden)]
-pub use crate::aliases::in_cluster::*;

@@ -22,9 +22,6 @@ pub(crate) mod standing;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use crate::aliases::in_consensus::*;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;

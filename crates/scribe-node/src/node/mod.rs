@@ -32,9 +32,6 @@ pub mod status;
 pub(crate) mod survivor;
 pub(crate) mod writing;
 
-#[doc(hidden)]
-pub use crate::aliases::in_node::*;
-
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 

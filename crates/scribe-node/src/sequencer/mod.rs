@@ -41,9 +41,6 @@ mod searched;
 mod submission;
 pub(crate) mod time_marks;
 
-#[doc(hidden)]
-pub use crate::aliases::in_sequencer::*;
-
 use std::collections::{HashMap, VecDeque};
 use std::pin::pin;
 use std::sync::Arc;

@@ -52,9 +52,6 @@ pub mod lock;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use crate::aliases::in_store::*;
-
 pub use self::check::CheckReport;
 pub use self::damage::{CheckError, Damage};
 pub use self::incoming::fetch::{Missing, Staging};

@@ -8,6 +8,3 @@ pub mod frame;
 pub mod reader;
 pub(crate) mod torn_end;
 pub(crate) mod transfer;
-
-#[doc(hidden)]
-pub use crate::aliases::in_store_segment::*;

@@ -19,8 +19,6 @@ pub mod types;
 mod window;
 
 pub use self::reading::{cache, entry, proofs, since};
-#[doc(hidden)]
-pub use crate::aliases::in_store_view::*;
 
 use std::collections::VecDeque;
 use std::io;
