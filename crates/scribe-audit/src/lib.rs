@@ -6,7 +6,6 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod export;
-pub mod internal;
 pub mod observers;
 
 use scribe_store::{access, keys, ledger, limits, store, world};

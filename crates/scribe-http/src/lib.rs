@@ -8,7 +8,6 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod http;
-pub mod internal;
 
 use scribe_audit::observers;
 use scribe_node::{cluster, node, publisher, sequencer};

@@ -7,7 +7,6 @@
 
 pub mod cluster;
 pub mod consensus;
-pub mod internal;
 pub mod node;
 mod progress_log;
 pub mod publisher;

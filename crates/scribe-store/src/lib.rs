@@ -7,14 +7,12 @@
 
 pub mod access;
 pub mod archive;
-mod bulk_hash;
+pub mod bulk_hash;
 pub mod codec;
-#[doc(hidden)]
-pub mod internal;
 pub mod keys;
 pub mod ledger;
 pub mod limits;
 mod not_ready;
-mod pack;
+pub mod pack;
 pub mod store;
 pub mod world;

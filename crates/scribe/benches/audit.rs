@@ -14,18 +14,18 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use scribe::ledger::AppliedLeaf;
-use scribe::ledger::batch::BatchBuilder;
-use scribe::observers::audit::{AuditOptions, directory};
-use scribe::store::log::Flushed;
-use scribe::store::log::options::LogIdentity;
-use scribe::store::segment::frame::{Frame, FrameKind, LogId};
-use scribe::store::view::options::StoreOptions;
-use scribe::store::{Effects, Store};
-use scribe::world::disk::real::RealDisk;
+use scribe_audit::observers::audit::{AuditOptions, directory};
 use scribe_proof::hash::leaf_hash;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_store::ledger::AppliedLeaf;
+use scribe_store::ledger::batch::BatchBuilder;
+use scribe_store::store::log::Flushed;
+use scribe_store::store::log::options::LogIdentity;
+use scribe_store::store::segment::frame::{Frame, FrameKind, LogId};
+use scribe_store::store::view::options::StoreOptions;
+use scribe_store::store::{Effects, Store};
+use scribe_store::world::disk::real::RealDisk;
 use sha2::{Digest as _, Sha256};
 
 /// As in the program.

@@ -11,10 +11,10 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use scribe::http;
-use scribe::http::options::HttpOptions;
-use scribe::node::Node;
-use scribe::node::options::NodeOptions;
+use scribe_http::http;
+use scribe_http::http::options::HttpOptions;
+use scribe_node::node::Node;
+use scribe_node::node::options::NodeOptions;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use scribe::cluster::files::{ClusterFiles, create_cluster};
-use scribe::cluster::peer::{
-    Handler, Lane, PeerOptions, PeerTimeouts, Pool, RefusalCode, RemoteError, Request, Response,
-    Security, Server, Wait,
+use scribe_node::cluster::files::{ClusterFiles, create_cluster};
+use scribe_node::cluster::peer::{
+    ConnectionPool, Handler, Lane, PeerOptions, PeerTimeouts, RefusalCode, RemoteError, Request,
+    Response, Security, Server, Wait,
 };
-use scribe::consensus::PeerAddress;
-use scribe::ledger::system::NodeId;
-use scribe::world::World;
+use scribe_node::consensus::PeerAddress;
+use scribe_store::ledger::system::NodeId;
+use scribe_store::world::World;
 use tokio::net::TcpListener;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
@@ -71,7 +71,7 @@ async fn main() -> Outcome<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
         let server = Server::start(listener, options(&files(1)?, tls)?, Arc::new(Echo)).await?;
-        let pool = Pool::new(options(&files(2)?, tls)?);
+        let pool = ConnectionPool::new(options(&files(2)?, tls)?);
         for (what, callers) in [("stands", 1), ("stands", 64), ("new", 1)] {
             let before = server.stats().accepted;
             let mut latencies = Vec::with_capacity(calls);
@@ -91,7 +91,7 @@ async fn main() -> Outcome<()> {
                                 pool.forget(1);
                             }
                         }
-                        Ok::<_, scribe::cluster::peer::CallError>(latencies)
+                        Ok::<_, scribe_node::cluster::peer::CallError>(latencies)
                     })
                 })
                 .collect();

@@ -14,17 +14,17 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use scribe::ledger::AppliedLeaf;
-use scribe::ledger::batch::{Batch, BatchBuilder};
-use scribe::store::log::Flushed;
-use scribe::store::log::options::LogIdentity;
-use scribe::store::segment::frame::{Frame, FrameKind, LogId, LogIndex};
-use scribe::store::view::options::StoreOptions;
-use scribe::store::{Effects, ScanRange, Store};
-use scribe::world::disk::real::RealDisk;
 use scribe_proof::hash::{Hash, leaf_hash, sha256};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
+use scribe_store::ledger::AppliedLeaf;
+use scribe_store::ledger::batch::{Batch, BatchBuilder};
+use scribe_store::store::log::Flushed;
+use scribe_store::store::log::options::LogIdentity;
+use scribe_store::store::segment::frame::{Frame, FrameKind, LogId, LogIndex};
+use scribe_store::store::view::options::StoreOptions;
+use scribe_store::store::{Effects, ScanRange, Store};
+use scribe_store::world::disk::real::RealDisk;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 

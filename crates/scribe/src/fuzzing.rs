@@ -42,16 +42,16 @@ targets! {
     /// Keys and values of the key index.
     index_record => crate::store::fuzzing::index_record,
     /// A packed file or piece.
-    packed_bytes => scribe_store::internal::packed_bytes,
+    packed_bytes => scribe_store::pack::fuzzing::packed_bytes,
     /// A file of `summaries/`.
-    segment_summary => scribe_store::internal::summary_bytes,
+    segment_summary => crate::store::view::selecting::summary::fuzzing::fuzz,
     /// The columns in such a file.
-    segment_columns => scribe_store::internal::column_bytes,
+    segment_columns => crate::store::view::selecting::columns::fuzzing::fuzz,
     encrypted_object => crate::archive::fuzzing::encrypted_object,
     /// The file of `archive_key_file`.
     archive_keys => crate::archive::fuzzing::archive_keys,
-    batch => crate::ledger::fuzzing::batch,
-    erasure_entries => crate::ledger::fuzzing::erasure_entries,
+    batch => scribe_store::ledger::fuzzing::batch,
+    erasure_entries => scribe_store::ledger::fuzzing::erasure_entries,
     /// The body of an access entry.
     access_record => crate::access::fuzzing::access_record,
     /// The body of a sign-in entry.
@@ -61,13 +61,13 @@ targets! {
     /// An issuer's key set.
     key_set => crate::access::fuzzing::key_set,
     /// A committed frame.
-    applied_frame => crate::ledger::fuzzing::applied_frame,
+    applied_frame => scribe_store::ledger::fuzzing::applied_frame,
     /// Raft's small messages.
-    raft_message => crate::consensus::fuzzing::raft_message,
+    raft_message => scribe_node::consensus::fuzzing::raft_message,
     /// Entries from a leader.
-    raft_append => crate::consensus::fuzzing::raft_append,
-    snapshot_offer => crate::consensus::fuzzing::snapshot_offer,
-    membership => crate::consensus::fuzzing::membership,
+    raft_append => scribe_node::consensus::fuzzing::raft_append,
+    snapshot_offer => scribe_node::consensus::fuzzing::snapshot_offer,
+    membership => scribe_node::consensus::fuzzing::membership,
     /// The byte stream between two nodes.
     peer_frames => crate::cluster::peer::fuzzing::peer_frames,
     /// The first frame between two nodes.
@@ -78,13 +78,13 @@ targets! {
     /// Messages between members, without Raft's.
     cluster_message => crate::cluster::fuzzing::cluster_message,
     cluster_file => crate::cluster::fuzzing::cluster_file,
-    http_query => crate::http::fuzzing::http_query,
-    http_key => crate::http::fuzzing::http_key,
-    http_headers => crate::http::fuzzing::http_headers,
-    bulk_line => crate::http::fuzzing::bulk_line,
+    http_query => scribe_http::http::fuzzing::http_query,
+    http_key => scribe_http::http::fuzzing::http_key,
+    http_headers => scribe_http::http::fuzzing::http_headers,
+    bulk_line => scribe_http::http::fuzzing::bulk_line,
     /// What a shipper sends to a stream.
-    stream_body => crate::http::fuzzing::streams::stream_body,
-    json_body => crate::http::fuzzing::json_body,
+    stream_body => scribe_http::http::fuzzing::streams::stream_body,
+    json_body => scribe_http::http::fuzzing::json_body,
     last_signed => crate::keys::fuzzing::last_signed,
     /// What a witness remembers of a log.
     witness_state => crate::observers::witness::fuzzing::witness_state,
@@ -98,7 +98,7 @@ targets! {
     /// A source's position, and the lines of its file.
     source_input => scribe_ship::sources::fuzzing::source_input,
     /// The openings beside an exported bundle.
-    openings => crate::export::fuzzing::openings,
+    openings => scribe_audit::export::fuzzing::openings,
     /// A file of another system.
     converted_file => crate::cli::fuzzing::converted_file,
     config_file => self::settings,

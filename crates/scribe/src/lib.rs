@@ -36,34 +36,74 @@
 //! | run Raft alone | [`ConsensusNode`] |
 //!
 //! `docs/library.md` is the guide.
-//!
-//! The hidden modules are the node's inner parts; `ARCHITECTURE.md` describes them.
 
 #![warn(missing_docs)]
 #![warn(clippy::unwrap_used)]
 
-pub mod cli;
+mod cli;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
 
-#[doc(hidden)]
-pub use scribe_audit::{export, observers};
-#[doc(inline)]
-pub use scribe_http::http;
-#[doc(hidden)]
-pub use scribe_node::{cluster, consensus, node, publisher, sequencer};
-#[doc(hidden)]
-pub use scribe_store::{access, archive, codec, keys, ledger, limits, store, world};
+use scribe_audit::observers;
+use scribe_node::{cluster, node, sequencer};
+use scribe_store::{access, archive, codec, keys, limits, store, world};
 
 #[doc(inline)]
-pub use crate::consensus::ConsensusNode;
+pub use scribe_node::consensus::{ConsensusNode, HealthStatus};
 #[doc(inline)]
-pub use crate::node::options::StartError;
+pub use scribe_node::node::options::StartError;
 #[doc(inline)]
-pub use scribe_proof::{LeafIndex, Receipt, TreeSize, VerifierKey};
-
-pub use crate::node::{
-    AppendError, Appended, At, Condition, Entry, Node, NodeOptions, Operation, ReadError, Watch,
-    Write, init_cluster,
+pub use scribe_node::node::{
+    AppendError, Appended, At, Condition, Entry, Node, NodeOptions, Operation, ReadError,
+    TransactionAppended, Watch, Write, WriteKind, Writer, init_cluster,
 };
+#[doc(inline)]
+pub use scribe_proof::{Included, LeafIndex, Receipt, TreeSize, VerifierKey};
+
+// For the program `scribe` and the tests of its help.
+#[doc(hidden)]
+pub use crate::cli::{command, main};
+
+/// The types of the fields of [`NodeOptions`].
+pub mod options {
+    #[doc(inline)]
+    pub use scribe_client::witness::WitnessAddress;
+    #[doc(inline)]
+    pub use scribe_node::cluster::peer::PeerTimeouts;
+    #[doc(inline)]
+    pub use scribe_node::node::options::FollowOptions;
+    #[doc(inline)]
+    pub use scribe_store::archive::{Bucket, progress::ArchiveOptions};
+    #[doc(inline)]
+    pub use scribe_store::world::{World, descriptors::Descriptors};
+}
+
+/// The HTTP API of an embedded node.
+pub mod http {
+    #[doc(inline)]
+    pub use scribe_http::http::{HttpOptions, HttpTls, Listener, bind, serve};
+}
+
+/// Raft without a [`Node`] around it: see [`ConsensusNode`].
+pub mod consensus {
+    #[doc(inline)]
+    pub use scribe_node::cluster::peer::ConnectionPool;
+    #[doc(inline)]
+    pub use scribe_node::consensus::{
+        AppliedOutcome, ConsensusError, ConsensusOptions, Network, NetworkFactory, NodeId,
+        PeerAddress, Proposal, ProposalResult,
+    };
+}
+
+/// The frames that a [`ConsensusNode`] orders.
+pub mod ledger {
+    #[doc(inline)]
+    pub use scribe_store::ledger::EntriesFrame;
+
+    /// The entries of one frame.
+    pub mod batch {
+        #[doc(inline)]
+        pub use scribe_store::ledger::batch::BatchBuilder;
+    }
+}

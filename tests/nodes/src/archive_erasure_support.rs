@@ -42,11 +42,11 @@ pub async fn order(node: &Node, what: Order) -> LeafIndex {
 }
 
 pub async fn archive_all(node: &Node) {
-    node.wait_archived(node.applied_size()).await.unwrap();
+    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
 }
 
 pub async fn wait_done(node: &Node) {
-    let is_done = async || node.with_erasures(|all| all.oldest_pending().is_none()).unwrap();
+    let is_done = async || node.base().with_erasures(|all| all.oldest_pending().is_none()).unwrap();
     eventually("the erasures are done", is_done).await;
     archive_all(node).await;
 }

@@ -38,7 +38,7 @@ pub async fn fill(ledger: &TestLedger, keys: std::ops::Range<u32>) {
 pub async fn archived(store: &Arc<dyn ObjectStore>, entries: u32) -> TestLedger {
     let ledger = TestLedger::start_with(|options| options.archive = archive(store)).await;
     fill(&ledger, 0..entries).await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     ledger
 }
 
@@ -64,5 +64,5 @@ pub fn segments_in(data_dir: &Path) -> usize {
 }
 
 pub fn facts(node: &Node) -> Option<(String, bool)> {
-    node.archive_facts().map(|facts| (facts.url.clone(), facts.first))
+    node.rooms().archiving.archive_facts().map(|facts| (facts.url.clone(), facts.first))
 }

@@ -32,7 +32,8 @@ pub async fn erase(node: &Node, prefix: &str) -> LeafIndex {
 }
 
 pub async fn wait_done(node: &Node, erasure: LeafIndex) {
-    let is_done = async || node.with_erasures(|all| all.done().contains(erasure)).unwrap_or(false);
+    let is_done =
+        async || node.base().with_erasures(|all| all.done().contains(erasure)).unwrap_or(false);
     eventually("the erasure is done", is_done).await;
 }
 

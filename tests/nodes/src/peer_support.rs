@@ -11,8 +11,8 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use scribe_node::cluster::peer::{
-    CallError, ClusterCa, Handler, Lane, NodeKey, PeerOptions, PeerTimeouts, Pool, RefusalCode,
-    RemoteError, Request, Response, Security, Server, TlsIdentity, Wait,
+    CallError, ClusterCa, ConnectionPool, Handler, Lane, NodeKey, PeerOptions, PeerTimeouts,
+    RefusalCode, RemoteError, Request, Response, Security, Server, TlsIdentity, Wait,
 };
 use scribe_store::ledger::system::NodeId;
 use scribe_store::world::World;
@@ -182,7 +182,7 @@ impl Node {
     /// Starts a call that the handler holds, and waits until the handler has it.
     pub async fn hold(
         &self,
-        pool: &Pool,
+        pool: &ConnectionPool,
         body: &'static [u8],
     ) -> JoinHandle<Result<Bytes, CallError>> {
         let (pool, address) = (pool.clone(), self.address.clone());
@@ -193,20 +193,20 @@ impl Node {
     }
 
     /// Checks that the server answers a good node.
-    pub async fn still_serves(&self, pool: &Pool) {
+    pub async fn still_serves(&self, pool: &ConnectionPool) {
         let answer = call(pool, 1, &self.address, Lane::Control, ECHO, b"still there").await;
         assert_eq!(answer.unwrap(), b"still there"[..]);
     }
 }
 
 /// Node 1 without TLS, and the connections of node 3.
-pub async fn plain() -> (Node, Pool) {
+pub async fn plain() -> (Node, ConnectionPool) {
     let node = Node::start(options(1, Security::Plain)).await;
-    (node, Pool::new(options(3, Security::Plain)))
+    (node, ConnectionPool::new(options(3, Security::Plain)))
 }
 
 pub async fn call(
-    pool: &Pool,
+    pool: &ConnectionPool,
     target: NodeId,
     address: &str,
     lane: Lane,

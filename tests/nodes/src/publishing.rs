@@ -29,9 +29,9 @@ pub async fn damage_tree_of(cluster: &TestCluster, id: u64) {
     flip(&cluster.data_dir(id).join("tree/L1"), 5);
     let other = cluster.all_but(id)[0];
     let size = TreeSize::new(600);
-    let true_root = cluster.node(other).root_at(size).unwrap();
+    let true_root = cluster.node(other).base().root_at(size).unwrap();
     eventually("the node reads the hash from its file", async || {
-        cluster.node(id).root_at(size).unwrap() != true_root
+        cluster.node(id).base().root_at(size).unwrap() != true_root
     })
     .await;
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use scribe_node::cluster::files::{ClusterFiles, create_cluster};
 use scribe_node::cluster::join::join;
-use scribe_node::cluster::peer::{PeerOptions, PeerTimeouts, Pool, Security};
+use scribe_node::cluster::peer::{ConnectionPool, PeerOptions, PeerTimeouts, Security};
 use scribe_node::consensus::{ConsensusOptions, PeerAddress};
 use scribe_node::node::options::{NodeOptions, StartError};
 use scribe_node::node::{Change, Node};
@@ -131,7 +131,7 @@ impl TestCluster {
 
     /// As [`Self::join`], with changed options.
     pub async fn join_with(&mut self, through: u64, change: impl FnOnce(&mut NodeOptions)) -> u64 {
-        let token = self.node(through).join_token(PATIENCE).unwrap();
+        let token = self.node(through).rooms().members.join_token(PATIENCE).unwrap();
         let home = self.directory.path().join(format!("joined-{}", token.expires_ms));
         let mut options = self.options_for(home, &free_address());
         change(&mut options);
@@ -234,7 +234,7 @@ impl TestCluster {
     pub async fn make_leader(&self, id: u64) {
         let leader = self.leader().await;
         if leader != id {
-            self.node(leader).administer(Change::Transfer(id)).await.unwrap();
+            self.node(leader).rooms().members.administer(Change::Transfer(id)).await.unwrap();
         }
         eventually("the chosen node leads", async || self.leader().await == id).await;
     }
@@ -250,9 +250,9 @@ impl TestCluster {
     }
 
     /// Connections with the certificate of a member, for messages that its own program would not send.
-    pub fn pool_of(&self, id: u64) -> Pool {
+    pub fn pool_of(&self, id: u64) -> ConnectionPool {
         let files = ClusterFiles::load(&self.key_dir(id)).unwrap().unwrap();
-        Pool::new(PeerOptions {
+        ConnectionPool::new(PeerOptions {
             cluster_id: files.cluster_id,
             node_id: id,
             security: Security::Tls(files.tls_identity().unwrap()),
@@ -275,13 +275,13 @@ impl TestCluster {
     /// and root.
     pub async fn same_everywhere(&self) -> (TreeSize, Hash) {
         eventually("every node has applied the same", async || {
-            let mut sizes = self.nodes.values().map(Node::applied_size);
+            let mut sizes = self.nodes.values().map(|node| node.base().applied_size());
             let first = sizes.next();
             sizes.all(|size| Some(size) == first)
         })
         .await;
-        let size = self.nodes.values().next().unwrap().applied_size();
-        let mut roots = self.nodes.values().map(|node| node.root_at(size).unwrap());
+        let size = self.nodes.values().next().unwrap().base().applied_size();
+        let mut roots = self.nodes.values().map(|node| node.base().root_at(size).unwrap());
         let root = roots.next().unwrap();
         assert!(roots.all(|other| other == root), "roots differ at {size}");
         (size, root)

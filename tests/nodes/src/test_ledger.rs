@@ -89,7 +89,7 @@ impl TestLedger {
     }
 
     pub fn value(&self, key: &str) -> Option<Bytes> {
-        let size = self.node.applied_size();
+        let size = self.node.base().applied_size();
         let entry = self.node.latest(key.as_bytes(), size).unwrap()?;
         (entry.parsed().unwrap().kind == scribe_proof::leaf::LeafKind::Put).then(|| entry.value())
     }
@@ -101,7 +101,7 @@ impl TestLedger {
 
 /// Reads every entry, and checks hashes, times, proofs and the files on disk.
 pub async fn check_log(node: &Node, size: u64) {
-    assert_eq!(node.applied_size(), TreeSize::new(size), "tree size");
+    assert_eq!(node.base().applied_size(), TreeSize::new(size), "tree size");
     let mut tree = MemoryTree::default();
     let mut last_timestamp_ms = 0;
     let mut from = 0;
@@ -126,7 +126,7 @@ pub async fn check_log(node: &Node, size: u64) {
             from += 1;
         }
     }
-    assert_eq!(node.root_at(TreeSize::new(size)).unwrap(), tree.root(), "root hash");
+    assert_eq!(node.base().root_at(TreeSize::new(size)).unwrap(), tree.root(), "root hash");
     let mut report = node.check(|_, _| {}).unwrap();
     while report.tree_size.get() < size {
         // A follower may apply a committed entry before its own copy is on disk.
@@ -135,12 +135,12 @@ pub async fn check_log(node: &Node, size: u64) {
     }
     assert_eq!(report.tree_size, TreeSize::new(size), "tree size on disk");
     if size > 0 {
-        let published = node.publish(TreeSize::new(size)).await.unwrap();
-        assert_eq!(published.root, node.root_at(published.size).unwrap());
+        let published = node.base().publish(TreeSize::new(size)).await.unwrap();
+        assert_eq!(published.root, node.base().root_at(published.size).unwrap());
         let policy = policy(node);
         for index in [0, size / 2, size - 1] {
             let entry = node.entry(scribe_proof::index::LeafIndex::new(index)).unwrap().unwrap();
-            let receipt = node.receipt(&entry, &published).unwrap();
+            let receipt = node.rooms().reading.receipt(&entry, &published).unwrap();
             receipt.verify(&policy).unwrap();
         }
     }
@@ -189,7 +189,7 @@ pub async fn append_all(node: &Node, writes: impl Iterator<Item = Write>) {
 /// Appends an entry, and waits for a checkpoint that covers it.
 pub async fn publish(node: &Node, key: &str) -> Arc<Published> {
     let appended = node.append(put(key, "value")).await.unwrap();
-    node.publish(appended.tree_size).await.unwrap()
+    node.base().publish(appended.tree_size).await.unwrap()
 }
 
 /// Waits for a condition. The test runner stops a test that waits for ever.

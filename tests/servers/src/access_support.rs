@@ -2,7 +2,6 @@
 
 use scribe_client::Token;
 use scribe_client::wire::{AccessChange, AccessRequest, AccessToken, Principal};
-use scribe_node::internal::rooms;
 use scribe_node::node::{AccessError, Node};
 use scribe_rig::jwt::Signer;
 use serde_json::{Value, json};
@@ -18,7 +17,7 @@ pub fn below_orders(name: &str) -> Principal {
 
 /// Changes the rules; the index of each change.
 pub async fn change(node: &Node, changes: Vec<AccessChange>) -> Vec<u64> {
-    let if_epoch = node.access().await.unwrap().epoch().get();
+    let if_epoch = node.base().access().await.unwrap().epoch().get();
     let request = AccessRequest { if_epoch, changes, keep_open: false };
     node.change_access(request, 0).await.unwrap().indexes
 }
@@ -56,9 +55,9 @@ pub async fn try_apply(node: &Node, principals: Value, changes: Value) -> Result
     let added = Vec::from_iter(
         principals.as_array().unwrap().iter().map(|principal| json!({ "add": principal })),
     );
-    let if_epoch = node.access().await.unwrap().epoch().get();
+    let if_epoch = node.base().access().await.unwrap().epoch().get();
     let request = json!({ "if_epoch": if_epoch, "changes": added, "sign_in": changes });
     let changed =
-        rooms(node).access.change_sign_in(serde_json::from_value(request).unwrap(), 0).await?;
+        node.rooms().access.change_sign_in(serde_json::from_value(request).unwrap(), 0).await?;
     Ok(*changed.indexes.last().unwrap())
 }

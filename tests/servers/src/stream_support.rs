@@ -25,7 +25,8 @@ pub fn ok(reply: Reply) -> Value {
 
 /// All versions of a key, oldest first.
 pub fn stored(node: &Node, key: &str) -> Vec<Vec<u8>> {
-    let entries = (0..node.applied_size().get()).map(|index| node.entry(LeafIndex::new(index)));
+    let entries =
+        (0..node.base().applied_size().get()).map(|index| node.entry(LeafIndex::new(index)));
     let entries = entries.map(|entry| entry.unwrap().unwrap());
     let own = entries.filter(|entry| Leaf::parse(&entry.leaf).unwrap().key == key.as_bytes());
     own.map(|entry| entry.value().to_vec()).collect()

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use scribe_node::internal::query::{ListedVersions, PageWanted, simulated_page};
-use scribe_node::internal::{store_of, without_archive};
 use scribe_node::node::Node;
+use scribe_node::node::reading::query::{ListedVersions, PageWanted, simulated_page};
 use scribe_proof::filter::{Field, Filter};
 use scribe_proof::query::{Query, Tally};
-use scribe_store::internal::{ColumnsDisagree, column_stats};
+use scribe_store::archive::local_reads::without_archive;
+use scribe_store::store::view::selecting::page::ColumnsDisagree;
 
 use crate::searches::{FIELD, PREFIX};
 
@@ -31,7 +31,7 @@ struct Answer {
 fn answer(node: &Node, wanted: &PageWanted, uses_columns: bool) -> io::Result<Answer> {
     let (mut all, mut leaves) = (Answer::default(), 0..node.applied_size().get());
     while !leaves.is_empty() {
-        let page = simulated_page(store_of(node), wanted, leaves, uses_columns)?;
+        let page = simulated_page(node.store(), wanted, leaves, uses_columns)?;
         all.listed.extend(page.listed.iter().map(|(entry, ..)| entry.index.get()));
         all.tally.add(&page.tally);
         for (value, count) in page.groups.sorted() {
@@ -45,7 +45,7 @@ fn answer(node: &Node, wanted: &PageWanted, uses_columns: bool) -> io::Result<An
 /// Compares the answers to the question of this `turn`. Returns `false` if the node has no columns, or cannot read its entries.
 /// Unless it `reads_archive`, that includes evicted ones.
 pub fn compare(node: &Node, turn: u64, reads_archive: bool) -> Result<bool, String> {
-    if column_stats(store_of(node)).segments == 0 {
+    if node.store().column_stats().segments == 0 {
         return Ok(false);
     }
     let (filter, count_by, limit) = QUESTIONS[turn as usize % QUESTIONS.len()];

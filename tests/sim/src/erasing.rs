@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use memchr::memmem;
 use parking_lot::{Mutex, MutexGuard};
-use scribe_node::internal::store_of;
 use scribe_node::node::Entry;
 use scribe_oracle::{
     ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, packed, segment,
@@ -207,7 +206,7 @@ impl Erasing {
         // A member that copies an object from before an erasure cannot know that, until it has caught up with the erasure.
         let is_excused = |machine: &Machine| {
             cluster.store.as_ref().is_some_and(|store| store.has_served_stale(machine.id))
-                && machine.node().is_none_or(|node| store_of(&node).carried_out().0.get() < done)
+                && machine.node().is_none_or(|node| node.store().carried_out().0.get() < done)
         };
         let searched = Vec::from_iter(cluster.machines.iter().filter(|machine| {
             matches!(machine.presence(), Presence::Member | Presence::Coming)

@@ -10,10 +10,8 @@ use scribe_node::cluster::files::ClusterFiles;
 use scribe_node::cluster::join::join;
 use scribe_node::cluster::peer::{JoinToken, PeerTimeouts};
 use scribe_node::consensus::{ConsensusOptions, PeerAddress};
-use scribe_node::internal::rooms;
 use scribe_node::node::Node;
 use scribe_node::node::options::NodeOptions;
-use scribe_store::internal::with_packing;
 use scribe_store::store::view::index::IndexKind;
 use scribe_store::store::view::index::memory::MemoryIndex;
 use scribe_store::world::descriptors::Descriptors;
@@ -255,7 +253,7 @@ impl Machine {
         // A new bucket: a process knows nothing of the pieces that the last one saw.
         let mut archive = self.store.as_ref().map(|store| store.options_of(self.id));
         if let Some(archive) = &mut archive {
-            archive.bucket = with_packing(archive.bucket.clone(), draw());
+            archive.bucket = archive.bucket.clone().with_packing(draw());
         }
         let options = NodeOptions { archive, pack_files: draw(), ..self.options.clone() };
         let started = Node::start_on(options, Arc::new(disk), IndexKind::Memory).await;
@@ -265,7 +263,7 @@ impl Machine {
         };
         // A cluster can have both kinds of voters, for example during an upgrade.
         if !(self.id + life).is_multiple_of(3) {
-            rooms(&node).members.stand_when_lease_ends();
+            node.rooms().members.stand_when_lease_ends();
         }
         // Voters with and without columns must sign the same results.
         node.keep_query_columns(

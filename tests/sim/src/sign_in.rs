@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use scribe_rig::jwt::Signer;
-use scribe_store::internal::sign_in::{Jwt, sign_in};
+use scribe_store::access::jwt::Jwt;
+use scribe_store::access::sign_in::sign_in;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -131,7 +131,7 @@ fn http_asks_only_the_node() {
     let mut broken = Report::new("http/ reads requests and writes responses: let the node decide");
     for file in rust_files("crates/scribe-http/src/http") {
         for (number, code) in file.code() {
-            let texts = ["consensus()", "scribe_store::internal"];
+            let texts = ["consensus()", ".store()"];
             if let Some(text) = texts.iter().find(|text| code.contains(**text)) {
                 broken.at(&file, number, format!("`{text}`"));
             }

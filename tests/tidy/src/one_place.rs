@@ -73,7 +73,8 @@ fn forget_and_the_senders_share_their_stored_names() {
 
 #[test]
 fn tasks_start_boxed() {
-    let rule = "tokio's code for a task is compiled for each type: use `internal::spawn` or `blocking::run`";
+    let rule =
+        "tokio's code for a task is compiled for each type: use `task::spawn` or `blocking::run`";
     let mut broken = Report::new(rule);
     // The import starts its work before it awaits it. The forwarder must not depend on the store.
     let places = ["world/blocking.rs", "world/task.rs", "import/offline.rs", "forwarding/state.rs"];

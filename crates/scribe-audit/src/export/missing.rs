@@ -37,7 +37,7 @@ pub struct Lost {
 
 /// Whether the erase entry `by` records a loss, and no order to erase.
 pub(crate) fn is_loss(erasures: &Erasures, by: LeafIndex) -> bool {
-    let action = scribe_store::internal::CompactErasures::entry(erasures, by)
+    let action = crate::ledger::erasures::compact::CompactErasures::entry(erasures, by)
         .map(|entry| entry.erasure.action);
     matches!(action, Some(Action::Erase { ground: Ground::Lost, .. }))
 }

@@ -3,7 +3,7 @@
 pub mod audit;
 pub mod later;
 pub mod monitor;
-pub(crate) mod replaced_key;
+pub mod replaced_key;
 pub mod source;
 mod states;
 mod unmet;

@@ -7,12 +7,11 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use http::HeaderMap;
-use scribe_node::internal::without_archive;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::archive::local_reads::without_archive;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::budget::Budget;
 use super::log_limit::LogLimit;
 use super::options::HttpOptions;
 use super::rates::{Places, Rates, Turns};
@@ -21,6 +20,7 @@ use super::request::query::{At, Consistency, min_index};
 use super::server::counters::HttpMetrics;
 use crate::limits;
 use crate::node::Node;
+use crate::node::base::budget::Budget;
 use crate::node::error::ReadError;
 use crate::world::blocking;
 
@@ -72,7 +72,7 @@ impl App {
 
     /// A read replica that could not look at its archive in time cannot tell damage from an erasure.
     pub(crate) fn unless_replica(&self, damage: ApiError) -> ApiError {
-        if !self.node.follows_archive() {
+        if !self.node.base().follows_archive() {
             return damage;
         }
         ApiError::unavailable(format!(
@@ -98,7 +98,7 @@ impl App {
         &self,
         read: impl FnOnce() -> Result<T, ApiError> + Clone + Send + 'static,
     ) -> Result<T, ApiError> {
-        if self.node.evicted().is_none() {
+        if self.node.rooms().archiving.evicted().is_none() {
             return self.make_page(read).await;
         }
         let first = read.clone();
@@ -138,7 +138,7 @@ macro_rules! caught_up {
             if !(is_damaged && std::mem::take(&mut is_first)) {
                 break read;
             }
-            let archiving = scribe_node::internal::rooms(&$app.node).archiving;
+            let archiving = &$app.node.rooms().archiving;
             if !Box::pin(archiving.learn_erasures()).await {
                 break read.map_err(|damage| $app.unless_replica(damage));
             }
@@ -160,18 +160,20 @@ pub(crate) async fn read_size(
     if let Some(index) = min_index(fields)? {
         wait_applied(app, index).await?;
     }
-    app.node.read_size(at, consistency).await.map_err(|error| match error {
+    app.node.rooms().reading.read_size(at, consistency).await.map_err(|error| match error {
         ReadError::BeyondTree { asked, size } => {
             ApiError::beyond_end(&app.node, format!("at is tree size {asked}"), size)
         }
-        ReadError::Invalid(detail) => ApiError::beyond(&app.node, detail, app.node.applied_size()),
+        ReadError::Invalid(detail) => {
+            ApiError::beyond(&app.node, detail, app.node.base().applied_size())
+        }
         other => other.into(),
     })
 }
 
 pub(crate) async fn wait_applied(app: &App, index: LeafIndex) -> Result<(), ApiError> {
     let wait = Duration::from_millis(limits::MIN_INDEX_WAIT_MS);
-    match app.node.wait_size(index.tree_size(), wait).await {
+    match app.node.base().wait_size(index.tree_size(), wait).await {
         Err(ReadError::BeyondTree { size, .. }) => Err(ApiError::not_applied(index, size)),
         other => Ok(other?),
     }

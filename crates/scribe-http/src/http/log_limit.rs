@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe_node::internal::spawn;
 
 use super::rates::Rates;
 use crate::limits;
+use crate::world::task::spawn;
 
 /// The log target of requests. Operators name it in the setting `log`.
 pub(crate) const REQUESTS: &str = "scribe::requests";

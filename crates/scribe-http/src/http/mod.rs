@@ -12,7 +12,6 @@
 //! ```
 
 pub mod app;
-pub mod budget;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod log_limit;
@@ -42,7 +41,6 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use self::app::{App, AppInner};
-use self::budget::Budget;
 use self::log_limit::{LogLimit, LogLine, REQUESTS};
 pub use self::options::HttpOptions;
 use self::patience::Watch;
@@ -58,6 +56,7 @@ use self::server::connection::Site;
 use self::server::counters::{HttpMetrics, Route};
 use self::server::operators::Operators;
 use crate::limits;
+use crate::node::base::budget::Budget;
 use crate::node::{Node, Purpose};
 
 pub use self::routes::witness::serve_witness;
@@ -218,7 +217,7 @@ impl Server {
         let app = App(Arc::new(AppInner {
             node,
             options,
-            budget: Budget::of_requests(),
+            budget: Budget::new(limits::HTTP_BODIES_BYTES_MAX, "request bodies"),
             writes: Budget::new(limits::HTTP_WRITES_BYTES_MAX, "writes"),
             answers: Budget::new(limits::HTTP_ANSWERS_BYTES_MAX, "answers"),
             bulk_streams: Places::new(limits::BULK_STREAMS_MAX),

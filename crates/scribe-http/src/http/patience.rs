@@ -103,7 +103,7 @@ pub(crate) struct KnownJwt {
     pub(crate) text: Vec<u8>,
     /// The header `Scribe-Principal`.
     pub(crate) chosen: Option<String>,
-    pub(crate) signed_in: Arc<scribe_node::internal::sign_in::SignedIn>,
+    pub(crate) signed_in: Arc<crate::access::sign_in::SignedIn>,
 }
 
 impl std::fmt::Debug for KnownJwt {

@@ -5,8 +5,6 @@
 use std::sync::Arc;
 
 use http::Request;
-use scribe_node::internal::rooms;
-use scribe_node::internal::sign_in::{ReadRequest, SignedIn};
 use scribe_proof::readable::show_key;
 use serde_json::{Map, Value};
 
@@ -19,7 +17,9 @@ use super::request::caller::Caller;
 use super::request::key_path::{self, KeyEncoding};
 use super::request::query::Query;
 use super::routes::table::RouteSpec;
+use crate::access::sign_in::SignedIn;
 use crate::node::AppendError;
+use crate::node::access::reads::ReadRequest;
 
 /// Longest body of a recorded read, in bytes. The record has all of it: a reader could hide keys behind a cut.
 const BODY_LENGTH_MAX: usize = 1 << 20;
@@ -99,7 +99,7 @@ impl UnrecordedRead {
             let value = serde_json::from_slice(body).unwrap_or_else(|_| text());
             self.request.question.insert("body".to_owned(), value);
         }
-        rooms(&app.node).access.record_read(&self.reader, &self.request).await.map_err(|error| {
+        app.node.rooms().access.record_read(&self.reader, &self.request).await.map_err(|error| {
             match error {
                 AppendError::RateLimited { retry_after_ms, .. } => ApiError::rate_limited(
                     "this reader has caused as many records of reads as it may",

@@ -242,7 +242,7 @@ async fn no_entry_of_a_principal_follows_its_removal() {
             admit(cluster.node(leader), seed, below_orders(&format!("p{seed}"))).await;
         let gone = Arc::new(AtomicBool::new(false));
         let credential =
-            cluster.node(leader).access().await.unwrap().identify(&token.hash(), 0).unwrap();
+            cluster.node(leader).base().access().await.unwrap().identify(&token.hash(), 0).unwrap();
         let writers: Vec<_> = cluster
             .ids()
             .into_iter()
@@ -268,7 +268,7 @@ async fn no_entry_of_a_principal_follows_its_removal() {
             .collect();
         eventually("the writers write", async || {
             let node = cluster.node(leader);
-            node.applied_size().get() > id + 50
+            node.base().applied_size().get() > id + 50
         })
         .await;
         let removed = change(cluster.node(leader), vec![AccessChange::Remove { id }]).await[0];
@@ -377,7 +377,7 @@ async fn replayed_answers_are_for_the_writer_alone() {
     .await;
     send_as(&shop, b"1").await.problem(403, "forbidden");
     // The leader, too: another node may not know the change yet.
-    let credential = server.node.access().await.unwrap().identify(&shop.hash(), 0).unwrap();
+    let credential = server.node.base().access().await.unwrap().identify(&shop.hash(), 0).unwrap();
     let writer = Writer::Principal(credential);
     let again = Write { writer, idempotency_key: Some("same".to_owned()), ..put("orders/2", "1") };
     let refused = server.node.append(again).await;
@@ -474,13 +474,13 @@ async fn limits_hold_for_one_client_and_not_for_others() {
     assert!(refused.problem(429, "rate_limited")["retry_after_ms"].as_u64().unwrap() > 1_000);
 
     // A flood of wrong tokens is slowed, writes nothing, and locks out no good token.
-    let size = server.node.applied_size();
+    let size = server.node.base().applied_size();
     let wrong = Token::from_random(&[77; 64]).unwrap();
     let replies = statuses(Some(&wrong), 300).await;
     assert!(replies.iter().any(|reply| reply.status == 429));
     assert!(replies.iter().all(|reply| matches!(reply.status, 401 | 429)));
     assert_eq!(send(&server, Some(&small), "GET", get, None).await.status, 200);
-    assert_eq!(server.node.applied_size(), size);
+    assert_eq!(server.node.base().applied_size(), size);
 }
 
 /// A request whose body comes slowly is judged by the rules at its end, too.
@@ -652,7 +652,7 @@ async fn access_is_changed_through_the_socket_beside_the_keys() {
     let error = operator.change_access(&add).await.unwrap_err();
     assert_eq!(error.code(), Some(scribe_client::ErrorCode::ConditionFailed));
     operator.put("stock/1", "by the operator").send().await.unwrap();
-    let size = ledger.node.applied_size();
+    let size = ledger.node.base().applied_size();
     let entry = ledger.node.latest(b"stock/1", size).unwrap().unwrap();
     assert_eq!(Leaf::parse(&entry.leaf).unwrap().author, b"n1");
     let log = operator.access_log().await.unwrap();
@@ -681,7 +681,7 @@ async fn first_access_entry_waits_for_every_member() {
     cluster.start(gone).await;
     let leader = cluster.leader().await;
     eventually("every member answers", async || {
-        let statuses = cluster.node(leader).cluster_status().await;
+        let statuses = cluster.node(leader).rooms().members.cluster_status().await;
         statuses.iter().all(|member| member.status.is_ok())
     })
     .await;

@@ -80,11 +80,11 @@ async fn limit_of_writes_counts_refusals_and_a_new_limit_counts_at_once() {
 async fn questions_alone_append_three_state_entries_at_most() {
     let server = TestServer::start().await;
     server.must_put("a", b"1").await;
-    let written = server.node.applied_size().get();
+    let written = server.node.base().applied_size().get();
     let ask = async |at: &str| server.get(&format!("/v1/answer?proves=latest&key=a{at}")).await;
     let mut statuses = Vec::new();
     for _ in 0..5 {
-        statuses.push(ask(&format!("&at={}", server.node.applied_size())).await.status);
+        statuses.push(ask(&format!("&at={}", server.node.base().applied_size())).await.status);
     }
     assert_eq!(statuses, [200, 200, 200, 429, 429]);
     let now = jiff::Timestamp::now();
@@ -92,7 +92,7 @@ async fn questions_alone_append_three_state_entries_at_most() {
         let reply = ask(&at).await;
         assert_eq!(reply.status, 200, "{at}: {}", reply.text());
     }
-    assert_eq!(server.node.applied_size().get(), written + 3);
+    assert_eq!(server.node.base().applied_size().get(), written + 3);
     server.must_put("a", b"2").await;
     assert_eq!(ask(&format!("&at={}", written + 4)).await.status, 200);
 }

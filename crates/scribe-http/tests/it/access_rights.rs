@@ -73,7 +73,7 @@ async fn history_names_authors_and_tells_an_auditor_nothing_of_values() {
 async fn state_entry_needs_the_right_to_see_all_names() {
     let server = TestServer::start().await;
     assert_eq!(server.get("/v1/answer?proves=latest&key=a").await.status, 200);
-    let state = format!("/v1/entries/{}?raw=true", server.node.applied_size().get() - 1);
+    let state = format!("/v1/entries/{}?raw=true", server.node.base().applied_size().get() - 1);
     let (_, shop) = admit(&server.node, 1, below_orders("shop")).await;
     let (_, auditor) = admit(&server.node, 2, Principal { audit: true, ..named("auditor") }).await;
     send(&server, Some(&shop), "GET", &state, None).await.problem(403, "forbidden");

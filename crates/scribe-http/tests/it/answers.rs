@@ -51,9 +51,10 @@ async fn every_node_proves_the_same_under_a_majority() {
         let policy = Policy::parse(&cluster.node(leader).ledger().policy).unwrap();
         for id in cluster.ids() {
             let node = cluster.node(id);
-            let covers = node.barrier().await.unwrap();
+            let covers = node.base().barrier().await.unwrap();
             let all = Question::list(b"", None);
-            let answered = when_sorted(|| node.answer(all.clone(), None, covers)).await;
+            let answered =
+                when_sorted(|| node.rooms().proofs.answer(all.clone(), None, covers)).await;
             let answer = Answer::parse(&answered.text).unwrap();
             let found = answer.verify(&policy, &all, None).unwrap();
             let listed: BTreeMap<_, _> = found
@@ -65,7 +66,9 @@ async fn every_node_proves_the_same_under_a_majority() {
             // An earlier size, under the same checkpoint.
             let at = TreeSize::new(30);
             let question = Question::latest(b"k4");
-            let answered = when_sorted(|| node.answer(question.clone(), Some(at), covers)).await;
+            let answered =
+                when_sorted(|| node.rooms().proofs.answer(question.clone(), Some(at), covers))
+                    .await;
             let answer = Answer::parse(&answered.text).unwrap();
             let found = answer.verify(&policy, &question, Some(at)).unwrap();
             let index = found.versions.first().map(|found| found.index);
@@ -73,11 +76,11 @@ async fn every_node_proves_the_same_under_a_majority() {
         }
     }
     // Nothing new: the last state entry serves all of them.
-    let size = cluster.node(leader).applied_size();
+    let size = cluster.node(leader).base().applied_size();
     let question = Question::latest(b"k4");
-    let covers = cluster.node(leader).barrier().await.unwrap();
-    cluster.node(leader).answer(question, None, covers).await.unwrap();
-    assert_eq!(cluster.node(leader).applied_size(), size);
+    let covers = cluster.node(leader).base().barrier().await.unwrap();
+    cluster.node(leader).rooms().proofs.answer(question, None, covers).await.unwrap();
+    assert_eq!(cluster.node(leader).base().applied_size(), size);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -87,17 +90,17 @@ async fn leader_that_cannot_sort_hands_over() {
     // These keys need a run on the disk, and the leader cannot make its folder.
     fs::write(cluster.data_dir(leader).join("order"), "").unwrap();
     append_all(cluster.node(leader), (0..1_000).map(|n| put(&format!("{n:0900}"), "v"))).await;
-    let covers = cluster.node(leader).applied_size();
+    let covers = cluster.node(leader).base().applied_size();
     let asked = cluster.node(cluster.all_but(leader)[0]);
     eventually("another node answers", async || {
-        asked.answer(Question::latest(b"k"), None, covers).await.is_ok()
+        asked.rooms().proofs.answer(Question::latest(b"k"), None, covers).await.is_ok()
     })
     .await;
     assert_ne!(cluster.leader().await, leader);
 
     // It remembers its fault, so it steps down again before any question fails.
     let term = asked.health().current_term;
-    let _ = asked.administer(scribe_node::node::Change::Transfer(leader)).await;
+    let _ = asked.rooms().members.administer(scribe_node::node::Change::Transfer(leader)).await;
     eventually("it has led, and another node leads", async || {
         asked.health().current_term >= term + 2 && cluster.leader().await != leader
     })
@@ -122,13 +125,13 @@ async fn state_ends_its_checkpoint_also_beside_writers() {
     for _ in 0..4 {
         let size = ledger.put("mine", "v").await.tree_size;
         let question = Question::latest(b"mine");
-        let answered = ledger.node.answer(question, None, size).await.unwrap();
+        let answered = ledger.node.rooms().proofs.answer(question, None, size).await.unwrap();
         assert!(answered.found.at() >= size);
         let entry = answered.found.entry.as_ref().unwrap();
         assert_eq!(entry.index().tree_size(), size);
     }
     writers.shutdown().await;
-    let all = (0..ledger.node.applied_size().get())
+    let all = (0..ledger.node.base().applied_size().get())
         .map(|index| ledger.node.entry(LeafIndex::new(index)).unwrap().unwrap());
     let states =
         all.filter(|entry| entry.parsed().unwrap().system_kind() == Some(SystemKind::State));
@@ -167,7 +170,10 @@ async fn large_run_is_merged_before_it_is_due_and_without_a_question() {
     let ledger = TestLedger::start_with(|options| options.segment_bytes_max = 64 << 20).await;
     let node = &ledger.node;
     ledger.put("first", "value").await;
-    when_sorted(|| node.answer(Question::latest(b"first"), None, node.applied_size())).await;
+    when_sorted(|| {
+        node.rooms().proofs.answer(Question::latest(b"first"), None, node.base().applied_size())
+    })
+    .await;
     for part in 0..263 {
         append_all(node, (0..1_000).map(|key| put(&format!("{key}/{part}"), ""))).await;
     }
@@ -175,5 +181,9 @@ async fn large_run_is_merged_before_it_is_due_and_without_a_question() {
     eventually("the run is merged", async || run.exists()).await;
     append_all(node, (0..8_000).map(|key| put(&format!("{key}/last"), ""))).await;
     // The node verifies each answer. This one is from that run.
-    node.answer(Question::latest(b"7/7"), None, node.applied_size()).await.unwrap();
+    node.rooms()
+        .proofs
+        .answer(Question::latest(b"7/7"), None, node.base().applied_size())
+        .await
+        .unwrap();
 }

@@ -32,14 +32,18 @@ async fn read_replica_looks_at_the_archive_before_it_calls_a_mark_damage() {
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 3_600_000 });
     let replica = start_again(&options).await;
-    assert!(scribe_node::internal::rooms(&replica).archiving.learn_erasures().await);
-    assert!(replica.evicted().unwrap().0 > 0);
+    assert!(replica.rooms().archiving.learn_erasures().await);
+    assert!(replica.rooms().archiving.evicted().unwrap().0 > 0);
 
     let by = erase(&ledger.node, "person").await;
-    let received = || replica.evicted().unwrap().1.reads.load(Relaxed);
+    let received = || replica.rooms().archiving.evicted().unwrap().1.reads.load(Relaxed);
     let before = received();
     eventually("the read finds the erasure", async || {
-        replica.read_entry(secret).await.is_ok_and(|entry| entry.unwrap().erased_by == Some(by))
+        replica
+            .base()
+            .read_entry(secret)
+            .await
+            .is_ok_and(|entry| entry.unwrap().erased_by == Some(by))
     })
     .await;
     assert!(received() > before);
@@ -55,7 +59,9 @@ async fn watch_gets_as_far_as_the_damage_and_the_status_names_it() {
     let mut ledger = TestLedger::start_with(|options| options.archive = evicting(&store)).await;
     fill(&ledger, 0..260).await;
     archive_all(&ledger.node).await;
-    let is_evicted = async || ledger.node.evicted().unwrap().0 + 2 == ledger.node.sealed_segments();
+    let is_evicted = async || {
+        ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
+    };
     eventually("the older segments are evicted", is_evicted).await;
     ledger.restart().await;
     let name = "log/0000000001/0000000000".into();
@@ -69,6 +75,7 @@ async fn watch_gets_as_far_as_the_damage_and_the_status_names_it() {
         assert_eq!(watch.next_entry().await.unwrap().index.get(), index);
     }
     watch.next_entry().await.unwrap_err();
-    let problem = || ledger.node.archive_status().unwrap().problem.unwrap_or_default();
+    let problem =
+        || ledger.node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
     eventually("the status names it", async || problem().contains("segment 1 back")).await;
 }

@@ -2,14 +2,12 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use scribe_node::internal::WatchPages;
-use scribe_node::internal::rooms;
+use scribe_node::node::api::watching::WatchPages;
 use scribe_node::node::{Entry, Node, Paging};
 use scribe_proof::erasure::Keys;
 use scribe_proof::{LeafIndex, TreeSize};
 use scribe_store::archive::Bucket;
 use scribe_store::archive::progress::ArchiveOptions;
-use scribe_store::internal::with_packing;
 
 use crate::archive_erasure_support::{archive_all, erase};
 use crate::archive_support::{archive, store};
@@ -19,7 +17,7 @@ use crate::test_cluster::eventually;
 use crate::test_ledger::{TestLedger, append_all, delete, put};
 
 async fn evicting(pack: bool) -> TestLedger {
-    let bucket = with_packing(Bucket::in_store(store()), Some(pack));
+    let bucket = Bucket::in_store(store()).with_packing(Some(pack));
     TestLedger::start_with(|options| {
         options.archive =
             archive(&store()).map(|it| ArchiveOptions { bucket, keep_bytes: Some(1), ..it });
@@ -36,7 +34,7 @@ async fn evict(node: &Node) -> Vec<Entry> {
     }
     archive_all(node).await;
     let is_evicted = async || {
-        let (sealed, count) = (node.sealed_list(), node.evicted().unwrap().0);
+        let (sealed, count) = (node.sealed_list(), node.rooms().archiving.evicted().unwrap().0);
         count > 0
             && count + 2 == sealed.len()
             && sealed[count - 1].footer.end_size.get() >= all.len() as u64
@@ -47,8 +45,10 @@ async fn evict(node: &Node) -> Vec<Entry> {
 
 /// Reads of evicted segments, and requests to the store, during some work.
 async fn cost(node: &Node, work: impl Future<Output = ()>) -> [u64; 2] {
-    let stats = node.archive_stats().unwrap();
-    let now = || [&node.evicted().unwrap().1.reads, &stats.gets].map(|it| it.load(Relaxed));
+    let stats = node.rooms().archiving.archive_stats().unwrap();
+    let now = || {
+        [&node.rooms().archiving.evicted().unwrap().1.reads, &stats.gets].map(|it| it.load(Relaxed))
+    };
     let before = now();
     work.await;
     std::array::from_fn(|at| now()[at] - before[at])
@@ -74,21 +74,22 @@ async fn search_history_and_scan_read_each_byte_once() {
             .await;
         let all = evict(node).await;
         assert!(
-            node.indexes().await.unwrap()[0].indexed_size.get() >= all.len() as u64,
+            node.rooms().proofs.indexes().await.unwrap()[0].indexed_size.get() >= all.len() as u64,
             "the index must keep up without a search"
         );
         let is_right = |entry: &Entry| *entry == all[entry.index.get() as usize];
         let search = async {
             let mut paging = Paging::default();
             paging.all = true;
-            let found =
-                when_sorted(|| async { node.find(&of_user(7), paging, node.applied_size()).await })
-                    .await;
+            let found = when_sorted(|| async {
+                node.rooms().proofs.find(&of_user(7), paging, node.base().applied_size()).await
+            })
+            .await;
             assert_eq!(found.entries.iter().filter(|(entry, _)| is_right(entry)).count(), 100);
         };
         assert_eq!(cost(node, search).await[0], 1);
         let history = async {
-            let found = node.history(b"e/8", node.applied_size(), 1_000).unwrap();
+            let found = node.history(b"e/8", node.base().applied_size(), 1_000).unwrap();
             assert_eq!(found.into_iter().filter(is_right).count(), 100);
         };
         assert_eq!(cost(node, history).await[0], 1);
@@ -135,7 +136,7 @@ async fn entry_among_small_pieces_takes_few_requests() {
     }
     ledger.restart().await;
     let node = &ledger.node;
-    eventually("the leader has listed", async || rooms(node).archiving.archive_bytes().is_some())
+    eventually("the leader has listed", async || node.rooms().archiving.archive_bytes().is_some())
         .await;
     eventually("the table is saved", async || ledger.options.data_dir.join("PIECES").exists())
         .await;
@@ -164,7 +165,7 @@ async fn watch_of_few_keys_reads_only_their_entries_and_misses_none() {
             erasures.push(erase(node, "few/1").await);
         }
     }
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     for (prefix, from) in [("few/", 0), ("few/1", 1_500), ("many/", 0), ("burst/2", 0), ("none", 0)]
     {
         let keys = Keys::prefix(prefix.as_bytes());
@@ -204,12 +205,12 @@ async fn store_that_hangs_holds_up_no_write_and_no_recent_page() {
     let status = async |method, path: &str, body| server.send(method, path, &[], body).await.status;
     assert_eq!(status("GET", "/v1/entries?from=5&limit=2", None).await, 200);
     throttled.config_mut(|config| config.wait_get_per_call = std::time::Duration::from_secs(15));
-    let gets = || ledger.node.archive_stats().unwrap().gets.load(Relaxed);
+    let gets = || ledger.node.rooms().archiving.archive_stats().unwrap().gets.load(Relaxed);
     let before = gets();
     let old_pages = (0..12).map(|_| status("GET", "/v1/entries?from=50&limit=2", None));
     let recent = async {
         eventually("old pages wait for the store", async || gets() >= before + 8).await;
-        let newest = format!("/v1/entries?from={}", ledger.node.applied_size().get());
+        let newest = format!("/v1/entries?from={}", ledger.node.base().applied_size().get());
         [status("PUT", "/v1/keys/old%2F7", Some(b"paid")).await, status("GET", &newest, None).await]
     };
     tokio::select! {

@@ -124,7 +124,7 @@ async fn read_at_a_time_stays_the_same_under_a_leader_whose_clock_is_behind() {
     let written = node.append(put("balance", "100")).await.unwrap();
     let point_ms = written.timestamp_ms + 5;
     assert_eq!(balance_at(node, point_ms).await, "100");
-    assert_eq!(node.applied_size(), written.tree_size, "a read adds no entry");
+    assert_eq!(node.base().applied_size(), written.tree_size, "a read adds no entry");
     // The next leader must find the mark before other frames without leaves.
     for attempt in 0..20 {
         let idempotency_key = Some(format!("attempt-{attempt}"));
@@ -147,7 +147,7 @@ async fn read_at_a_time_stays_the_same_under_a_leader_whose_clock_is_behind() {
 async fn one_time_mark_serves_all_earlier_times() {
     let ledger = TestLedger::start_with(on_demand).await;
     let written = ledger.put("balance", "100").await;
-    ledger.node.publish(written.tree_size).await.unwrap();
+    ledger.node.base().publish(written.tree_size).await.unwrap();
     balance_at(&ledger.node, written.timestamp_ms + 50).await;
     let last = ledger.node.watch_applied().borrow().last_log_id;
     for later_ms in 0..=50 {
@@ -191,7 +191,7 @@ async fn voter_that_lacks_a_few_large_entries_has_not_caught_up() {
     assert!(cluster.node(back).ready().is_err());
     let third = 1 + 2 + 3 - leader - back;
     for change in [Change::Remove(third), Change::Transfer(back)] {
-        let refusal = server.node.administer(change).await.unwrap_err().to_string();
+        let refusal = server.node.rooms().members.administer(change).await.unwrap_err().to_string();
         assert!(refusal.contains("caught up"), "{refusal}");
     }
 }

@@ -22,7 +22,7 @@ fn imported(key: &str, number: u32) -> Write {
 }
 
 fn puts_of(node: &Node, key: &str) -> usize {
-    let versions = node.history(key.as_bytes(), node.applied_size(), 10).unwrap();
+    let versions = node.history(key.as_bytes(), node.base().applied_size(), 10).unwrap();
     versions
         .iter()
         .filter(|version| version.parsed().unwrap().kind == scribe_proof::LeafKind::Put)
@@ -82,7 +82,7 @@ async fn follower_that_loses_a_response_does_not_bring_an_erased_write_back() {
     };
     let line = follower.append(imported("gone/line", 1));
     let (status, line, ()) = tokio::join!(post("/v1/streams/gone%2Fstream"), line, erasure);
-    leader.barrier().await.unwrap();
+    leader.base().barrier().await.unwrap();
     assert_eq!(counts(), [1, 1], "{status}, {line:?}");
 }
 
@@ -92,10 +92,10 @@ async fn leader_appends_a_retry_unless_an_erasure_can_have_covered_its_first_att
     let leader_id = cluster.leader().await;
     let leader = cluster.node(leader_id);
     let follower = cluster.node(cluster.follower().await).consensus();
-    let before = leader.applied_size().get();
+    let before = leader.base().applied_size().get();
     leader.append(imported("gone/a", 1)).await.unwrap();
     wait_done(leader, erase(leader, "gone/").await).await;
-    let after = leader.applied_size().get();
+    let after = leader.base().applied_size().get();
     let named = Write { idempotency_key: Some("named".to_owned()), ..put("gone/b", "value") };
     for (key, write, first_attempt_size) in [
         ("gone/a", imported("gone/a", 1), before),

@@ -192,7 +192,9 @@ async fn evicted_segments_are_counted_without_the_archive_also_after_an_erasure(
     ledger.options.archive.as_mut().unwrap().keep_bytes = Some(1);
     ledger.restart().await;
     with_columns(&ledger.node, None, || ledger.node.sealed_segments()).await;
-    let is_evicted = async || ledger.node.evicted().unwrap().0 + 2 == ledger.node.sealed_segments();
+    let is_evicted = async || {
+        ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
+    };
     eventually("the older segments are evicted", is_evicted).await;
     let has_all = async || column_metric(&ledger.node, "segments") == ledger.node.sealed_segments();
     eventually("all segments have columns", has_all).await;
@@ -208,7 +210,7 @@ async fn evicted_segments_are_counted_without_the_archive_also_after_an_erasure(
     );
     assert!(before.iter().all(|(_, path)| path.exists()));
 
-    let reads = || ledger.node.evicted().unwrap().1.reads.load(Relaxed);
+    let reads = || ledger.node.rooms().archiving.evicted().unwrap().1.reads.load(Relaxed);
     let (server, reads_before) = (TestServer::over(&ledger.node).await, reads());
     let counted =
         ask(&server, "prefix=e/&described=true&filter=@who:u2&from=2026-03-02&limit=0").await;
@@ -244,7 +246,7 @@ async fn evicted_values_of_an_encrypted_archive_stay_in_columns_only_if_asked() 
     ledger.restart().await;
     with_columns(&ledger.node, None, || 2).await;
     eventually("the older segments are evicted", async || {
-        ledger.node.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
+        ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
     })
     .await;
     assert!(!has_in_summaries(&ledger, "role/rare"));
@@ -284,9 +286,11 @@ async fn read_replica_erases_in_its_columns() {
     assert!(holds_secret());
 
     erase(&ledger.node, "e/secret").await;
-    let size = ledger.node.applied_size();
-    eventually("the replica erases", async || replica.applied_size() >= size && !holds_secret())
-        .await;
+    let size = ledger.node.base().applied_size();
+    eventually("the replica erases", async || {
+        replica.base().applied_size() >= size && !holds_secret()
+    })
+    .await;
     // A rewritten file is counted again at the next look.
     eventually("the columns stay", async || column_metric(&replica, "segments") >= 5).await;
     let (question, copy) =
@@ -343,7 +347,7 @@ async fn daily_retention_keeps_the_columns_and_held_events_are_still_found() {
 }
 
 async fn wait_erasures(node: &Node) {
-    let is_done = async || node.with_erasures(|all| all.oldest_pending().is_none()).unwrap();
+    let is_done = async || node.base().with_erasures(|all| all.oldest_pending().is_none()).unwrap();
     eventually("the erasures are done", is_done).await;
 }
 
@@ -386,7 +390,13 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
     let new = cluster.join_with(leader, evicting).await;
     cluster.same_sealed().await;
     let replace = async || {
-        cluster.node(leader).administer(Change::Replace { old: gone, by: new }).await.is_ok()
+        cluster
+            .node(leader)
+            .rooms()
+            .members
+            .administer(Change::Replace { old: gone, by: new })
+            .await
+            .is_ok()
     };
     eventually("the voter is replaced", replace).await;
     let policy = all_announced(&cluster).await;
@@ -394,12 +404,16 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
     cluster.stop(other).await;
     let voters = [cluster.node(leader), cluster.node(new)];
     for node in voters {
-        eventually("segments are evicted", async || node.evicted().unwrap().0 >= 3).await;
+        eventually("segments are evicted", async || {
+            node.rooms().archiving.evicted().unwrap().0 >= 3
+        })
+        .await;
         with_columns(node, None, || node.sealed_segments()).await;
     }
 
     let server = TestServer::over(voters[0]).await;
-    let reads = || voters.map(|node| node.evicted().unwrap().1.reads.load(Relaxed));
+    let reads =
+        || voters.map(|node| node.rooms().archiving.evicted().unwrap().1.reads.load(Relaxed));
     let reads_for = async |person: &str| {
         let (question, before) = (
             format!("prefix=e/inner&described=true&filter=@who:{person}&from=2026-03-01"),

@@ -28,7 +28,7 @@ const MARCH_MS: u64 = 1_772_323_200_000;
 /// Returns the list's leaf index.
 async fn describe(node: &Node, list: Value) -> u64 {
     append_all(node, [put(LIST_KEY, &list.to_string())].into_iter()).await;
-    node.applied_size().get() - 1
+    node.base().applied_size().get() - 1
 }
 
 fn by(field: &str) -> Value {
@@ -86,7 +86,7 @@ async fn list_of_a_principal_is_never_used_and_customers_see_only_their_own() {
     let server = with_customers(2).await;
     let node = &server.node;
     append_all(node, [put("t/alder/list", &by("target").to_string())].into_iter()).await;
-    let elsewhere = node.applied_size().get() - 1;
+    let elsewhere = node.base().applied_size().get() - 1;
     describe(node, json!([{ "keys": "t/alder/", "time": "at", "format": "alder" }])).await;
     let malformed = server.get("/v1/query?prefix=t/birch/&described=true").await.text();
     assert!(malformed.contains("malformed") && !malformed.contains("alder"), "{malformed}");
@@ -157,7 +157,10 @@ async fn voters_with_and_without_summaries_agree_on_random_descriptions() {
             archive(&Arc::clone(&shared)).map(|it| ArchiveOptions { keep_bytes: Some(1), ..it });
     });
     cluster.start(1).await;
-    eventually("node 1 has evicted", async || cluster.node(1).evicted().unwrap().0 >= 4).await;
+    eventually("node 1 has evicted", async || {
+        cluster.node(1).rooms().archiving.evicted().unwrap().0 >= 4
+    })
+    .await;
     assert!(files_in(&cluster.data_dir(1).join("summaries")).len() >= 4);
     let server = TestServer::over(cluster.node(1)).await;
     let mut results = 0;

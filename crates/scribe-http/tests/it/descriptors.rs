@@ -62,7 +62,7 @@ async fn run_node() {
         let appended = node.append(put(&format!("key-{entry}"), "value")).await;
         appended.unwrap_or_else(|error| panic!("entry {entry}: {error}"));
     }
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     for entry in 0..SEGMENTS {
         let found = node.latest(format!("key-{entry}").as_bytes(), size);
         assert!(found.unwrap().is_some(), "entry {entry}");

@@ -115,7 +115,7 @@ async fn bad_request_erases_nothing() {
     let other = server.must_put("b", b"kept").await;
     let hold =
         order(&server, json!({ "action": "hold", "key": "b", "reference": "case-88" })).await;
-    let size = server.node.applied_size();
+    let size = server.node.base().applied_size();
     let invalid = |body, says| (body, 400, "invalid_argument", says);
     let held = format!("{hold}");
     for (body, status, code, says) in [
@@ -152,7 +152,7 @@ async fn bad_request_erases_nothing() {
     let headers = [("content-type", "application/json"), ("x-forwarded-for", "192.0.2.1")];
     let body = json!({ "action": "erase", "key": "a" }).to_string();
     server.send("POST", ERASURES, &headers, Some(body.as_bytes())).await.problem(403, "forbidden");
-    assert_eq!(server.node.applied_size(), size);
+    assert_eq!(server.node.base().applied_size(), size);
     assert_eq!(server.get("/v1/keys/a").await.text(), "kept");
 }
 

@@ -8,7 +8,7 @@ use crate::test_ledger::check_log;
 #[tokio::test(flavor = "multi_thread")]
 async fn key_without_conditions_may_repeat_in_a_transaction() {
     let server = TestServer::start().await;
-    let level = server.node.format_level();
+    let level = server.node.base().format_level();
     let put = |key, value| json!({ "put": { "key": key, "value": value } });
     let body = json!({ "operations": [
         put("a", "1"), put("b", "1"), { "delete": { "key": "a" } }, put("a", "2"), { "delete": { "key": "b" } },
@@ -35,7 +35,11 @@ async fn key_without_conditions_may_repeat_in_a_transaction() {
             status
         );
     }
-    assert_eq!(server.node.format_level(), level, "released programs read such a transaction");
+    assert_eq!(
+        server.node.base().format_level(),
+        level,
+        "released programs read such a transaction"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -37,7 +37,7 @@ fn verified(server: &TestServer, proof: &Proof, pinned: u64) -> (Vec<u64>, u64) 
     if let Some(link) = &proof.consistency {
         assert_eq!((link.old_size, link.new_size), (pinned, new.size.get()));
         let hashes: Vec<_> = link.hashes.iter().copied().map(Hash::from).collect();
-        let root = server.node.root_at(old).unwrap();
+        let root = server.node.base().root_at(old).unwrap();
         consistency::verify(old, &root, new.size, &new.root, &hashes).unwrap();
     }
     (receipts.iter().map(|receipt| receipt.index.get()).collect(), new.size.get())

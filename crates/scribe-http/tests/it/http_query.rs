@@ -3,12 +3,10 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use scribe_client::wire::{Principal, QueryPage};
-use scribe_node::internal::rooms;
 use scribe_node::node::Node;
 use scribe_proof::query::Tally;
 use scribe_store::archive::Bucket;
 use scribe_store::archive::progress::ArchiveOptions;
-use scribe_store::internal::with_packing;
 use serde_json::json;
 
 use crate::access::send;
@@ -142,13 +140,13 @@ fn summaries(ledger: &TestLedger) -> Vec<std::path::PathBuf> {
 }
 
 fn reads(node: &Node) -> u64 {
-    node.archive_stats().unwrap().gets.load(Relaxed)
+    node.rooms().archiving.archive_stats().unwrap().gets.load(Relaxed)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn summaries_eviction_and_packing_change_no_result_and_no_count() {
     for pack in [false, true] {
-        let bucket = with_packing(Bucket::in_store(store()), Some(pack));
+        let bucket = Bucket::in_store(store()).with_packing(Some(pack));
         let mut ledger = TestLedger::start_with(|options| {
             options.archive = archive(&store()).map(|it| ArchiveOptions { bucket, ..it });
             options.pack_files = Some(pack);
@@ -197,10 +195,11 @@ async fn summaries_eviction_and_packing_change_no_result_and_no_count() {
         std::fs::remove_dir_all(ledger.options.data_dir.join("summaries")).unwrap();
         ledger.options.archive.as_mut().unwrap().keep_bytes = Some(1);
         ledger.restart().await;
-        let is_evicted =
-            async || ledger.node.evicted().unwrap().0 + 2 == ledger.node.sealed_segments();
+        let is_evicted = async || {
+            ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
+        };
         eventually("the older segments are evicted", is_evicted).await;
-        assert_eq!(summaries(&ledger).len(), ledger.node.evicted().unwrap().0);
+        assert_eq!(summaries(&ledger).len(), ledger.node.rooms().archiving.evicted().unwrap().0);
         assert_eq!(both(&ledger.node).await, first);
         let (server, before) = (TestServer::over(&ledger.node).await, reads(&ledger.node));
         let late = format!("prefix=e/&time=at&from=2026-03-30&since={}", undecided[0] + 400);
@@ -294,7 +293,7 @@ async fn another_node_continues_the_cursor_of_a_stopped_one_beside_writes_and_an
     append_all(cluster.node(first), (0..30).map(|n| put(&format!("e/{n}"), r#"{"a":1}"#))).await;
     let question = "prefix=e/&filter=a:1&from=1h&limit=20";
     let one = page(&TestServer::over(cluster.node(first)).await, question, None).await;
-    rooms(cluster.node(first)).members.raise_level(5, false).await.unwrap();
+    cluster.node(first).rooms().members.raise_level(5, false).await.unwrap();
     cluster.stop(first).await;
     let other = cluster.leader().await;
     let node = cluster.node(other);

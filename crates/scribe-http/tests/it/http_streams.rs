@@ -50,7 +50,7 @@ async fn each_kind_of_body_gives_its_events_byte_for_byte() {
         ("", &[]),
     ];
     for (number, (body, events)) in cases.iter().enumerate() {
-        let (key, before) = (format!("s{number}"), server.node.applied_size().get());
+        let (key, before) = (format!("s{number}"), server.node.base().applied_size().get());
         let told = ok(post(&server, &format!("{key}?timeout=30s"), &[], body.as_bytes()).await);
         assert_eq!(stored_text(&server.node, &key), *events, "{body}");
         let count = events.len() as u64;
@@ -127,7 +127,7 @@ async fn odd_otlp_records_are_kept_and_refuse_no_batch() {
 #[tokio::test(flavor = "multi_thread")]
 async fn body_that_is_damaged_or_too_large_appends_nothing() {
     let server = TestServer::start().await;
-    let before = server.node.applied_size();
+    let before = server.node.base().applied_size();
     let packed = gzip(numbered(3_000).join("\n").as_bytes(), 0);
     post(&server, "s", GZIP, &packed[..packed.len() - 4]).await.problem(400, "bad_request");
     post(&server, "s", GZIP, b"{}").await.problem(400, "bad_request");
@@ -151,7 +151,7 @@ async fn body_that_is_damaged_or_too_large_appends_nothing() {
     let length = (64 * MIB + 1).to_string();
     connection.write(&request("POST", "/v1/streams/s", &[("content-length", &length)], None)).await;
     connection.reply(false).await.problem(413, "body_too_large");
-    assert_eq!(server.node.applied_size(), before);
+    assert_eq!(server.node.base().applied_size(), before);
 
     let padding = gzip(&vec![b'\n'; MIB - 3], 0);
     let largest = [gzip(&vec![b' '; MIB], 0).repeat(15), padding, gzip(b"{}\n", 0)].concat();
@@ -282,7 +282,7 @@ async fn body_above_the_limit_of_its_writer_passes_in_order_through_a_follower()
     assert!(
         matches!(&error, Error::OutcomeUnknown { last, .. } if last.code() == Some(ErrorCode::RateLimited))
     );
-    let rules = cluster.node(leader).access().await.unwrap().to_wire();
+    let rules = cluster.node(leader).base().access().await.unwrap().to_wire();
     let app = rules.principals.into_iter().find(|known| known.principal.name == "app").unwrap();
     let principal = Principal { write_bytes_per_day: None, ..app.principal };
     change(cluster.node(leader), vec![AccessChange::Set { id: app.id, principal }]).await;

@@ -81,13 +81,15 @@ async fn grow(node: &Node, count: usize, round: usize) {
                 Operation::Write { key: write.key, kind: write.kind, condition: write.condition }
             })
             .collect();
-        node.append_transaction(Transaction {
-            operations,
-            idempotency_key: None,
-            writer: Writer::Anyone,
-        })
-        .await
-        .unwrap();
+        node.rooms()
+            .writing
+            .append_transaction(Transaction {
+                operations,
+                idempotency_key: None,
+                writer: Writer::Anyone,
+            })
+            .await
+            .unwrap();
         left -= batch;
     }
 }
@@ -133,7 +135,7 @@ async fn every_tile_matches_its_leaves() {
         let old = *sizes.last().unwrap();
         for (server, id) in servers.iter().zip(cluster.ids()) {
             // A follower shows a checkpoint after the leader.
-            cluster.node(id).publish(size).await.unwrap();
+            cluster.node(id).base().publish(size).await.unwrap();
             assert_eq!(shown(server).await, (size, root));
             compare(server, &naive, Tile::new_since(old, size)).await;
         }
@@ -155,9 +157,10 @@ async fn tiles_beyond_the_published_size_are_not_served() {
     let ledger = TestLedger::start_with(|options| options.publish_interval_ms = 3_600_000).await;
     let server = TestServer::over(&ledger.node).await;
     grow(&ledger.node, 300, 0).await;
-    let published = ledger.node.publish(ledger.node.applied_size()).await.unwrap().size;
+    let published =
+        ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap().size;
     grow(&ledger.node, 300, 1).await;
-    assert!(ledger.node.applied_size() > published);
+    assert!(ledger.node.base().applied_size() > published);
 
     let edge = published.get() - 256;
     for width in 1..256 {
@@ -193,7 +196,7 @@ async fn tiles_beyond_the_published_size_are_not_served() {
     }
     let problem = server.get("/tile/0/001").await.problem(404, "not_found");
     assert_eq!(problem["hint"], format!("of this tile {edge} hashes are published"));
-    ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+    ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap();
     assert_eq!(server.get("/tile/0/001").await.body.len(), 8_192);
 }
 
@@ -333,8 +336,8 @@ async fn damaged_hash_is_never_served() {
     // The restart empties the cache of sealed entries.
     ledger.restart().await;
     let server = TestServer::over(&ledger.node).await;
-    let size = ledger.node.applied_size();
-    ledger.node.publish(size).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.base().publish(size).await.unwrap();
     let leaf_hashes = ledger.options.data_dir.join("tree/L0");
     let on_disk = std::fs::metadata(&leaf_hashes).unwrap().len();
     assert!(on_disk > 257 * 32 && on_disk < size.get() * 32);

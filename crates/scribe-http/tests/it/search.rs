@@ -60,7 +60,7 @@ fn scan(node: &Node, search: &Search, all: bool, at: u64) -> (Vec<u64>, u64) {
 
 /// Compares the evidence of a search, and the search without a proof, with a scan.
 async fn compare(nodes: &[&Node], search: &Search, all: bool) -> usize {
-    let (node, size) = (nodes[0], nodes[0].barrier().await.unwrap());
+    let (node, size) = (nodes[0], nodes[0].base().barrier().await.unwrap());
     let (proved, indexes, _) =
         evidence(nodes, Asked::Find { search: search.clone(), all }, &policy(node)).await;
     assert_eq!(
@@ -75,7 +75,7 @@ async fn compare(nodes: &[&Node], search: &Search, all: bool) -> usize {
     let (mut paging, mut found) = (Paging::default(), Vec::new());
     (paging.all, paging.limit) = (all, 700);
     loop {
-        let page = when_sorted(|| node.find(search, paging, size)).await;
+        let page = when_sorted(|| node.rooms().proofs.find(search, paging, size)).await;
         found.extend(page.entries.iter().map(|(entry, event_ms)| (*event_ms, entry.index.get())));
         paging.after = page.next.map(|next| (next, page.at));
         if paging.after.is_none() {
@@ -115,9 +115,9 @@ async fn search_gives_what_a_scan_gives_in_each_run_and_after_a_restart() {
     // The first run has no record.
     append_all(&ledger.node, (0..4_100).map(|key| put(&format!("other/{key}"), ""))).await;
     write_some(&ledger.node, &mut chance, 1_500).await;
-    assert_eq!(ledger.node.format_level(), FormatLevel::BASE);
+    assert_eq!(ledger.node.base().format_level(), FormatLevel::BASE);
     add_index(&ledger.node).await;
-    assert_eq!(ledger.node.format_level(), FormatLevel::FIELD_INDEXES);
+    assert_eq!(ledger.node.base().format_level(), FormatLevel::FIELD_INDEXES);
     for round in 0..2 {
         let node = &ledger.node;
         assert!(compare(&[node], &of_user(round), true).await > [200, 1_000][round as usize]);
@@ -141,25 +141,25 @@ async fn any_node_writes_the_next_part_while_writers_and_other_readers_go_on() {
     let cluster = TestCluster::with(3, large_segments).await;
     let nodes = [1, 2, 3].map(|id| cluster.node(id));
     add_index(cluster.node(cluster.follower().await)).await;
-    nodes[0].add_index("e/", "day", None).await.unwrap();
+    nodes[0].rooms().proofs.add_index("e/", "day", None).await.unwrap();
     append_all(nodes[0], (0..2_100).map(|number| put("e/stream", &event(1, number % 28)))).await;
     let of_day = Search::new("e/", "day", "99");
     let latest = scribe_proof::Question::latest(b"e/other");
     let search = of_user(1);
     // Each node finishes its first sort here. After that, no read may be refused.
     for node in nodes {
-        let size = node.barrier().await.unwrap();
-        when_sorted(|| node.search_answer(&search, None, None, size)).await;
-        when_sorted(|| node.search_answer(&of_day, None, None, size)).await;
-        when_sorted(|| node.answer(latest.clone(), None, size)).await;
+        let size = node.base().barrier().await.unwrap();
+        when_sorted(|| node.rooms().proofs.search_answer(&search, None, None, size)).await;
+        when_sorted(|| node.rooms().proofs.search_answer(&of_day, None, None, size)).await;
+        when_sorted(|| node.rooms().proofs.answer(latest.clone(), None, size)).await;
     }
     let others = async {
         for number in 0.. {
             let node = nodes[number % 3];
             node.append(put("e/other", &event(1, 5))).await.unwrap();
-            let size = node.barrier().await.unwrap();
-            node.search_answer(&of_day, None, None, size).await.unwrap();
-            node.answer(latest.clone(), None, size).await.unwrap();
+            let size = node.base().barrier().await.unwrap();
+            node.rooms().proofs.search_answer(&of_day, None, None, size).await.unwrap();
+            node.rooms().proofs.answer(latest.clone(), None, size).await.unwrap();
         }
     };
     tokio::select! {
@@ -198,12 +198,25 @@ async fn node_with_a_wrong_tag_gets_no_majority() {
     let hidden =
         leader.append(put("e/1", &event(1, 1))).await.unwrap().tree_size.last_index().unwrap();
     let size = leader.append(put("e/2", &event(1, 2))).await.unwrap().tree_size;
-    let index = leader.field_index("e/", "user.id").await.unwrap();
+    let index = leader.rooms().proofs.field_index("e/", "user.id").await.unwrap();
     // The build that the declaration began must not come in between.
-    when_sorted(|| async { leader.find(&of_user(1), Paging::default(), size).await }).await;
+    when_sorted(|| async {
+        leader.rooms().proofs.find(&of_user(1), Paging::default(), size).await
+    })
+    .await;
     index.sorter.forget();
     index.sorter.at(size, &Hiding(leader, &index, hidden)).unwrap();
-    assert_eq!(leader.find(&of_user(1), Paging::default(), size).await.unwrap().entries.len(), 1);
+    assert_eq!(
+        leader
+            .rooms()
+            .proofs
+            .find(&of_user(1), Paging::default(), size)
+            .await
+            .unwrap()
+            .entries
+            .len(),
+        1
+    );
     assert_eq!(compare(&[leader], &of_user(1), true).await, 2);
 }
 
@@ -242,7 +255,7 @@ async fn readers_alone_stop_appending() {
     let server = TestServer::start().await;
     let node = &server.node;
     add_index(node).await;
-    node.add_index("e/", "day", None).await.unwrap();
+    node.rooms().proofs.add_index("e/", "day", None).await.unwrap();
     node.append(put("e/1", &event(1, 1))).await.unwrap();
     let client = Client::new(format!("http://{}", server.addr)).unwrap();
     let ledger = VerifyingClient::new(client, policy(node), MemoryPin::default()).unwrap();
@@ -255,14 +268,14 @@ async fn readers_alone_stop_appending() {
             );
             ledger.latest("e/1", None).await.unwrap();
         }
-        sizes.push(node.applied_size());
+        sizes.push(node.base().applied_size());
     }
     assert_eq!(sizes[1..], [sizes[0]; 3]);
 
     let (search, mut answered) = (of_user(1), 0);
     let refusal = loop {
-        let size = node.applied_size();
-        match node.search_answer(&search, None, Some(size), size).await {
+        let size = node.base().applied_size();
+        match node.rooms().proofs.search_answer(&search, None, Some(size), size).await {
             Ok(_) if answered < 50 => answered += 1,
             other => break other.unwrap_err().to_string(),
         }
@@ -278,7 +291,7 @@ async fn cursor_with_too_long_a_key_is_no_damage() {
         EvidenceRequest::new(Asked::List { prefix: b"e/".to_vec(), values: false }, size);
     let sizes = [size.get(), size.get(), size.get(), 0].map(u64::to_be_bytes);
     request.cursor = Some([sizes.as_flattened(), &b"e/".repeat(1_000)].concat());
-    let refusal = server.node.evidence(&request).await.unwrap_err().to_string();
+    let refusal = server.node.rooms().proofs.evidence(&request).await.unwrap_err().to_string();
     assert!(refusal.contains("the cursor is of another question"), "{refusal}");
 }
 
@@ -300,13 +313,17 @@ async fn runs_survive_a_restart_are_made_again_after_damage_and_go_with_their_in
     ledger.restart().await;
     assert_eq!(compare(&[&ledger.node], &of_user(3), true).await, 130);
 
-    ledger.node.drop_index("e/", "user.id").await.unwrap().unwrap();
+    ledger.node.rooms().proofs.drop_index("e/", "user.id").await.unwrap().unwrap();
     eventually("the runs are removed", async || fs::read_dir(&fields).unwrap().count() == 0).await;
-    let refused =
-        ledger.node.find(&of_user(1), Paging::default(), ledger.node.applied_size()).await;
+    let refused = ledger
+        .node
+        .rooms()
+        .proofs
+        .find(&of_user(1), Paging::default(), ledger.node.base().applied_size())
+        .await;
     assert_eq!(refused.unwrap_err(), SearchError::NoIndex);
     ledger.restart().await;
-    assert!(ledger.node.indexes().await.unwrap().is_empty());
+    assert!(ledger.node.rooms().proofs.indexes().await.unwrap().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -336,7 +353,7 @@ async fn search_needs_the_right_to_read_its_prefix_and_shows_no_other() {
     let server = TestServer::start().await;
     let node = &server.node;
     for prefix in ["orders/", "secret/"] {
-        node.add_index(prefix, "day", None).await.unwrap();
+        node.rooms().proofs.add_index(prefix, "day", None).await.unwrap();
         node.append(put(&format!("{prefix}1"), &event(1, 1))).await.unwrap();
     }
     let tenant = admit(node, 1, below_orders("tenant")).await.1;
@@ -375,9 +392,11 @@ async fn search_needs_the_right_to_read_its_prefix_and_shows_no_other() {
         assert!(text.contains("orders/") && !text.contains("secret"), "{text}");
     }
     // The state of the other index follows that of the tenant's, and the file must not show it.
-    let text =
-        ask(&format!("/v1/evidence?proves=find&{own}&all=true&known={}", node.applied_size()))
-            .await;
+    let text = ask(&format!(
+        "/v1/evidence?proves=find&{own}&all=true&known={}",
+        node.base().applied_size()
+    ))
+    .await;
     assert!(!text.contains("\"state\"") && text.ends_with("{\"end\":true}\n"), "{text}");
     for (method, target) in
         [("POST", "/v1/indexes"), ("DELETE", "/v1/indexes?prefix=orders/&field=day")]

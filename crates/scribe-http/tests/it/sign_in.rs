@@ -30,7 +30,7 @@ async fn apply(node: &Node, principals: Value, changes: Value) -> u64 {
 
 /// Of a token of `app` for `sub` ann, which lives ten minutes.
 fn claims(node: &Node, more: &Value) -> Value {
-    let now = node.later_time_ms() / 1_000;
+    let now = node.base().later_time_ms() / 1_000;
     with(json!({ "iss": APP, "aud": AUDIENCE, "sub": "ann", "iat": now, "exp": now + 600 }), more)
 }
 
@@ -81,7 +81,7 @@ async fn token_that_is_wrong_in_any_way_gets_401_and_is_not_repeated() {
         json!([second, identity("customers", &json!({ "narrow": "/org" }))]),
     )
     .await;
-    let (good, now) = (claims(node, &json!({})), node.later_time_ms() / 1_000);
+    let (good, now) = (claims(node, &json!({})), node.base().later_time_ms() / 1_000);
     for more in
         [json!({}), json!({ "aud": ["other", AUDIENCE] }), json!({ "iat": null, "nbf": now + 30 })]
     {
@@ -187,7 +187,7 @@ async fn only_an_exact_sub_writes_and_rights_are_never_added_up() {
     let staff = json!([{ "name": "staff", "read": ["u/"] }]);
     apply(node, staff, json!([identity("staff", &json!({ "claims": { "/groups": "security" } }))]))
         .await;
-    let id = *node.access().await.unwrap().principals().keys().last().unwrap();
+    let id = *node.base().access().await.unwrap().principals().keys().last().unwrap();
     // As `scribe access change` of a release that knows no identities.
     let all = Principal { read: vec!["u/".to_owned()], write_all: true, ..named("staff") };
     change(node, vec![AccessChange::Set { id, principal: all }]).await;
@@ -196,7 +196,7 @@ async fn only_an_exact_sub_writes_and_rights_are_never_added_up() {
 
     let bob = token(node, &json!({ "sub": "bob", "groups": ["sales", "security"] }));
     assert_eq!(ask(&server, &bob, "GET /v1/keys?prefix=u/", None).await.status, 200);
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     for (line, body) in [
         ("PUT /v1/keys/u%2Fa", json!(1)),
         ("DELETE /v1/keys/u%2Fa", Value::Null),
@@ -212,7 +212,7 @@ async fn only_an_exact_sub_writes_and_rights_are_never_added_up() {
         let reply = ask(&server, &bob, line, Some(&body).filter(|body| !body.is_null())).await;
         assert!(reply.problem(403, "forbidden").to_string().contains("only reads"), "{line}");
     }
-    assert_eq!(node.applied_size(), size);
+    assert_eq!(node.base().applied_size(), size);
 
     let ann = token(node, &json!({ "groups": "security" }));
     let several = ask(&server, &ann, "GET /v1/keys/t%2Fa", None).await;
@@ -268,7 +268,7 @@ async fn no_entry_follows_the_removal_of_its_identity_or_of_its_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_links_leave_the_allowance_of_wrong_tokens_to_others() {
     let (ledger, server, _) = shop().await;
-    let now = ledger.node.later_time_ms() / 1_000;
+    let now = ledger.node.base().later_time_ms() / 1_000;
     let mut connection = server.connect().await;
     let mut statuses = async |token: String| {
         let read = request(
@@ -293,7 +293,7 @@ async fn expired_links_leave_the_allowance_of_wrong_tokens_to_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_change_is_refused_whole_and_raises_no_level() {
     let server = TestServer::start().await;
-    let (level, size) = (server.node.format_level(), server.node.applied_size());
+    let (level, size) = (server.node.base().format_level(), server.node.base().applied_size());
     let fetching = |url: &str| app(&json!({ "url": url, "keys": null }));
     let by_group = identity("shop", &json!({ "claims": { "/groups": "a" } }));
     for (changes, words) in [
@@ -329,7 +329,10 @@ async fn wrong_change_is_refused_whole_and_raises_no_level() {
             try_apply(&server.node, json!([{ "name": "shop", "read": ["config"] }]), changes).await;
         assert!(refused.as_ref().unwrap_err().to_string().contains(words), "{words}: {refused:?}");
     }
-    assert_eq!((server.node.format_level(), server.node.applied_size()), (level, size));
+    assert_eq!(
+        (server.node.base().format_level(), server.node.base().applied_size()),
+        (level, size)
+    );
     // A proxy before an open ledger may have users of its own.
     assert_eq!(
         ask(&server, &token(&server.node, &json!({})), "PUT /v1/keys/a", Some(&json!(1)))

@@ -100,7 +100,7 @@ async fn next_part_is_appended_in_order_while_one_is_verified() {
     let lines = (0..2_100).map(|at| BulkLine::put(b"k", at.to_string().as_bytes()).into_owned());
     let mut outcomes = ledger.bulk_verified_ahead(stream::iter(lines));
     let first = outcomes.next().await.unwrap().unwrap().unwrap().index().get();
-    assert_eq!(server.node.applied_size().get(), first + 2_000);
+    assert_eq!(server.node.base().applied_size().get(), first + 2_000);
     let indexes = outcomes.map_ok(|outcome| outcome.unwrap().index().get());
     let indexes: Vec<_> = indexes.try_collect().await.unwrap();
     assert_eq!(indexes, (first + 1..first + 2_100).collect::<Vec<_>>());

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use scribe_store::internal::spawn;
+use crate::world::task::spawn;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{ConsensusError, ConsensusNode};

@@ -48,6 +48,7 @@ impl Contact {
     }
 }
 
+#[doc(hidden)]
 impl ConsensusNode {
     /// Notes the commit index in a leader's message.
     pub(super) fn hear_committed(&self, index: u64) {

@@ -24,6 +24,7 @@ impl Departed {
     }
 }
 
+#[doc(hidden)]
 impl ConsensusNode {
     /// No member was removed after this moment, as far as this node knows. `None` if none ever was.
     pub(crate) fn last_departure(&self) -> Option<Instant> {

@@ -10,7 +10,6 @@ use std::time::Duration;
 use openraft::raft::Precondition;
 use openraft::type_config::alias::LogIdOf;
 use openraft::{ChangeMembers, Instant as _, RaftMetrics, ServerState};
-use scribe_store::internal::{has_new_leaves, spawn};
 
 use super::raft::network::is_confirmed_leader;
 use super::raft::type_config::leader_of;
@@ -19,6 +18,7 @@ use super::{ConsensusError, ConsensusNode, NodeId, PeerAddress, TypeConfig, stop
 use crate::cluster::peer::FloorExchange;
 use crate::limits;
 use crate::store::segment::frame::LogIndex;
+use crate::world::task::spawn;
 
 /// Why the leader does not make the only learner of a one-voter cluster a voter.
 const WAITS_FOR_SECOND: &str = "a second voter is never added automatically: this node becomes a voter together with the next \
@@ -47,7 +47,10 @@ impl ConsensusNode {
     pub fn node_id(&self) -> NodeId {
         self.node_id
     }
+}
 
+#[doc(hidden)]
+impl ConsensusNode {
     /// Whether this node runs alone and has no peers.
     pub fn is_alone(&self) -> bool {
         self.transport.pool.is_none()
@@ -71,7 +74,9 @@ impl ConsensusNode {
     /// entries of its own start have waited for nothing, so they do not count.
     pub(crate) fn first_look(&self) -> FirstLook {
         match self.standing().first_look() {
-            FirstLook::Running { has_start_entries: false } if has_new_leaves(self.store.log()) => {
+            FirstLook::Running { has_start_entries: false }
+                if self.store.log().has_new_leaves() =>
+            {
                 FirstLook::Ended
             }
             progress => progress,

@@ -49,8 +49,7 @@ pub use self::peers::judge::AnswerError;
 use self::peers::judge::HandOver;
 pub use self::peers::resync::others_can_lead;
 pub use self::raft::log_store::LogStore;
-use self::raft::network::NetworkFactory;
-pub use self::raft::network::Transport;
+pub use self::raft::network::{Network, NetworkFactory, Transport};
 pub use self::raft::only_member;
 pub use self::raft::state_machine::{SnapshotManifest, StateMachine, replay};
 use self::raft::type_config::leader_of;
@@ -63,10 +62,10 @@ use contact::Contact;
 use departures::Departed;
 use election_timer::Elections;
 pub use members::Member;
-use scribe_store::internal::spawn;
 
 use crate::store::Store;
 use crate::store::segment::frame::{LogId, LogIndex};
+use crate::world::task::spawn;
 
 /// The log target of openraft.
 pub const LOG_TARGET: &str = "openraft";
@@ -277,8 +276,7 @@ impl ConsensusNode {
             NetworkFactory::new(node_id, transport.clone(), addresses.clone(), store.log().clone());
         let (acknowledged, reads) = (network.acknowledged(), network.reads());
         let stored = store.clone();
-        let floors =
-            crate::world::blocking::run(move || scribe_store::internal::load_floors(&stored)).await;
+        let floors = crate::world::blocking::run(move || stored.load_floors()).await;
         for (id, floor) in floors.unwrap_or_default() {
             acknowledged.raise_floor(id, floor);
         }
@@ -345,11 +343,6 @@ impl ConsensusNode {
         }
     }
 
-    /// Whether this group has a membership.
-    pub async fn is_initialized(&self) -> Result<bool, ConsensusError> {
-        self.raft.is_initialized().await.map_err(stopped)
-    }
-
     /// Adds a node that receives the log without voting. Returns when the change is committed.
     pub async fn add_learner(
         &self,
@@ -374,62 +367,14 @@ impl ConsensusNode {
         self.propose_change(ChangeMembers::ReplaceAllVoters(voters), retain, None).await
     }
 
-    /// Reaches a peer at this address until the replicated address changes. Adds no member, and is lost at a restart.
-    pub fn learn_address(&self, id: NodeId, address: PeerAddress) {
-        self.addresses.believe(id, address);
-    }
-
     /// Another name of [`Self::learn_address`].
     pub fn register_peer(&self, id: NodeId, address: PeerAddress) {
         self.learn_address(id, address);
     }
 
-    /// Forgets every address that this node was told: the replicated ones count again.
-    pub fn unregister_peers(&self) {
-        self.addresses.forget_all();
-    }
-
-    /// Addresses that this node was told and that are not replicated yet.
-    pub fn unreplicated_addresses(&self) -> BTreeMap<NodeId, PeerAddress> {
-        self.addresses.unreplicated()
-    }
-
-    pub(crate) fn acknowledged(&self) -> &Acknowledged {
-        &self.acknowledged
-    }
-
-    /// Progress of the fetch of missing segments.
-    pub fn catch_up(&self) -> &CatchUp {
-        &self.catch_up
-    }
-
-    /// Requests for a vote, or to lead, that this node refused because its log lost entries.
-    pub fn votes_withheld(&self) -> &AtomicU64 {
-        &self.votes_withheld
-    }
-
-    /// Counters of the connections to each peer.
-    pub fn peer_stats(&self) -> Vec<crate::cluster::peer::PeerStats> {
-        self.transport.pool.as_ref().map(crate::cluster::peer::Pool::stats).unwrap_or_default()
-    }
-
     /// The address of a peer: the one this node was told since the peer moved, else the replicated one.
     pub fn peer_address(&self, id: NodeId) -> Option<PeerAddress> {
         self.addresses.get(id)
-    }
-
-    /// Sets whether this node stands for election when it hears no leader. A node that resyncs never does: call it again
-    /// now and then.
-    pub fn stand_for_election(&self, stands: bool) {
-        self.elections.set_may_stand(stands);
-        self.set_fallback_timer();
-    }
-
-    /// Switches openraft's own election timer on or off.
-    fn set_fallback_timer(&self) {
-        let stands = self.elections.may_stand();
-        let is_electing = self.elections.timer().is_electing(tokio::time::Instant::now());
-        self.raft.runtime_config().elect(stands && !is_electing && !self.resync.blocks());
     }
 
     /// Whether this node believes it leads. May be stale: never decide a write or a read by it.
@@ -481,6 +426,102 @@ impl ConsensusNode {
         }
     }
 
+    /// Waits until everything committed before the call is applied here, so that a read after it is linearizable. A
+    /// follower asks the leader for the log index. One call serves all readers that were waiting when it began.
+    pub async fn read_barrier(&self) -> Result<(), ConsensusError> {
+        self.wait_read(self.committed_now().await?).await
+    }
+
+    /// Waits until this node leads and has applied an entry of its own term.
+    pub async fn wait_leading(&self, timeout: Duration) -> Result<u64, ConsensusError> {
+        let mut leadership = self.leadership();
+        let waited = tokio::time::timeout(timeout, async {
+            loop {
+                match *leadership.borrow_and_update() {
+                    Leadership::Leading { term } => return Ok(term),
+                    Leadership::Stopped => {
+                        let reason = self.health_check().fatal.unwrap_or_default();
+                        return Err(ConsensusError::Stopped(reason));
+                    }
+                    Leadership::Waiting { .. } => {}
+                }
+                if leadership.changed().await.is_err() {
+                    return Err(ConsensusError::Stopped("consensus has stopped".to_owned()));
+                }
+            }
+        })
+        .await;
+        waited.unwrap_or(Err(ConsensusError::NoQuorum))
+    }
+
+    /// Stops the Raft core. The caller closes the store afterwards.
+    pub async fn shutdown(&self) -> io::Result<()> {
+        // In a task of its own: if the caller dropped openraft's shutdown half way, later calls to the core would panic.
+        let raft = self.raft.clone();
+        let stopped = spawn(async move { raft.shutdown().await }).await;
+        stopped.map_err(io::Error::other)?.map_err(|error| io::Error::other(error.to_string()))
+    }
+}
+
+#[doc(hidden)]
+impl ConsensusNode {
+    /// Whether this group has a membership.
+    pub async fn is_initialized(&self) -> Result<bool, ConsensusError> {
+        self.raft.is_initialized().await.map_err(stopped)
+    }
+
+    /// Reaches a peer at this address until the replicated address changes. Adds no member, and is lost at a restart.
+    pub fn learn_address(&self, id: NodeId, address: PeerAddress) {
+        self.addresses.believe(id, address);
+    }
+
+    /// Forgets every address that this node was told: the replicated ones count again.
+    pub fn unregister_peers(&self) {
+        self.addresses.forget_all();
+    }
+
+    /// Addresses that this node was told and that are not replicated yet.
+    pub fn unreplicated_addresses(&self) -> BTreeMap<NodeId, PeerAddress> {
+        self.addresses.unreplicated()
+    }
+
+    pub(crate) fn acknowledged(&self) -> &Acknowledged {
+        &self.acknowledged
+    }
+
+    /// Progress of the fetch of missing segments.
+    pub fn catch_up(&self) -> &CatchUp {
+        &self.catch_up
+    }
+
+    /// Requests for a vote, or to lead, that this node refused because its log lost entries.
+    pub fn votes_withheld(&self) -> &AtomicU64 {
+        &self.votes_withheld
+    }
+
+    /// Counters of the connections to each peer.
+    pub fn peer_stats(&self) -> Vec<crate::cluster::peer::PeerStats> {
+        self.transport
+            .pool
+            .as_ref()
+            .map(crate::cluster::peer::ConnectionPool::stats)
+            .unwrap_or_default()
+    }
+
+    /// Sets whether this node stands for election when it hears no leader. A node that resyncs never does: call it again
+    /// now and then.
+    pub fn stand_for_election(&self, stands: bool) {
+        self.elections.set_may_stand(stands);
+        self.set_fallback_timer();
+    }
+
+    /// Switches openraft's own election timer on or off.
+    fn set_fallback_timer(&self) {
+        let stands = self.elections.may_stand();
+        let is_electing = self.elections.timer().is_electing(tokio::time::Instant::now());
+        self.raft.runtime_config().elect(stands && !is_electing && !self.resync.blocks());
+    }
+
     /// Queues a proposal that only the leader of `term` may append. Returns at once. Calls made one after another
     /// enter the log in that order, or not at all.
     pub async fn propose(&self, proposal: Proposal, term: u64) -> PendingProposal {
@@ -493,12 +534,6 @@ impl ConsensusNode {
             Ok(()) => PendingProposal { receiver: Some(receiver), failed: None },
             Err(fatal) => PendingProposal { receiver: None, failed: Some(fatal.to_string()) },
         }
-    }
-
-    /// Waits until everything committed before the call is applied here, so that a read after it is linearizable. A
-    /// follower asks the leader for the log index. One call serves all readers that were waiting when it began.
-    pub async fn read_barrier(&self) -> Result<(), ConsensusError> {
-        self.wait_read(self.committed_now().await?).await
     }
 
     /// The log id up to which all is committed now. A majority has confirmed the leader that names it.
@@ -621,36 +656,6 @@ impl ConsensusNode {
                 return "consensus has stopped".to_owned();
             }
         }
-    }
-
-    /// Waits until this node leads and has applied an entry of its own term.
-    pub async fn wait_leading(&self, timeout: Duration) -> Result<u64, ConsensusError> {
-        let mut leadership = self.leadership();
-        let waited = tokio::time::timeout(timeout, async {
-            loop {
-                match *leadership.borrow_and_update() {
-                    Leadership::Leading { term } => return Ok(term),
-                    Leadership::Stopped => {
-                        let reason = self.health_check().fatal.unwrap_or_default();
-                        return Err(ConsensusError::Stopped(reason));
-                    }
-                    Leadership::Waiting { .. } => {}
-                }
-                if leadership.changed().await.is_err() {
-                    return Err(ConsensusError::Stopped("consensus has stopped".to_owned()));
-                }
-            }
-        })
-        .await;
-        waited.unwrap_or(Err(ConsensusError::NoQuorum))
-    }
-
-    /// Stops the Raft core. The caller closes the store afterwards.
-    pub async fn shutdown(&self) -> io::Result<()> {
-        // In a task of its own: if the caller dropped openraft's shutdown half way, later calls to the core would panic.
-        let raft = self.raft.clone();
-        let stopped = spawn(async move { raft.shutdown().await }).await;
-        stopped.map_err(io::Error::other)?.map_err(|error| io::Error::other(error.to_string()))
     }
 }
 

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{ConsensusNode, NodeId};
 
+#[doc(hidden)]
 impl ConsensusNode {
     /// The newest committed membership that this node knows, and whether each member votes.
     pub fn committed_members(&self) -> BTreeMap<NodeId, bool> {

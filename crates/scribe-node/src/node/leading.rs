@@ -152,6 +152,7 @@ fn leads(leadership: &Leadership) -> bool {
     matches!(leadership, Leadership::Leading { .. })
 }
 
+#[doc(hidden)]
 impl Node {
     /// Hands leadership to the best of the voters that answer and stay, if any.
     pub async fn hand_over(&self) -> HandedOver {

@@ -5,8 +5,6 @@
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use scribe_store::internal::{column_stats, evicted_bytes_for_columns};
-
 use super::health::Ability;
 use super::{Node, OutsideStats};
 use crate::cluster::peer::{PeerStats, ServerStats};
@@ -19,9 +17,13 @@ pub fn render(node: &Node) -> String {
     let published = node.checkpoint().map_or(0, |published| published.size.get());
     let last_log_index = health.last_log_index.map_or(0, |index| index.0);
     let last_applied = health.last_applied.map_or(0, |index| index.0);
-    metric(out, "scribe_tree_size_leaves Leaves applied on this node", node.applied_size().get());
+    metric(
+        out,
+        "scribe_tree_size_leaves Leaves applied on this node",
+        node.base().applied_size().get(),
+    );
     metric(out, "scribe_published_size_leaves Leaves covered by the newest checkpoint", published);
-    metric(out, "scribe_format_level Format level of the ledger", node.format_level().get());
+    metric(out, "scribe_format_level Format level of the ledger", node.base().format_level().get());
     let known = super::FormatLevel::KNOWN.get();
     metric(out, "scribe_format_level_max Highest format level that this node knows", known);
     metric(out, "scribe_raft_term Current Raft term", health.current_term);
@@ -36,8 +38,8 @@ pub fn render(node: &Node) -> String {
     );
     let abilities = Ability::ALL.into_iter().filter(|(ability, _)| match ability {
         Ability::Serve => true,
-        Ability::Commit | Ability::Sign => !node.follows_archive(),
-        Ability::Archive => node.inner.archiving.has_archive() && !node.follows_archive(),
+        Ability::Commit | Ability::Sign => !node.base().follows_archive(),
+        Ability::Archive => node.inner.archiving.has_archive() && !node.base().follows_archive(),
     });
     let can = abilities.map(|(ability, name)| (name, assessment.cannot(ability).is_none()));
     family(
@@ -100,7 +102,7 @@ pub fn render(node: &Node) -> String {
         node.free_bytes(),
     );
     metric(out, "scribe_disk_full 1 while writes are refused for lack of space", node.disk_full());
-    let columns = column_stats(&node.base().store);
+    let columns = node.base().store.column_stats();
     metric(
         out,
         "scribe_column_segments Sealed segments that have columns for queries",
@@ -115,7 +117,7 @@ pub fn render(node: &Node) -> String {
     metric(
         out,
         "scribe_column_evicted_bytes Size of the evicted segments that building columns may have to read from the archive",
-        evicted_bytes_for_columns(&node.base().store),
+        node.base().store.evicted_bytes_for_columns(),
     );
     archive(out, node);
     erasures(out, node);
@@ -137,18 +139,18 @@ pub fn render(node: &Node) -> String {
 
 fn sealed_bytes(out: &mut String, node: &Node) {
     let log = node.base().store.log();
-    let plain = scribe_store::internal::plain_bytes_here(log);
+    let plain = log.plain_bytes_here();
     let stored = log.sealed_bytes_here();
     metric(out, "scribe_sealed_stored_bytes Bytes that sealed segments take on this disk", stored);
     metric(out, "scribe_sealed_plain_bytes Bytes of the same segments without packing", plain);
 }
 
 fn erasures(out: &mut String, node: &Node) {
-    let stats = node.erasure_stats();
+    let stats = node.inner.erasing.erasure_stats();
     for (head, value) in [
         (
             "scribe_erasure_pending_seconds Age of the oldest erasure that is not done; 0 without one",
-            node.erasure_pending().as_secs(),
+            node.inner.erasing.erasure_pending().as_secs(),
         ),
         (
             "scribe_erasure_request_waiting_seconds For how long the oldest request that waits could have been confirmed; 0 without one",
@@ -168,7 +170,7 @@ fn erasures(out: &mut String, node: &Node) {
         ),
         (
             "scribe_retention_stopped 1 while retention waits for `scribe retention run`",
-            node.retention_problem().is_some().into(),
+            node.inner.erasing.retention_problem().is_some().into(),
         ),
     ] {
         metric(out, head, value);
@@ -219,14 +221,14 @@ fn repairs(out: &mut String, node: &Node) {
 
 /// Metrics of the archive; none without one.
 fn archive(out: &mut String, node: &Node) {
-    if node.archive_facts().is_some() {
+    if node.inner.archiving.archive_facts().is_some() {
         metric(
             out,
             "scribe_archive_setting_differs 1 while this node's `archive` is not the place that the ledger has recorded",
             u64::from(node.inner.archiving.differs_from_facts().is_some()),
         );
     }
-    if let Some((evicted, reads)) = node.evicted() {
+    if let Some((evicted, reads)) = node.inner.archiving.evicted() {
         let scrub = node.inner.archiving.scrub_findings();
         let damaged = scrub.damaged.lock().len() as u64;
         for (head, value) in [
@@ -251,14 +253,16 @@ fn archive(out: &mut String, node: &Node) {
             metric(out, head, value);
         }
     }
-    if let Some(age) = node.follow_age() {
+    if let Some(age) = node.inner.archiving.follow_age() {
         metric(
             out,
             "scribe_copy_age_seconds How long ago this read replica last had all of the archive",
             age.as_secs(),
         );
     }
-    let (Some(status), Some(stats)) = (node.archive_status(), node.archive_stats()) else {
+    let (Some(status), Some(stats)) =
+        (node.inner.archiving.archive_status(), node.inner.archiving.archive_stats())
+    else {
         return;
     };
     for (head, value) in [

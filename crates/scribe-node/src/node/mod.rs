@@ -3,14 +3,14 @@
 //! Its work is done in *rooms*, such as `writing` and `erasing`. A room owns its state, is given the rooms below it, and
 //! does not know the handle. No room decides about entries.
 
-pub(crate) mod access;
+pub mod access;
 mod administering;
-pub(crate) mod api;
+pub mod api;
 pub(crate) mod archiving;
-pub(crate) mod base;
+pub mod base;
 mod clock;
 pub mod duties;
-pub(crate) mod erasing;
+pub mod erasing;
 pub mod error;
 mod health;
 mod leading;
@@ -18,8 +18,8 @@ pub(crate) mod members;
 pub mod metrics;
 pub mod options;
 mod packing;
-pub(crate) mod proving;
-pub(crate) mod reading;
+pub mod proving;
+pub mod reading;
 pub mod repair;
 pub mod restore;
 mod rotation;
@@ -29,8 +29,8 @@ mod simulated;
 mod start;
 pub mod stats;
 pub mod status;
-pub(crate) mod survivor;
-pub(crate) mod writing;
+pub mod survivor;
+pub mod writing;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
@@ -88,29 +88,26 @@ pub use crate::sequencer::{
 pub use crate::store::{Applied, StoredTile};
 
 /// A running node. A clone is another handle to the same node.
-///
-/// Most programs need only [`start`](Self::start), [`put`](Self::put), [`get`](Self::get), [`transact`](Self::transact),
-/// [`watch`](Self::watch), [`prove`](Self::prove) and [`shutdown`](Self::shutdown). A method that is not async may wait for
-/// the disk. A method that takes a `TreeSize` can read half of a transaction. [`read_size`](Self::read_size) returns a size
-/// that ends with a whole transaction.
 #[derive(Debug, Clone)]
 pub struct Node {
     pub(crate) inner: Arc<Inner>,
 }
 
+/// The parts of a node. Our other crates call the public methods of its rooms.
 #[derive(Debug)]
-pub(crate) struct Inner {
+#[expect(missing_docs, reason = "ARCHITECTURE.md describes each room")]
+pub struct Inner {
     base: Arc<base::Base>,
-    pub(crate) members: members::Members,
-    pub(crate) reading: reading::Reading,
-    pub(crate) archiving: archiving::Archiving,
-    pub(crate) proofs: proving::Proofs,
-    pub(crate) writing: writing::Writing,
-    pub(crate) access: access::Access,
+    pub members: members::Members,
+    pub reading: reading::Reading,
+    pub archiving: archiving::Archiving,
+    pub proofs: proving::Proofs,
+    pub writing: writing::Writing,
+    pub access: access::Access,
     packing: packing::Packing,
-    pub(crate) erasing: erasing::Erasing,
+    pub erasing: erasing::Erasing,
     clock: clock::Clock,
-    rotation: rotation::KeyRotation,
+    pub rotation: rotation::KeyRotation,
     /// Only one process may sign with the keys of a directory. Released at shutdown.
     key_lock: Mutex<Option<DirLock>>,
     open_report: OpenReport,
@@ -132,15 +129,6 @@ pub(crate) struct Inner {
 }
 
 impl Node {
-    /// The node of a duty; `None` once it has stopped.
-    pub(crate) fn of(inner: &Weak<Inner>) -> Option<Node> {
-        inner.upgrade().map(|inner| Node { inner })
-    }
-
-    pub(crate) fn base(&self) -> &base::Base {
-        &self.inner.base
-    }
-
     /// Resolves with the reason when the node must stop: a failed sync, a diverged tree, a contradicting signature, a
     /// background task that has panicked, a removed data directory.
     pub fn fatal(&self) -> impl Future<Output = String> + Send + 'static {
@@ -156,6 +144,29 @@ impl Node {
                 reason = publisher.failed() => reason,
             }
         }
+    }
+}
+
+#[doc(hidden)]
+impl Node {
+    /// The node of a duty; `None` once it has stopped.
+    pub(crate) fn of(inner: &Weak<Inner>) -> Option<Node> {
+        inner.upgrade().map(|inner| Node { inner })
+    }
+
+    /// What all rooms share.
+    pub fn base(&self) -> &base::Base {
+        &self.inner.base
+    }
+
+    /// The rooms, which do the node's work.
+    pub fn rooms(&self) -> &Inner {
+        &self.inner
+    }
+
+    /// The store, for tests of what it reads.
+    pub fn store(&self) -> &crate::store::Store {
+        &self.base().store
     }
 
     /// What opening the data directory found and repaired.

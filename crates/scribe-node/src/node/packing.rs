@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use scribe_store::internal::{
-    PACKING, has_run_to_pack, is_tight, next_to_pack, pack_ahead, pack_run, pack_segment,
-};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::archiving::Archiving;
 use super::base::Base;
 use crate::consensus::DiskBound;
+use crate::ledger::level::FormatLevel;
 use crate::node::base::duty::{Duty, Step, Wake};
 use crate::store::segment::format::SealedSegment;
 use crate::store::{Missing, Store};
@@ -48,7 +46,7 @@ struct PackAhead {
 #[async_trait::async_trait]
 impl DiskBound for PackAhead {
     fn applies(&self, bytes: u64, last: &SealedSegment) -> bool {
-        last.footer.level >= PACKING.level && is_tight(&self.store, bytes, self.free_min)
+        last.footer.level >= FormatLevel::PACKING && self.store.is_tight(bytes, self.free_min)
     }
 
     async fn fetch(&self, _: &Missing) -> bool {
@@ -60,7 +58,7 @@ impl DiskBound for PackAhead {
         let packed = blocking::io(move || {
             // The copy goes on if the leader hangs up, so it keeps the lock itself.
             let _copying = copying;
-            pack_ahead(&store)
+            store.pack_ahead()
         });
         if let Err(error) = packed.await {
             PackSegments::log(&error.to_string());
@@ -73,11 +71,11 @@ impl Duty<Packing> for PackSegments {
 
     async fn step(&mut self, packing: &Packing) -> Step {
         let copying = packing.copying.lock().await;
-        let Some(number) = next_to_pack(&packing.base.store, packing.packable_segments()) else {
+        let Some(number) = packing.base.store.next_to_pack(packing.packable_segments()) else {
             return Ok(Wake::after(IDLE_PAUSE));
         };
         let began = Instant::now();
-        let read = packing.base.slowly(move |store| pack_segment(store, number)).await?;
+        let read = packing.base.slowly(move |store| store.pack_segment(number)).await?;
         drop(copying);
         packing.base.keep_pace(began, read).await;
         Ok(Wake::now())
@@ -96,18 +94,18 @@ impl Duty<Packing> for PackRuns {
 
     async fn step(&mut self, packing: &Packing) -> Step {
         let (store, options) = (&packing.base.store, &packing.base.options);
-        if options.pack_files == Some(false) || store.applied().level < PACKING.level {
+        if options.pack_files == Some(false) || store.applied().level < FormatLevel::PACKING {
             return Ok(Wake::after(IDLE_PAUSE));
         }
         // More than the reserve, where writes are refused.
         let free_min = options.disk_reserve_bytes.saturating_mul(2);
         let mut subjects = packing.base.sorting().fields_in_memory().unwrap_or_default();
         subjects.push(packing.base.sorting().keys.clone());
-        subjects.retain(|subject| has_run_to_pack(subject.sorter(store)));
+        subjects.retain(|subject| subject.sorter(store).has_run_to_pack());
         for subject in subjects {
             let began = Instant::now();
             let read = packing.base.slowly(move |store| {
-                subject.with_source(store, |from| pack_run(subject.sorter(store), from, free_min))
+                subject.with_source(store, |from| subject.sorter(store).pack_run(from, free_min))
             });
             packing.base.keep_pace(began, read.await?).await;
         }

@@ -9,7 +9,6 @@ use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::hash::empty_root;
 use scribe_proof::index::TreeSize;
 use scribe_proof::rotation::LedgerKeys;
-use scribe_store::internal::{await_erasures, has_floors, is_unfinished_restore};
 
 use super::archiving::evicted_to;
 use super::options::{NodeOptions, StartError};
@@ -19,12 +18,14 @@ use super::restore::listed::pause_retention;
 use super::start::beginning::{check_keys, expect_no_stranger, take_over};
 use super::start::opening::{OpenStore, log_options, open_stopped};
 use super::start::restriction::Restriction;
+use crate::archive::restored::is_unfinished_restore;
 use crate::cluster::files::{ClusterFiles, set_member_files_aside};
 use crate::consensus;
 use crate::consensus::raft::state_machine::applied_voters;
 use crate::keys::{KeyDir, KeyError, Keys, LastSigned, begin_record};
 use crate::publisher::announced;
 use crate::store::error::{IoContext as _, StoreError};
+use crate::store::floors::has_floors;
 use crate::store::lock::DirLock;
 use crate::store::log::files::vote::read_identity;
 use crate::store::log::recovery::repair_accept_loss;
@@ -132,29 +133,7 @@ pub fn expect_own_keys(options: &NodeOptions) -> Result<(), StartError> {
 ///
 /// # Errors
 /// The keys signed something else, or have no record of it: the ledger could contradict what they signed.
-pub fn new_keys(options: &NodeOptions) -> Result<RepairOutcome, StartError> {
-    take_new_keys(options).map(|(outcome, ..)| outcome)
-}
-
-/// The data of a member run only with its own key directory, which names its cluster.
-fn expect_no_peers(options: &NodeOptions, store: &Store) -> Result<(), StartError> {
-    let voters = applied_voters(store).context("read the members in", &options.data_dir)?;
-    if voters.iter().all(|id| *id == store.log().identity().node_id) {
-        return Ok(());
-    }
-    Err(StartError::Identity {
-        rule: format!(
-            "new keys are for a node without peers, found that `{}` has the voters {voters:?}",
-            options.data_dir.display()
-        ),
-        hint: "the data are unchanged; if a majority is lost, run `scribe export --stale`, then `scribe import` into new directories"
-            .to_owned(),
-    })
-}
-
-pub(crate) fn take_new_keys(
-    options: &NodeOptions,
-) -> Result<(RepairOutcome, TreeSize, bool), StartError> {
+pub fn new_keys(options: &NodeOptions) -> Result<(RepairOutcome, TreeSize, bool), StartError> {
     let Opened { store, keys, _lock } = open(options, true)?.ok_or_else(|| no_ledger(options))?;
     let taken = expect_no_peers(options, &store).and_then(|()| take_over(options, &store, &keys));
     let paused = taken.and_then(|taken| taken.then(|| pause_retention(&store)).transpose());
@@ -177,6 +156,22 @@ pub(crate) fn take_new_keys(
         keys.ledger.first()
     );
     Ok((RepairOutcome { summary, damage: Vec::new() }, size, is_paused))
+}
+
+/// The data of a member run only with its own key directory, which names its cluster.
+fn expect_no_peers(options: &NodeOptions, store: &Store) -> Result<(), StartError> {
+    let voters = applied_voters(store).context("read the members in", &options.data_dir)?;
+    if voters.iter().all(|id| *id == store.log().identity().node_id) {
+        return Ok(());
+    }
+    Err(StartError::Identity {
+        rule: format!(
+            "new keys are for a node without peers, found that `{}` has the voters {voters:?}",
+            options.data_dir.display()
+        ),
+        hint: "the data are unchanged; if a majority is lost, run `scribe export --stale`, then `scribe import` into new directories"
+            .to_owned(),
+    })
 }
 
 /// What an operator says that the keys of a directory signed last.
@@ -462,7 +457,7 @@ fn inspect(
         });
     }
     if awaits_erasures(store).context("read the later erasures in", store.directory())? {
-        await_erasures(store, TreeSize::new(u64::MAX));
+        store.await_erasures(TreeSize::new(u64::MAX));
     }
     match store.check(progress) {
         Ok(report) => Ok(RepairOutcome {

@@ -5,15 +5,15 @@
 //! first start appends that frame to it, see `take_over_archive`. If another node has written there since, the start is
 //! refused. So a forgotten node of the old cluster and the restored one cannot both go on.
 
-pub(crate) mod again;
+pub mod again;
 pub(super) mod erasures;
 mod error;
 mod fetch;
 mod first_start;
 mod kept;
 mod later;
-pub(crate) mod listed;
-pub(crate) mod owed;
+pub mod listed;
+pub mod owed;
 mod room;
 
 use std::io;
@@ -199,9 +199,7 @@ fn no_archive(bucket: &Bucket) -> RestoreError {
 async fn owner_of(bucket: &Bucket, origin: Option<&str>) -> Result<Owner, RestoreError> {
     let (owner, first) = (bucket.owner().await?, Place { segment: 0, offset: 0 });
     let piece = match bucket.read(&first.name()).await {
-        Err(error) if error.is_damage() => {
-            Some(scribe_store::internal::salvage(bucket, first).await?.ok_or(error)?)
-        }
+        Err(error) if error.is_damage() => Some(bucket.salvage(first).await?.ok_or(error)?),
         read => read?,
     };
     let Some(piece) = piece else {

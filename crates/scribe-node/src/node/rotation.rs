@@ -35,7 +35,7 @@ pub struct Rotated {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct KeyRotation {
+pub struct KeyRotation {
     base: Arc<Base>,
     members: Members,
     /// Locked while the ledger's key is rotated. Holds a key that no entry names yet, and the members that have it.
@@ -49,7 +49,11 @@ impl KeyRotation {
         Self { base, members, rotating: Arc::default() }
     }
 
-    pub(crate) async fn rotate_ledger_key(&self) -> Result<Rotated, AdminError> {
+    /// Has the leader rotate the ledger's key. The old and the new key both sign for 30 days of ledger time.
+    ///
+    /// # Errors
+    /// A voter cannot be reached, or no leader answered in time.
+    pub async fn rotate_ledger_key(&self) -> Result<Rotated, AdminError> {
         let request = AdminRequest { action: admin::ROTATE_KEY, ..AdminRequest::default() };
         let answer = self.members.ask_leader(request).await?;
         Ok(Rotated { verifier_key: answer.verifier_key, index: LeafIndex::new(answer.index) })

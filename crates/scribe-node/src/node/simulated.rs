@@ -2,6 +2,7 @@
 
 use super::Node;
 
+#[doc(hidden)]
 impl Node {
     /// Whether the node resyncs the end of its log. For the simulation.
     pub fn is_restoring(&self) -> bool {

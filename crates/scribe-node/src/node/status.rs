@@ -14,10 +14,10 @@ use crate::consensus::HealthStatus;
 /// This node's status, for `scribe cluster status` on any node.
 pub(crate) async fn status(node: &Node) -> StatusAnswer {
     let health = node.health();
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     let root = {
         let node = node.clone();
-        crate::world::blocking::run(move || node.root_at(size).ok()).await.ok().flatten()
+        crate::world::blocking::run(move || node.base().root_at(size).ok()).await.ok().flatten()
     };
     let (catch_up_done, catch_up_total) = node.base().consensus.catch_up().bytes();
     let (mending_done, mending_total) = node.inner.repaired.progress();
@@ -58,7 +58,7 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
         level_max: FormatLevel::KNOWN.get(),
         archive_place: Some(node.inner.archiving.archive_settings().place),
         archive_first: node.inner.archiving.archive_settings().first,
-        archive_keys: node.archive_key_ids().into_iter().map(|id| id.0).collect(),
+        archive_keys: node.inner.archiving.archive_key_ids().into_iter().map(|id| id.0).collect(),
         // Last, because the answer is sent right after.
         clock_ms: Some(node.base().options.world.now_ms()),
         ..StatusAnswer::default()
@@ -70,7 +70,10 @@ impl Node {
     pub fn health(&self) -> HealthStatus {
         self.base().consensus.health_check()
     }
+}
 
+#[doc(hidden)]
+impl Node {
     /// Checks that the node should get traffic. The error says why not.
     pub fn ready(&self) -> Result<(), String> {
         self.assessment().not_ready().map_or(Ok(()), |reason| Err(reason.to_owned()))
@@ -95,7 +98,7 @@ impl Node {
         };
         let unless_caught_up =
             |reason: &str| (!base.lease.has_caught_up()).then(|| reason.to_owned());
-        if self.follows_archive() {
+        if self.base().follows_archive() {
             let catches_up = unless_caught_up("the archive's entries are not applied yet");
             return Facts { catches_up, leads: false, ..reading };
         }
@@ -128,7 +131,8 @@ impl Node {
             failures_to_sort: base.sorting().failures(),
             failures_to_upload: archiving.failures_to_upload().max(archiving.failures_to_reach()),
             has_other_archive: archiving.has_other_archive(),
-            lacks_archive_key: archiving.is_archive_key_missing(&self.archive_key_ids()),
+            lacks_archive_key: archiving
+                .is_archive_key_missing(&self.inner.archiving.archive_key_ids()),
             archive_problem: archiving.archive_status().and_then(|status| status.problem),
             ..reading
         }

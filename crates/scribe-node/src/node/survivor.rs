@@ -5,7 +5,6 @@
 
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::has_frame;
 
 use super::ReadError;
 use super::options::{NodeOptions, StartError};
@@ -82,7 +81,7 @@ impl SurvivorLog {
     /// # Errors
     /// The frame cannot be read.
     pub fn has_frame(&self, id: LogId, chain: u32) -> Result<bool, ReadError> {
-        Ok(has_frame(self.store.log(), id, chain)?)
+        Ok(self.store.log().has_frame(id, chain)?)
     }
 
     /// Whether the log has all entries of a checkpoint. `None` if the checkpoint is not this ledger's under its newest key:

@@ -10,12 +10,12 @@ use scribe_proof::cosignature;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Signature;
-use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
 use super::agree::{self, Asked, Asks};
 use super::{Published, Shared};
 use crate::consensus::{Leadership, NodeId};
+use crate::world::task::spawn;
 
 /// First and longest pause before voters without a cosignature are asked again, while the checkpoint is the newest.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));

@@ -49,7 +49,6 @@ use scribe_proof::key::VerifierKey;
 use scribe_proof::note::Signature;
 use scribe_proof::rotation::LedgerKeys;
 use scribe_proof::witness::Cosignature;
-use scribe_store::internal::spawn;
 use shown::Witnessed;
 use sorting::Sorting;
 use state_entries::Ending;
@@ -67,6 +66,7 @@ use crate::limits;
 use crate::store::Store;
 use crate::store::damage::is_damage;
 use crate::world::World;
+use crate::world::task::spawn;
 
 pub use witnesses::OutsideStats;
 

@@ -2,7 +2,6 @@
 
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::running_root_confirms;
 
 use super::{Shared, SignError, record_file};
 use crate::keys::LastSigned;
@@ -69,7 +68,7 @@ impl Shared {
                 return Err(SignError::Contradiction { size: last.size, found, signed: last.root });
             }
             let found = store.root_at(size)?;
-            if !running_root_confirms(&store, size, &found)? {
+            if !store.running_root_confirms(size, &found)? {
                 return Err(SignError::DamagedTree { size, found });
             }
             Ok(found)

@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use scribe_client::wire::{NotReady, NotReadyCause};
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, SystemKind};
-use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
 use crate::limits;
@@ -18,6 +17,7 @@ use crate::store::fields::{Declared, FieldIndex, FieldIndexes};
 use crate::store::order::{Leaves, Sorted, Sorter, Superseded};
 use crate::world::background::Background;
 use crate::world::blocking;
+use crate::world::task::spawn;
 
 /// What a state is of: the keys, or a field index. Cheap to clone.
 #[derive(Debug, Clone, Default)]

@@ -15,7 +15,6 @@ use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, Leaf, SystemKind};
 use scribe_proof::order::State;
-use scribe_store::internal::spawn;
 
 use super::agree::{Agreement, Asks};
 use super::error::PublishError;
@@ -27,6 +26,7 @@ use crate::consensus::NodeId;
 use crate::limits;
 use crate::store::order::Sorted;
 use crate::world::blocking;
+use crate::world::task::spawn;
 
 /// How long a tree head waits until the leaves before its state entry are sorted.
 const SORT_WAIT: Duration = Duration::from_secs(1);

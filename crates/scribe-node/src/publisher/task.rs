@@ -9,7 +9,6 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::SigningKey;
 use scribe_proof::note::Signature;
-use scribe_store::internal::has_new_leaves;
 use tokio::sync::watch;
 
 use super::agree::{self, Agreement, Answers, Asks};
@@ -86,7 +85,7 @@ impl Task {
         let hurry = has_news || shared.is_wanted();
         let mut size = shared.archive.may_sign(&applied, hurry);
         if shared.consensus.first_look() != FirstLook::Ended {
-            if has_new_leaves(shared.store.log()) {
+            if shared.store.log().has_new_leaves() {
                 // The start may have announced keys, and those must not sign a tree that lacks the announcement.
                 return Ok(());
             }

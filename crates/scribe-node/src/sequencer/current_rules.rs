@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::sign_in::{changes_rules, fold_entry};
 use tokio::sync::Mutex;
 
+use crate::access::changes::{changes_rules, fold_entry};
 use crate::access::rules::Rules;
 use crate::store::Store;
 use crate::store::system_entries::system_entries;

@@ -13,7 +13,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message as _;
-use scribe_store::internal::spawn;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -25,6 +24,7 @@ use crate::cluster::messages::{code, kind};
 use crate::cluster::peer::{CallError, LONG_FORWARD_LENGTH, Lane, Wait};
 use crate::consensus::{ConsensusNode, NodeId};
 use crate::limits;
+use crate::world::task::spawn;
 
 /// Lifetime of a short message. It doubles with each further attempt, so that a slow link still works.
 const LIFETIME_MS: u64 = 1_000;

@@ -25,7 +25,7 @@ mod building;
 pub mod clock;
 pub mod current_rules;
 #[doc(hidden)]
-pub(crate) mod derived;
+pub mod derived;
 mod draft;
 mod erasure;
 pub mod error;
@@ -63,7 +63,6 @@ pub use crate::ledger::opening::ImportedEntry;
 #[doc(hidden)]
 pub use derived::SHARED_KEY_END;
 pub use room::DiskRoom;
-use scribe_store::internal::spawn;
 pub(crate) use submission::UnitAppended;
 pub use submission::{
     Appended, Condition, ErasureWrite, Operation, Transaction, TransactionAppended, Write,
@@ -87,6 +86,7 @@ use crate::ledger::EntriesFrame;
 use crate::ledger::batch::{BatchBuilder, IdempotencyDigest, REFUSALS_TERM};
 use crate::limits;
 use crate::store::Store;
+use crate::world::task::spawn;
 
 /// Pause before proposing again after the leader's lease had lapsed, as right after an election.
 const LEASE_RETRY_PAUSE: Duration = Duration::from_millis(5);

@@ -7,12 +7,12 @@ use std::io;
 
 use scribe_proof::hash::Hash;
 use scribe_proof::index::LeafIndex;
-use scribe_store::internal::spawn;
 
 use super::error::AppendError;
 use super::submission::{Idempotency, Unit, UnitAppended, UnitOutcome};
 use crate::consensus::{AppliedOutcome, ConsensusNode, ProposalResult};
 use crate::store::Store;
+use crate::world::task::spawn;
 
 /// A unit in a frame.
 pub(super) struct Placed {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::sign_in::{InvalidChange, check_changes};
 
 use super::error::AppendError;
 use super::submission::{Content, Unit};
+use crate::access::changes::{InvalidChange, check_changes};
 use crate::access::rate::Bucket;
 use crate::access::reach::{may_not_write, may_read, may_write};
 use crate::access::rules::{NotAllowed, Rules, Writer};

@@ -8,7 +8,6 @@ use std::io;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{LeafKind, Prev};
 use scribe_proof::tree::HashReader as _;
-use scribe_store::internal::{is_unused, may_have_forgotten};
 use smallvec::SmallVec;
 
 use super::derived::is_same_request;
@@ -54,7 +53,7 @@ impl Unit {
     ///
     /// A node that runs alone searches for a used idempotency key here, too: it promises the order of calls that overlap.
     pub(crate) fn look_up(&mut self, store: &Store, is_alone: bool) -> bool {
-        if !is_alone && !self.idempotency_keys().all(|one| is_unused(store, &one.key_hash)) {
+        if !is_alone && !self.idempotency_keys().all(|one| store.is_unused(&one.key_hash)) {
             return false;
         }
         let mut conditions = self.operations.iter().filter(|one| one.condition.needs_version());
@@ -92,7 +91,7 @@ impl Unit {
                 false => None,
             });
         }
-        for wanted in self.idempotency_keys().filter(|one| !is_unused(store, &one.key_hash)) {
+        for wanted in self.idempotency_keys().filter(|one| !store.is_unused(&one.key_hash)) {
             if let Some(earlier) = self.search_earlier(&wanted, store)? {
                 used.push((wanted.key_hash, earlier));
             }
@@ -131,7 +130,7 @@ impl Unit {
         // All operations under a derived idempotency key write to the same key.
         match (self.unknown_since, &self.idempotency, self.operations.first()) {
             (Some(since), Some(wanted), Some(write)) => {
-                may_have_forgotten(store, &write.key, &wanted.fingerprint, since)
+                store.may_have_forgotten(&write.key, &wanted.fingerprint, since)
             }
             _ => Ok(false),
         }

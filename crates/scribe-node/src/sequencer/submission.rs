@@ -11,14 +11,14 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::SigningKey;
 use scribe_proof::leaf::{Metadata, SALT_LENGTH, SystemKind};
 use scribe_proof::rotation::ROTATION_LENGTH_MAX;
-use scribe_store::internal::sign_in::subtype_of;
-use scribe_store::internal::{bulk_commitment, bulk_sha256};
+use scribe_store::bulk_hash::{bulk_commitment, bulk_sha256};
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use super::derived::{SHARED_KEY_END, TAG_OFFSET, Tag, import_tag};
 use super::error::{AppendError, Part};
 use super::order::Order;
+use crate::access::changes::subtype_of;
 use crate::access::rules::Writer;
 use crate::ledger::batch::ZEROS;
 use crate::ledger::opening::ImportedEntry;

@@ -8,15 +8,15 @@
 //!
 //! An operator is not judged here: a process that can open the socket beside the node's keys may do everything.
 
-pub(crate) mod changes;
+pub mod changes;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
 mod identities;
-pub(crate) mod jwk;
-pub(crate) mod jwt;
+pub mod jwk;
+pub mod jwt;
 pub mod not_allowed;
 pub mod rate;
 pub mod reach;
 pub mod rules;
-pub(crate) mod sign_in;
+pub mod sign_in;

@@ -3,7 +3,7 @@
 mod encrypted;
 mod environment;
 mod folder;
-pub(crate) mod listing;
+pub mod listing;
 mod owner;
 mod packed;
 mod ranges;
@@ -625,6 +625,18 @@ impl Bucket {
         let hint = HINTS.iter().find(|(word, _)| reason.contains(word)).map(|(_, hint)| *hint);
         BucketError { message: format!("cannot {what} `{name}` in {}: {reason}", self.url), hint }
     }
+
+    /// The same place, with the setting `archive_pack`.
+    pub fn with_packing(mut self, pack: Option<bool>) -> Bucket {
+        self.pack = pack;
+        self
+    }
+
+    /// Whether two URLs name different buckets, but the endpoint sends the requests for both to the same one.
+    pub fn is_bucket_ignored(&self, other: &Bucket) -> bool {
+        let [first, second] = [self, other].map(|bucket| bucket.url().split('/').nth(2));
+        self.ignores_bucket_name && other.ignores_bucket_name && first != second
+    }
 }
 
 /// Runs the cipher or zstd over so many bytes. More than a few would hold up an async worker.
@@ -710,6 +722,7 @@ mod tests {
     use object_store::memory::InMemory;
 
     use super::*;
+    use crate::ledger::level::FormatLevel;
 
     fn owner(origin: &str, id: u8) -> Owner {
         Owner { origin: origin.to_owned(), cluster_id: [id; 16] }
@@ -755,12 +768,13 @@ mod tests {
         let bucket = Bucket::in_store(Arc::new(InMemory::new()));
         assert_eq!(bucket.owner().await, Ok(None));
         for _ in 0..2 {
-            bucket.claim(&owner("example.com/one", 1)).await.unwrap();
+            bucket.claim(&owner("example.com/one", 1), FormatLevel::BASE).await.unwrap();
         }
         // Under new keys the ledger has another name, and the same id.
-        bucket.claim(&owner("example.com/next", 1)).await.unwrap();
+        bucket.claim(&owner("example.com/next", 1), FormatLevel::BASE).await.unwrap();
         assert_eq!(bucket.owner().await.unwrap().unwrap().origin, "example.com/one");
-        let error = bucket.claim(&owner("example.com/two", 2)).await.unwrap_err();
+        let error =
+            bucket.claim(&owner("example.com/two", 2), FormatLevel::BASE).await.unwrap_err();
         assert!(error.message.contains("another ledger, `example.com/one`"), "{error}");
         bucket.replace(OWNER_NAME, Bytes::from_static(b"{}")).await.unwrap();
         bucket.owner().await.unwrap_err();

@@ -102,7 +102,7 @@ pub async fn copy(
     to.owner().await?;
     let pieces = Pieces::list(from).await?;
     expect_part_of(&pieces, &there, to)?;
-    to.claim_at(owner, level).await?;
+    to.claim(owner, level).await?;
     let rest = match &note {
         Some(note) => {
             Some(copy_rest(from, owner, to, note, (&pieces, &checkpoint), &mut progress).await)

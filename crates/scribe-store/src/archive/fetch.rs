@@ -203,6 +203,11 @@ impl Pieces {
         });
         receiver
     }
+
+    /// The objects that a restore reads, in order.
+    pub fn object_places(&self) -> Vec<Place> {
+        self.parts().map(|part| part.object()).collect()
+    }
 }
 
 /// A store may answer a page of a list with status 200 and an error, which looks like the list's end. So a list counts

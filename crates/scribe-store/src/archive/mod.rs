@@ -31,7 +31,7 @@
 //! | `restored` | the mark of an unfinished restore |
 //! | [`remote`] | files whose reads go to the archive: evicted segments |
 
-pub(crate) mod ahead;
+pub mod ahead;
 pub mod bucket;
 pub mod check;
 mod cipher;
@@ -43,16 +43,15 @@ pub mod fetch;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
-pub(crate) mod inner;
 pub mod keyring;
-pub(crate) mod local_reads;
-pub(crate) mod note_text;
+pub mod local_reads;
+pub mod note_text;
 pub(crate) mod notes;
 mod objects;
-pub(crate) mod past_gaps;
+pub mod past_gaps;
 pub mod progress;
 pub mod remote;
-pub(crate) mod restored;
+pub mod restored;
 pub(crate) mod scrub;
 mod service;
 pub mod settings;

@@ -23,19 +23,21 @@ impl ErasedNote {
     }
 }
 
-/// Tells the read replicas of `old` that the ledger goes on at `url`, behind its first `size` entries.
-///
-/// # Errors
-/// The store refuses, or does not answer.
-pub async fn mark_moved(old: &Bucket, size: TreeSize, url: &str) -> Result<(), BucketError> {
-    old.replace(MOVED_NAME, format!("{MOVED_FORMAT}\n{size}\n{url}\n").into()).await
-}
+impl Bucket {
+    /// Tells the read replicas of `old` that the ledger goes on at `url`, behind its first `size` entries.
+    ///
+    /// # Errors
+    /// The store refuses, or does not answer.
+    pub async fn mark_moved(&self, size: TreeSize, url: &str) -> Result<(), BucketError> {
+        self.replace(MOVED_NAME, format!("{MOVED_FORMAT}\n{size}\n{url}\n").into()).await
+    }
 
-/// Where the archive has moved, for a reader that has all its `size` entries. If it has grown since, the move was given up.
-///
-/// # Errors
-/// The store refuses, or does not answer.
-pub async fn moved_to(bucket: &Bucket, size: TreeSize) -> Result<Option<String>, BucketError> {
-    let found = bucket.read(MOVED_NAME).await?.and_then(|text| parse_moved(&text));
-    Ok(found.filter(|(end, _)| size <= *end).map(|(_, url)| url))
+    /// Where the archive has moved, for a reader that has all its `size` entries. If it has grown since, the move was given up.
+    ///
+    /// # Errors
+    /// The store refuses, or does not answer.
+    pub async fn moved_to(&self, size: TreeSize) -> Result<Option<String>, BucketError> {
+        let found = self.read(MOVED_NAME).await?.and_then(|text| parse_moved(&text));
+        Ok(found.filter(|(end, _)| size <= *end).map(|(_, url)| url))
+    }
 }

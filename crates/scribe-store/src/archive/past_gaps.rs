@@ -82,26 +82,25 @@ impl IntactEntries {
     }
 }
 
-/// The last intact log entry of an archive, and its chain CRC. Only committed entries are archived.
-///
-/// # Errors
-/// As [`IntactEntries::read`].
-pub async fn last_archived(
-    bucket: &Bucket,
-    owner: &Owner,
-) -> Result<Option<(LogId, u32)>, FetchError> {
-    let pieces = Pieces::list_with_gaps(bucket, 0).await?;
-    let mut by_end = Vec::from_iter(pieces.parts());
-    by_end.sort_by_key(|part| (part.place.segment, part.place.offset + part.length));
-    for part in by_end.into_iter().rev() {
-        let mut entries = IntactEntries::new(bucket, owner, &pieces.starting_at(part.place));
-        entries.read().await?;
-        entries.without_key.pop().map_or(Ok(()), Err)?;
-        if let Some(last) = entries.walk.last {
-            return Ok(Some((last, entries.walk.chain)));
+impl Bucket {
+    /// The last intact log entry of an archive, and its chain CRC. Only committed entries are archived.
+    ///
+    /// # Errors
+    /// As [`IntactEntries::read`].
+    pub async fn last_archived(&self, owner: &Owner) -> Result<Option<(LogId, u32)>, FetchError> {
+        let pieces = Pieces::list_with_gaps(self, 0).await?;
+        let mut by_end = Vec::from_iter(pieces.parts());
+        by_end.sort_by_key(|part| (part.place.segment, part.place.offset + part.length));
+        for part in by_end.into_iter().rev() {
+            let mut entries = IntactEntries::new(self, owner, &pieces.starting_at(part.place));
+            entries.read().await?;
+            entries.without_key.pop().map_or(Ok(()), Err)?;
+            if let Some(last) = entries.walk.last {
+                return Ok(Some((last, entries.walk.chain)));
+            }
         }
+        Ok(None)
     }
-    Ok(None)
 }
 
 /// How far an archive reaches, according to intact frames or a footer.
@@ -115,40 +114,42 @@ pub struct ArchiveEnd {
     pub size: TreeSize,
 }
 
-/// Reads the archive's newest objects, but none before the segment `first`. Returns `None` if they have no intact frame, or
-/// if the archive belongs to another ledger.
-///
-/// # Errors
-/// The store is not responding, or an object's encryption key is missing.
-pub async fn archive_end(
-    bucket: &Bucket,
-    owner: &Owner,
-    first: u32,
-) -> Result<Option<ArchiveEnd>, FetchError> {
-    let (found, places) =
-        try_join(bucket.owner(), bucket.places(LOG_PREFIX, Place::before(first))).await?;
-    if found.is_none_or(|found| found.cluster_id != owner.cluster_id) {
-        return Ok(None);
-    }
-    let mut end: Option<ArchiveEnd> = None;
-    for place in places.into_iter().rev() {
-        let bytes = match bucket.read(&place.name()).await {
-            Err(error) if error.is_damage() => continue,
-            read => read?.unwrap_or_default(),
-        };
-        let mut walk = Walk::new(owner);
-        let walked = blocking::run(move || walk.piece(place, bytes).map(|_| walk));
-        let Ok(Walk { last: Some(last), chain, size, .. }) =
-            walked.await.map_err(|error| stopped(&error))?
-        else {
-            continue;
-        };
-        end.get_or_insert(ArchiveEnd { last, chain, size }).size = size;
-        if !size.is_empty() {
-            break;
+impl Bucket {
+    /// Reads the archive's newest objects, but none before the segment `first`. Returns `None` if they have no intact frame, or
+    /// if the archive belongs to another ledger.
+    ///
+    /// # Errors
+    /// The store is not responding, or an object's encryption key is missing.
+    pub async fn archive_end(
+        &self,
+        owner: &Owner,
+        first: u32,
+    ) -> Result<Option<ArchiveEnd>, FetchError> {
+        let (found, places) =
+            try_join(self.owner(), self.places(LOG_PREFIX, Place::before(first))).await?;
+        if found.is_none_or(|found| found.cluster_id != owner.cluster_id) {
+            return Ok(None);
         }
+        let mut end: Option<ArchiveEnd> = None;
+        for place in places.into_iter().rev() {
+            let bytes = match self.read(&place.name()).await {
+                Err(error) if error.is_damage() => continue,
+                read => read?.unwrap_or_default(),
+            };
+            let mut walk = Walk::new(owner);
+            let walked = blocking::run(move || walk.piece(place, bytes).map(|_| walk));
+            let Ok(Walk { last: Some(last), chain, size, .. }) =
+                walked.await.map_err(|error| stopped(&error))?
+            else {
+                continue;
+            };
+            end.get_or_insert(ArchiveEnd { last, chain, size }).size = size;
+            if !size.is_empty() {
+                break;
+            }
+        }
+        Ok(end)
     }
-    Ok(end)
 }
 
 #[derive(Debug, Clone, Copy)]

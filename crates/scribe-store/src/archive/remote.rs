@@ -232,7 +232,7 @@ impl Remote {
         while let Some(place) = pieces.next_place().filter(|place| place.offset <= end) {
             let bytes = match pieces.read(place).await {
                 Err(error) if error.is_damage() && damaged == Damaged::Salvage => {
-                    Some(self.bucket.salvage(&place.name()).await?.ok_or(error)?)
+                    Some(self.bucket.salvage(place).await?.ok_or(error)?)
                 }
                 read => read?.map(|found| found.bytes),
             };

@@ -22,89 +22,93 @@ use crate::store::segment::reader::{Frames, PlacedFrame};
 use crate::store::view::Store;
 use crate::world::blocking;
 
-/// Reads every byte of a segment from the archive, and compares it with this node's record. Then makes what an eviction by an
-/// earlier release, or an erasure, has left missing: the segment's summary, and its note for the first erasure. Blocks.
-///
-/// # Errors
-/// An error that [is damage](crate::store::damage::is_damage) if the copy is wrong or incomplete; else the archive cannot be read,
-/// or the erasures are not known while the key index is rebuilt.
-pub fn check_archived(store: &Store, segment: &SealedSegment) -> io::Result<()> {
-    let (view, number) = (&*store.0, segment.number);
-    let previous = segment.before(&view.log.sealed_records()).cloned();
-    let file = view.log.elsewhere(number)?.open(segment);
-    let name = Place::folder(number);
-    let name = Path::new(&name);
-    let mut has_strays = false;
-    // Before the read: an erasure that is done meanwhile may replace bytes that were read already.
-    let done = store.with_erasures(|all| all.done())?;
-    let edge = || view.tree.edge_of(segment);
-    let whole = check_frames(
-        Frames::of(&file, segment, name),
-        segment,
-        previous.as_ref(),
-        &edge,
-        |placed| {
-            has_strays = has_strays || may_have_strays(&placed.frame, placed.tree_size);
-            view.judge_marks(placed)?;
-            expect_erased(store, placed, done)
-        },
-    )?;
-    let mut footer = vec![0; (segment.file_length - segment.body_length) as usize];
-    file.read_exact_at(&mut footer, segment.body_length)?;
-    // A read replica seals filtered frames with another hash than the archive's footer has.
-    let is_own = |found| whole == SealedSegment { body_sha256: whole.body_sha256, ..found };
-    if !SealedSegment::parse_footer(&footer).is_ok_and(is_own) {
-        let damage =
-            Damage::new(name, segment.body_length, "the footer is not that of the segment");
-        return Err(CheckError::from(damage).into());
-    }
-    if view.log.is_evicted(number) {
-        let noted = if has_strays { Ok(()) } else { store.note_stray_free(segment) };
-        if let Err(error) = noted.and_then(|()| store.ensure_summary(segment)) {
-            tracing::warn!(segment = number, %error, "cannot make the derived files of an evicted segment");
+impl Store {
+    /// Reads every byte of a segment from the archive, and compares it with this node's record. Then makes what an eviction by an
+    /// earlier release, or an erasure, has left missing: the segment's summary, and its note for the first erasure. Blocks.
+    ///
+    /// # Errors
+    /// An error that [is damage](crate::store::damage::is_damage) if the copy is wrong or incomplete; else the archive cannot be read,
+    /// or the erasures are not known while the key index is rebuilt.
+    pub fn check_archived(&self, segment: &SealedSegment) -> io::Result<()> {
+        let (view, number) = (&*self.0, segment.number);
+        let previous = segment.before(&view.log.sealed_records()).cloned();
+        let file = view.log.elsewhere(number)?.open(segment);
+        let name = Place::folder(number);
+        let name = Path::new(&name);
+        let mut has_strays = false;
+        // Before the read: an erasure that is done meanwhile may replace bytes that were read already.
+        let done = self.with_erasures(|all| all.done())?;
+        let edge = || view.tree.edge_of(segment);
+        let whole = check_frames(
+            Frames::of(&file, segment, name),
+            segment,
+            previous.as_ref(),
+            &edge,
+            |placed| {
+                has_strays = has_strays || may_have_strays(&placed.frame, placed.tree_size);
+                view.judge_marks(placed)?;
+                expect_erased(self, placed, done)
+            },
+        )?;
+        let mut footer = vec![0; (segment.file_length - segment.body_length) as usize];
+        file.read_exact_at(&mut footer, segment.body_length)?;
+        // A read replica seals filtered frames with another hash than the archive's footer has.
+        let is_own = |found| whole == SealedSegment { body_sha256: whole.body_sha256, ..found };
+        if !SealedSegment::parse_footer(&footer).is_ok_and(is_own) {
+            let damage =
+                Damage::new(name, segment.body_length, "the footer is not that of the segment");
+            return Err(CheckError::from(damage).into());
         }
+        if view.log.is_evicted(number) {
+            let noted = if has_strays { Ok(()) } else { self.note_stray_free(segment) };
+            if let Err(error) = noted.and_then(|()| self.ensure_summary(segment)) {
+                tracing::warn!(segment = number, %error, "cannot make the derived files of an evicted segment");
+            }
+        }
+        Ok(())
     }
-    Ok(())
-}
 
-/// Compares every object of a segment with this node's log, up to tree size `size`. A segment that is archived whole is
-/// skipped unless its objects overlap, because [`check_archived`] reads the same bytes.
-///
-/// # Errors
-/// As [`check_archived`].
-pub async fn check_objects(
-    store: &Store,
-    bucket: &Bucket,
-    number: u32,
-    size: TreeSize,
-) -> io::Result<()> {
-    let failed = |error| match error {
-        FetchError::Bucket(error) => io::Error::other(error),
-        error => corrupt(error),
-    };
-    let sealed = store.sealed();
-    let is_whole = sealed.get(number as usize).is_some_and(|it| it.footer.end_size < size);
-    if is_whole {
-        let listed =
-            bucket.pieces(&Place::folder(number)).await.map_err(|error| failed(error.into()))?;
-        if Pieces::cover(&listed, number).0.overlapping.is_empty() {
-            return Ok(());
+    /// Compares every object of a segment with this node's log, up to tree size `size`. A segment that is archived whole is
+    /// skipped unless its objects overlap, because [`check_archived`] reads the same bytes.
+    ///
+    /// # Errors
+    /// As [`check_archived`].
+    pub async fn check_objects(
+        &self,
+        bucket: &Bucket,
+        number: u32,
+        size: TreeSize,
+    ) -> io::Result<()> {
+        let failed = |error| match error {
+            FetchError::Bucket(error) => io::Error::other(error),
+            error => corrupt(error),
+        };
+        let sealed = self.sealed();
+        let is_whole = sealed.get(number as usize).is_some_and(|it| it.footer.end_size < size);
+        if is_whole {
+            let listed = bucket
+                .pieces(&Place::folder(number))
+                .await
+                .map_err(|error| failed(error.into()))?;
+            if Pieces::cover(&listed, number).0.overlapping.is_empty() {
+                return Ok(());
+            }
         }
-    }
-    let previous = number.checked_sub(1).and_then(|before| sealed.get(before as usize));
-    let start = Cursor::behind(previous, store.cluster_id());
-    let done = store.with_erasures(|all| all.done())?;
-    let mut objects = SegmentObjects::list(bucket, start).await.map_err(failed)?;
-    while let Some((from, found)) = objects.next().await.map_err(failed)? {
-        if from.tree_size >= size {
-            return Ok(());
+        let previous = number.checked_sub(1).and_then(|before| sealed.get(before as usize));
+        let start = Cursor::behind(previous, self.cluster_id());
+        let done = self.with_erasures(|all| all.done())?;
+        let mut objects = SegmentObjects::list(bucket, start).await.map_err(failed)?;
+        while let Some((from, found)) = objects.next().await.map_err(failed)? {
+            if from.tree_size >= size {
+                return Ok(());
+            }
+            let store = self.clone();
+            blocking::io(move || check_object(&store, from, &found.bytes, done)).await?;
         }
-        let store = store.clone();
-        blocking::io(move || check_object(&store, from, &found.bytes, done)).await?;
-    }
-    match objects.end.place.segment == number && objects.end.tree_size < size {
-        true => Err(corrupt(FetchError::missing(objects.end.place))),
-        false => Ok(()),
+        match objects.end.place.segment == number && objects.end.tree_size < size {
+            true => Err(corrupt(FetchError::missing(objects.end.place))),
+            false => Ok(()),
+        }
     }
 }
 
@@ -154,20 +158,23 @@ fn expect_erased(store: &Store, placed: &PlacedFrame, done: TreeSize) -> Result<
     })
 }
 
-/// The segment at which the scrub of the archive continues. Blocks.
-pub fn scrub_position(store: &Store) -> u32 {
-    let size = progress::read(store.log().disk(), &store.directory().join(ARCHIVE_SCRUB_NAME));
-    store.log().sealed_records().partition_point(|segment| segment.footer.start_size < size) as u32
-}
+impl Store {
+    /// The segment at which the scrub of the archive continues. Blocks.
+    pub fn scrub_position(&self) -> u32 {
+        let size = progress::read(self.log().disk(), &self.directory().join(ARCHIVE_SCRUB_NAME));
+        self.log().sealed_records().partition_point(|segment| segment.footer.start_size < size)
+            as u32
+    }
 
-/// Makes the scrub continue at this segment after a restart. Crash in here: it begins at the first one. Blocks.
-///
-/// # Errors
-/// What the disk refuses.
-pub fn save_scrub_position(store: &Store, number: u32) -> io::Result<()> {
-    let before = number.checked_sub(1).and_then(|before| store.log().sealed_record(before));
-    let size = before.map(|it| it.footer.end_size);
-    let _held = store.0.working()?;
-    let path = store.directory().join(ARCHIVE_SCRUB_NAME);
-    progress::write(store.log().disk(), &path, size.unwrap_or_default())
+    /// Makes the scrub continue at this segment after a restart. Crash in here: it begins at the first one. Blocks.
+    ///
+    /// # Errors
+    /// What the disk refuses.
+    pub fn save_scrub_position(&self, number: u32) -> io::Result<()> {
+        let before = number.checked_sub(1).and_then(|before| self.log().sealed_record(before));
+        let size = before.map(|it| it.footer.end_size);
+        let _held = self.0.working()?;
+        let path = self.directory().join(ARCHIVE_SCRUB_NAME);
+        progress::write(self.log().disk(), &path, size.unwrap_or_default())
+    }
 }

@@ -522,6 +522,6 @@ async fn store_that_ignores_conditions_mixes_histories() {
     store.ignores_conditions.store(true, Ordering::Relaxed);
     let bucket = Bucket::in_store(Arc::new(store));
     let owner = super::bucket::Owner { origin: "example.com/log".to_owned(), cluster_id: CLUSTER };
-    let error = bucket.claim(&owner).await.unwrap_err();
+    let error = bucket.claim(&owner, FormatLevel::BASE).await.unwrap_err();
     assert!(error.message.contains("If-None-Match"), "{error}");
 }

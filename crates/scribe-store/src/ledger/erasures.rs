@@ -3,7 +3,7 @@
 //! `docs/format-erasure.md` has the rules. The leader and the audit both use this one copy of them.
 
 mod closed;
-pub(crate) mod compact;
+pub mod compact;
 mod entries;
 mod judge;
 mod reach;

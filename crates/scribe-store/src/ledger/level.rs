@@ -25,11 +25,11 @@ impl FormatLevel {
     /// Adds erasure entries, marks, rolls and the encrypted archive.
     pub const ERASURE: Self = Self(5);
     /// Changes which idempotency keys an erasure removes, and adds sweeps.
-    pub(crate) const SWEEPS: Self = Self(6);
+    pub const SWEEPS: Self = Self(6);
     /// The same level also allows packed files and pieces.
-    pub(crate) const PACKING: Self = Self(6);
+    pub const PACKING: Self = Self(6);
     /// Adds sign-in entries: issuers of JWTs, and identities.
-    pub(crate) const SIGN_IN: Self = Self(7);
+    pub const SIGN_IN: Self = Self(7);
     /// The highest level that this program knows.
     pub const KNOWN: Self = Self::SIGN_IN;
 
@@ -134,6 +134,12 @@ impl<'a> Feature<'a> {
     /// An archive whose log is encrypted.
     pub const ARCHIVE_ENCRYPTION: Feature<'static> =
         Feature::new("an encrypted archive", FormatLevel::ERASURE);
+
+    /// An erasure clears only the shared idempotency keys of its own streams, and sweeps clear the rest.
+    pub const SWEEPS: Feature<'static> = Feature::new("a sweep", FormatLevel::SWEEPS);
+
+    /// Sign-in entries.
+    pub const SIGN_IN: Feature<'static> = Feature::new("an issuer of JWTs", FormatLevel::SIGN_IN);
 
     /// A feature that needs this level.
     pub const fn new(name: &'a str, level: FormatLevel) -> Self {

@@ -8,9 +8,9 @@
 //! | `format` | the head and the blocks. Pure |
 //! | `file` | reads and writes packed files |
 
-pub(crate) mod file;
+pub mod file;
 pub(crate) mod format;
 #[cfg(feature = "fuzzing")]
-pub(crate) mod fuzzing;
+pub mod fuzzing;
 #[cfg(test)]
 mod tests;

@@ -15,7 +15,6 @@ use std::sync::atomic::Ordering;
 use scribe_proof::index::TreeSize;
 
 use super::damage::CheckError;
-use super::log::packed::stored_length;
 use super::paths::{DAMAGED_DIR, ERASED_NAME, INCOMING_DIR, LOG_DIR, PASS_NAME};
 use super::rewrite::Copied;
 use super::segment::erased::{
@@ -24,7 +23,6 @@ use super::segment::erased::{
 use super::segment::format::SealedSegment;
 use super::segment::reader::{Frames, PlacedFrame};
 use super::view::index::Forgotten;
-use super::view::selecting::keeping::make_room;
 use super::view::{Store, View};
 use crate::ledger::filter::FullFilter;
 use crate::limits;
@@ -85,7 +83,7 @@ impl Store {
                 drop(frames);
                 // A packed file stays packed: the plain ones might not fit on the disk.
                 let packing = inner.log.is_packed(number).then_some(Packing::LOG);
-                make_room(self, stored_length(&inner.log, segment) + limits::REPAIR_RESERVE_BYTES);
+                self.make_room(inner.log.stored_length(segment) + limits::REPAIR_RESERVE_BYTES);
                 let replaced = inner.rewrite(
                     segment,
                     packing,

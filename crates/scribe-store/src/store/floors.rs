@@ -20,16 +20,18 @@ const LENGTH_MAX: u64 = 64 * 1_024;
 /// For each node id: a committed log entry that this node has had on its disk.
 pub type Floors = BTreeMap<u64, LogId>;
 
-/// The floors that this node has saved. Blocks.
-pub fn load_floors(store: &Store) -> Floors {
-    let read = || {
-        let file = store.log().disk().open(&store.directory().join(FLOORS_NAME), Open::READ)?;
-        let mut bytes = vec![0; file.len()?.min(LENGTH_MAX) as usize];
-        file.read_exact_at(&mut bytes, 0).map(|()| bytes)
-    };
-    let found = read().ok().and_then(|bytes| parse(&bytes));
-    let own = found.filter(|(owner, _)| *owner == store.log().identity().node_id);
-    own.map(|(_, floors)| floors).unwrap_or_default()
+impl Store {
+    /// The floors that this node has saved. Blocks.
+    pub fn load_floors(&self) -> Floors {
+        let read = || {
+            let file = self.log().disk().open(&self.directory().join(FLOORS_NAME), Open::READ)?;
+            let mut bytes = vec![0; file.len()?.min(LENGTH_MAX) as usize];
+            file.read_exact_at(&mut bytes, 0).map(|()| bytes)
+        };
+        let found = read().ok().and_then(|bytes| parse(&bytes));
+        let own = found.filter(|(owner, _)| *owner == self.log().identity().node_id);
+        own.map(|(_, floors)| floors).unwrap_or_default()
+    }
 }
 
 /// Whether the node of this data directory has had peers. Blocks.
@@ -40,24 +42,26 @@ pub fn has_floors(disk: &dyn Disk, directory: &Path) -> io::Result<bool> {
     disk.exists(&directory.join(FLOORS_NAME))
 }
 
-/// Without `syncs`, a power cut may leave earlier floors, or none. Blocks.
-///
-/// # Errors
-/// The disk refuses.
-pub fn save_floors(store: &Store, floors: &Floors, syncs: bool) -> io::Result<()> {
-    let (disk, bytes) = (store.log().disk(), encode(store.log().identity().node_id, floors));
-    let file = disk.open(&store.directory().join(FLOORS_NAME), Open::CREATE)?;
-    file.write_all_at(&bytes, 0)?;
-    if file.len()? > bytes.len() as u64 {
-        file.set_len(bytes.len() as u64)?;
+impl Store {
+    /// Without `syncs`, a power cut may leave earlier floors, or none. Blocks.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn save_floors(&self, floors: &Floors, syncs: bool) -> io::Result<()> {
+        let (disk, bytes) = (self.log().disk(), encode(self.log().identity().node_id, floors));
+        let file = disk.open(&self.directory().join(FLOORS_NAME), Open::CREATE)?;
+        file.write_all_at(&bytes, 0)?;
+        if file.len()? > bytes.len() as u64 {
+            file.set_len(bytes.len() as u64)?;
+        }
+        if syncs { file.sync_all().and_then(|()| disk.sync_dir(self.directory())) } else { Ok(()) }
     }
-    if syncs { file.sync_all().and_then(|()| disk.sync_dir(store.directory())) } else { Ok(()) }
-}
 
-/// The log entry that has a leaf; `None` if it cannot be read. Blocks.
-pub fn log_id_of(store: &Store, index: LeafIndex) -> Option<LogId> {
-    let (position, _) = store.0.locate(index).ok()??;
-    Some(store.log().frame_at(position).ok()?.log_id)
+    /// The log entry that has a leaf; `None` if it cannot be read. Blocks.
+    pub fn log_id_of(&self, index: LeafIndex) -> Option<LogId> {
+        let (position, _) = self.0.locate(index).ok()??;
+        Some(self.log().frame_at(position).ok()?.log_id)
+    }
 }
 
 fn encode(owner: u64, floors: &Floors) -> Vec<u8> {

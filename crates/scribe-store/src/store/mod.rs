@@ -28,7 +28,7 @@ pub(crate) mod directory;
 pub mod erasing;
 pub mod error;
 pub mod fields;
-pub(crate) mod floors;
+pub mod floors;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
@@ -37,7 +37,7 @@ mod key_start;
 pub mod log;
 pub mod order;
 pub(crate) mod packing;
-pub(crate) mod pass;
+pub mod pass;
 pub mod paths;
 pub mod progress;
 mod rewrite;
@@ -59,6 +59,7 @@ pub use self::incoming::replace::{Finished, Repair, Verdict};
 pub use self::log::lost_end::{KnownMembership, RestoreRule};
 pub use self::view::Store;
 pub use self::view::index::ScanRange;
+pub use self::view::masking::covered::Put;
 pub use self::view::options::{OpenReport, StoreOptions};
 pub use self::view::proofs::ProofTree;
 pub use self::view::types::Covered;

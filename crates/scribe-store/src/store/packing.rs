@@ -12,27 +12,29 @@ use crate::pack::format::{Packing, pack, saves_enough};
 /// Blocks from all over a file that tell whether it is worth packing.
 const SAMPLES: u64 = 16;
 
-/// The newest segment that waits to be packed, among the first `count`. Eviction begins at the other end. Reads no file.
-pub fn next_to_pack(store: &Store, count: usize) -> Option<u32> {
-    (store.applied().level >= FormatLevel::PACKING).then(|| waiting(store, count))?
-}
-
-/// Whether so many more bytes of plain segments, with their derived files, may leave less than `free_min` on the disk.
-pub fn is_tight(store: &Store, plain_bytes: u64, free_min: u64) -> bool {
-    store.log().free_bytes() < plain_bytes.saturating_mul(2).saturating_add(free_min)
-}
-
-/// Packs all that waits, during a restore or a catch-up. The ledger has the level of packing, but its frame may be in a
-/// segment that is still to come.
-///
-/// # Errors
-/// As [`pack_segment`].
-pub fn pack_ahead(store: &Store) -> io::Result<()> {
-    while let Some(number) = waiting(store, usize::MAX) {
-        store.0.working().and_then(|_held| store.log().allow_packing())?;
-        pack_segment(store, number)?;
+impl Store {
+    /// The newest segment that waits to be packed, among the first `count`. Eviction begins at the other end. Reads no file.
+    pub fn next_to_pack(&self, count: usize) -> Option<u32> {
+        (self.applied().level >= FormatLevel::PACKING).then(|| waiting(self, count))?
     }
-    Ok(())
+
+    /// Whether so many more bytes of plain segments, with their derived files, may leave less than `free_min` on the disk.
+    pub fn is_tight(&self, plain_bytes: u64, free_min: u64) -> bool {
+        self.log().free_bytes() < plain_bytes.saturating_mul(2).saturating_add(free_min)
+    }
+
+    /// Packs all that waits, during a restore or a catch-up. The ledger has the level of packing, but its frame may be in a
+    /// segment that is still to come.
+    ///
+    /// # Errors
+    /// As [`pack_segment`].
+    pub fn pack_ahead(&self) -> io::Result<()> {
+        while let Some(number) = waiting(self, usize::MAX) {
+            self.0.working().and_then(|_held| self.log().allow_packing())?;
+            self.pack_segment(number)?;
+        }
+        Ok(())
+    }
 }
 
 fn waiting(store: &Store, count: usize) -> Option<u32> {
@@ -43,12 +45,14 @@ fn waiting(store: &Store, count: usize) -> Option<u32> {
         .find(|number| !log.suspects().has(*number))
 }
 
-/// Packs the segment from [`next_to_pack`], unless that would save little. Returns the plain bytes that it has read.
-///
-/// # Errors
-/// Kind `InvalidData` if the segment is damaged; it is queued for its repair. Kind `StorageFull` if the copy does not fit.
-pub fn pack_segment(store: &Store, number: u32) -> io::Result<u64> {
-    store.log().unnoticed(number, || pack_if_worth_it(store, number))
+impl Store {
+    /// Packs the segment from [`next_to_pack`], unless that would save little. Returns the plain bytes that it has read.
+    ///
+    /// # Errors
+    /// Kind `InvalidData` if the segment is damaged; it is queued for its repair. Kind `StorageFull` if the copy does not fit.
+    pub fn pack_segment(&self, number: u32) -> io::Result<u64> {
+        self.log().unnoticed(number, || pack_if_worth_it(self, number))
+    }
 }
 
 fn pack_if_worth_it(store: &Store, number: u32) -> io::Result<u64> {

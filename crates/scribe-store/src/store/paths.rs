@@ -41,22 +41,22 @@ pub const SYSTEM_DIR: &str = "system";
 pub const FIELDS_DIR: &str = "fields";
 
 /// Directory, within the data directory, with the summaries of sealed segments.
-pub(crate) const SUMMARIES_DIR: &str = "summaries";
+pub const SUMMARIES_DIR: &str = "summaries";
 
 /// How far erasures are carried out: in the data directory for its files, and in `index/` for the key index.
 pub const ERASED_NAME: &str = "erased";
 
 /// How far a running pass of erasure has come, in the data directory.
-pub(crate) const PASS_NAME: &str = "erasing.pass";
+pub const PASS_NAME: &str = "erasing.pass";
 
 /// Which segments an erasure need not read for strays, in the data directory.
-pub(crate) const STRAY_FREE_NAME: &str = "stray-free";
+pub const STRAY_FREE_NAME: &str = "stray-free";
 
 /// Where the scrub of the archive continues, in the data directory.
-pub(crate) const ARCHIVE_SCRUB_NAME: &str = "archive-scrub";
+pub const ARCHIVE_SCRUB_NAME: &str = "archive-scrub";
 
 /// How far the logs of the other members reach, in the data directory.
-pub(crate) const FLOORS_NAME: &str = "floors";
+pub const FLOORS_NAME: &str = "floors";
 
 /// The copy of a segment that is being erased or packed, in the data directory.
 pub const ERASING_NAME: &str = "erasing.part";

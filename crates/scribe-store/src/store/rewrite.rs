@@ -7,7 +7,6 @@ use std::io;
 use std::path::Path;
 
 use super::damage::CheckError;
-use super::log::packed::stored_length;
 use super::paths::{ERASING_NAME, LOG_DIR, file_path};
 use super::segment::check::{check_footer, check_frames, header_of};
 use super::segment::format::{SealedSegment, SparseBuilder};
@@ -35,7 +34,7 @@ impl View {
         judge: impl Fn(&PlacedFrame) -> Result<(), CheckError>,
     ) -> io::Result<bool> {
         self.remove_copy()?;
-        let (free, needed) = (self.log.free_bytes(), stored_length(&self.log, segment));
+        let (free, needed) = (self.log.free_bytes(), self.log.stored_length(segment));
         if free < needed.saturating_add(limits::REPAIR_RESERVE_BYTES) {
             let reason = format!(
                 "a copy of segment {} needs {needed} bytes above a reserve of {}, and the disk has {free} free",

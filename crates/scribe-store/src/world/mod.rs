@@ -10,7 +10,7 @@ pub mod files;
 pub mod net;
 pub mod owners;
 pub mod process;
-pub(crate) mod task;
+pub mod task;
 pub(crate) mod worker;
 
 use std::fmt::Debug;

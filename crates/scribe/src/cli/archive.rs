@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use scribe_client::wire::ArchiveRecord;
 use scribe_proof::Checkpoint;
-use scribe_store::internal::ReadAhead;
 use serde::Serialize;
 
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
@@ -14,6 +13,7 @@ use super::common::files::read_checkpoint;
 use super::common::serving::archive::{open_existing, warn_if_moved};
 use super::output::{Failure, Output, ProgressUnit, long_progress, say, show_in};
 use crate::archive::Bucket;
+use crate::archive::ahead::ReadAhead;
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
 use crate::archive::check::{ErasedValues, check_with_erasures};
 use crate::archive::fetch::{FetchError, Pieces};
@@ -375,7 +375,7 @@ async fn first_unlocked(bucket: &Bucket) -> Result<String, Failure> {
     let now_ms = i64::try_from(World::real().now_ms()).unwrap_or(i64::MAX);
     let pieces = Pieces::list(bucket).await?;
     let mut first = (i64::MAX, String::new());
-    let places = scribe_store::internal::object_places(&pieces);
+    let places = pieces.object_places();
     let bar = long_progress(places.len() as u64 + 1, ProgressUnit::Objects);
     let names = places.into_iter().map(|place| place.name()).chain([OWNER_NAME.to_owned()]);
     let bucket = bucket.clone();

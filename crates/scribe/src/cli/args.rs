@@ -10,11 +10,11 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use scribe_client::Token;
 use scribe_client::token::without_tokens;
 use scribe_client::wire::At;
+use scribe_http::http::server::operators::{SOCKET_FILE, short_path};
 
 use super::output::{Failure, Format, Output, shell_word};
 use super::settings::{self, Config, Flags, Kind, SETTINGS};
 use crate::cluster::files::ClusterFiles;
-use crate::http::server::operators::{SOCKET_FILE, short_path};
 use crate::world::files;
 
 const SERVER_DEFAULT: &str = "http://127.0.0.1:8001";

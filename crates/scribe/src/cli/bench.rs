@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use scribe_http::http::TlsTarget;
 use serde::Serialize;
 
 use self::connection::Target;
@@ -20,7 +21,6 @@ use self::load::{Load, Measured, Operation};
 use super::args::{ClientArgs, read_certificates, resolve};
 use super::output::{Failure, Output, say};
 use super::settings::units;
-use crate::http::TlsTarget;
 use crate::world::blocking;
 
 /// Most connections of one run. Each needs a descriptor here and one at the server.

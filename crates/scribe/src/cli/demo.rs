@@ -6,6 +6,8 @@ mod other_logs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use scribe_http::http::options::HttpOptions;
+use scribe_http::http::{self, Listener};
 use scribe_proof::description::LIST_KEY;
 use serde::Serialize;
 
@@ -14,8 +16,6 @@ use super::common::searching::search::grouped;
 use super::common::serving::node::start_node;
 use super::common::serving::signals::stop_signal;
 use super::output::{Failure, Output, shell_word};
-use crate::http::options::HttpOptions;
-use crate::http::{self, Listener};
 use crate::node::Node;
 use crate::node::options::NodeOptions;
 

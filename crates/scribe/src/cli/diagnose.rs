@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use scribe_client::token::TOKEN_LENGTH;
+use scribe_http::http::server::operators::SOCKET_FILE;
 
 use super::args::{key_dir_of_server, socket_client};
 use super::common::members;
@@ -16,7 +17,6 @@ use super::log_lines;
 use super::output::{Failure, print_raw, say};
 use super::settings::{self, Flags};
 use crate::cluster::peer::JoinToken;
-use crate::http::server::operators::SOCKET_FILE;
 use crate::limits;
 
 /// A node that hangs must not hang its report.

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 
 use scribe_client::wire::{ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys};
-use scribe_node::internal::forget::names_order;
 
 use self::listed::Listed;
 use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell_held, tell_keys};
@@ -17,6 +16,7 @@ use super::common::erasure::erasures::{
 };
 use super::common::searching::search::counted;
 use super::output::{Failure, say};
+use crate::node::erasing::forget::selection::names_order;
 
 /// Permanently erase values; their proofs remain valid
 ///

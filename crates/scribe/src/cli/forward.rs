@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::world::task::spawn;
 use parking_lot::Mutex;
 use scribe_ship::forwarding::Forwarder;
 use scribe_ship::forwarding::error::Error;
@@ -13,7 +14,6 @@ use scribe_ship::forwarding::progress::Progress;
 use scribe_ship::forwarding::receiver::{Receiver, ReceiverOptions};
 use scribe_ship::forwarding::record::RecordFormat;
 use scribe_ship::forwarding::state::StateFile;
-use scribe_store::internal::spawn;
 use tokio_util::sync::CancellationToken;
 
 use super::args::{ClientArgs, parse_duration, read_certificates};

@@ -20,7 +20,8 @@ pub(crate) fn converted_file(data: &[u8]) {
     let mut checker = Checker::recognize(&output).expect("the opening entry comes first");
     for line in output.trim_ascii_end().split(|byte| *byte == b'\n') {
         checker.add(line).expect("no line was changed");
-        scribe_http::internal::check_line(&line.to_vec().into()).expect("a node takes the line");
+        scribe_http::http::routes::bulk::check_line(&line.to_vec().into())
+            .expect("a node takes the line");
     }
     checker.finish().expect("the closing entry comes last");
 }

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal as _, Write};
 
+use scribe_node::consensus::LOG_TARGET;
 use tracing::{Level, Metadata};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
@@ -10,7 +11,6 @@ use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
 use super::log_lines;
 use super::output::Failure;
 use super::settings::Config;
-use crate::consensus::LOG_TARGET;
 
 /// Filters and log lines name their modules as parts of `scribe`, such as `scribe::consensus`.
 const INNER_CRATES: [&str; 3] = ["scribe_store", "scribe_node", "scribe_audit"];

@@ -257,7 +257,6 @@ async fn run(verb: Verb) -> Result<(), Failure> {
 }
 
 /// The clap command, for completions, manual pages and tests of the help texts.
-#[doc(hidden)]
 pub fn command() -> Command {
     help::with_help(<CommandLine as clap::CommandFactory>::command())
 }
@@ -326,7 +325,7 @@ mod tests {
     #[test]
     fn every_setting_has_a_flag() {
         for setting in SETTINGS {
-            let flag = format!("{}=x", setting.flag());
+            let flag = format!("--{}=x", setting.name.replace('_', "-"));
             let Some(Verb::CheckConfig(arguments)) = parse(&["check-config", &flag]).unwrap()
             else {
                 panic!("not check-config");

@@ -107,7 +107,7 @@ impl Failure {
 
     /// Something of a later format. Nothing is known about it, so the exit code is not that of a forgery.
     pub fn needs_newer(what: impl Display) -> Failure {
-        Failure::unexpected(what).hint(crate::ledger::level::NEWER_HINT)
+        Failure::unexpected(what).hint(scribe_store::ledger::level::NEWER_HINT)
     }
 
     /// The ledger has signed, and the policy demands more cosignatures.

@@ -7,6 +7,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::world::task::spawn;
 use scribe_client::client::QueryPages;
 use scribe_client::verify::VerifiedQuery;
 use scribe_client::{Client, QueryRequest};
@@ -14,7 +15,6 @@ use scribe_proof::field::FieldPath;
 use scribe_proof::filter::Field;
 use scribe_proof::query::{Query, Report};
 use scribe_proof::readable;
-use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, read_key};
 use super::common::searching::described::{field_for, filter_of, parse_name};

@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use scribe_node::internal::later::keep_for_start;
-use scribe_node::internal::take_new_keys;
 use scribe_proof::TreeSize;
 use serde::Serialize;
 
@@ -14,7 +12,10 @@ use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say, show_in};
 use crate::node::options::StartError;
-use crate::node::repair::{Repair, RepairOutcome, TrustError, Trusted, repair, trust_checkpoint};
+use crate::node::repair::{
+    Repair, RepairOutcome, TrustError, Trusted, new_keys, repair, trust_checkpoint,
+};
+use crate::node::restore::listed::keep_for_start;
 use crate::store::error::StoreError;
 use crate::world::blocking;
 
@@ -126,7 +127,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if arguments.new_keys {
         // The data does not record the ledger's name, so only a name that is generated now is known to be new.
         let may_keep_name = config.origin.is_some() || config.expect_keys().is_ok();
-        let done = blocking::run(move || take_new_keys(&options));
+        let done = blocking::run(move || new_keys(&options));
         let (outcome, size, has_rules) =
             done.await.map_err(stopped)?.map_err(|error| refused(&error))?;
         later::warn_of_missing(size.get());

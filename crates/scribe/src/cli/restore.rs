@@ -7,7 +7,6 @@ use scribe_client::witness::{NoCosignature, Witness, for_witnesses};
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
 use scribe_proof::witness::AddCheckpoint;
-use scribe_store::internal::places;
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
@@ -24,9 +23,8 @@ use crate::node::restore::{
     Carried, LATER_FILE, RestoreError, Restored, Until, restore_with_erasures,
 };
 use crate::store::lock::DirLock;
-use crate::world::World;
-use crate::world::blocking;
 use crate::world::disk::real::RealDisk;
+use crate::world::{World, blocking};
 
 /// Rebuild a ledger from its archive after all disks are lost
 ///
@@ -220,7 +218,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     {
         (known.largest, known.by) = (size, "the file of --trust-checkpoint".to_owned());
     }
-    let pieces_before = places(&bucket, LOG_PREFIX, None).await?.len();
+    let pieces_before = bucket.places(LOG_PREFIX, None).await?.len();
     let bar = long_progress(0, ProgressUnit::Bytes);
     let mut kept_bytes = None;
     let restored = restore_with_erasures(
@@ -239,7 +237,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     bar.finish_and_clear();
     let (restored, carried) = restored?;
     warn_of_losses(&carried);
-    if scribe_node::internal::later::is_paused(&config.data_dir) {
+    if crate::node::restore::listed::is_paused(&config.data_dir) {
         say(super::common::erasure::later::STOPPED_RULES);
     }
     super::common::erasure::later::warn_of_left(&carried.not_repeated);
@@ -264,7 +262,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             None => (known.in_archive > restored.size)
                 .then(|| ahead(ARCHIVE_CHECKPOINT, known.in_archive)),
         };
-        if places(&bucket, LOG_PREFIX, None).await?.len() > pieces_before {
+        if bucket.places(LOG_PREFIX, None).await?.len() > pieces_before {
             say(format_args!("{found}; the archive has grown since, so the ledger is alive"));
         } else if let Some(found) = lost {
             return Err(Failure::verification(format!("entries are lost: {found}"))

@@ -2,9 +2,9 @@
 
 use std::ffi::OsString;
 
+use crate::node::erasing::pause::is_stop;
 use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
-use scribe_node::internal::later::is_stop;
 
 use super::args::read_key;
 use super::common::erasure::ages::{parse_age, show_age, warn_of_short_age};

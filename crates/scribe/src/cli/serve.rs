@@ -2,12 +2,15 @@
 
 mod joining;
 
-use scribe_node::internal::rooms;
 use std::future::Future;
 use std::io::Read as _;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+
+use scribe_http::http::options::HttpOptions;
+use scribe_http::http::server::own_ca::{CA_FILE, OwnCa};
+use scribe_http::http::{self, HttpTls};
 
 use super::args::SettingArgs;
 use super::common::serving::certificates::{Certificates, load_tls};
@@ -20,9 +23,6 @@ use super::output::{
 };
 use super::settings::Config;
 use crate::cluster::files::ClusterFiles;
-use crate::http::options::HttpOptions;
-use crate::http::server::own_ca::{CA_FILE, OwnCa};
-use crate::http::{self, HttpTls};
 use crate::node::options::{FollowOptions, NodeOptions};
 use crate::node::{Node, restore};
 use crate::world::World;
@@ -110,7 +110,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let archive_keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
     let node = start_node(options).await?;
     if config.has_default_timers() {
-        rooms(&node).members.stand_when_lease_ends();
+        node.rooms().members.stand_when_lease_ends();
     }
     node.scrub_archive(config.archive_scrub());
     node.keep_query_columns(config.query_columns());
@@ -258,7 +258,7 @@ fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
         true => format!("curl --cacert {}", shell_word(config.key_dir.join(CA_FILE).display())),
         false => "curl".to_owned(),
     };
-    let (keys, request) = match node.follows_archive() {
+    let (keys, request) = match node.base().follows_archive() {
         true => ("none, as a read replica".to_owned(), format!("{local}/v1/keys")),
         false => (
             config.key_dir.display().to_string(),

@@ -215,7 +215,7 @@ fn chart(rates: &[f64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::server::counters::{HttpMetrics, Route};
+    use scribe_http::http::server::counters::{HttpMetrics, Route};
 
     #[test]
     fn rates_and_p99_are_those_since_the_last_view() {

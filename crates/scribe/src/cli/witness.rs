@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use scribe_http::http;
 use serde::Serialize;
 
 use super::args::OutputArgs;
@@ -12,7 +13,6 @@ use super::common::serving::certificates::load_tls;
 use super::common::serving::signals::{hangup_signal, stop_signal};
 use super::logging::start_logging_as;
 use super::output::{Failure, Output, say};
-use crate::http;
 use crate::keys::KeyError;
 use crate::limits;
 use crate::observers::witness::{Witness, WitnessOptions, WitnessStartError, parse_logs};

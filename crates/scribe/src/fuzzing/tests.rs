@@ -75,17 +75,17 @@ fn settings_seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 fn corpora_from_the_encoders() {
     let mut seeds = settings_seeds();
     seeds.extend(crate::store::fuzzing::seeds());
-    seeds.extend(scribe_store::internal::packed_seeds());
+    seeds.extend(scribe_store::pack::fuzzing::seeds());
     seeds.extend(crate::archive::fuzzing::seeds());
-    seeds.extend(crate::ledger::fuzzing::seeds());
+    seeds.extend(scribe_store::ledger::fuzzing::seeds());
     seeds.extend(crate::access::fuzzing::seeds());
-    seeds.extend(crate::consensus::fuzzing::seeds());
+    seeds.extend(scribe_node::consensus::fuzzing::seeds());
     seeds.extend(crate::cluster::peer::fuzzing::seeds());
     seeds.extend(crate::cluster::fuzzing::seeds());
-    seeds.extend(crate::http::fuzzing::seeds());
+    seeds.extend(scribe_http::http::fuzzing::seeds());
     seeds.extend(crate::keys::fuzzing::seeds());
     seeds.extend(crate::observers::witness::fuzzing::seeds());
-    seeds.extend(crate::export::fuzzing::seeds());
+    seeds.extend(scribe_audit::export::fuzzing::seeds());
     seeds.extend(crate::cli::fuzzing::seeds());
     for (target, name, bytes) in seeds {
         assert!(TARGETS.iter().any(|known| known.0 == target), "{target}");

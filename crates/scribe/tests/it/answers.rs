@@ -4,7 +4,7 @@ use std::fs;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use scribe::node::Node;
+use scribe_node::node::Node;
 use scribe_proof::Question;
 
 use crate::audit::audit_directory;
@@ -94,7 +94,7 @@ fn get_proved_believes_the_node_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_entries_are_not_in_the_key_index() {
     let mut ledger = TestLedger::start().await;
-    let own = |node: &Node| node.history(b"", node.applied_size(), 100).unwrap().len();
+    let own = |node: &Node| node.history(b"", node.base().applied_size(), 100).unwrap().len();
     let before = own(&ledger.node);
     // One state in a sealed segment, and one in the open segment.
     for round in 0..2 {
@@ -102,7 +102,11 @@ async fn state_entries_are_not_in_the_key_index() {
             ledger.put(&format!("{round}/{key}"), &"v".repeat(1_000)).await;
         }
         when_sorted(|| {
-            ledger.node.answer(Question::latest(b"k"), None, ledger.node.applied_size())
+            ledger.node.rooms().proofs.answer(
+                Question::latest(b"k"),
+                None,
+                ledger.node.base().applied_size(),
+            )
         })
         .await;
     }

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use scribe::archive::progress::ArchiveOptions;
-use scribe::node::Node;
-use scribe::node::options::NodeOptions;
-use scribe::node::repair::new_keys;
+use scribe_node::node::Node;
+use scribe_node::node::options::NodeOptions;
+use scribe_node::node::repair::new_keys;
+use scribe_store::archive::progress::ArchiveOptions;
 
 use crate::archive_support::{SEGMENTS_KEPT, fill, in_folder, segments_in, url_of};
 use crate::processes::{command, outcome};
@@ -18,7 +18,7 @@ async fn restore_to_a_point_evicts_to_its_new_archive() {
     let ledger =
         TestLedger::start_with(|options| options.archive = in_folder(old.path(), false)).await;
     fill(&ledger, 0..900).await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     let (old_url, new_url) = (url_of(old.path()), url_of(new.path()));
     let restore = |home: &Path, at: &str, to: &str| {
         let arguments =
@@ -57,9 +57,9 @@ async fn restore_to_a_point_evicts_to_its_new_archive() {
     let options = NodeOptions { archive, ..options(home.path()) };
     new_keys(&options).unwrap();
     let node = Node::start(options).await.unwrap();
-    assert!(node.evicted().unwrap().0 > 4);
-    node.wait_archived(node.applied_size()).await.unwrap();
-    check_log(&node, node.applied_size().get()).await;
+    assert!(node.rooms().archiving.evicted().unwrap().0 > 4);
+    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    check_log(&node, node.base().applied_size().get()).await;
     node.shutdown().await;
     assert_eq!(outcome(&mut command(home.path(), &["archive", "check", &new_url])).0, 0);
 }

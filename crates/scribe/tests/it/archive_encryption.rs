@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use scribe::archive::Bucket;
-use scribe::archive::progress::ArchiveOptions;
-use scribe::world::World;
+use scribe_store::archive::Bucket;
+use scribe_store::archive::progress::ArchiveOptions;
+use scribe_store::world::World;
 
 use crate::archive_erasure_support::{NEIGHBOUR, archive_all};
 use crate::archive_support::{archive, fill, store};
@@ -38,7 +38,8 @@ async fn plain_archive_is_copied_under_a_key_and_the_node_follows_with_its_evict
     let bucket = Bucket::open(&plain, None, &World::real()).unwrap();
     let ledger = TestLedger::start_with(|options| {
         (options.data_dir, options.key_dir) = (home.join("data"), home.join("keys"));
-        options.test_segments = scribe::store::log::test_segments::TestSegments::new(64 * 1_024);
+        options.test_segments =
+            scribe_store::store::log::test_segments::TestSegments::new(64 * 1_024);
         options.archive = archive(&store()).map(|archive| ArchiveOptions {
             bucket,
             keep_bytes: Some(1),
@@ -51,10 +52,13 @@ async fn plain_archive_is_copied_under_a_key_and_the_node_follows_with_its_evict
     archive_all(&ledger.node).await;
     ledger
         .node
-        .mirror(&ledger.node.publish(ledger.node.applied_size()).await.unwrap())
+        .rooms()
+        .archiving
+        .mirror(&ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap())
         .await
         .unwrap();
-    eventually("it is evicted", async || ledger.node.evicted().unwrap().0 >= 2).await;
+    eventually("it is evicted", async || ledger.node.rooms().archiving.evicted().unwrap().0 >= 2)
+        .await;
     ledger.node.shutdown().await;
 
     let key_id = |said: String| said["key ".len()..][..8].to_owned();

@@ -1,6 +1,6 @@
 //! The operator's commands for a node that has lost its archive setting.
 
-use scribe::node::repair::{Repair, repair};
+use scribe_node::node::repair::{Repair, repair};
 
 use crate::archive_support::{facts, fill, in_folder, url_of};
 use crate::processes::{command, outcome};
@@ -19,14 +19,14 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
     let node = &ledger.node;
     assert_eq!(facts(node), Some((url_of(folder.path()), true)));
     let size = ledger.put("new", "value").await.tree_size;
-    node.publish(size).await.unwrap_err();
+    node.base().publish(size).await.unwrap_err();
     assert_eq!(node.checkpoint().unwrap().size, signed);
-    let problem = node.archive_status().unwrap().problem.unwrap();
+    let problem = node.rooms().archiving.archive_status().unwrap().problem.unwrap();
     assert!(problem.contains("scribe archive record"), "{problem}");
 
-    assert_eq!(node.record_archive().await.unwrap(), None);
-    node.publish(size).await.unwrap();
-    assert_eq!(node.archive_status(), None);
+    assert_eq!(node.rooms().archiving.record_archive().await.unwrap(), None);
+    node.base().publish(size).await.unwrap();
+    assert_eq!(node.rooms().archiving.archive_status(), None);
     fill(&ledger, 0..150).await;
     ledger.restart().await;
     assert_eq!(facts(&ledger.node), None);

@@ -6,12 +6,12 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 
-use scribe::node::{Condition, Node};
-use scribe::observers::audit::{
+use scribe_audit::observers::audit::{
     AuditError, AuditOptions, AuditReport, Finding, directory, live, tiles,
 };
 use scribe_client::Client;
 use scribe_client::wire::bytes::{from_base64, to_base64};
+use scribe_node::node::{Condition, Node};
 use scribe_proof::tree::MemoryTree;
 use scribe_proof::{Leaf, LeafIndex, Prev, Question, SignedCheckpoint, TreeSize, leaf_hash};
 
@@ -28,7 +28,7 @@ use crate::test_ledger::{
 pub async fn grow(node: &Node, name: &str, count: usize) -> SignedCheckpoint {
     let write = |n: usize| put(&format!("{name}/{n}"), &format!("value {n}"));
     append_all(node, (0..count).map(write)).await;
-    let published = node.publish(node.applied_size()).await.unwrap();
+    let published = node.base().publish(node.base().applied_size()).await.unwrap();
     SignedCheckpoint::parse(&published.note).unwrap()
 }
 
@@ -133,9 +133,9 @@ async fn live_node_passes_audit_during_writes() {
     }
     writer.await.unwrap();
     let last = audit_live(server.addr, &options).await.unwrap();
-    assert_eq!(last.tree_size, ledger.node.applied_size().get());
+    assert_eq!(last.tree_size, ledger.node.base().applied_size().get());
     assert!(sizes.is_sorted() && sizes.first() < Some(&last.tree_size), "{sizes:?}");
-    let root = ledger.node.root_at(TreeSize::new(last.tree_size)).unwrap();
+    let root = ledger.node.base().root_at(TreeSize::new(last.tree_size)).unwrap();
     assert_eq!(last.root_hash, root.to_hex());
 
     // Without a policy, the audit checks hashes and reports unknown signers.
@@ -155,7 +155,7 @@ async fn audit_names_the_entry_with_a_changed_value() {
     audit_live(proxy(move |_| addr, None), &options).await.unwrap();
     let found = finding(audit_live(lying, &options).await);
     assert_eq!(found.key.as_deref(), Some("k/1111"));
-    let entry = ledger.node.latest(b"k/1111", ledger.node.applied_size());
+    let entry = ledger.node.latest(b"k/1111", ledger.node.base().applied_size());
     assert_eq!(found.index, Some(entry.unwrap().unwrap().index.get()));
     assert_eq!(found.place, "/v1/entries");
 }
@@ -429,9 +429,9 @@ async fn audit_of_a_data_directory_finds_a_false_state() {
     // One state in a sealed segment, and one in the open segment.
     for (name, count) in [("first", 10), ("second", 600)] {
         grow(&ledger.node, name, count).await;
-        let size = ledger.node.applied_size();
-        ledger.node.answer(Question::latest(b"k"), None, size).await.unwrap();
-        states.push(ledger.node.applied_size().get() - 1);
+        let size = ledger.node.base().applied_size();
+        ledger.node.rooms().proofs.answer(Question::latest(b"k"), None, size).await.unwrap();
+        states.push(ledger.node.base().applied_size().get() - 1);
     }
     ledger.node.shutdown().await;
     let place = ledger.directory.path();

@@ -6,15 +6,15 @@ use std::sync::{Arc, Mutex};
 use axum::Router;
 use axum::http::Uri;
 use bytes::Bytes;
-use scribe::ledger::erasures::Erasures;
-use scribe::ledger::filter::Filter;
-use scribe::ledger::opening::ImportedEntry;
-use scribe::node::{ErasureOrder, Feature, Node, Order, Writer};
-use scribe::store::segment::erased::filter_piece;
-use scribe::store::segment::frame;
+use scribe_node::node::{ErasureOrder, Feature, Node, Order, Writer};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::{Leaf, LeafIndex, LeafKind, Prev, TreeSize};
+use scribe_store::ledger::erasures::Erasures;
+use scribe_store::ledger::filter::Filter;
+use scribe_store::ledger::opening::ImportedEntry;
+use scribe_store::store::segment::erased::filter_piece;
+use scribe_store::store::segment::frame;
 use serde_json::Value;
 
 use crate::processes::{command, outcome};
@@ -25,7 +25,7 @@ pub const SECRET: &str = "the-secret-marker";
 
 /// Appends `count` puts. Every tenth is below `gone/`, and has the secret. All have an idempotency key.
 pub async fn fill(node: &Node, count: u64) {
-    let start = node.applied_size().get();
+    let start = node.base().applied_size().get();
     let writes = (0..count).map(|n| {
         let mut write = match n % 10 {
             0 => put(&format!("gone/{}", n % 30), SECRET),
@@ -35,7 +35,7 @@ pub async fn fill(node: &Node, count: u64) {
         write
     });
     append_all(node, writes).await;
-    node.publish(node.applied_size()).await.unwrap();
+    node.base().publish(node.base().applied_size()).await.unwrap();
 }
 
 pub async fn order(node: &Node, what: Order) -> LeafIndex {
@@ -52,8 +52,8 @@ pub async fn erase(node: &Node) -> LeafIndex {
 /// Erases `gone/`, and waits for a checkpoint with the done entry.
 pub async fn erase_until_done(node: &Node) -> LeafIndex {
     let index = erase(node).await;
-    wait_until(|| node.with_erasures(|all| all.done().contains(index)).unwrap()).await;
-    node.publish(node.applied_size()).await.unwrap();
+    wait_until(|| node.base().with_erasures(|all| all.done().contains(index)).unwrap()).await;
+    node.base().publish(node.base().applied_size()).await.unwrap();
     index
 }
 
@@ -156,7 +156,7 @@ async fn audit_and_tiles_read_on_to_an_erasure_after_their_checkpoint() {
         let (node, home) = (&ledger.node, ledger.directory.path());
         let server = TestServer::over(node).await;
         fill(node, 50).await;
-        let size = node.applied_size().get();
+        let size = node.base().applied_size().get();
         let mut what = erasing_meanwhile(&server, node, true).await;
         if verb == "export" {
             run(home, 0, &["export", "--tiles", "tiles", "--values", "--server", &what]);
@@ -205,7 +205,7 @@ async fn record_zeroed_with_correct_checksums_is_loss() {
     fill(node, 400).await;
     // The same segment has true marks.
     erase_until_done(node).await;
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     node.shutdown().await;
     audit(home, 0, "data");
 
@@ -222,7 +222,7 @@ async fn record_zeroed_with_correct_checksums_is_loss() {
     assert_eq!(fails_for(home, "data", "no erasure covers")["index"], lost.get());
 
     let node = start_again(&ledger.options).await;
-    node.publish(node.applied_size()).await.unwrap();
+    node.base().publish(node.base().applied_size()).await.unwrap();
     let server = TestServer::over(&node).await;
     let url = format!("http://{}", server.addr);
     assert_eq!(fails_for(home, &url, "no erasure covers")["index"], lost.get());
@@ -237,7 +237,7 @@ async fn digest_of_zeros_needs_an_erasure_that_explains_it() {
     let ledger = TestLedger::start().await;
     let home = ledger.directory.path();
     let keyed =
-        scribe::node::Write { idempotency_key: Some("once".to_owned()), ..put("s", "event") };
+        scribe_node::node::Write { idempotency_key: Some("once".to_owned()), ..put("s", "event") };
     let write = ledger.node.append(keyed).await.unwrap().index;
     fill(&ledger.node, 400).await;
     wait_until(|| ledger.node.sealed_segments() > 0).await;
@@ -280,7 +280,7 @@ async fn erasure_that_broke_a_rule_fails_the_audit() {
         ledger.options.importing = true;
         ledger.restart().await;
         let (node, home) = (&ledger.node, ledger.directory.path());
-        let size = node.applied_size();
+        let size = node.base().applied_size();
         let (erase, at) = (erasing(gone(), size), |n| Some(size.grown_by(n).next_index()));
         let hold = |age_ms| Erasure::new(Action::Hold { age_ms }, gone());
         let guard = Action::Guard { delay_ms: HOUR, second_author: false };
@@ -305,10 +305,10 @@ async fn erasure_that_broke_a_rule_fails_the_audit() {
         let now_ms = newest.parsed().unwrap().timestamp_ms;
         let mut leaves: Vec<_> = before.iter().map(|one| erasure_leaf(one, "n1", now_ms)).collect();
         leaves.push(erasure_leaf(&last, author, now_ms + later_ms));
-        node.require_level(Feature::ERASURE).await.unwrap();
+        node.rooms().members.require_level(Feature::ERASURE).await.unwrap();
         let entries =
             leaves.into_iter().map(|leaf| ImportedEntry { leaf: leaf.into(), private: None });
-        node.import(entries.collect()).await.unwrap();
+        node.rooms().writing.import(entries.collect()).await.unwrap();
         node.shutdown().await;
         // Leaves alone show it.
         run(home, 0, &["export", "--tiles", "tiles", "--data-dir", "data", "--key-dir", "keys"]);
@@ -340,7 +340,7 @@ async fn monitor_reports_each_erasure_hold_guard_and_request() {
     order(node, Order::Rule(guard, Keys::default())).await;
     fill(node, 1).await;
     erase(node).await;
-    node.publish(node.applied_size()).await.unwrap();
+    node.base().publish(node.base().applied_size()).await.unwrap();
     let (told, _) = run(home, 0, &monitor);
     let warnings: Vec<_> = told.lines().filter(|line| line.starts_with("warning")).collect();
     let expected = [

@@ -8,7 +8,7 @@ use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use scribe::observers::audit::{AuditError, AuditReport};
+use scribe_audit::observers::audit::{AuditError, AuditReport};
 use scribe_proof::{Tile, TilePath};
 use scribe_scale::scaled;
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use scribe::export::lines::Line as ExportLine;
+use scribe_audit::export::lines::Line as ExportLine;
 use scribe_client::wire::Principal;
 use scribe_proof::evidence::{Asked, Line};
 use scribe_proof::field_index::{FieldRecord, IndexState, UNREADABLE};

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use scribe::node::{Condition, Node, Operation, Transaction, WriteKind, Writer};
-use scribe::observers::audit::{AuditError, AuditOptions, AuditReport, directory, tiles};
+use scribe_audit::observers::audit::{AuditError, AuditOptions, AuditReport, directory, tiles};
+use scribe_node::node::{Condition, Node, Operation, Transaction, WriteKind, Writer};
 use scribe_proof::leaf::Metadata;
 use scribe_proof::policy::Policy;
 use scribe_proof::{SignedCheckpoint, TreeSize};
@@ -30,8 +30,8 @@ impl Kept {
         let mut checkpoints = Vec::new();
         for round in 0..3u64 {
             fill(&ledger.node, round, [290, 260, 500][round as usize]).await;
-            let size = ledger.node.applied_size();
-            let published = ledger.node.publish(size).await.unwrap();
+            let size = ledger.node.base().applied_size();
+            let published = ledger.node.base().publish(size).await.unwrap();
             checkpoints.push(SignedCheckpoint::parse(&published.note).unwrap());
             if round != 1 {
                 let export = ["export", "--tiles", "tiles", "--values", "--server", &url];
@@ -112,9 +112,9 @@ async fn fill(node: &Node, round: u64, count: u64) {
         idempotency_key: None,
         writer: Writer::Operator(1),
     };
-    node.append_transaction(transaction).await.unwrap();
+    node.rooms().writing.append_transaction(transaction).await.unwrap();
     under_conditions(node, round).await;
-    assert!(node.applied_size() > TreeSize::new(count));
+    assert!(node.base().applied_size() > TreeSize::new(count));
 }
 
 /// Appends entries with each kind of previous version: none, in an open segment, in a sealed one.
@@ -123,7 +123,7 @@ async fn under_conditions(node: &Node, round: u64) {
     write.condition = Condition::Absent;
     let first = node.append(write).await.unwrap();
     for key in [format!("once {round}"), "since the first round".to_owned()] {
-        let before = node.latest(key.as_bytes(), node.applied_size()).unwrap();
+        let before = node.latest(key.as_bytes(), node.base().applied_size()).unwrap();
         let mut write = put(&key, "next");
         write.condition = match before {
             Some(before) => Condition::Version(before.index),

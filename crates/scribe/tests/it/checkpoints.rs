@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe::node::Node;
 use scribe_client::{Client, RetryPolicy};
+use scribe_node::node::Node;
 use scribe_proof::consistency;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -161,7 +161,7 @@ pub async fn ledger_at(client: &Client) -> (Vec<Hash>, Vec<VerifierKey>) {
 
 /// Leaf hashes and keys of a node in this process.
 pub fn ledger_of(node: &Node) -> (Vec<Hash>, Vec<VerifierKey>) {
-    let size = node.applied_size().get();
+    let size = node.base().applied_size().get();
     let mut hashes = Vec::new();
     while (hashes.len() as u64) < size {
         let from = LeafIndex::new(hashes.len() as u64);

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use scribe::cluster::files::{ClusterFiles, create_cluster};
-use scribe::consensus::PeerAddress;
-use scribe::http::certificate_expires_ms;
-use scribe::world::{Clock, World};
+use scribe_http::http::certificate_expires_ms;
+use scribe_node::cluster::files::{ClusterFiles, create_cluster};
+use scribe_node::consensus::PeerAddress;
+use scribe_store::world::{Clock, World};
 
 use crate::processes::{NodeProcess, ready, signal};
 use crate::test_cluster::eventually;

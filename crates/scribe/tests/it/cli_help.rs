@@ -1,7 +1,7 @@
 //! The help text of every command, at a width of 100 columns.
 
 fn help_of(verbs: &[&str]) -> String {
-    let mut command = scribe::cli::command().term_width(100);
+    let mut command = scribe::command().term_width(100);
     command.build();
     let mut found = &mut command;
     for verb in verbs {
@@ -12,7 +12,7 @@ fn help_of(verbs: &[&str]) -> String {
 
 #[test]
 fn help_of_every_verb() {
-    let command = scribe::cli::command();
+    let command = scribe::command();
     let names = |command: &clap::Command| -> Vec<String> {
         command.get_subcommands().map(|verb| verb.get_name().to_owned()).collect()
     };

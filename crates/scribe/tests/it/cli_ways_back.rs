@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use scribe::node::options::NodeOptions;
-use scribe::node::repair::new_keys;
+use scribe_node::node::options::NodeOptions;
+use scribe_node::node::repair::new_keys;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -325,7 +325,7 @@ fn new_keys_of_the_library_stop_retention_too() {
     let [data_dir, key_dir] = ["scribe-data", "scribe-keys"].map(|name| home.path().join(name));
     fs::remove_dir_all(&key_dir).unwrap();
     let outcome = new_keys(&NodeOptions { data_dir, key_dir, ..NodeOptions::default() }).unwrap();
-    assert!(outcome.summary.contains("retention"), "{outcome:?}");
+    assert!(outcome.0.summary.contains("retention"), "{outcome:?}");
     assert!(in_force(&serve(home)).concat().contains("-needs-review"));
 }
 

@@ -5,16 +5,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use scribe::cluster::peer::{PeerOptions, PeerTimeouts, Pool, Security, Server};
-use scribe::consensus::{ConsensusOptions, PeerAddress, Proposal, ProposalResult, Transport};
-use scribe::ledger::EntriesFrame;
-use scribe::ledger::batch::BatchBuilder;
-use scribe::store::Store;
-use scribe::store::log::options::LogIdentity;
-use scribe::store::view::options::StoreOptions;
-use scribe::world::disk::real::RealDisk;
 use scribe::{ConsensusNode, LeafIndex};
+use scribe_node::cluster::peer::{ConnectionPool, PeerOptions, PeerTimeouts, Security, Server};
+use scribe_node::consensus::{ConsensusOptions, PeerAddress, Proposal, ProposalResult, Transport};
 use scribe_proof::leaf::{Leaf, commitment};
+use scribe_store::ledger::EntriesFrame;
+use scribe_store::ledger::batch::BatchBuilder;
+use scribe_store::store::Store;
+use scribe_store::store::log::options::LogIdentity;
+use scribe_store::store::view::options::StoreOptions;
+use scribe_store::world::disk::real::RealDisk;
 use tokio::net::TcpListener;
 
 use crate::test_cluster::eventually;
@@ -37,7 +37,7 @@ impl Peer {
         let raft_addr = listener.local_addr().unwrap().to_string();
         let (security, timeouts) = (Security::Plain, PeerTimeouts::default());
         let peers = PeerOptions { cluster_id, node_id, security, timeouts, forward_connections: 1 };
-        let transport = Transport::new(Some(Pool::new(peers.clone())), raft_addr.clone());
+        let transport = Transport::new(Some(ConnectionPool::new(peers.clone())), raft_addr.clone());
         // Long enough that a busy machine holds no election of its own.
         let timers = ConsensusOptions {
             election_timeout_min_ms: 2_000,

@@ -7,10 +7,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use scribe::keys::LastSigned;
 use scribe_client::{Client, Wait};
 use scribe_proof::policy::Policy;
 use scribe_proof::{SignedCheckpoint, cosignature};
+use scribe_store::keys::LastSigned;
 
 use crate::checkpoints::{Checkpoints, ledger_at, ledger_of};
 use crate::files::copy_dir;
@@ -126,8 +126,8 @@ async fn copy_of_a_members_data_without_its_keys_does_not_start() {
         assert_eq!(code, 1, "{said}");
         assert!(said.contains("no ledger.key"), "{said}");
         std::fs::create_dir_all(clone.key_dir()).unwrap();
-        let key = scribe::keys::new_ledger_key(Some(&origin)).unwrap();
-        scribe::keys::write_new_key(&clone.key_dir().join("ledger.key"), &key).unwrap();
+        let key = scribe_store::keys::new_ledger_key(Some(&origin)).unwrap();
+        scribe_store::keys::write_new_key(&clone.key_dir().join("ledger.key"), &key).unwrap();
         let (code, said) = clone.refused(more);
         assert_eq!(code, 1, "{said}");
         assert!(said.contains("is not that node's key directory"), "{said}");
@@ -227,7 +227,7 @@ async fn leader_with_a_damaged_tree_publishes_nothing() {
     damage_tree_of(&cluster, damaged).await;
     let node = cluster.node(damaged);
     let appended = node.append(put("one more", "value")).await.unwrap();
-    node.publish(appended.tree_size).await.unwrap_err();
+    node.base().publish(appended.tree_size).await.unwrap_err();
     tokio::time::timeout(Duration::from_secs(30), fatal).await.unwrap();
     cluster.stop(damaged).await;
     let healthy = cluster.leader().await;

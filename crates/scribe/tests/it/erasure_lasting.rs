@@ -1,7 +1,6 @@
 //! The sweep of format level 6, and its audit.
 
-use scribe::node::{Node, Write};
-use scribe_node::internal::rooms;
+use scribe_node::node::{Node, Write};
 
 use crate::clocks::{move_clock, with_clock};
 use crate::erasure_support::*;
@@ -23,13 +22,15 @@ async fn sweep_removes_the_key_hash_that_level_5_has_left_and_only_once() {
     move_clock(&mut ledger, &ahead, 2).await;
     ledger.put("other/1", "x").await;
     wait_done(&ledger.node, erase(&ledger.node, "other/").await).await;
-    assert_eq!(ledger.node.format_level().get(), 5);
+    assert_eq!(ledger.node.base().format_level().get(), 5);
     assert!(!files_with(&data_dir, &hash).is_empty());
 
-    rooms(&ledger.node).members.raise_level(6, false).await.unwrap();
+    ledger.node.rooms().members.raise_level(6, false).await.unwrap();
     eventually("no file has the hash", async || files_with(&data_dir, &hash).is_empty()).await;
     let sweeps = |node: &Node| {
-        node.with_erasures(|all| all.since(scribe_proof::LeafIndex::FIRST).len() - 4).unwrap()
+        node.base()
+            .with_erasures(|all| all.since(scribe_proof::LeafIndex::FIRST).len() - 4)
+            .unwrap()
     };
     assert_eq!(sweeps(&ledger.node), 1);
     // The second erasure is a day old now. After its sweep, none is due for ever.

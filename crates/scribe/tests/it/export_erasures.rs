@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use scribe::node::ReadError;
+use scribe_node::node::ReadError;
 use serde_json::Value;
 
 use crate::audit_erasures::{
@@ -34,16 +34,16 @@ fn import(home: &Path, code: i32, flags: &[&str]) -> String {
 /// Starts the imported ledger. It never serves `key`, and in the end no file has the secret. Returns the audit's report.
 async fn expect_erased(home: &Path, key: &str) -> Value {
     let node = start_again(&options(home)).await;
-    let read = node.read_latest(key.as_bytes(), node.applied_size()).await;
-    let is_erased = |read: &Result<Option<scribe::store::Entry>, _>| match read {
+    let read = node.rooms().reading.read_latest(key.as_bytes(), node.base().applied_size()).await;
+    let is_erased = |read: &Result<Option<scribe_store::store::Entry>, _>| match read {
         Ok(entry) => entry.as_ref().is_some_and(|entry| entry.erased_by.is_some()),
         Err(error) => matches!(error, ReadError::Erased { .. }),
     };
     assert!(is_erased(&read), "{read:?}");
-    let is_done = |all: &scribe::ledger::erasures::Erasures| {
+    let is_done = |all: &scribe_store::ledger::erasures::Erasures| {
         all.newest_erase().is_some_and(|newest| all.done().contains(newest))
     };
-    wait_until(|| node.with_erasures(is_done).unwrap()).await;
+    wait_until(|| node.base().with_erasures(is_done).unwrap()).await;
     node.shutdown().await;
     assert_eq!(with_secret(&home.join("data")).len(), 0);
     audit(home, 0, "data")
@@ -122,8 +122,9 @@ async fn erasure_during_an_export_is_repeated_by_the_import() {
         let stranger = TestLedger::start().await;
         fill(&stranger.node, 50).await;
         let entry = stranger.node.entry(erase(&stranger.node).await).unwrap().unwrap();
-        let published = stranger.node.publish(stranger.node.applied_size()).await.unwrap();
-        let receipt = stranger.node.receipt(&entry, &published).unwrap();
+        let published =
+            stranger.node.base().publish(stranger.node.base().applied_size()).await.unwrap();
+        let receipt = stranger.node.rooms().reading.receipt(&entry, &published).unwrap();
         file.last_mut().unwrap()["later_erasures"][0] = receipt.to_text().into();
         assert!(import(home_with(&file).path(), 3, &[]).contains("no valid signature"));
     }
@@ -161,7 +162,7 @@ async fn old_export_loses_the_values_by_erase_again() {
     let url = format!("http://{}", server.addr);
     fill(node, 50).await;
     run(home, 0, &["export", "--out", "export", "--server", &url]);
-    let below = format!("--below={}", node.applied_size());
+    let below = format!("--below={}", node.base().applied_size());
     fill(node, 50).await;
     erase(node).await;
     run(home, 0, &["erasure", "list", "--out", "erasures", "--server", &url]);

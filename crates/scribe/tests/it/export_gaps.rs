@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use scribe::archive::progress::ArchiveOptions;
 use scribe_proof::LeafIndex;
+use scribe_store::archive::progress::ArchiveOptions;
 use serde_json::Value;
 
 use crate::archive_erasure_support::{archive_all, erase};
@@ -41,16 +41,17 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
         archive_all(&ledger.node).await;
     }
     let size = ledger.node.append(put("after", "the loss")).await.unwrap().index.tree_size();
-    ledger.node.publish(size).await.unwrap();
+    ledger.node.base().publish(size).await.unwrap();
     archive_all(&ledger.node).await;
     let all = ledger.node.entries(LeafIndex::FIRST, usize::MAX, usize::MAX).unwrap();
     let segment = with_erasure.parent().unwrap().file_name().unwrap().to_str().unwrap();
-    let is_evicted = async || ledger.node.evicted().unwrap().0 > segment.parse().unwrap();
+    let is_evicted =
+        async || ledger.node.rooms().archiving.evicted().unwrap().0 > segment.parse().unwrap();
     eventually("its segment is evicted", is_evicted).await;
     ledger.node.shutdown().await;
     std::fs::remove_file(with_erasure).unwrap();
-    let node = scribe::node::Node::start(ledger.options.clone()).await.unwrap();
-    node.publish(size).await.unwrap();
+    let node = scribe_node::node::Node::start(ledger.options.clone()).await.unwrap();
+    node.base().publish(size).await.unwrap();
     let server = TestServer::over(&node).await;
 
     let (new, url) = (Served::start(), format!("http://{}", server.addr));

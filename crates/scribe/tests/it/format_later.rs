@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use scribe::node::FormatLevel;
+use scribe_node::node::FormatLevel;
 use scribe_proof::{Leaf, LeafIndex, LeafKind, Receipt, SignedCheckpoint, SigningKey, leaf_hash};
 use serde_json::json;
 

@@ -9,21 +9,21 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use prost::Message as _;
-use scribe::archive::Bucket;
-use scribe::archive::progress::ArchiveOptions;
-use scribe::cluster::files::ClusterFiles;
-use scribe::cluster::join::join;
-use scribe::cluster::messages::{JoinRequest, StatusAnswer, kind, parts};
-use scribe::cluster::peer::{
+use scribe_node::cluster::files::ClusterFiles;
+use scribe_node::cluster::join::join;
+use scribe_node::cluster::messages::{JoinRequest, StatusAnswer, kind, parts};
+use scribe_node::cluster::peer::{
     Handler, NodeKey, PeerOptions, PeerTimeouts, RefusalCode, RemoteError, Request, Response,
     Security, Server, join_call,
 };
-use scribe::consensus::{NodeId, PeerAddress};
-use scribe::limits;
-use scribe::node::options::NodeOptions;
-use scribe::node::{Feature, FormatLevel, Node};
-use scribe::world::World;
+use scribe_node::consensus::{NodeId, PeerAddress};
+use scribe_node::node::options::NodeOptions;
+use scribe_node::node::{Feature, FormatLevel, Node};
 use scribe_proof::Question;
+use scribe_store::archive::Bucket;
+use scribe_store::archive::progress::ArchiveOptions;
+use scribe_store::limits;
+use scribe_store::world::World;
 
 use crate::files::contents;
 use crate::processes::{binary, command, lasting_address, ok, outcome};
@@ -67,7 +67,7 @@ impl Handler for ReleasedStatus {
         async move { answer }.boxed()
     }
 
-    fn body_length_max(&self, _: scribe::cluster::peer::Lane, _: u8) -> usize {
+    fn body_length_max(&self, _: scribe_node::cluster::peer::Lane, _: u8) -> usize {
         1 << 20
     }
 }
@@ -91,7 +91,7 @@ async fn stand_in(cluster: &mut TestCluster, id: u64, asking: u64, release: u32)
 
 async fn all_answer(node: &Node) {
     eventually("every member answers", async || {
-        node.cluster_status().await.iter().all(|member| member.status.is_ok())
+        node.rooms().members.cluster_status().await.iter().all(|member| member.status.is_ok())
     })
     .await;
 }
@@ -100,7 +100,7 @@ async fn all_answer(node: &Node) {
 async fn refusal_for_a_version(node: &Node) -> String {
     let mut refused = String::new();
     eventually("the refusal names a version", async || {
-        refused = node.require_level(TRIAL).await.unwrap_err().to_string();
+        refused = node.rooms().members.require_level(TRIAL).await.unwrap_err().to_string();
         refused.contains("runs version") && !refused.contains("is not responding")
     })
     .await;
@@ -108,8 +108,9 @@ async fn refusal_for_a_version(node: &Node) -> String {
 }
 
 async fn raise(node: &Node) {
-    eventually("the level rises", async || node.require_level(TRIAL).await.is_ok()).await;
-    assert_eq!(node.format_level(), FormatLevel::RECORDED);
+    eventually("the level rises", async || node.rooms().members.require_level(TRIAL).await.is_ok())
+        .await;
+    assert_eq!(node.base().format_level(), FormatLevel::RECORDED);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -137,7 +138,8 @@ async fn level_rises_only_when_every_member_knows_it() {
     .await;
     drop(server);
     old.shutdown().await;
-    let refused = cluster.node(1).require_level(TRIAL).await.unwrap_err().to_string();
+    let refused =
+        cluster.node(1).rooms().members.require_level(TRIAL).await.unwrap_err().to_string();
     assert!(refused.contains("node 3 is not responding"), "{refused}");
     for id in 1..=3 {
         assert_eq!(magic(&cluster.data_dir(id)), "SCRMANI1");
@@ -147,14 +149,14 @@ async fn level_rises_only_when_every_member_knows_it() {
     let size = cluster.same_everywhere().await.0;
     raise(cluster.node(2)).await;
     for id in 1..=3 {
-        wait_until(|| cluster.node(id).format_level() == FormatLevel::RECORDED).await;
+        wait_until(|| cluster.node(id).base().format_level() == FormatLevel::RECORDED).await;
         // A member may apply a committed frame before its own disk has it.
         wait_until(|| magic(&cluster.data_dir(id)) == "SCRMANI3").await;
     }
     assert_eq!(cluster.same_everywhere().await.0, size, "the level is no leaf");
     // The feature goes on while a member is down.
     cluster.stop(3).await;
-    cluster.node(2).require_level(TRIAL).await.unwrap();
+    cluster.node(2).rooms().members.require_level(TRIAL).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -164,7 +166,7 @@ async fn older_node_cannot_join_and_a_current_one_learns_the_level_from_segments
     for round in 0..4 {
         seal(cluster.node(1), &format!("after-{round}")).await;
     }
-    let token = cluster.node(1).join_token(Duration::from_secs(600)).unwrap();
+    let token = cluster.node(1).rooms().members.join_token(Duration::from_secs(600)).unwrap();
     let address = PeerAddress { raft_addr: free_address(), http_addr: "127.0.0.1:1".to_owned() };
     let released = JoinRequest {
         secret: token.secret.to_vec().into(),
@@ -185,7 +187,7 @@ async fn older_node_cannot_join_and_a_current_one_learns_the_level_from_segments
     let id = cluster.join(1).await;
     cluster.same_everywhere().await;
     cluster.same_sealed().await;
-    assert_eq!(cluster.node(id).format_level(), FormatLevel::RECORDED);
+    assert_eq!(cluster.node(id).base().format_level(), FormatLevel::RECORDED);
     assert_eq!(magic(&cluster.data_dir(id)), "SCRMANI3");
 }
 
@@ -194,12 +196,13 @@ async fn no_state_entry_is_written_while_a_member_would_index_it() {
     let mut cluster = TestCluster::new(3).await;
     cluster.make_leader(1).await;
     let size = cluster.node(1).append(put("key", "value")).await.unwrap().tree_size;
-    let answer = async |node: &Node| node.answer(Question::latest(b"key"), None, size).await;
+    let answer =
+        async |node: &Node| node.rooms().proofs.answer(Question::latest(b"key"), None, size).await;
 
     let old = stand_in(&mut cluster, 3, 1, E80232D).await;
     let refused = answer(cluster.node(1)).await.unwrap_err().to_string();
     assert!(!refused.is_empty());
-    assert_eq!(cluster.node(1).applied_size(), size, "{refused}");
+    assert_eq!(cluster.node(1).base().applied_size(), size, "{refused}");
     old.shutdown().await;
 
     let upgraded = stand_in(&mut cluster, 3, 1, E116450).await;
@@ -257,8 +260,8 @@ async fn level_survives_restart_rebuild_archive_and_export() {
     let run = |arguments: &[&str]| ok(&mut command(&home, arguments));
     let begins = |path: PathBuf, text: &str| fs::read(path).unwrap().starts_with(text.as_bytes());
     let export = async |node: &Node| {
-        node.publish(node.applied_size()).await.unwrap();
-        node.wait_archived(node.applied_size()).await.unwrap();
+        node.base().publish(node.base().applied_size()).await.unwrap();
+        node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
         let server = TestServer::over(node).await;
         let url = format!("http://{}", server.addr);
         run(&["export", "--out", "export", "--server", &url]);
@@ -279,7 +282,7 @@ async fn level_survives_restart_rebuild_archive_and_export() {
         ledger.node.shutdown().await;
         fs::remove_file(home.join("data/MANIFEST")).unwrap();
         ledger.node = start_again(&ledger.options).await;
-        assert_eq!(ledger.node.format_level(), FormatLevel::RECORDED);
+        assert_eq!(ledger.node.base().format_level(), FormatLevel::RECORDED);
         assert_eq!(magic(&home.join("data")), "SCRMANI3");
         seal(&ledger.node, name).await;
     }
@@ -297,8 +300,8 @@ async fn level_survives_restart_rebuild_archive_and_export() {
     let restored =
         NodeOptions { archive: ledger.options.archive.clone(), ..options(&home.join("r")) };
     let bucket = &restored.archive.as_ref().unwrap().bucket;
-    let until = scribe::node::restore::Until::END;
-    scribe::node::restore::restore(&restored, bucket, until, |_, _| {}).await.unwrap();
+    let until = scribe_node::node::restore::Until::END;
+    scribe_node::node::restore::restore(&restored, bucket, until, |_, _| {}).await.unwrap();
     assert_eq!(magic(&restored.data_dir), "SCRMANI3");
 }
 
@@ -334,7 +337,7 @@ async fn released_binary_holds_the_level_back_and_then_refuses_the_ledger() {
     member.start(&mut serve(&binary(), &third)).unwrap();
     raise(cluster.node(2)).await;
     wait_until(|| magic(&third.data_dir) == "SCRMANI3").await;
-    println!("after its upgrade: format level {}", cluster.node(2).format_level());
+    println!("after its upgrade: format level {}", cluster.node(2).base().format_level());
     member.stop().unwrap();
 
     let refuses = |what: &str, command: &mut Command| {
@@ -349,7 +352,8 @@ async fn released_binary_holds_the_level_back_and_then_refuses_the_ledger() {
     assert!(said.contains("has format 3"), "{said}");
     assert_eq!((contents(&third.data_dir), contents(&third.key_dir)), before);
 
-    let token = cluster.node(1).join_token(Duration::from_secs(600)).unwrap().to_string();
+    let token =
+        cluster.node(1).rooms().members.join_token(Duration::from_secs(600)).unwrap().to_string();
     let joining = cluster.options_for(folder.path().join("joining"), &free_address());
     let mut serve = serve(&released, &joining);
     serve.arg("--stop-with-stdin");
@@ -359,9 +363,9 @@ async fn released_binary_holds_the_level_back_and_then_refuses_the_ledger() {
     let (archive_url, archive) = folder_archive(alone.path());
     let ledger = TestLedger::start_with(|options| options.archive = archive).await;
     // A new ledger with an archive raises its level by itself.
-    wait_until(|| ledger.node.format_level() > FormatLevel::BASE).await;
+    wait_until(|| ledger.node.base().format_level() > FormatLevel::BASE).await;
     let size = ledger.put("key", "value").await.tree_size;
-    ledger.node.wait_archived(size).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
     let server = TestServer::over(&ledger.node).await;
     let url = format!("http://{}", server.addr);
     ok(&mut command(folder.path(), &["export", "--out", "export", "--server", &url]));

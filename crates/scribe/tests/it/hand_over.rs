@@ -16,7 +16,7 @@ async fn hand_over_to_dead_node(cluster: &mut TestCluster, leader: u64, successo
 async fn expect_writes(cluster: &TestCluster, id: u64) {
     let node = cluster.node(id);
     eventually("a write succeeds", async || node.append(put("after", "value")).await.is_ok()).await;
-    assert!(node.latest(b"before", node.applied_size()).unwrap().is_some());
+    assert!(node.latest(b"before", node.base().applied_size()).unwrap().is_some());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

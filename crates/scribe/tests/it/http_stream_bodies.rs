@@ -1,7 +1,7 @@
 //! The route and the command read faults, envelopes and zstd alike: no event is lost in silence.
 
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
-use scribe::limits::MIB;
+use scribe_store::limits::MIB;
 
 use crate::processes::command;
 use crate::stream_support::{PROTOBUF, assert_metric, field, gzip, ok, post, stored, stored_text};
@@ -9,7 +9,7 @@ use crate::support::TestServer;
 
 /// Sends a body to the route and through the command. Returns the events of both, and what both said.
 async fn both(server: &TestServer, body: &[u8], list: Option<&str>) -> [(Vec<Vec<u8>>, String); 2] {
-    let key = format!("s{}", server.node.applied_size());
+    let key = format!("s{}", server.node.base().applied_size());
     let query = list.map(|list| format!("?events_in={list}")).unwrap_or_default();
     let told = ok(post(server, &format!("{key}{query}"), &[], body).await);
     let dir = tempfile::tempdir().unwrap();

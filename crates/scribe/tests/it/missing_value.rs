@@ -2,7 +2,7 @@
 
 use axum::Router;
 use axum::http::Uri;
-use scribe::node::ReadError;
+use scribe_node::node::ReadError;
 use scribe_proof::index::LeafIndex;
 use serde_json::Value;
 
@@ -39,9 +39,15 @@ async fn entry_without_its_value_is_damage_for_import_read_and_export() {
 
     std::fs::remove_file(home.path().join("data/IMPORTING")).unwrap();
     let node = start_again(&options(home.path())).await;
-    let size = node.publish(node.applied_size()).await.unwrap().size;
-    assert!(matches!(node.read_latest(b"lost", size).await, Err(ReadError::Damaged(_))));
-    assert!(matches!(node.read_entry(LeafIndex::new(lost)).await, Err(ReadError::Damaged(_))));
+    let size = node.base().publish(node.base().applied_size()).await.unwrap().size;
+    assert!(matches!(
+        node.rooms().reading.read_latest(b"lost", size).await,
+        Err(ReadError::Damaged(_))
+    ));
+    assert!(matches!(
+        node.base().read_entry(LeafIndex::new(lost)).await,
+        Err(ReadError::Damaged(_))
+    ));
     assert_eq!(node.latest(b"kept", size).unwrap().unwrap().value(), "paid 50");
     let server = TestServer::over(&node).await;
     let url = format!("http://{}", server.addr);

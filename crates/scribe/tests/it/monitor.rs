@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use scribe::node::Node;
-use scribe::node::options::NodeOptions;
-use scribe::observers::monitor::{Event, Kind, Monitor, MonitorOptions, Severity};
+use scribe_audit::observers::monitor::{Event, Kind, Monitor, MonitorOptions, Severity};
 use scribe_client::{Client, FilePin, RetryPolicy};
+use scribe_node::node::Node;
+use scribe_node::node::options::NodeOptions;
 use scribe_proof::order::{MemoryRun, Record, State};
 use scribe_proof::policy::Policy;
 use scribe_proof::tile::{Tile, TilePath, push_entry};
@@ -340,8 +340,8 @@ async fn unpublished_entries_are_a_warning() {
     // The node no longer publishes by itself.
     ledger.options.publish_interval_ms = 3_600_000;
     ledger.node = start_again(&ledger.options).await;
-    let size = ledger.node.applied_size();
-    ledger.node.publish(size).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.base().publish(size).await.unwrap();
     let server = TestServer::over(&ledger.node).await;
     let policy = policy(&ledger.node);
     let state = tempfile::tempdir().unwrap();
@@ -360,8 +360,8 @@ async fn unpublished_entries_are_a_warning() {
     let events = watching.round().await.unwrap();
     assert_eq!(kinds(&events), [Kind::Stale], "{events:?}");
     assert_eq!(events[0].severity, Severity::Warning);
-    let size = ledger.node.applied_size();
-    ledger.node.publish(size).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.base().publish(size).await.unwrap();
     assert_eq!(kinds(&watching.round().await.unwrap()), [Kind::Accepted]);
 }
 

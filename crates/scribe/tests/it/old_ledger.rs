@@ -38,7 +38,8 @@ async fn audit_since_a_checkpoint_reads_only_newer_entries_and_leaves_no_gap() {
     let url = format!("http://{}", server.addr);
     audit_erasures::fill(node, 300).await;
     std::fs::write(home.join("audited"), server.get("/checkpoint").await.body).unwrap();
-    let (first, vkey) = (node.applied_size().get(), run(home, 0, &["vkey", "--server", &url]).0);
+    let (first, vkey) =
+        (node.base().applied_size().get(), run(home, 0, &["vkey", "--server", &url]).0);
     audit_erasures::fill(node, 1_200).await;
     audit_erasures::erase_until_done(node).await;
     let audit = |home: &Path, code, url: &str, file: &str| {

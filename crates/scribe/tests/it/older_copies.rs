@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
-use scribe::node::options::NodeOptions;
-use scribe::node::repair::new_keys;
-use scribe::node::{Node, Operation, Transaction, Writer};
+use scribe_node::node::options::NodeOptions;
+use scribe_node::node::repair::new_keys;
+use scribe_node::node::{Node, Operation, Transaction, Writer};
 use scribe_store::keys::LastSigned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -27,13 +27,13 @@ use crate::test_witness::{ForkingLog, TestWitness};
 const OLDER_COPY: &str = "started from an older copy";
 
 async fn archive_all(node: &Node) {
-    if node.archived_size().is_some() {
-        node.wait_archived(node.applied_size()).await.unwrap();
+    if node.rooms().archiving.archived_size().is_some() {
+        node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     }
 }
 
 async fn wait_for_cosignature(node: &Node, witness: &TestWitness) {
-    let has_all = |(_, size)| size >= node.applied_size();
+    let has_all = |(_, size)| size >= node.base().applied_size();
     eventually("the witness has cosigned", async || {
         witness.witness().sizes().into_iter().any(has_all)
     })
@@ -63,13 +63,13 @@ async fn go_back(ledger: &mut TestLedger, witness: Option<&TestWitness>) {
 async fn assert_is_halted(ledger: &mut TestLedger, words: &[&str]) {
     let signed = LastSigned::load(&ledger.options.key_dir).unwrap();
     ledger.restart().await;
-    let size = ledger.node.applied_size();
+    let size = ledger.node.base().applied_size();
     let refusal = ledger.node.append(put("other", "value")).await.unwrap_err().to_string();
     for said in [refusal, ledger.node.ready().unwrap_err()] {
         assert!(words.iter().chain([&OLDER_COPY]).all(|word| said.contains(word)), "{said}");
     }
     assert!(ledger.value("before").is_some() && ledger.value("paid").is_none());
-    assert_eq!(ledger.node.applied_size(), size);
+    assert_eq!(ledger.node.base().applied_size(), size);
     assert_eq!(LastSigned::load(&ledger.options.key_dir).unwrap(), signed);
 }
 
@@ -172,7 +172,7 @@ async fn entries_of_the_start_do_not_let_a_write_pass_a_slow_witness() {
     fs::remove_file(ledger.options.key_dir.join("node-1.key")).unwrap();
     ledger.options.witnesses[0].url = delaying_proxy(witness.addr).await;
     ledger.restart().await;
-    assert!(ledger.node.applied_size() > signed.as_ref().unwrap().size);
+    assert!(ledger.node.base().applied_size() > signed.as_ref().unwrap().size);
     let refusal = ledger.node.append(put("other", "value")).await.unwrap_err().to_string();
     assert!(refusal.contains(OLDER_COPY), "{refusal}");
     assert_eq!(LastSigned::load(&ledger.options.key_dir).unwrap(), signed);
@@ -295,7 +295,7 @@ async fn source_that_has_agreed_stops_nothing_when_a_copy_runs_ahead() {
     copy_dir(&ledger.options.data_dir, &of_copy.data_dir);
     copy_dir(&ledger.options.key_dir, &of_copy.key_dir);
     ledger.restart().await;
-    ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+    ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap();
     wait_for_cosignature(&ledger.node, &witness).await;
 
     let copy = start_again(&of_copy).await;
@@ -401,7 +401,7 @@ async fn uncommitted_writes_do_not_hide_that_a_copy_lacks_archived_entries() {
         (0..10).map(|number| Operation::put(format!("discarded {number}"), "value")).collect();
     let writes = Transaction { operations, idempotency_key: None, writer: Writer::Anyone };
     tokio::select! {
-        outcome = node.append_transaction(writes) => panic!("without a majority: {outcome:?}"),
+        outcome = node.rooms().writing.append_transaction(writes) => panic!("without a majority: {outcome:?}"),
         () = eventually("the log has the writes", async || node.health().last_log_index > last_index) => {}
     }
     drop(node);
@@ -418,7 +418,7 @@ async fn uncommitted_writes_do_not_hide_that_a_copy_lacks_archived_entries() {
     let refusal = node.append(put("other", "value")).await.unwrap_err().to_string();
     let proof = format!("the archive has {archived}, which end differently");
     assert!(refusal.contains(OLDER_COPY) && refusal.contains(&proof), "{refusal}");
-    assert!(node.applied_size() > archived);
+    assert!(node.base().applied_size() > archived);
     for id in [deposed, others[0]] {
         assert_eq!(LastSigned::load(&cluster.key_dir(id)).unwrap().unwrap().size, before);
     }

@@ -12,7 +12,7 @@ use crate::test_cluster::eventually;
 async fn flipped_bit_is_reported_by_the_audit_and_repaired_by_the_node() {
     let (mut ledger, first) = packed_ledger().await;
     let (home, good) = (ledger.directory.path().to_owned(), read_plain(&first));
-    ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+    ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap();
     ledger.options.scrub_bytes_per_second = 1 << 30;
     // The magic, the table of the head, and a block.
     for at in [9, 33, length(&first) as usize / 2] {

@@ -254,7 +254,8 @@ impl Processes {
             let mut node = cluster.new_node(name);
             std::fs::write(node.home.join("token"), token).unwrap();
             node.start(&["--join", "token"]);
-            let files = || scribe::cluster::files::ClusterFiles::load(&node.key_dir()).unwrap();
+            let files =
+                || scribe_node::cluster::files::ClusterFiles::load(&node.key_dir()).unwrap();
             eventually("the node has joined", async || files().is_some()).await;
             cluster.nodes.insert(files().unwrap().node_id, node);
             cluster.all_ready().await;

@@ -12,17 +12,17 @@ use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use scribe::archive::Bucket;
-use scribe::archive::keyring::Keyring;
-use scribe::archive::progress::ArchiveOptions;
-use scribe::node::options::{FollowOptions, NodeOptions};
-use scribe::node::restore::follow;
-use scribe::node::{Node, Write, Writer};
-use scribe::world::World;
 use scribe_client::wire::bytes::from_base64;
 use scribe_client::{Client, FilePin, VerifyingClient};
+use scribe_node::node::options::{FollowOptions, NodeOptions};
+use scribe_node::node::restore::follow;
+use scribe_node::node::{Node, Write, Writer};
 use scribe_proof::hash::sha256;
 use scribe_proof::{Leaf, LeafIndex, LeafKind, Policy, SignedCheckpoint, TreeSize};
+use scribe_store::archive::Bucket;
+use scribe_store::archive::keyring::Keyring;
+use scribe_store::archive::progress::ArchiveOptions;
+use scribe_store::world::World;
 use tempfile::TempDir;
 
 use self::descriptions::{columns, described_results, repeats_and_pending_lines};
@@ -202,7 +202,7 @@ async fn compare_more_entries_than(bound: u64, node: &Node, home: &Path) {
     let (node, expected) = (node.clone(), text(home, "entries"));
     let size = TreeSize::new(expected.lines().count() as u64);
     assert!(size.get() > bound);
-    eventually("all entries are applied", async || node.applied_size() >= size).await;
+    eventually("all entries are applied", async || node.base().applied_size() >= size).await;
     let compare = move || {
         let mut histories: BTreeMap<Vec<u8>, Vec<LeafIndex>> = BTreeMap::new();
         for (index, line) in (0..).map(LeafIndex::new).zip(expected.lines()) {
@@ -254,7 +254,7 @@ async fn directory_and_proofs(commit: &str) {
     compare_entries(&node, home).await;
     // The keys go on signing, and the pin of a client or monitor goes on.
     let appended = node.append(by_operator()).await.unwrap();
-    node.publish(appended.tree_size).await.unwrap();
+    node.base().publish(appended.tree_size).await.unwrap();
     let server = TestServer::over(&node).await;
     let mut client = Client::builder(format!("http://{}", server.addr));
     if let Ok(token) = fs::read_to_string(home.join("all.token")) {
@@ -300,7 +300,7 @@ async fn export_and_tiles(commit: &str) {
     let node = start_again(&options(home)).await;
     compare_entries(&node, home).await;
     let size = TreeSize::new(audit["tree_size"].as_u64().unwrap());
-    assert_eq!(audit["root_hash"], node.root_at(size).unwrap().to_hex());
+    assert_eq!(audit["root_hash"], node.base().root_at(size).unwrap().to_hex());
     node.shutdown().await;
 }
 
@@ -356,7 +356,10 @@ async fn cluster(commit: &str) {
     for (node, home) in &nodes {
         compare_entries(node, home).await;
     }
-    eventually("it publishes", async || first.publish(first.applied_size()).await.is_ok()).await;
+    eventually("it publishes", async || {
+        first.base().publish(first.base().applied_size()).await.is_ok()
+    })
+    .await;
     for (node, _) in nodes {
         node.shutdown().await;
     }
@@ -386,7 +389,7 @@ async fn answers_tokens_and_archive(commit: &str) {
     let appended = node.append(by_operator()).await.unwrap();
     // A ledger that records its archive first has to accept the new place.
     eventually("the write is archived", async || {
-        node.wait_archived(appended.tree_size).await.is_ok()
+        node.rooms().archiving.wait_archived(appended.tree_size).await.is_ok()
     })
     .await;
     drop(server);

@@ -4,11 +4,11 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use scribe::node::Node;
-use scribe::world::{SystemEntropy, World};
+use scribe_node::node::Node;
 use scribe_proof::field::show_time;
 use scribe_proof::rotation::ROTATION_OVERLAP_MS;
 use scribe_rig::Server;
+use scribe_store::world::{SystemEntropy, World};
 
 use crate::audit::grow;
 use crate::clocks::Later;
@@ -33,12 +33,12 @@ async fn replaced_key_causes_a_warning_and_later_an_alert_unless_the_policy_has_
     };
     fs::write(dir.join("kept"), grow(&node, "first", 3).await.to_text()).unwrap();
     fs::write(dir.join("old"), policy(&node).to_text()).unwrap();
-    let rotated = node.rotate_ledger_key().await.unwrap();
+    let rotated = node.rooms().rotation.rotate_ledger_key().await.unwrap();
     grow(&node, "second", 3).await;
     fs::write(dir.join("new"), run("policy show").0).unwrap();
     fs::write(dir.join("former"), run("policy show --former-keys").0).unwrap();
     run("export --tiles tiles --policy new");
-    let entry = node.read_entry(rotated.index).await.unwrap().unwrap();
+    let entry = node.base().read_entry(rotated.index).await.unwrap().unwrap();
     let end = show_time(entry.parsed().unwrap().timestamp_ms + ROTATION_OVERLAP_MS);
 
     for (line, level) in [

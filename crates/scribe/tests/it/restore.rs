@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use scribe::keys::{LAST_SIGNED_FILE, LastSigned};
-use scribe::node::options::NodeOptions;
-use scribe::node::repair::{TrustError, Trusted, new_keys, trust_checkpoint};
-use scribe::node::{AppendError, Node, PublishError};
+use scribe_node::node::options::NodeOptions;
+use scribe_node::node::repair::{TrustError, Trusted, new_keys, trust_checkpoint};
+use scribe_node::node::{AppendError, Node, PublishError};
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::SigningKey;
 use scribe_proof::{Checkpoint, SignedCheckpoint};
+use scribe_store::keys::{LAST_SIGNED_FILE, LastSigned};
 
 use scribe_client::{Client, Wait};
 
@@ -26,7 +26,7 @@ fn forget(options: &NodeOptions) {
 
 /// Checks that a node serves reads, signs and writes nothing, and gives the hint.
 async fn check_withheld(node: &Node, key: &str) {
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     assert!(node.latest(key.as_bytes(), size).unwrap().is_some());
     assert!(node.ready().unwrap_err().contains(HINT));
     let mut refused = node.append(put("new", "value")).await;
@@ -38,7 +38,7 @@ async fn check_withheld(node: &Node, key: &str) {
         Err(AppendError::Unavailable(reason)) => assert!(reason.contains(HINT), "{reason}"),
         other => panic!("{other:?}"),
     }
-    match node.publish(size).await {
+    match node.base().publish(size).await {
         Err(PublishError::Unavailable(reason)) => assert!(reason.contains(HINT), "{reason}"),
         other => panic!("{other:?}"),
     }
@@ -67,13 +67,13 @@ async fn keys_without_last_signed_sign_nothing() {
     copy_dir(&options.data_dir, &copy);
     ledger.node = start_again(&options).await;
     let newest = publish(&ledger.node, "key").await;
-    let size = ledger.node.applied_size();
+    let size = ledger.node.base().applied_size();
     ledger.node.shutdown().await;
 
     forget(&options);
     let node = Node::start(options.clone()).await.unwrap();
     check_withheld(&node, "key").await;
-    assert_eq!(node.applied_size(), size, "nothing was written at start");
+    assert_eq!(node.base().applied_size(), size, "nothing was written at start");
     node.shutdown().await;
 
     // Another key, another history, and a tree that is too large.
@@ -101,7 +101,7 @@ async fn keys_without_last_signed_sign_nothing() {
     assert_eq!(LastSigned::load(&options.key_dir).unwrap(), Some(last));
     ledger.node = start_again(&options).await;
     ledger.put("key", "3").await;
-    check_log(&ledger.node, ledger.node.applied_size().get()).await;
+    check_log(&ledger.node, ledger.node.base().applied_size().get()).await;
     ledger.node.shutdown().await;
 
     // The data lacks signed entries, so the newest checkpoint is refused.
@@ -127,9 +127,9 @@ async fn keys_start_no_second_ledger_in_an_empty_directory() {
     assert!(refused.contains("holds 0 leaves"), "{refused}");
     forget(&options);
     let node = Node::start(options.clone()).await.unwrap();
-    assert_eq!(node.applied_size(), TreeSize::EMPTY);
+    assert_eq!(node.base().applied_size(), TreeSize::EMPTY);
     assert!(node.append(put("new", "value")).await.is_err());
-    assert!(node.publish(TreeSize::new(1)).await.is_err());
+    assert!(node.base().publish(TreeSize::new(1)).await.is_err());
     node.shutdown().await;
     let refused = refusal(&options, &newest.note);
     assert!(refused.contains("entries are missing"), "{refused}");
@@ -147,7 +147,7 @@ async fn damaged_last_signed_is_repaired_from_a_checkpoint() {
     trust_checkpoint(&ledger.options, Trusted::Note(&newest.note)).unwrap();
     ledger.node = start_again(&ledger.options).await;
     ledger.put("key", "2").await;
-    check_log(&ledger.node, ledger.node.applied_size().get()).await;
+    check_log(&ledger.node, ledger.node.base().applied_size().get()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -160,8 +160,10 @@ async fn member_without_last_signed_does_not_cosign() {
     cluster.start(id).await;
     let other = cluster.all_but(id)[0];
     let published = publish(cluster.node(other), "key").await;
-    eventually("the node follows", async || cluster.node(id).applied_size() >= published.size)
-        .await;
+    eventually("the node follows", async || {
+        cluster.node(id).base().applied_size() >= published.size
+    })
+    .await;
     assert!(cluster.node(id).ready().unwrap_err().contains(HINT));
     assert_eq!(LastSigned::load(&cluster.key_dir(id)).unwrap(), None);
     let name = format!("/node/{id} ");
@@ -196,7 +198,7 @@ async fn cluster_from_backups_signs_only_after_trust_checkpoint() {
     for id in &ids {
         eventually("the entry is served", async || {
             let node = cluster.node(*id);
-            node.latest(b"key", node.applied_size()).unwrap().is_some()
+            node.latest(b"key", node.base().applied_size()).unwrap().is_some()
         })
         .await;
         check_withheld(cluster.node(*id), "key").await;
@@ -267,12 +269,12 @@ async fn copy_of_the_data_signs_under_new_keys_after_repair() {
     let options =
         NodeOptions { key_dir: ledger.directory.path().join("new-keys"), ..ledger.options.clone() };
     std::fs::create_dir(&options.key_dir).unwrap();
-    let key = scribe::keys::new_ledger_key(Some("example.com/again")).unwrap();
-    scribe::keys::write_new_key(&options.key_dir.join("ledger.key"), &key).unwrap();
+    let key = scribe_store::keys::new_ledger_key(Some("example.com/again")).unwrap();
+    scribe_store::keys::write_new_key(&options.key_dir.join("ledger.key"), &key).unwrap();
     let refused = Node::start(options.clone()).await.unwrap_err();
     assert!(refused.hint().unwrap().contains("--new-keys"), "{refused}");
     new_keys(&options).unwrap();
     let node = Node::start(options).await.unwrap();
-    check_log(&node, node.applied_size().get()).await;
+    check_log(&node, node.base().applied_size().get()).await;
     node.shutdown().await;
 }

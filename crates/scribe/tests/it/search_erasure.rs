@@ -11,8 +11,12 @@ async fn commands_say_what_is_erased_and_the_audit_holds() {
     let (ledger, server, url) = indexed().await;
     let (node, place) = (&ledger.node, ledger.directory.path());
     // Its key has a later version.
-    let erased =
-        node.find_version(b"log/3", None, scribe_proof::TreeSize::new(100)).unwrap().unwrap();
+    let erased = node
+        .rooms()
+        .reading
+        .find_version(b"log/3", None, scribe_proof::TreeSize::new(100))
+        .unwrap()
+        .unwrap();
     wait_done(node, erase(node, "log/", &[erased.get()]).await).await;
     says(place, &format!("find log/ user=u3 --all --server {url}"), 0, ", 1 erased");
     let prove = |question: &str| format!("prove {question} --server {url}");

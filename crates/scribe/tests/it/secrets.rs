@@ -2,10 +2,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use scribe::cluster::messages::{JoinAnswer, JoinRequest, LedgerKeysMessage};
-use scribe::keys::{KeyDir, new_key};
 use scribe_client::{Client, Wait};
+use scribe_node::cluster::messages::{JoinAnswer, JoinRequest, LedgerKeysMessage};
 use scribe_proof::key::{KeyType, SigningKey};
+use scribe_store::keys::{KeyDir, new_key};
 
 use crate::processes::{NodeProcess, Processes, patient};
 use crate::test_ledger::TestLedger;

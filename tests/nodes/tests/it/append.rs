@@ -174,7 +174,7 @@ async fn compare_and_set_counter_loses_no_increment() {
         tasks.push(tokio::spawn(async move {
             for _ in 0..25 {
                 loop {
-                    let size = node.barrier().await.unwrap();
+                    let size = node.base().barrier().await.unwrap();
                     let entry = node.latest(b"counter", size).unwrap().unwrap();
                     let value: u64 = std::str::from_utf8(&entry.value()).unwrap().parse().unwrap();
                     let write = Write {
@@ -218,6 +218,8 @@ async fn transaction_is_written_whole_or_not_at_all() {
 
     let done = ledger
         .node
+        .rooms()
+        .writing
         .append_transaction(transaction(vec![
             check("a", Condition::Version(base.index)),
             write("b", "2", Condition::Absent),
@@ -240,6 +242,8 @@ async fn transaction_is_written_whole_or_not_at_all() {
 
     let error = ledger
         .node
+        .rooms()
+        .writing
         .append_transaction(transaction(vec![
             write("d", "4", Condition::None),
             write("b", "5", Condition::Absent),
@@ -256,7 +260,13 @@ async fn transaction_is_written_whole_or_not_at_all() {
         (vec![check("a", Condition::Absent)], "at least one put or delete"),
         (vec![write("", "", Condition::None)], "a key has 1 to 1024 bytes"),
     ] {
-        let error = ledger.node.append_transaction(transaction(operations)).await.unwrap_err();
+        let error = ledger
+            .node
+            .rooms()
+            .writing
+            .append_transaction(transaction(operations))
+            .await
+            .unwrap_err();
         assert!(error.to_string().contains(rule), "{error} should name the rule `{rule}`");
     }
     ledger.check_log(SYSTEM_ENTRIES + 3).await;
@@ -346,7 +356,7 @@ async fn write_refused_under_idempotency_key_stays_refused() {
         idempotency_key: Some("both".to_owned()),
         writer: Writer::Anyone,
     };
-    let refused = node.append_transaction(transaction.clone()).await;
+    let refused = node.rooms().writing.append_transaction(transaction.clone()).await;
     assert_eq!(condition_failed(refused.unwrap_err()), Some(annas));
     ledger.check_log(SYSTEM_ENTRIES + 1).await;
     node.append(delete("lock")).await.unwrap();
@@ -354,7 +364,7 @@ async fn write_refused_under_idempotency_key_stays_refused() {
     let late = async |ledger: &TestLedger, size: u64| {
         let error = ledger.node.append(lock("bob")).await.unwrap_err();
         assert_eq!(condition_failed(error), Some(annas), "the same answer");
-        let late = ledger.node.append_transaction(transaction.clone()).await;
+        let late = ledger.node.rooms().writing.append_transaction(transaction.clone()).await;
         assert_eq!(condition_failed(late.unwrap_err()), Some(annas));
         let other = Write { idempotency_key: lock("bob").idempotency_key, ..put("k", "v") };
         let other = ledger.node.append(other).await;
@@ -403,7 +413,7 @@ async fn write_over_a_limit_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_checkpoint_extends_the_one_before() {
     let mut ledger = TestLedger::start().await;
-    let mut published = vec![ledger.node.publish(TreeSize::new(1)).await.unwrap()];
+    let mut published = vec![ledger.node.base().publish(TreeSize::new(1)).await.unwrap()];
     for n in 0..5 {
         published.push(publish(&ledger.node, &format!("{n}")).await);
         if n == 2 {
@@ -413,7 +423,7 @@ async fn every_checkpoint_extends_the_one_before() {
     for pair in published.windows(2) {
         let (old, new) = (&pair[0], &pair[1]);
         assert!(old.size <= new.size);
-        let proof = ledger.node.consistency(old.size, new.size).unwrap();
+        let proof = ledger.node.rooms().reading.consistency(old.size, new.size).unwrap();
         scribe_proof::consistency::verify(old.size, &old.root, new.size, &new.root, &proof)
             .unwrap();
     }

@@ -23,13 +23,14 @@ use crate::archive_support::{archive, fill, store};
 use crate::files::copy_dir;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, check_log, options, policy, put};
+use scribe_store::ledger::level::FormatLevel;
 
 /// Checks that the archive has every tile and bundle of its checkpoint. Returns the checkpoint's size.
 async fn check_static_log(ledger: &TestLedger, bucket: &Bucket) -> TreeSize {
     let Some(note) = bucket.read("checkpoint").await.unwrap() else { return TreeSize::EMPTY };
     let signed = SignedCheckpoint::parse(std::str::from_utf8(&note).unwrap()).unwrap();
     let (size, newest) = (signed.checkpoint().size, ledger.node.checkpoint().unwrap());
-    assert_eq!(signed.checkpoint().root, ledger.node.root_at(size).unwrap());
+    assert_eq!(signed.checkpoint().root, ledger.node.base().root_at(size).unwrap());
     for tile in Tile::all(size) {
         for path in [Some(tile.path()), tile.entries_path()].into_iter().flatten() {
             let wanted = ledger.node.tile(&TilePath::parse(&path).unwrap(), &newest).unwrap();
@@ -53,13 +54,13 @@ async fn lost_ledger_comes_back_from_its_archive() {
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..300).await;
-    let size = ledger.node.applied_size();
-    let published = ledger.node.publish(size).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    let published = ledger.node.base().publish(size).await.unwrap();
     let entry = ledger.node.entry(LeafIndex::new(17)).unwrap().unwrap();
-    let receipt = ledger.node.receipt(&entry, &published).unwrap();
+    let receipt = ledger.node.rooms().reading.receipt(&entry, &published).unwrap();
     let policy = policy(&ledger.node);
-    ledger.node.wait_archived(size).await.unwrap();
-    assert_eq!(ledger.node.archived_size(), Some(size));
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    assert_eq!(ledger.node.rooms().archiving.archived_size(), Some(size));
     assert!(ledger.node.sealed_segments() > 2);
     ledger.node.shutdown().await;
 
@@ -72,13 +73,13 @@ async fn lost_ledger_comes_back_from_its_archive() {
     let new = restored(&ledger, place.path()).await;
     trust_checkpoint(&new, Trusted::Data).unwrap();
     let node = Node::start(new.clone()).await.unwrap();
-    assert_eq!(node.root_at(size).unwrap(), published.root);
+    assert_eq!(node.base().root_at(size).unwrap(), published.root);
     assert_eq!(node.entry(LeafIndex::new(17)).unwrap().unwrap(), entry);
     receipt.verify(&policy).unwrap();
     // The ledger goes on: one entry names the new node's key.
     node.append(put("after", "the loss")).await.unwrap();
     check_log(&node, size.get() + 2).await;
-    node.wait_archived(node.applied_size()).await.unwrap();
+    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     node.shutdown().await;
     let checked = check(&bucket, &owner, |_, _| {}).await.unwrap();
     assert_eq!(checked.size, TreeSize::new(size.get() + 2));
@@ -89,14 +90,14 @@ async fn forgotten_node_and_restored_one_cannot_both_go_on() {
     let store = store();
     let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..10).await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     let place = tempfile::tempdir().unwrap();
     let new = restored(&ledger, place.path()).await;
     trust_checkpoint(&new, Trusted::Data).unwrap();
 
     // The old node goes on after the restore, so the restored one may not.
     ledger.put("still", "alive").await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     match Node::start(new.clone()).await {
         Err(StartError::Identity { rule, .. }) => {
             assert!(rule.contains("another node has written"), "{rule}");
@@ -109,16 +110,21 @@ async fn forgotten_node_and_restored_one_cannot_both_go_on() {
     restore(&new, &bucket, Until::END, |_, _| {}).await.unwrap();
     trust_checkpoint(&new, Trusted::Data).unwrap();
     let node = Node::start(new.clone()).await.unwrap();
-    assert!(node.latest(b"still", node.applied_size()).unwrap().is_some());
+    assert!(node.latest(b"still", node.base().applied_size()).unwrap().is_some());
 
     // Now the old one is the copy. It takes writes, and says that they are in no archive.
     ledger.options.http_addr = "127.0.0.1:1".to_owned();
     ledger.restart().await;
     let lost = ledger.put("too", "late").await;
-    let late =
-        tokio::time::timeout(Duration::from_secs(1), ledger.node.wait_archived(lost.tree_size));
-    assert!(late.await.is_err() || ledger.node.archive_status().unwrap().taken);
-    eventually("the old node notices", async || ledger.node.archive_status().unwrap().taken).await;
+    let late = tokio::time::timeout(
+        Duration::from_secs(1),
+        ledger.node.rooms().archiving.wait_archived(lost.tree_size),
+    );
+    assert!(late.await.is_err() || ledger.node.rooms().archiving.archive_status().unwrap().taken);
+    eventually("the old node notices", async || {
+        ledger.node.rooms().archiving.archive_status().unwrap().taken
+    })
+    .await;
     node.shutdown().await;
 }
 
@@ -127,9 +133,9 @@ async fn restore_refuses_what_it_would_harm_and_goes_on_after_a_crash() {
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..200).await;
-    let size = ledger.node.applied_size();
-    ledger.node.wait_archived(size).await.unwrap();
-    let root = ledger.node.root_at(size).unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    let root = ledger.node.base().root_at(size).unwrap();
     ledger.node.shutdown().await;
     let bucket = Bucket::in_store(Arc::clone(&store));
 
@@ -171,18 +177,21 @@ async fn restore_refuses_what_it_would_harm_and_goes_on_after_a_crash() {
 async fn archive_of_another_ledger_is_left_alone() {
     let store = store();
     let other = Owner { origin: "example.com/other".to_owned(), cluster_id: [9; 16] };
-    Bucket::in_store(Arc::clone(&store)).claim(&other).await.unwrap();
+    Bucket::in_store(Arc::clone(&store)).claim(&other, FormatLevel::BASE).await.unwrap();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     ledger.put("key", "value").await;
     eventually("the node says why", async || {
-        let status = ledger.node.archive_status().unwrap();
+        let status = ledger.node.rooms().archiving.archive_status().unwrap();
         status.problem.is_some_and(|problem| problem.contains("example.com/other"))
     })
     .await;
-    assert_eq!(ledger.node.archived_size(), Some(TreeSize::EMPTY));
+    assert_eq!(ledger.node.rooms().archiving.archived_size(), Some(TreeSize::EMPTY));
     ledger.node.shutdown().await;
     let without = TestLedger::start().await;
-    assert_eq!(without.node.wait_archived(TreeSize::new(1)).await, Err(ArchiveError::None));
+    assert_eq!(
+        without.node.rooms().archiving.wait_archived(TreeSize::new(1)).await,
+        Err(ArchiveError::None)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -195,7 +204,7 @@ async fn with_archive_first_nothing_is_signed_that_the_archive_lacks() {
     let bucket = Bucket::in_store(Arc::clone(&store));
     for key in 0..5 {
         let appended = ledger.put(&format!("key/{key}"), "value").await;
-        let published = ledger.node.publish(appended.tree_size).await.unwrap();
+        let published = ledger.node.base().publish(appended.tree_size).await.unwrap();
         let owner = bucket.owner().await.unwrap().unwrap();
         let held = check(&bucket, &owner, |_, _| {}).await.unwrap();
         assert!(held.size >= published.size, "{held:?} {published:?}");
@@ -212,8 +221,9 @@ async fn with_archive_first_and_a_short_publish_interval_answers_are_proved() {
     })
     .await;
     let size = ledger.put("key", "value").await.tree_size;
-    ledger.node.publish(size).await.unwrap();
-    let answer = ledger.node.answer(scribe_proof::Question::latest(b"key"), None, size).await;
+    ledger.node.base().publish(size).await.unwrap();
+    let answer =
+        ledger.node.rooms().proofs.answer(scribe_proof::Question::latest(b"key"), None, size).await;
     assert_eq!(answer.unwrap().found.versions.len(), 1);
 }
 
@@ -228,10 +238,10 @@ async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
     })
     .await;
     fill(&ledger, 0..600).await;
-    let size = ledger.node.applied_size();
-    let root = ledger.node.root_at(size).unwrap();
-    ledger.node.wait_archived(size).await.unwrap();
-    let evicted = |ledger: &TestLedger| ledger.node.evicted().unwrap().0;
+    let size = ledger.node.base().applied_size();
+    let root = ledger.node.base().root_at(size).unwrap();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    let evicted = |ledger: &TestLedger| ledger.node.rooms().archiving.evicted().unwrap().0;
     eventually("old segments are evicted", async || {
         evicted(&ledger) + 4 >= ledger.node.sealed_segments()
     })
@@ -254,23 +264,32 @@ async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
         }
         ledger.restart().await;
         assert_eq!(evicted(&ledger), all);
-        let entry = ledger.node.read_entry(LeafIndex::new(9)).await.unwrap().unwrap();
+        let entry = ledger.node.base().read_entry(LeafIndex::new(9)).await.unwrap().unwrap();
         assert_eq!(entry.index.get(), 9);
         assert_eq!(ledger.value("key/0").unwrap(), "v".repeat(1_000));
         assert_eq!(ledger.node.check(|_, _| {}).unwrap().evicted, all as u64);
-        assert_eq!(ledger.node.root_at(size).unwrap(), root);
+        assert_eq!(ledger.node.base().root_at(size).unwrap(), root);
     }
 
     // Read often, a segment is fetched whole, and another one is evicted.
     ledger.options.archive = bounded;
     ledger.restart().await;
-    let reads =
-        || ledger.node.evicted().unwrap().1.reads.load(std::sync::atomic::Ordering::Relaxed);
+    let reads = || {
+        ledger
+            .node
+            .rooms()
+            .archiving
+            .evicted()
+            .unwrap()
+            .1
+            .reads
+            .load(std::sync::atomic::Ordering::Relaxed)
+    };
     let mut unread = 10..50;
     eventually("the segment is here again", async || {
         let before = reads();
         let index = unread.next().unwrap_or_else(|| panic!("{before} reads did not bring it back"));
-        ledger.node.read_entry(LeafIndex::new(index)).await.unwrap();
+        ledger.node.base().read_entry(LeafIndex::new(index)).await.unwrap();
         if reads() == before {
             return true;
         }
@@ -291,8 +310,8 @@ async fn damaged_segment_of_a_node_alone_is_repaired_from_the_archive() {
     })
     .await;
     fill(&ledger, 0..300).await;
-    let size = ledger.node.applied_size();
-    ledger.node.wait_archived(size).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
     ledger.node.shutdown().await;
     let log = ledger.options.data_dir.join("log");
     let mut names: Vec<_> = std::fs::read_dir(&log).unwrap().flatten().map(|f| f.path()).collect();
@@ -311,10 +330,10 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..300).await;
-    let size = ledger.node.applied_size();
-    ledger.node.wait_archived(size).await.unwrap();
-    let published = ledger.node.publish(size).await.unwrap();
-    ledger.node.mirror(&published).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    let published = ledger.node.base().publish(size).await.unwrap();
+    ledger.node.rooms().archiving.mirror(&published).await.unwrap();
 
     let bucket = Bucket::in_store(Arc::clone(&store));
     assert_eq!(bucket.read("checkpoint").await.unwrap().unwrap(), published.note.as_bytes());
@@ -330,25 +349,27 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
     let (first_named, vkey) =
         (follower.ledger().verifier_keys, &ledger.node.ledger().verifier_keys[0]);
     assert!(first_named.first().is_none_or(|named| named == vkey), "it names a key of its own");
-    eventually("it has all", async || follower.applied_size() == size).await;
+    eventually("it has all", async || follower.base().applied_size() == size).await;
     assert_eq!(&follower.ledger().verifier_keys[0], vkey);
     eventually("it shows the checkpoint", async || follower.checkpoint().is_some()).await;
     assert_eq!(follower.checkpoint().unwrap().root, published.root);
 
     // What is archived later comes, too, over the end of a segment.
     fill(&ledger, 300..400).await;
-    let size = ledger.node.applied_size();
-    ledger.node.wait_archived(size).await.unwrap();
-    let published = ledger.node.publish(size).await.unwrap();
-    ledger.node.mirror(&published).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    let published = ledger.node.base().publish(size).await.unwrap();
+    ledger.node.rooms().archiving.mirror(&published).await.unwrap();
     eventually("it has the rest", async || {
         follower.checkpoint().is_some_and(|shown| shown.size == published.size)
     })
     .await;
-    assert_eq!(follower.barrier().await.unwrap(), size);
-    assert_eq!(follower.root_at(size).unwrap(), published.root);
-    let entry = follower.read_entry(LeafIndex::new(350)).await.unwrap().unwrap();
+    assert_eq!(follower.base().barrier().await.unwrap(), size);
+    assert_eq!(follower.base().root_at(size).unwrap(), published.root);
+    let entry = follower.base().read_entry(LeafIndex::new(350)).await.unwrap().unwrap();
     follower
+        .rooms()
+        .reading
         .receipt(&entry, &follower.checkpoint().unwrap())
         .unwrap()
         .verify(&policy(&ledger.node))
@@ -360,12 +381,12 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
 
     // It goes on where it was.
     fill(&ledger, 400..410).await;
-    let size = ledger.node.applied_size();
-    ledger.node.wait_archived(size).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 20 });
     let follower = Node::start(options).await.unwrap();
-    eventually("it has all again", async || follower.applied_size() == size).await;
+    eventually("it has all again", async || follower.base().applied_size() == size).await;
     follower.shutdown().await;
 }
 
@@ -374,8 +395,8 @@ async fn ledger_is_restored_to_a_point_and_goes_on_elsewhere() {
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..200).await;
-    let size = ledger.node.applied_size();
-    ledger.node.wait_archived(size).await.unwrap();
+    let size = ledger.node.base().applied_size();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
     let bucket = Bucket::in_store(Arc::clone(&store));
     let entry = ledger.node.entry(LeafIndex::new(149)).unwrap().unwrap();
     let time_ms = entry.parsed().unwrap().timestamp_ms;
@@ -386,7 +407,7 @@ async fn ledger_is_restored_to_a_point_and_goes_on_elsewhere() {
         let found = restore(&new, &bucket, until, |_, _| {}).await.unwrap();
         // Other entries may have the same time.
         assert!(found.size.get() >= 150 && found.size < size, "{found:?}");
-        assert_eq!(found.root, ledger.node.root_at(found.size).unwrap());
+        assert_eq!(found.root, ledger.node.base().root_at(found.size).unwrap());
         new_keys(&new).unwrap();
         new.archive = archive(&store);
         let refused = Node::start(new.clone()).await.unwrap_err();
@@ -404,7 +425,7 @@ async fn damaged_object_is_named_and_comes_back_after_it_is_deleted() {
     let store = store();
     let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..150).await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     ledger.node.shutdown().await;
     let bucket = Bucket::in_store(Arc::clone(&store));
     let owner = bucket.owner().await.unwrap().unwrap();
@@ -432,7 +453,7 @@ async fn segment_with_a_damaged_object_stays_and_the_others_are_evicted() {
     let store = store();
     let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..600).await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     let bucket = Bucket::in_store(Arc::clone(&store));
     for (place, length) in bucket.pieces("log").await.unwrap() {
         if place.segment < 2 {
@@ -441,7 +462,10 @@ async fn segment_with_a_damaged_object_stays_and_the_others_are_evicted() {
     }
     ledger.options.archive.as_mut().unwrap().keep_bytes = Some(0);
     ledger.restart().await;
-    eventually("others are evicted", async || ledger.node.evicted().unwrap().0 >= 3).await;
+    eventually("others are evicted", async || {
+        ledger.node.rooms().archiving.evicted().unwrap().0 >= 3
+    })
+    .await;
     assert_eq!(ledger.value("key/0").unwrap(), "v".repeat(1_000));
 }
 
@@ -450,14 +474,17 @@ async fn restored_node_evicts_without_sealing_another_segment() {
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..400).await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     ledger.node.shutdown().await;
     let place = tempfile::tempdir().unwrap();
     let mut new = restored(&ledger, place.path()).await;
     trust_checkpoint(&new, Trusted::Data).unwrap();
     new.archive.as_mut().unwrap().keep_bytes = Some(0);
     let node = Node::start(new).await.unwrap();
-    eventually("old segments are evicted", async || node.evicted().unwrap().0 >= 3).await;
+    eventually("old segments are evicted", async || {
+        node.rooms().archiving.evicted().unwrap().0 >= 3
+    })
+    .await;
     node.shutdown().await;
 }
 
@@ -475,7 +502,8 @@ async fn each_checkpoint_in_the_archive_has_its_tiles() {
     let bucket = Bucket::in_store(Arc::clone(&store));
     for round in 0..4 {
         fill(&ledger, 0..200).await;
-        let size = ledger.node.publish(ledger.node.applied_size()).await.unwrap().size;
+        let size =
+            ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap().size;
         eventually("it is shown", async || check_static_log(&ledger, &bucket).await >= size).await;
         if round == 1 {
             ledger.restart().await;
@@ -490,8 +518,9 @@ async fn bundles_behind_the_first_are_sent_if_they_are_missing() {
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     let mirror = async |keys| {
         fill(&ledger, keys).await;
-        let published = ledger.node.publish(ledger.node.applied_size()).await.unwrap();
-        ledger.node.mirror(&published).await.unwrap();
+        let published =
+            ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap();
+        ledger.node.rooms().archiving.mirror(&published).await.unwrap();
         published.size
     };
     for path in Tile::all(mirror(0..520).await).filter_map(|tile| tile.entries_path()).skip(1) {
@@ -507,7 +536,7 @@ async fn followers_learn_that_the_archive_is_taken() {
     let first = Place { segment: 0, offset: 0 }.name();
     store.put(&first.as_str().into(), "foreign".into()).await.unwrap();
     let cluster = TestCluster::with(3, |options| options.archive = archive(&store)).await;
-    let is_taken = |id| cluster.node(id).archive_status().unwrap().taken;
+    let is_taken = |id| cluster.node(id).rooms().archiving.archive_status().unwrap().taken;
     eventually("no node may evict", async || cluster.ids().into_iter().all(is_taken)).await;
 }
 
@@ -525,7 +554,7 @@ async fn tile_that_is_lost_before_its_checkpoint_is_sent_again() {
     let bucket = Bucket::in_store(Arc::clone(&store));
     let grow = async |keys| {
         fill(&ledger, keys).await;
-        ledger.node.publish(ledger.node.applied_size()).await.unwrap().size
+        ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap().size
     };
     // The next checkpoint is due ten intervals after this one. The few writes that fill the tile take much less.
     let size = grow(0..250).await;
@@ -554,9 +583,9 @@ async fn slow_upload_is_no_problem_and_its_checkpoint_follows() {
     let delay = Duration::from_millis(scribe_store::limits::ARCHIVE_WAIT_MS + 2_000);
     slow.config_mut(|config| config.wait_put_per_call = delay);
     ledger.put("second", "value").await;
-    let size = node.publish(node.applied_size()).await.unwrap().size;
+    let size = node.base().publish(node.base().applied_size()).await.unwrap().size;
     eventually("it is archived", async || {
-        let status = node.archive_status().unwrap();
+        let status = node.rooms().archiving.archive_status().unwrap();
         assert_eq!(status.problem, None);
         if status.behind_ms > 3_000 {
             slow.config_mut(|config| config.wait_put_per_call = Duration::ZERO);
@@ -574,7 +603,7 @@ async fn restored_node_offers_even_its_only_sealed_segment_as_a_file() {
     let size = crate::test_ledger::publish(&ledger.node, "last").await.size;
     // Only this long frame ends the first segment, and the restore leaves it out.
     ledger.put("long", &"v".repeat(200_000)).await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     let place = tempfile::tempdir().unwrap();
     let mut new = options(place.path());
     restore(&new, &Bucket::in_store(store), Until { size, ..Until::END }, |_, _| {}).await.unwrap();

@@ -45,9 +45,12 @@ async fn leader_of_many_segments(store: &Arc<dyn ObjectStore>) -> TestCluster {
     let cluster = TestCluster::with(1, |options| options.archive = archive(store)).await;
     let leader = cluster.node(1);
     while leader.sealed_segments() < 25 {
-        leader.append(put(&leader.applied_size().to_string(), &"v".repeat(15_000))).await.unwrap();
+        leader
+            .append(put(&leader.base().applied_size().to_string(), &"v".repeat(15_000)))
+            .await
+            .unwrap();
     }
-    leader.wait_archived(leader.applied_size()).await.unwrap();
+    leader.rooms().archiving.wait_archived(leader.base().applied_size()).await.unwrap();
     let purged = || leader.consensus().metrics().purged.is_some();
     eventually("it sends segments, not entries", async || purged()).await;
     cluster
@@ -55,13 +58,13 @@ async fn leader_of_many_segments(store: &Arc<dyn ObjectStore>) -> TestCluster {
 
 /// Lets a learner join and catch up. Returns its id.
 async fn join(cluster: &mut TestCluster, home: &Path, archive: Option<ArchiveOptions>) -> u64 {
-    let (data_dir, size) = (home.to_owned(), cluster.node(1).applied_size());
+    let (data_dir, size) = (home.to_owned(), cluster.node(1).base().applied_size());
     let id = cluster
         .join_with(1, |options| {
             *options = NodeOptions { archive, data_dir, pack_files: Some(false), ..options.clone() }
         })
         .await;
-    let is_announced = || cluster.node(id).applied_size() > size;
+    let is_announced = || cluster.node(id).base().applied_size() > size;
     eventually("it has announced its key", async || is_announced()).await;
     cluster.same_everywhere().await;
     id
@@ -73,7 +76,8 @@ async fn node_that_joins_evicts_on_the_way() {
     let mut cluster = leader_of_many_segments(&store).await;
     // No segment names the leader as a member.
     let leader = cluster.join_with(1, |options| options.archive = archive(&store)).await;
-    let promote = async || cluster.node(1).administer(Change::Promote(leader)).await.is_ok();
+    let promote =
+        async || cluster.node(1).rooms().members.administer(Change::Promote(leader)).await.is_ok();
     eventually("it votes", promote).await;
     cluster.make_leader(leader).await;
     let mut id = 0;
@@ -93,7 +97,7 @@ async fn node_that_joins_evicts_on_the_way() {
     let most = most_segments(home.path().to_owned(), joins).await;
     // The count is not atomic: a file may be seen before and after its move.
     assert!(most <= SEGMENTS_KEPT + 6, "{most} segments");
-    assert!(cluster.node(id).evicted().unwrap().0 > 15);
+    assert!(cluster.node(id).rooms().archiving.evicted().unwrap().0 > 15);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,8 +111,9 @@ async fn node_that_joins_takes_from_the_leader_what_the_archive_has_wrong() {
     store.put(&name, bytes.into()).await.unwrap();
     let id = join(&mut cluster, home.path(), keeping(&store)).await;
     let node = cluster.node(id);
-    eventually("it evicts the others", async || node.evicted().unwrap().0 > 15).await;
-    check_log(node, node.applied_size().get()).await;
+    eventually("it evicts the others", async || node.rooms().archiving.evicted().unwrap().0 > 15)
+        .await;
+    check_log(node, node.base().applied_size().get()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -126,14 +131,16 @@ async fn copy_for_reading_evicts_at_its_start_and_later() {
 
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 10 });
     let copy = Node::start(options).await.unwrap();
-    let at_start = copy.evicted().unwrap().0;
+    let at_start = copy.rooms().archiving.evicted().unwrap().0;
     fill(&ledger, 0..300).await;
-    let size = ledger.node.applied_size();
-    ledger.node.wait_archived(size).await.unwrap();
-    eventually("it has all", async || copy.applied_size() == size).await;
-    eventually("it evicts", async || copy.evicted().unwrap().0 >= at_start + 3).await;
+    let size = ledger.node.base().applied_size();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    eventually("it has all", async || copy.base().applied_size() == size).await;
+    eventually("it evicts", async || copy.rooms().archiving.evicted().unwrap().0 >= at_start + 3)
+        .await;
     for index in (0..size.get()).step_by(20).map(LeafIndex::new) {
-        let (own, true_one) = (copy.read_entry(index).await, ledger.node.read_entry(index).await);
+        let (own, true_one) =
+            (copy.base().read_entry(index).await, ledger.node.base().read_entry(index).await);
         assert_eq!(own.unwrap().unwrap().private, true_one.unwrap().unwrap().private);
     }
     copy.shutdown().await;

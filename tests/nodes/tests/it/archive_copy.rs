@@ -66,7 +66,7 @@ async fn repeated_copy_begins_after_the_sealed_segments_until_an_erasure_comes()
     moving.grow(280..400).await;
     let (grown, _) = moving.copy().await.unwrap();
     assert_eq!(grown.unread, again.unread);
-    assert_eq!(grown.archive.root, moving.ledger.node.root_at(grown.archive.size).unwrap());
+    assert_eq!(grown.archive.root, moving.ledger.node.base().root_at(grown.archive.size).unwrap());
     let (from, to) = moving.buckets();
     assert!(pieces(&from).await == pieces(&to).await);
     assert!(moving.copy().await.unwrap().0.unread > again.unread);
@@ -91,7 +91,7 @@ async fn repeated_copy_begins_after_the_sealed_segments_until_an_erasure_comes()
 async fn done_entry_and_old_checkpoint_do_not_make_a_copy_read_everything_again() {
     let moving = Move::new().await;
     let node = &moving.ledger.node;
-    let old = node.publish(node.applied_size()).await.unwrap().note.to_string();
+    let old = node.base().publish(node.base().applied_size()).await.unwrap().note.to_string();
     erase(node, "person").await;
     moving.buckets().0.replace("checkpoint", old.into()).await.unwrap();
     assert_eq!(moving.copy().await.unwrap().0.unread, 0);

@@ -58,9 +58,9 @@ async fn store_sees_no_value_and_no_name_and_a_restore_needs_every_key_and_each_
         fill(&ledger, 0..70).await;
         archive_all(&ledger.node).await;
     }
-    assert!(ledger.node.format_level() >= Feature::ARCHIVE_ENCRYPTION.level);
-    let size = ledger.node.applied_size();
-    let root = ledger.node.root_at(size).unwrap();
+    assert!(ledger.node.base().format_level() >= Feature::ARCHIVE_ENCRYPTION.level);
+    let size = ledger.node.base().applied_size();
+    let root = ledger.node.base().root_at(size).unwrap();
     ledger.node.shutdown().await;
 
     let all = bucket(&store, &[3, 2, 1]);
@@ -107,9 +107,11 @@ async fn evicted_values_are_erased_and_a_missing_key_loses_nothing() {
     let neighbour = ledger.put("neighbour", NEIGHBOUR).await.tree_size.last_index().unwrap();
     fill(&ledger, 0..300).await;
     archive_all(&ledger.node).await;
-    eventually("it is evicted", async || ledger.node.evicted().unwrap().0 >= 2).await;
-    let read =
-        async |node: &Node, index| node.read_entry(index).await.map(|entry| entry.unwrap().value());
+    eventually("it is evicted", async || ledger.node.rooms().archiving.evicted().unwrap().0 >= 2)
+        .await;
+    let read = async |node: &Node, index| {
+        node.base().read_entry(index).await.map(|entry| entry.unwrap().value())
+    };
     ledger.options.entry_cache_bytes = 0;
     ledger.restart().await;
     // The node now knows the head of the object, which the erasure replaces.
@@ -128,7 +130,7 @@ async fn evicted_values_are_erased_and_a_missing_key_loses_nothing() {
         ledger.put("while", "the key is away").await;
         let error = read(&ledger.node, neighbour).await.unwrap_err().to_string();
         assert!(error.contains("`archive_key_file`") && !error.contains("damage"), "{error}");
-        let status = || ledger.node.archive_status().unwrap();
+        let status = || ledger.node.rooms().archiving.archive_status().unwrap();
         eventually("it says why", async || {
             status().problem.is_some_and(|problem| problem.contains("`archive_key_file`"))
         })
@@ -149,9 +151,9 @@ async fn leader_uses_a_new_key_only_when_every_member_has_it() {
     let keyring = |node| cluster.options(node).archive.as_ref().unwrap().bucket.keys().unwrap();
     let newest_key = async |leader| {
         cluster.node(leader).append(put("key", "value")).await.unwrap();
-        let size = cluster.node(leader).applied_size();
+        let size = cluster.node(leader).base().applied_size();
         eventually("it is archived", async || {
-            cluster.node(leader).wait_archived(size).await.is_ok()
+            cluster.node(leader).rooms().archiving.wait_archived(size).await.is_ok()
         })
         .await;
         bucket(&store, &[1]).newest_key().await.unwrap().unwrap()
@@ -165,7 +167,11 @@ async fn leader_uses_a_new_key_only_when_every_member_has_it() {
     // A new leader chooses before its first upload.
     cluster.make_leader(next).await;
     assert_eq!(newest_key(next).await, id(1));
-    let warnings = cluster.node(next).archive_warnings(&cluster.node(next).cluster_status().await);
+    let warnings = cluster
+        .node(next)
+        .rooms()
+        .archiving
+        .archive_warnings(&cluster.node(next).rooms().members.cluster_status().await);
     assert!(
         warnings.concat().contains(&format!("node {late} lacks the archive's key {}", id(2))),
         "{warnings:?}"
@@ -190,7 +196,7 @@ async fn leader_with_a_wrong_key_lets_another_member_lead() {
     let leader = cluster.node(cluster.leader().await);
     let term = leader.health().current_term;
     // It may have handed over again before this returns.
-    let _ = leader.administer(scribe_node::node::Change::Transfer(wrong)).await;
+    let _ = leader.rooms().members.administer(scribe_node::node::Change::Transfer(wrong)).await;
     eventually("it has led, and another member leads", async || {
         let leader = cluster.leader().await;
         leader != wrong && cluster.node(leader).health().current_term >= term + 2
@@ -222,7 +228,8 @@ async fn two_voters_with_different_faults_do_not_pass_leadership_back_and_forth(
     // The lesser fault: this node archives nothing, but it takes writes.
     let node = cluster.node(wrong_key).clone();
     eventually("it leads, and has found its fault", async || {
-        cluster.leader().await == wrong_key && node.archive_status().unwrap().problem.is_some()
+        cluster.leader().await == wrong_key
+            && node.rooms().archiving.archive_status().unwrap().problem.is_some()
     })
     .await;
     let term = node.health().current_term;
@@ -244,7 +251,8 @@ async fn emptied_place_of_another_ledger_is_used_and_a_lost_old_key_is_reported(
     let mut ledger =
         TestLedger::start_with(|options| options.archive = encrypted(&store, &[1])).await;
     let says = async |node: &Node, text: &str| {
-        let problem = || node.archive_status().unwrap().problem.unwrap_or_default();
+        let problem =
+            || node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
         eventually(text, async || problem().contains(text)).await;
     };
     says(&ledger.node, "another ledger").await;
@@ -253,7 +261,10 @@ async fn emptied_place_of_another_ledger_is_used_and_a_lost_old_key_is_reported(
         store.delete(&name.as_str().into()).await.unwrap();
     }
     let size = ledger.put("key", "value").await.tree_size;
-    eventually("it is archived", async || ledger.node.wait_archived(size).await.is_ok()).await;
+    eventually("it is archived", async || {
+        ledger.node.rooms().archiving.wait_archived(size).await.is_ok()
+    })
+    .await;
     checked(&bucket(&store, &[1])).await.unwrap();
 
     ledger.options.archive = encrypted(&store, &[2, 1]);

@@ -28,11 +28,12 @@ use crate::archive_support::{archive, fill, store};
 use crate::files::{copy_dir, files, flip, segment_files};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, put, start_again};
+use scribe_store::ledger::level::FormatLevel;
 
 fn is_on_disk(options: &NodeOptions, text: &str) -> bool {
     let log = options.data_dir.join("log");
     let plain = |name: &String| {
-        let file = scribe_store::internal::open_plain(&RealDisk, &log.join(name))?;
+        let file = scribe_store::pack::file::open_plain(&RealDisk, &log.join(name))?;
         let mut bytes = vec![0; file.len()? as usize];
         file.read_exact_at(&mut bytes, 0).map(|()| bytes)
     };
@@ -60,7 +61,7 @@ impl Erased {
         fill(&ledger, 0..150).await;
         archive_all(&ledger.node).await;
         let bucket = Bucket::in_store(Arc::clone(&store));
-        let (before, size_before) = (pieces(&bucket).await, ledger.node.applied_size());
+        let (before, size_before) = (pieces(&bucket).await, ledger.node.base().applied_size());
         fill(&ledger, 150..220).await;
         let erasure = erase(&ledger.node, "person").await;
         let hold = |key: &[u8]| Order::Rule(Action::Hold { age_ms: 0 }, Keys::one(key));
@@ -104,12 +105,13 @@ impl Erased {
             start_again(&NodeOptions { scrub_bytes_per_second: 1 << 30, ..new.clone() }).await;
         let entry = node.entry(self.secret).unwrap().unwrap();
         assert!(entry.private.is_none());
-        let neighbour = node.latest(b"neighbour", node.applied_size()).unwrap().unwrap();
+        let neighbour = node.latest(b"neighbour", node.base().applied_size()).unwrap().unwrap();
         assert_eq!(neighbour.value(), NEIGHBOUR);
         wait_done(&node).await;
         assert_eq!(node.scrub_stats().damaged.load(std::sync::atomic::Ordering::Relaxed), 0);
-        let action =
-            node.with_erasures(|all| all.get(entry.erased_by.unwrap()).unwrap().erasure.action);
+        let action = node
+            .base()
+            .with_erasures(|all| all.get(entry.erased_by.unwrap()).unwrap().erasure.action);
         node.shutdown().await;
         let bucket = &new.archive.as_ref().unwrap().bucket;
         assert!(!is_on_disk(new, SECRET) && !holds(bucket, SECRET).await);
@@ -181,7 +183,7 @@ async fn restore_to_a_point_brings_no_erased_value_back() {
         new_keys(&new).unwrap();
         assert_eq!(erased.expect_gone(&new).await, Ground::Again);
         let node = start_again(&new).await;
-        let held = node.with_erasures(|all| {
+        let held = node.base().with_erasures(|all| {
             all.holds().map(|(hold, _)| hold.erasure.keys.clone()).collect::<Vec<_>>()
         });
         assert_eq!(held.unwrap(), [Keys::one(b"neighbour")]);
@@ -234,7 +236,7 @@ async fn restore_to_a_point_stops_retention_that_was_changed_later() {
     let ended = order(&ledger.node, retain("ended/", 1 << 30)).await;
     order(&ledger.node, retain("longer/", 1 << 30)).await;
     order(&ledger.node, retain("same/", 1 << 30)).await;
-    let until = Until { size: ledger.node.applied_size(), ..Until::END };
+    let until = Until { size: ledger.node.base().applied_size(), ..Until::END };
     order(&ledger.node, Order::End(ended)).await;
     order(&ledger.node, retain("longer/part/", 1 << 40)).await;
     archive_all(&ledger.node).await;
@@ -248,7 +250,7 @@ async fn restore_to_a_point_stops_retention_that_was_changed_later() {
     assert_eq!((carried.holds, carried.not_repeated.len()), (2, 2));
     new_keys(&new).unwrap();
     let node = start_again(&new).await;
-    let held = node.with_erasures(|all| {
+    let held = node.base().with_erasures(|all| {
         all.holds().map(|(hold, _)| hold.erasure.keys.clone()).collect::<Vec<_>>()
     });
     // The restore has stopped two rules, and the new keys stop the third.
@@ -263,7 +265,7 @@ async fn restore_to_a_point_deletes_the_keys_that_later_erasures_have_deleted() 
     for key in ["person", "stream", "deleted"] {
         ledger.put(key, SECRET).await;
     }
-    let until = Until { size: ledger.node.applied_size(), ..Until::END };
+    let until = Until { size: ledger.node.base().applied_size(), ..Until::END };
     let (keys, ground) = (Keys::one(b"person"), Ground::Request);
     order(
         &ledger.node,
@@ -321,8 +323,8 @@ async fn values_that_are_still_there_are_named_left_out_of_a_copy_and_erased() {
 
     // An earlier run has copied the pieces before the erasure.
     let (owner, to) = (bucket.owner().await.unwrap().unwrap(), Bucket::in_store(store()));
-    to.claim(&owner).await.unwrap();
-    to.raise(erased.ledger.node.format_level()).await.unwrap();
+    to.claim(&owner, FormatLevel::BASE).await.unwrap();
+    to.raise(erased.ledger.node.base().format_level()).await.unwrap();
     for (place, piece) in &erased.before {
         to.create(&place.name(), piece.clone()).await.unwrap();
     }
@@ -354,9 +356,9 @@ async fn copy_for_reading_that_has_sealed_filtered_frames_restarts_repairs_and_e
     options.follow = Some(FollowOptions { bucket: bucket.clone(), cursor, interval_ms: 20 });
     let copy = start_again(&options).await;
     let has_all = async |copy: &Node| {
-        let (size, sealed) = (ledger.node.applied_size(), ledger.node.sealed_segments());
+        let (size, sealed) = (ledger.node.base().applied_size(), ledger.node.sealed_segments());
         eventually("it has all", async || {
-            copy.applied_size() >= size && copy.sealed_segments() >= sealed
+            copy.base().applied_size() >= size && copy.sealed_segments() >= sealed
         })
         .await;
     };
@@ -367,13 +369,14 @@ async fn copy_for_reading_that_has_sealed_filtered_frames_restarts_repairs_and_e
     assert!(sealed != std::fs::read(first(&ledger.options)).unwrap(), "the footers differ");
 
     let reads = async |copy: &Node| {
-        let value =
-            async || copy.read_entry(neighbour).await.ok().flatten().map(|entry| entry.value());
+        let value = async || {
+            copy.base().read_entry(neighbour).await.ok().flatten().map(|entry| entry.value())
+        };
         eventually("the neighbour is read", async || {
             value().await.is_some_and(|value| value == NEIGHBOUR)
         })
         .await;
-        assert!(copy.read_entry(secret).await.unwrap().unwrap().erased_by.is_some());
+        assert!(copy.base().read_entry(secret).await.unwrap().unwrap().erased_by.is_some());
     };
     let copy = start_copy(&mut options, &bucket).await;
     fill(&ledger, 0..300).await;
@@ -423,14 +426,15 @@ async fn leader_without_the_archive_of_a_member_calls_no_erasure_done() {
     .await;
     let index = index.into_inner().unwrap();
     eventually("each member has erased", async || {
-        let members = leader.cluster_status().await;
+        let members = leader.rooms().members.cluster_status().await;
         members.iter().all(|it| it.status.as_ref().is_ok_and(|said| said.erased > index.get()))
     })
     .await;
     // The leader looks several times meanwhile.
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
-    assert!(leader.with_erasures(|all| all.oldest_pending().is_some()).unwrap());
-    let problem = leader.erasure_progress(index).await.archive.unwrap().problem.unwrap();
+    assert!(leader.base().with_erasures(|all| all.oldest_pending().is_some()).unwrap());
+    let problem =
+        leader.rooms().erasing.erasure_progress(index).await.archive.unwrap().problem.unwrap();
     assert!(problem.contains("the leader lacks the setting `archive`"), "{problem}");
 
     cluster.stop_and_release(1).await;

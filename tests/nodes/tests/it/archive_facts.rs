@@ -15,13 +15,13 @@ async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator(
     ledger.restart().await;
     // Only `archive_first` makes it upload: its interval is an hour.
     let size = publish(&ledger.node, "key").await.size;
-    assert_eq!(ledger.node.archived_size(), Some(size));
+    assert_eq!(ledger.node.rooms().archiving.archived_size(), Some(size));
 
     // This may be a typing error.
     ledger.options.archive = in_folder(new.path(), true);
     ledger.restart().await;
     assert_eq!(facts(&ledger.node), Some((url_of(old.path()), true)));
-    ledger.node.record_archive().await.unwrap();
+    ledger.node.rooms().archiving.record_archive().await.unwrap();
     publish(&ledger.node, "more").await;
     assert!(new.path().join("log").exists());
 }
@@ -29,13 +29,13 @@ async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_operator_records_the_archive_of_an_older_ledger() {
     let mut ledger = TestLedger::start().await;
-    assert_eq!(ledger.node.record_archive().await.unwrap(), None);
+    assert_eq!(ledger.node.rooms().archiving.record_archive().await.unwrap(), None);
     ledger.options.archive = archive(&store());
     ledger.restart().await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
-    assert_eq!((facts(&ledger.node), ledger.node.format_level()), (None, FormatLevel::BASE));
-    ledger.node.record_archive().await.unwrap().unwrap();
-    assert_eq!(ledger.node.format_level(), FormatLevel::RECORDED);
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    assert_eq!((facts(&ledger.node), ledger.node.base().format_level()), (None, FormatLevel::BASE));
+    ledger.node.rooms().archiving.record_archive().await.unwrap().unwrap();
+    assert_eq!(ledger.node.base().format_level(), FormatLevel::RECORDED);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -54,16 +54,21 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
     let first = cluster.node(1);
     let term = first.health().current_term;
     // Node 2 may have handed over again before the answer.
-    let _ = first.administer(Change::Transfer(2)).await;
+    let _ = first.rooms().members.administer(Change::Transfer(2)).await;
     eventually("it leads again", async || {
         first.health().current_term > term && cluster.leader().await == 1
     })
     .await;
     eventually("both are named", async || {
-        first.archive_warnings(&first.cluster_status().await).len() == 2
+        first
+            .rooms()
+            .archiving
+            .archive_warnings(&first.rooms().members.cluster_status().await)
+            .len()
+            == 2
     })
     .await;
-    let refused = first.record_archive().await.unwrap_err().to_string();
+    let refused = first.rooms().archiving.record_archive().await.unwrap_err().to_string();
     assert!(refused.contains("different archive settings"), "{refused}");
     assert!(!new.path().join("log").exists());
 
@@ -73,6 +78,7 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
     let (moved, node) = (Some((url_of(new.path()), false)), cluster.node(1));
     eventually("the move is recorded", async || facts(node) == moved).await;
     let size = node.append(put("key", "value")).await.unwrap().tree_size;
-    eventually("it is archived", async || node.wait_archived(size).await.is_ok()).await;
+    eventually("it is archived", async || node.rooms().archiving.wait_archived(size).await.is_ok())
+        .await;
     assert!(new.path().join("log").exists());
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use object_store::ObjectStoreExt as _;
-use scribe_node::internal::rooms;
 use scribe_node::node::options::{FollowOptions, NodeOptions};
 use scribe_node::node::repair::{Repair, Trusted, new_keys, repair, trust_checkpoint};
 use scribe_node::node::restore::{Until, follow, restore};
@@ -31,7 +30,7 @@ fn in_folder(folder: &Path, keep_bytes: Option<u64>) -> Option<ArchiveOptions> {
 }
 
 fn evicted(node: &Node) -> usize {
-    node.evicted().unwrap().0
+    node.rooms().archiving.evicted().unwrap().0
 }
 
 /// A ledger that has evicted all that it can, and the folder of its archive.
@@ -43,7 +42,7 @@ async fn evicting() -> (TestLedger, PathBuf, TempDir) {
         TestLedger::start_with(|options| options.archive = in_folder(&folder, Some(0))).await;
     fill(&ledger, 0..300).await;
     let node = &ledger.node;
-    node.wait_archived(node.applied_size()).await.unwrap();
+    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     eventually("it evicts", async || {
         evicted(node) > 1 && evicted(node) + 2 == node.sealed_segments()
     })
@@ -75,7 +74,7 @@ async fn node_starts_and_signs_while_its_store_is_away() {
     ledger.restart().await;
     ledger.node.ready().unwrap();
     let size = publish(&ledger.node, "new").await.size;
-    ledger.node.read_entry(LeafIndex::new(9)).await.unwrap_err();
+    ledger.node.base().read_entry(LeafIndex::new(9)).await.unwrap_err();
     let mut refused = crate::test_ledger::put("new", "again");
     (refused.condition, refused.idempotency_key) =
         (scribe_node::node::Condition::Absent, Some("retried".into()));
@@ -83,11 +82,16 @@ async fn node_starts_and_signs_while_its_store_is_away() {
         let error = ledger.node.append(refused.clone()).await.unwrap_err();
         assert!(matches!(error, scribe_node::node::AppendError::ConditionFailed { .. }), "{error}");
     }
-    eventually("it says so", async || ledger.node.archive_status().unwrap().problem.is_some())
-        .await;
+    eventually("it says so", async || {
+        ledger.node.rooms().archiving.archive_status().unwrap().problem.is_some()
+    })
+    .await;
     assert!(!folder.exists(), "the node has made the folder on its own disk");
     std::fs::rename(&away, &folder).unwrap();
-    eventually("the archive goes on", async || ledger.node.wait_archived(size).await.is_ok()).await;
+    eventually("the archive goes on", async || {
+        ledger.node.rooms().archiving.wait_archived(size).await.is_ok()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -132,7 +136,7 @@ async fn another_archive_must_have_the_evicted_segments() {
     eventually("`all` fetches them back", async || evicted(&ledger.node) == 0).await;
     ledger.options.archive = None;
     ledger.restart().await;
-    ledger.check_log(ledger.node.applied_size().get()).await;
+    ledger.check_log(ledger.node.base().applied_size().get()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -142,14 +146,15 @@ async fn gap_stops_eviction_and_no_later_entry_counts_as_archived() {
     std::fs::remove_dir_all(folder.join("log/0000000000")).unwrap();
     ledger.restart().await;
     let node = &ledger.node;
-    eventually("it notices", async || node.archive_status().unwrap().incomplete).await;
-    let before = (evicted(node), node.archived_size());
+    eventually("it notices", async || node.rooms().archiving.archive_status().unwrap().incomplete)
+        .await;
+    let before = (evicted(node), node.rooms().archiving.archived_size());
     fill(&ledger, 0..150).await;
     let newest = format!("log/{:010}", node.sealed_segments() - 1);
     eventually("uploads go on", async || folder.join(&newest).exists()).await;
     // This takes longer than several rounds of the eviction.
-    node.wait_archived(node.applied_size()).await.unwrap_err();
-    assert_eq!((evicted(node), node.archived_size()), before);
+    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap_err();
+    assert_eq!((evicted(node), node.rooms().archiving.archived_size()), before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -158,12 +163,13 @@ async fn loss_that_a_read_finds_is_a_gap_without_a_restart() {
     ledger.restart().await;
     let node = &ledger.node;
     eventually("it has listed the archive", async || {
-        rooms(node).archiving.archive_bytes().is_some()
+        node.rooms().archiving.archive_bytes().is_some()
     })
     .await;
     std::fs::remove_dir_all(folder.join("log/0000000000")).unwrap();
-    node.read_entry(LeafIndex::new(9)).await.unwrap_err();
-    eventually("it notices", async || node.archive_status().unwrap().incomplete).await;
+    node.base().read_entry(LeafIndex::new(9)).await.unwrap_err();
+    eventually("it notices", async || node.rooms().archiving.archive_status().unwrap().incomplete)
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -178,8 +184,8 @@ async fn leader_fills_a_gap_from_a_member_that_has_the_segment() {
     for key in 0..10 {
         cluster.node(1).append(put(&key.to_string(), &"v".repeat(40_000))).await.unwrap();
     }
-    let size = cluster.node(2).barrier().await.unwrap();
-    cluster.node(2).wait_archived(size).await.unwrap();
+    let size = cluster.node(2).base().barrier().await.unwrap();
+    cluster.node(2).rooms().archiving.wait_archived(size).await.unwrap();
     eventually("node 2 evicts", async || has_evicted_first(&cluster, 2)).await;
     let (bucket, lost) = (Bucket::in_store(Arc::clone(&store)), "log/0000000000/0000000000");
     store.delete(&lost.into()).await.unwrap();
@@ -204,7 +210,10 @@ async fn leader_that_cannot_read_its_newest_segment_hands_over() {
     })
     .await;
     flip(&newest, offset.unwrap());
-    eventually("it is archived", async || cluster.node(2).wait_archived(size).await.is_ok()).await;
+    eventually("it is archived", async || {
+        cluster.node(2).rooms().archiving.wait_archived(size).await.is_ok()
+    })
+    .await;
     assert_ne!(cluster.leader().await, 1);
 }
 
@@ -220,8 +229,8 @@ async fn check_gap_is_filled_beside_a_damaged_leader(lost_segment: u32) {
     for key in 0..10 {
         cluster.node(1).append(put(&key.to_string(), &"v".repeat(40_000))).await.unwrap();
     }
-    let size = cluster.node(2).barrier().await.unwrap();
-    cluster.node(2).wait_archived(size).await.unwrap();
+    let size = cluster.node(2).base().barrier().await.unwrap();
+    cluster.node(2).rooms().archiving.wait_archived(size).await.unwrap();
     cluster.same_sealed().await;
     let first = &segment_files(&cluster.data_dir(2))[0];
     flip(first, std::fs::metadata(first).unwrap().len() as usize / 2);
@@ -256,8 +265,8 @@ async fn leader_fills_a_gap_when_the_member_with_the_segment_is_back() {
         cluster.node(3).append(put(&key.to_string(), &"v".repeat(40_000))).await.unwrap();
     }
     for id in [2, 3] {
-        let size = cluster.node(id).barrier().await.unwrap();
-        cluster.node(id).wait_archived(size).await.unwrap();
+        let size = cluster.node(id).base().barrier().await.unwrap();
+        cluster.node(id).rooms().archiving.wait_archived(size).await.unwrap();
         eventually("it evicts", async || has_evicted_first(&cluster, id)).await;
     }
     cluster.same_sealed().await;
@@ -265,13 +274,18 @@ async fn leader_fills_a_gap_when_the_member_with_the_segment_is_back() {
     store.delete(&"log/0000000000/0000000000".into()).await.unwrap();
     cluster.make_leader(2).await;
     let leader = cluster.node(2);
-    eventually("it notices", async || leader.archive_status().unwrap().incomplete).await;
+    eventually("it notices", async || {
+        leader.rooms().archiving.archive_status().unwrap().incomplete
+    })
+    .await;
     // This takes longer than the first attempt to fetch the segment.
     let size = leader.append(put("later", "v")).await.unwrap().tree_size;
-    leader.wait_archived(size).await.unwrap_err();
+    leader.rooms().archiving.wait_archived(size).await.unwrap_err();
     cluster.start(1).await;
-    eventually("the archive goes on", async || cluster.node(2).wait_archived(size).await.is_ok())
-        .await;
+    eventually("the archive goes on", async || {
+        cluster.node(2).rooms().archiving.wait_archived(size).await.is_ok()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -283,7 +297,10 @@ async fn entry_in_a_store_that_was_emptied_is_archived_only_with_all_before_it()
         store.delete(&place.name().into()).await.unwrap();
     }
     let size = ledger.put("after", "the loss").await.tree_size;
-    eventually("it is archived", async || ledger.node.wait_archived(size).await.is_ok()).await;
+    eventually("it is archived", async || {
+        ledger.node.rooms().archiving.wait_archived(size).await.is_ok()
+    })
+    .await;
     let owner = bucket.owner().await.unwrap().unwrap();
     assert_eq!(check(&bucket, &owner, |_, _| {}).await.unwrap().size, size);
 }
@@ -308,7 +325,13 @@ async fn copy_for_reading_is_not_ready_while_its_next_object_is_lost() {
     let mut options = options(place.path());
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     for key in ["lost", "later"] {
-        ledger.node.wait_archived(ledger.put(key, "value").await.tree_size).await.unwrap();
+        ledger
+            .node
+            .rooms()
+            .archiving
+            .wait_archived(ledger.put(key, "value").await.tree_size)
+            .await
+            .unwrap();
     }
     ledger.node.shutdown().await;
     let name = cursor.place.name();
@@ -347,11 +370,12 @@ async fn restore_and_reads_stay_within_archive_keep() {
     copy_dir(&ledger.options.key_dir, &new.key_dir);
     trust_checkpoint(&new, Trusted::Data).unwrap();
     let node = start_again(&new).await;
-    node.wait_archived(node.applied_size()).await.unwrap();
-    let (least, received) = (evicted(&node), || node.archive_stats().unwrap().gets.load(Relaxed));
+    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    let (least, received) =
+        (evicted(&node), || node.rooms().archiving.archive_stats().unwrap().gets.load(Relaxed));
     let before = received();
-    for index in 0..node.applied_size().get() {
-        node.read_entry(LeafIndex::new(index)).await.unwrap().unwrap();
+    for index in 0..node.base().applied_size().get() {
+        node.base().read_entry(LeafIndex::new(index)).await.unwrap().unwrap();
         assert!(evicted(&node) + 1 >= least, "{} of {least} are evicted", evicted(&node));
     }
     assert!(received() > before);
@@ -371,7 +395,7 @@ async fn member_without_the_archive_hands_over_and_gets_no_cosignature_beyond_it
     eventually("another node leads", async || cluster.leader().await != 3).await;
     let term = cluster.node(3).health().current_term;
     // Node 3 may have handed over again before the answer.
-    let _ = cluster.node(1).administer(Change::Transfer(3)).await;
+    let _ = cluster.node(1).rooms().members.administer(Change::Transfer(3)).await;
     eventually("it was elected", async || cluster.node(3).health().current_term > term).await;
     let mut size = None;
     eventually("a write", async || {
@@ -379,7 +403,10 @@ async fn member_without_the_archive_hands_over_and_gets_no_cosignature_beyond_it
         size.is_some()
     })
     .await;
-    eventually("a checkpoint", async || cluster.node(1).publish(size.unwrap()).await.is_ok()).await;
+    eventually("a checkpoint", async || {
+        cluster.node(1).base().publish(size.unwrap()).await.is_ok()
+    })
+    .await;
     let bucket = Bucket::in_store(store);
     let owner = bucket.owner().await.unwrap().unwrap();
     assert!(Some(check(&bucket, &owner, |_, _| {}).await.unwrap().size) >= size);
@@ -406,11 +433,14 @@ async fn leader_leaves_if_it_alone_has_lost_the_share() {
     .await;
     let leader = cluster.leader().await;
     let other = cluster.node(cluster.all_but(leader)[0]);
-    other.wait_archived(publish(other, "before").await.size).await.unwrap();
+    other.rooms().archiving.wait_archived(publish(other, "before").await.size).await.unwrap();
     let link = link_of(&cluster.data_dir(leader));
     std::fs::remove_file(&link).unwrap();
     std::fs::write(&link, "no folder").unwrap();
     let size = other.append(put("after", "v")).await.unwrap().index.tree_size();
-    eventually("the archive goes on", async || other.wait_archived(size).await.is_ok()).await;
+    eventually("the archive goes on", async || {
+        other.rooms().archiving.wait_archived(size).await.is_ok()
+    })
+    .await;
     assert_ne!(cluster.leader().await, leader);
 }

@@ -71,7 +71,7 @@ fn scrubbed(node: &Node) -> u64 {
 
 async fn scrub_finds(node: &Node, text: &str) {
     node.scrub_archive(Duration::from_millis(100));
-    let problem = || node.archive_status().unwrap().problem.unwrap_or_default();
+    let problem = || node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
     eventually("the scrub reports it", async || problem().contains(text)).await;
 }
 
@@ -83,11 +83,11 @@ async fn archive_with_undeleted_objects_is_continued_copied_restored_and_erased(
     let Replaced { ledger, bucket, .. } = &replaced;
     ledger.put("last", "value").await;
     archive_all(&ledger.node).await;
-    let size = ledger.node.archived_size().unwrap();
+    let size = ledger.node.rooms().archiving.archived_size().unwrap();
     checked(bucket).await.unwrap();
     ledger.node.scrub_archive(Duration::from_millis(100));
     eventually("each segment is scrubbed", async || scrubbed(&ledger.node) > 3).await;
-    assert_eq!(ledger.node.archive_status().unwrap().problem, None);
+    assert_eq!(ledger.node.rooms().archiving.archive_status().unwrap().problem, None);
 
     let (owner, to) = (bucket.owner().await.unwrap().unwrap(), Bucket::in_store(store()));
     assert!(
@@ -129,10 +129,10 @@ async fn read_replica_continues_in_the_middle_of_an_object() {
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     replaced.replace_all().await;
     assert!(!bucket.has(&cursor.place.name()).await.unwrap());
-    let size = replaced.ledger.node.archived_size().unwrap();
+    let size = replaced.ledger.node.rooms().archiving.archived_size().unwrap();
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 20 });
     let replica = start_again(&options).await;
-    eventually("it has the later entry", async || replica.applied_size() >= size).await;
+    eventually("it has the later entry", async || replica.base().applied_size() >= size).await;
     replica.shutdown().await;
 }
 
@@ -156,7 +156,13 @@ async fn leader_replaces_a_lost_object_of_the_open_segment_without_a_restart() {
         archive(&store).map(|archive| ArchiveOptions { interval_ms: 1_000, ..archive });
     let ledger = TestLedger::start_with(|options| options.archive = each_second).await;
     for key in ["a", "b", "c", "d"] {
-        ledger.node.wait_archived(ledger.put(key, "value").await.tree_size).await.unwrap();
+        ledger
+            .node
+            .rooms()
+            .archiving
+            .wait_archived(ledger.put(key, "value").await.tree_size)
+            .await
+            .unwrap();
     }
     let bucket = Bucket::in_store(Arc::clone(&store));
     let lost = pieces(&bucket).await.into_keys().nth(1).unwrap().name();

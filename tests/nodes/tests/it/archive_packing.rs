@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use object_store::ObjectStore;
-use scribe_node::internal::rooms;
 use scribe_node::node::restore::{Until, restore_with_erasures};
 use scribe_proof::TreeSize;
 use scribe_store::archive::progress::ArchiveOptions;
@@ -37,17 +36,20 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     ledger.options.archive = evicting(&old);
     ledger.restart().await;
     archive_all(&ledger.node).await;
-    eventually("a segment is evicted", async || ledger.node.evicted().unwrap().0 > 0).await;
-    let ((stored, plain), before_level) = (bytes(&old).await, ledger.node.applied_size());
+    eventually("a segment is evicted", async || {
+        ledger.node.rooms().archiving.evicted().unwrap().0 > 0
+    })
+    .await;
+    let ((stored, plain), before_level) = (bytes(&old).await, ledger.node.base().applied_size());
     assert_eq!(stored, plain);
 
-    rooms(&ledger.node).members.raise_level(6, false).await.unwrap();
+    ledger.node.rooms().members.raise_level(6, false).await.unwrap();
     fill(&ledger, 200..210).await;
     ledger.node.shutdown().await;
     let (from, to) = (Bucket::in_store(Arc::clone(&old)), Bucket::in_store(Arc::clone(&new)));
     let owner = from.owner().await.unwrap().unwrap();
     // The second copy mends a first one with the wrong setting.
-    let unpacked = scribe_store::internal::with_packing(to.clone(), Some(false));
+    let unpacked = to.clone().with_packing(Some(false));
     copy::copy(&from, &owner, &unpacked, false, |_, _, _| {}).await.unwrap();
     copy::copy(&from, &owner, &to, false, |_, _, _| {}).await.unwrap();
     assert!(pieces(&from).await == pieces(&to).await && holds(&to, SECRET).await);
@@ -56,7 +58,7 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     ledger.restart().await;
     assert_eq!(ledger.value("person").unwrap(), SECRET);
     let is_shown =
-        async || rooms(&ledger.node).archiving.archive_bytes() == Some(bytes(&new).await);
+        async || ledger.node.rooms().archiving.archive_bytes() == Some(bytes(&new).await);
     eventually("the leader knows the bytes", is_shown).await;
     erase(&ledger.node, "person").await;
     eventually("it knows them after an erasure", is_shown).await;
@@ -65,14 +67,14 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     assert_eq!(ledger.value("key/0").unwrap(), "v".repeat(1_000));
 
     for (size, is_packed) in
-        [(TreeSize::new(before_level.get() - 1), false), (ledger.node.applied_size(), true)]
+        [(TreeSize::new(before_level.get() - 1), false), (ledger.node.base().applied_size(), true)]
     {
         let (home, third) = (tempfile::tempdir().unwrap(), store());
         let (options, bucket) = (options(home.path()), Bucket::in_store(Arc::clone(&third)));
         let until = Until { size, ..Until::END };
         let restored =
             restore_with_erasures(&options, &to, Some(&bucket), until, TreeSize::EMPTY, |_, _| {});
-        assert_eq!(restored.await.unwrap().0.root, ledger.node.root_at(size).unwrap());
+        assert_eq!(restored.await.unwrap().0.root, ledger.node.base().root_at(size).unwrap());
         let (stored, plain) = bytes(&third).await;
         let says_6 =
             bucket.read("ledger").await.unwrap().unwrap().starts_with(b"scribe-archive/v6");

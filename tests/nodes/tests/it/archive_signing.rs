@@ -31,7 +31,7 @@ async fn check_signs_nothing(options: &NodeOptions, hint: &str) {
     let node = start_again(options).await;
     assert!(node.ready().unwrap_err().contains(hint));
     node.append(put("another", "history")).await.unwrap_err();
-    node.publish(node.applied_size()).await.unwrap_err();
+    node.base().publish(node.base().applied_size()).await.unwrap_err();
     node.shutdown().await;
 }
 
@@ -115,7 +115,7 @@ async fn first_start_as_a_member_takes_the_archive_over() {
         new
     };
     let places = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+    ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap();
     let too_early = member(places[0].path()).await;
     ledger.put("still", "alive").await;
     ledger.node.shutdown().await;
@@ -142,9 +142,9 @@ async fn restored_node_with_the_id_of_an_earlier_one_does_not_start_beside_the_o
         let leaf = Leaf { kind: LeafKind::System, subtype, body: &body, timestamp_ms, ..Leaf::PUT };
         ImportedEntry { leaf: leaf.encode().unwrap().into(), private: None }
     });
-    let size = ledger.node.import(earlier.collect()).await.unwrap();
-    ledger.node.publish(size).await.unwrap();
-    ledger.node.wait_archived(size).await.unwrap();
+    let size = ledger.node.rooms().writing.import(earlier.collect()).await.unwrap();
+    ledger.node.base().publish(size).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
     let place = tempfile::tempdir().unwrap();
     let new = restored(&ledger, place.path()).await;
     trust_checkpoint(&new, Trusted::Data).unwrap();
@@ -170,7 +170,7 @@ async fn restore_continues_only_the_same_job() {
         assert!(matches!(again, Err(RestoreError::OtherRestore { .. })), "{again:?}");
     }
     let again = restore(&new, &bucket, at(1_000), |_, _| {}).await.unwrap();
-    assert_eq!((again.size, again.cut), (ledger.node.applied_size(), false));
+    assert_eq!((again.size, again.cut), (ledger.node.base().applied_size(), false));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -199,7 +199,7 @@ async fn entries_before_a_lost_or_damaged_object_are_restored() {
         assert!(size >= ledger.node.sealed_list()[1].footer.end_size);
         let found = restore(&new, &bucket, at(size.get()), |_, _| {}).await.unwrap();
         assert_eq!((found.size, found.cut), (size, true));
-        assert_eq!(found.root, ledger.node.root_at(size).unwrap());
+        assert_eq!(found.root, ledger.node.base().root_at(size).unwrap());
     }
 }
 
@@ -209,7 +209,7 @@ async fn restore_to_a_point_ends_inside_a_frame_of_many_writes() {
     let ledger = archived(&store, 0).await;
     crate::test_ledger::append_all(&ledger.node, (0..200).map(|at| put(&at.to_string(), "v")))
         .await;
-    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     for size in [50, 51, 120] {
         let place = tempfile::tempdir().unwrap();
         let mut new = options(place.path());
@@ -217,12 +217,12 @@ async fn restore_to_a_point_ends_inside_a_frame_of_many_writes() {
         let found = restore(&new, &bucket, at(size), |_, _| {}).await.unwrap();
         assert_eq!(
             (found.size.get(), found.root),
-            (size, ledger.node.root_at(found.size).unwrap())
+            (size, ledger.node.base().root_at(found.size).unwrap())
         );
         new_keys(&new).unwrap();
         new.archive = archive(&crate::archive_support::store());
         let node = start_again(&new).await;
-        crate::test_ledger::check_log(&node, node.applied_size().get()).await;
+        crate::test_ledger::check_log(&node, node.base().applied_size().get()).await;
         node.shutdown().await;
     }
 }

@@ -27,7 +27,7 @@ async fn any_node_takes_writes_and_answers_linearizable_reads() {
         let appended = cluster.node(id).append(put(&key, "value")).await.unwrap();
         for reader in cluster.ids() {
             let node = cluster.node(reader);
-            let size = node.barrier().await.unwrap();
+            let size = node.base().barrier().await.unwrap();
             assert!(size > TreeSize::new(appended.index.get()));
             let entry = node.latest(key.as_bytes(), size).unwrap().unwrap();
             assert_eq!(entry.index, appended.index);
@@ -120,7 +120,7 @@ async fn every_node_shows_a_checkpoint_cosigned_by_a_majority() {
     let appended = cluster.node(1).append(put("key", "value")).await.unwrap();
     for id in cluster.ids() {
         let node = cluster.node(id);
-        let published = node.publish(appended.tree_size).await.unwrap();
+        let published = node.base().publish(appended.tree_size).await.unwrap();
         let signed = SignedCheckpoint::parse(&published.note).unwrap();
         policy(node).evaluate(&signed).unwrap();
         assert!(published.size >= appended.tree_size);
@@ -133,7 +133,7 @@ async fn first_checkpoint_is_cosigned_by_a_majority() {
     for _ in 0..3 {
         let cluster = TestCluster::begin(3, |_| {}).await;
         let leader = cluster.leader().await;
-        let first = cluster.node(leader).publish(TreeSize::new(1)).await;
+        let first = cluster.node(leader).base().publish(TreeSize::new(1)).await;
         let first = SignedCheckpoint::parse(&first.unwrap().note).unwrap();
         eventually("every node's key is announced", async || {
             cluster.node(leader).ledger().verifier_keys.len() == 4
@@ -177,7 +177,7 @@ async fn minority_refuses_writes_and_linearizable_reads() {
         cluster.stop(id).await;
     }
     let node = cluster.node(leader);
-    let (written, read) = tokio::join!(node.append(put("key", "2")), node.barrier());
+    let (written, read) = tokio::join!(node.append(put("key", "2")), node.base().barrier());
     assert!(
         matches!(
             written,
@@ -189,7 +189,7 @@ async fn minority_refuses_writes_and_linearizable_reads() {
     );
     assert!(read.is_err(), "{read:?}");
     // A read of the applied entries needs no majority.
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     assert!(node.latest(b"key", size).unwrap().is_some());
     for id in [1, 2, 3] {
         if id != leader {
@@ -255,7 +255,7 @@ async fn joined_node_becomes_a_voter_and_replaces_a_dead_one() {
         cluster.node(through).consensus().voters().contains(&new)
     })
     .await;
-    cluster.node(new).administer(Change::Remove(dead)).await.unwrap();
+    cluster.node(new).rooms().members.administer(Change::Remove(dead)).await.unwrap();
     let voters = cluster.node(through).consensus().voters();
     assert!(!voters.contains(&dead) && voters.len() == 3, "{voters:?}");
     // Three voters are left, so one may fail.
@@ -298,7 +298,7 @@ async fn removed_node_is_refused_and_causes_no_election() {
     let mut cluster = TestCluster::new(3).await;
     let removed = cluster.follower().await;
     let leader = cluster.leader().await;
-    cluster.node(leader).administer(Change::Remove(removed)).await.unwrap();
+    cluster.node(leader).rooms().members.administer(Change::Remove(removed)).await.unwrap();
     let term = cluster.node(leader).health().current_term;
     cluster.stop(removed).await;
     cluster.start(removed).await;
@@ -331,18 +331,30 @@ async fn change_that_would_stop_the_ledger_is_refused() {
         other => panic!("{other:?}"),
     };
     let node = cluster.node(leader);
-    assert!(refused(node.administer(Change::Remove(77)).await).contains("is not a member"));
-    assert!(refused(node.administer(Change::Promote(77)).await).contains("is not a member"));
-    assert!(refused(node.administer(Change::Transfer(77)).await).contains("only a voter can lead"));
+    assert!(
+        refused(node.rooms().members.administer(Change::Remove(77)).await)
+            .contains("is not a member")
+    );
+    assert!(
+        refused(node.rooms().members.administer(Change::Promote(77)).await)
+            .contains("is not a member")
+    );
+    assert!(
+        refused(node.rooms().members.administer(Change::Transfer(77)).await)
+            .contains("only a voter can lead")
+    );
     // Without `followers[0]`, removing `followers[1]` would leave the leader without a majority. `followers[0]`
     // answered a moment ago, so the leader must check who is reachable now.
     cluster.stop(followers[0]).await;
     let node = cluster.node(leader);
-    let rule = refused(node.administer(Change::Remove(followers[1])).await);
+    let rule = refused(node.rooms().members.administer(Change::Remove(followers[1])).await);
     assert!(rule.contains("a majority of the voters must be reachable"), "{rule}");
-    node.administer(Change::Remove(followers[0])).await.unwrap();
-    node.administer(Change::Remove(followers[1])).await.unwrap();
-    assert!(refused(node.administer(Change::Remove(leader)).await).contains("is the last"));
+    node.rooms().members.administer(Change::Remove(followers[0])).await.unwrap();
+    node.rooms().members.administer(Change::Remove(followers[1])).await.unwrap();
+    assert!(
+        refused(node.rooms().members.administer(Change::Remove(leader)).await)
+            .contains("is the last")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -351,10 +363,10 @@ async fn leadership_moves_on_request_and_on_removal() {
     let leader = cluster.leader().await;
     let to = cluster.follower().await;
     // The follower forwards the request to the leader.
-    cluster.node(to).administer(Change::Transfer(to)).await.unwrap();
+    cluster.node(to).rooms().members.administer(Change::Transfer(to)).await.unwrap();
     eventually("the node asked for leads", async || cluster.leader().await == to).await;
     // The leader hands over before it is removed.
-    cluster.node(leader).administer(Change::Remove(to)).await.unwrap();
+    cluster.node(leader).rooms().members.administer(Change::Remove(to)).await.unwrap();
     let voters = cluster.node(leader).consensus().voters();
     assert!(!voters.contains(&to), "{voters:?}");
     cluster.node(leader).append(put("key", "value")).await.unwrap();
@@ -366,7 +378,7 @@ async fn transfer_of_leadership_to_a_stopped_node_fails() {
     let leader = cluster.leader().await;
     let gone = cluster.follower().await;
     cluster.stop(gone).await;
-    let handed = cluster.node(leader).administer(Change::Transfer(gone));
+    let handed = cluster.node(leader).rooms().members.administer(Change::Transfer(gone));
     let refused = handed.await.unwrap_err();
     assert!(refused.to_string().contains("did not take"), "{refused}");
 }
@@ -398,7 +410,7 @@ async fn leader_with_a_damaged_tree_hands_over_and_stops() {
     damage_tree_of(&cluster, damaged).await;
     let node = cluster.node(damaged);
     let appended = node.append(put("one more", "value")).await.unwrap();
-    node.publish(appended.tree_size).await.unwrap_err();
+    node.base().publish(appended.tree_size).await.unwrap_err();
     let reason = tokio::time::timeout(Duration::from_secs(30), fatal).await.unwrap();
     // The leader may notice in three ways: its peers outvote it, they agree without it, or it signed another root
     // before.
@@ -528,7 +540,7 @@ async fn member_with_an_older_copy_of_its_data_does_not_start() {
     cluster.start(id).await;
     let appended = cluster.node(id).append(put("promised", "value")).await.unwrap();
     // The node signs for the entry, so it may never lose it.
-    cluster.node(id).publish(appended.tree_size).await.unwrap();
+    cluster.node(id).base().publish(appended.tree_size).await.unwrap();
     eventually("the node has cosigned it", async || {
         let signed = LastSigned::load(cluster.key_dir(id).as_path()).unwrap();
         signed.is_some_and(|signed| signed.size >= appended.tree_size)
@@ -574,7 +586,7 @@ async fn member_with_missing_or_foreign_data_does_not_start() {
 async fn join_at_the_address_of_a_running_member_is_rejected_and_keeps_the_token() {
     let cluster = TestCluster::new(3).await;
     cluster.leader().await;
-    let token = cluster.node(1).join_token(Duration::from_secs(600)).unwrap();
+    let token = cluster.node(1).rooms().members.join_token(Duration::from_secs(600)).unwrap();
     let home = tempfile::tempdir().unwrap();
     let key_dir = home.path().join("keys");
     let join = async |raft_addr| {

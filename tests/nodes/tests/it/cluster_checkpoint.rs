@@ -57,7 +57,7 @@ async fn restarted_node_shows_no_smaller_checkpoint() {
     for id in targets {
         cluster.start(id).await;
         let node = cluster.node(id);
-        assert!(node.applied_size() >= older.size, "it could show the older");
+        assert!(node.base().applied_size() >= older.size, "it could show the older");
         let parts = vec![Bytes::from(message.encode_to_vec())];
         let wait = Wait::Deadline(Duration::from_secs(20));
         let address = cluster.raft_addr(id);

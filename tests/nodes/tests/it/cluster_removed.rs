@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 use scribe_node::cluster::messages::code;
-use scribe_node::cluster::peer::{CallError, Lane, Pool, RefusalCode, Wait};
+use scribe_node::cluster::peer::{CallError, ConnectionPool, Lane, RefusalCode, Wait};
 use scribe_node::consensus::peers::messages::kind;
 use scribe_node::node::Change;
 
@@ -54,7 +54,7 @@ struct VoteResponse {
 /// Sends messages with a member's certificate that the member itself would not send.
 struct Impostor {
     id: u64,
-    pool: Pool,
+    pool: ConnectionPool,
 }
 
 impl Impostor {
@@ -83,7 +83,7 @@ impl Impostor {
 }
 
 async fn call(
-    pool: &Pool,
+    pool: &ConnectionPool,
     cluster: &TestCluster,
     target: u64,
     kind: u8,
@@ -127,7 +127,7 @@ async fn false_transfer_of_leadership_wins_no_vote() {
     .await;
 
     // A removed node. The followers may not know that yet.
-    let remove = cluster.node(leader).administer(Change::Remove(removed));
+    let remove = cluster.node(leader).rooms().members.administer(Change::Remove(removed));
     remove.await.unwrap();
     cluster.stop(removed).await;
     let impostor = Impostor::of(&cluster, removed);
@@ -166,7 +166,7 @@ async fn every_node_closes_connections_of_a_removed_node() {
     }
     assert_eq!(open(), 3);
 
-    let remove = cluster.node(leader).administer(Change::Remove(removed));
+    let remove = cluster.node(leader).rooms().members.administer(Change::Remove(removed));
     remove.await.unwrap();
     eventually("every connection of the removed node is closed", async || open() == 0).await;
     // New connections are refused.

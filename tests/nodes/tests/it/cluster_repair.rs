@@ -77,7 +77,7 @@ async fn wait_for_repair(cluster: &TestCluster, id: u64, files: &[PathBuf], good
         cluster.node(id).repair_stats().progress() == (0, 0)
     })
     .await;
-    check_log(cluster.node(id), cluster.node(id).applied_size().get()).await;
+    check_log(cluster.node(id), cluster.node(id).base().applied_size().get()).await;
 }
 
 fn repaired(cluster: &TestCluster, id: u64) -> u64 {
@@ -89,7 +89,7 @@ fn failures(cluster: &TestCluster, id: u64) -> u64 {
 }
 
 fn values(cluster: &TestCluster, id: u64) -> BTreeMap<u64, Vec<u8>> {
-    let size = cluster.node(id).applied_size().get();
+    let size = cluster.node(id).base().applied_size().get();
     let entry = |index| cluster.node(id).entry(LeafIndex::new(index)).unwrap().unwrap();
     (0..size).map(|index| (index, entry(index).value().to_vec())).collect()
 }
@@ -228,7 +228,7 @@ async fn segment_without_a_good_copy_is_left_unchanged() {
         cluster.node(*id).check(|_, _| {}).unwrap_err();
         assert_eq!(repaired(&cluster, *id), 0);
     }
-    let statuses = cluster.node(ids[0]).cluster_status().await;
+    let statuses = cluster.node(ids[0]).rooms().members.cluster_status().await;
     for status in statuses {
         let said = status.status.unwrap();
         assert_eq!(said.mending_total, length(&all[0][1]) as u64);

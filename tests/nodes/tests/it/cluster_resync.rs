@@ -130,7 +130,7 @@ async fn node_that_signed_more_than_it_holds_does_not_start() {
     let id = cluster.follower().await;
     write(&cluster, leader, &["before", "a value to lose", "after"]).await;
     let (size, _) = cluster.same_everywhere().await;
-    cluster.node(leader).publish(size).await.unwrap();
+    cluster.node(leader).base().publish(size).await.unwrap();
     eventually("the node has signed for the whole tree", async || {
         let last = LastSigned::load(&cluster.key_dir(id)).unwrap();
         last.is_some_and(|last| last.size >= size)

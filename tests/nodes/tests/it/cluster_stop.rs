@@ -37,9 +37,9 @@ async fn leader_archives_its_entries_before_it_hands_leadership_over() {
     let cluster = TestCluster::with(3, |options| options.archive = archive(&store)).await;
     let leader = cluster.node(cluster.leader().await);
     leader.append(put("k", "v")).await.unwrap();
-    let size = leader.applied_size();
-    assert!(leader.archived_size() < Some(size));
+    let size = leader.base().applied_size();
+    assert!(leader.rooms().archiving.archived_size() < Some(size));
     leader.leave().await;
     assert!(!leader.health().is_leader);
-    assert!(leader.archived_size() >= Some(size));
+    assert!(leader.rooms().archiving.archived_size() >= Some(size));
 }

@@ -56,7 +56,7 @@ async fn write_until_cut(node: &Node, disk: &SimDisk, round: u64) -> Vec<(String
 }
 
 async fn check_acknowledged(node: &Node, acknowledged: &[(String, Appended)]) {
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     for (key, appended) in acknowledged {
         let entry = node.version(key.as_bytes(), appended.index).unwrap().unwrap_or_else(|| {
             panic!("acknowledged write {key} at index {} is gone (size {size})", appended.index)
@@ -83,10 +83,10 @@ async fn survives_cut_at(cut: u64, seed: u64) -> bool {
         .await
         .unwrap_or_else(|| panic!("no start after a cut at operation {cut}, seed {seed}"));
     check_acknowledged(&node, &acknowledged).await;
-    check_log(&node, node.applied_size().get()).await;
+    check_log(&node, node.base().applied_size().get()).await;
     let after = node.append(put("after", "the cut")).await.unwrap();
     assert!(acknowledged.iter().all(|(_, appended)| appended.index < after.index));
-    node.publish(after.tree_size).await.unwrap();
+    node.base().publish(after.tree_size).await.unwrap();
     node.shutdown().await;
     was_cut
 }
@@ -131,7 +131,7 @@ async fn disk_that_ignores_syncs_loses_acknowledged_writes() {
         node.shutdown().await;
         let found = match start(&options, &survivor).await {
             Some(node) => {
-                let size = node.applied_size();
+                let size = node.base().applied_size();
                 node.shutdown().await;
                 size
             }

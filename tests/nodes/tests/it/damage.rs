@@ -59,7 +59,7 @@ async fn check_flip_in_first_segment(offset: Option<usize>) {
     let name = first.file_name().unwrap().to_string_lossy().into_owned();
     assert!(damage.contains(&name), "{damage} should name {name}");
     // Other segments are served, and writes succeed.
-    let size = node.applied_size();
+    let size = node.base().applied_size();
     let newest = node.latest(b"key 399", size).unwrap().unwrap();
     assert_eq!(newest.value(), "round 2 value 399");
     node.append(put("still", "works")).await.unwrap();
@@ -99,7 +99,7 @@ async fn damaged_or_missing_index_is_rebuilt() {
         }
         let node = start(&ledger).await.unwrap();
         node.check(|_, _| {}).unwrap();
-        let size = node.applied_size();
+        let size = node.base().applied_size();
         assert_eq!(node.latest(b"key 7", size).unwrap().unwrap().value(), "round 2 value 7");
         assert_eq!(node.history(b"key 7", size, 10).unwrap().len(), 3);
         node.shutdown().await;
@@ -166,10 +166,10 @@ async fn leader_with_unreadable_tree_files_still_publishes() {
     assert!(disk.lose(Path::new("/data/tree/L0"), 0));
     write(10).await;
     let published = tokio::select! {
-        published = node.publish(node.applied_size()) => published.unwrap(),
+        published = node.base().publish(node.base().applied_size()) => published.unwrap(),
         reason = node.fatal() => panic!("the node ends over derived data: {reason}"),
     };
-    assert_eq!(published.root, node.root_at(published.size).unwrap());
+    assert_eq!(published.root, node.base().root_at(published.size).unwrap());
     node.shutdown().await;
 }
 
@@ -192,7 +192,7 @@ async fn damaged_key_index_is_rebuilt_while_the_node_runs() {
     let ledger = TestLedger::start_with(|options| options.index_cache_bytes = 0).await;
     append_all(&ledger.node, (0..1_000).map(|n| put(&format!("key {n}"), "value"))).await;
     wait_until(|| ledger.node.sealed_segments() >= 2).await;
-    let size = ledger.node.applied_size();
+    let size = ledger.node.base().applied_size();
     wait_until(|| {
         damage_tables(&ledger.options.data_dir.join("index"));
         // A history comes from no cache, and passes no filter of keys.

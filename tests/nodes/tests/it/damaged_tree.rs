@@ -19,19 +19,19 @@ async fn lone_node_does_not_sign_a_damaged_tree_and_signs_the_true_one_after_a_r
         append_all(&ledger.node, (0..300).map(|key| put(&key.to_string(), "value"))).await;
     }
     wait_until(|| ledger.node.sealed_segments() >= 2).await;
-    let size = ledger.node.applied_size();
-    let true_root = ledger.node.root_at(size).unwrap();
+    let size = ledger.node.base().applied_size();
+    let true_root = ledger.node.base().root_at(size).unwrap();
     flip(&ledger.options.data_dir.join("tree/L1"), 5);
     // The node reads a hash from memory until the seal that has written it is complete.
-    wait_until(|| ledger.node.root_at(size).unwrap() != true_root).await;
+    wait_until(|| ledger.node.base().root_at(size).unwrap() != true_root).await;
 
-    ledger.node.publish(size).await.unwrap_err();
+    ledger.node.base().publish(size).await.unwrap_err();
     let reason = timeout(Duration::from_secs(60), ledger.node.fatal()).await.unwrap();
     assert!(reason.contains("the applied entries do not confirm"), "{reason}");
     assert_eq!(LastSigned::load(&ledger.options.key_dir).unwrap().unwrap().size, before.size);
 
     ledger.restart().await;
-    assert_eq!(ledger.node.publish(size).await.unwrap().root, true_root);
+    assert_eq!(ledger.node.base().publish(size).await.unwrap().root, true_root);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -42,7 +42,12 @@ async fn follower_does_not_cosign_a_damaged_tree() {
     damage_tree_of(&cluster, followers[0]).await;
     // The leader now needs the damaged follower, so it cannot go on before that one has answered.
     cluster.stop(followers[1]).await;
-    cluster.node(leader).publish(cluster.node(leader).applied_size()).await.unwrap_err();
+    cluster
+        .node(leader)
+        .base()
+        .publish(cluster.node(leader).base().applied_size())
+        .await
+        .unwrap_err();
     let recorded = LastSigned::load(&cluster.key_dir(followers[0])).unwrap().unwrap();
     assert!(recorded.size < TreeSize::new(256), "{recorded:?}");
 }

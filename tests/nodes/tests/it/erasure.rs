@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use scribe_node::internal::budget::Budget;
-use scribe_node::internal::rooms;
-use scribe_node::internal::stream::{EventList, StreamRequest};
+use scribe_node::node::base::budget::Budget;
 use scribe_node::node::options::FollowOptions;
 use scribe_node::node::restore::follow;
+use scribe_node::node::writing::stream::{EventList, StreamRequest};
 use scribe_node::node::{
     AppendError, Condition, ErasureOrder, Node, Operation, Order, OrderError, ReadError,
     Transaction, Write, Writer,
@@ -43,7 +42,11 @@ async fn fill(node: &Node, segments: usize) {
         let operations =
             vec![Operation::put("ada/both", MARKER), Operation::put("adam", format!("{round}"))];
         let (idempotency_key, writer) = (Some(format!("both/{round}")), Writer::Anyone);
-        node.append_transaction(Transaction { operations, idempotency_key, writer }).await.unwrap();
+        node.rooms()
+            .writing
+            .append_transaction(Transaction { operations, idempotency_key, writer })
+            .await
+            .unwrap();
     }
 }
 
@@ -51,7 +54,7 @@ async fn fill(node: &Node, segments: usize) {
 async fn expect_only_ada_erased(node: &Node, erasure: LeafIndex) {
     let mut counts = [0, 0];
     for index in (0..erasure.get()).map(LeafIndex::new) {
-        let entry = node.read_entry(index).await.unwrap().unwrap();
+        let entry = node.base().read_entry(index).await.unwrap().unwrap();
         let leaf = entry.parsed().unwrap();
         if leaf.kind == scribe_proof::LeafKind::Put {
             let is_ada = leaf.key.starts_with(b"ada/");
@@ -85,7 +88,7 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     let mut cluster = TestCluster::with(3, |options| options.archive = Some(archive.clone())).await;
     let node = cluster.node(cluster.follower().await).clone();
     fill(&node, 8).await;
-    node.wait_archived(node.applied_size()).await.unwrap();
+    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     let receipt = node.prove(node.get("ada/1").await.unwrap().unwrap().index).await.unwrap();
     cluster.same_everywhere().await;
     let secrets = secrets_of(&cluster.data_dir(1));
@@ -105,7 +108,8 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
         options.archive = Some(ArchiveOptions { keep_bytes: Some(128 << 10), ..archive.clone() })
     });
     cluster.start(2).await;
-    eventually("it evicts", async || cluster.node(2).evicted().unwrap().0 > 2).await;
+    eventually("it evicts", async || cluster.node(2).rooms().archiving.evicted().unwrap().0 > 2)
+        .await;
     let mut copy = options(home.path());
     let cursor = follow(&copy, &archive.bucket, |_, _| {}).await.unwrap();
     copy.follow = Some(FollowOptions { bucket: archive.bucket.clone(), cursor, interval_ms: 10 });
@@ -118,12 +122,12 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     expect_only_ada_erased(cluster.node(1), erasure).await;
     assert_eq!(cluster.node(1).get("ada/1").await.unwrap(), None, "a tombstone came first");
     let holders = async || {
-        let progress = cluster.node(1).erasure_progress(erasure).await;
+        let progress = cluster.node(1).rooms().erasing.erasure_progress(erasure).await;
         let left = progress.nodes.into_iter().chain(progress.archive).filter(|holder| !holder.done);
         left.map(|holder| holder.node_id).collect::<Vec<_>>()
     };
     eventually("only the stopped member has the bytes", async || holders().await == [3]).await;
-    assert!(!cluster.node(1).with_erasures(|all| all.done().contains(erasure)).unwrap());
+    assert!(!cluster.node(1).base().with_erasures(|all| all.done().contains(erasure)).unwrap());
     cluster.start(3).await;
     wait_done(cluster.node(1), erasure).await;
 
@@ -132,7 +136,7 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     (1..=3).for_each(|id| nowhere(&cluster.data_dir(id)));
     let joined = cluster.join_with(1, |options| options.archive = Some(archive.clone())).await;
     eventually("it has caught up", async || {
-        cluster.node(joined).applied_size() > erasure.tree_size()
+        cluster.node(joined).base().applied_size() > erasure.tree_size()
     })
     .await;
     nowhere(&cluster.data_dir(joined));
@@ -161,7 +165,7 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     assert!(node.append(keyed("bob/1", &format!("{:>9000}", 1))).await.unwrap().replayed);
     let later = node.append(put("ada/1", "a new value")).await.unwrap();
     assert_eq!(node.get("ada/1").await.unwrap().unwrap().value(), "a new value");
-    node.wait_archived(later.tree_size).await.unwrap();
+    node.rooms().archiving.wait_archived(later.tree_size).await.unwrap();
     copy.shutdown().await;
 }
 
@@ -254,7 +258,7 @@ async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
         memory: memory.of(None),
         stopping: &Default::default(),
     };
-    let (appended, outcome) = rooms(&ledger.node).writing.append_stream(&request).await;
+    let (appended, outcome) = ledger.node.rooms().writing.append_stream(&request).await;
     outcome.unwrap();
     let written: Vec<_> = (appended.first_index.unwrap()..).take(6).map(LeafIndex::new).collect();
     let key = format!("stream {} at 0", "ab".repeat(32));
@@ -275,7 +279,7 @@ async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
     assert_eq!((ordered.values, ordered.keys, ordered.current, ordered.deleted), (2, 1, 1, 0));
     wait_done(&ledger.node, ordered.entries[1]).await;
     assert_eq!(files_with(&ledger.options.data_dir, &secrets), Vec::<&Path>::new());
-    let history = ledger.node.history(b"events", ledger.node.applied_size(), 10).unwrap();
+    let history = ledger.node.history(b"events", ledger.node.base().applied_size(), 10).unwrap();
     let values: Vec<_> = history.iter().map(|entry| entry.value()).collect();
     assert_eq!(values, ["", "event 4", "event 3", "event 2", "", "event 0"]);
     let (index, by) = (written[5], ordered.entries[1]);
@@ -294,7 +298,7 @@ async fn order_erases_no_more_than_its_dry_run_showed_also_when_repeated() {
     };
     let shown = node.order_erasure(asked.clone()).await.unwrap();
     assert_eq!((shown.values, shown.current, shown.written), (2, 2, false));
-    assert!(node.format_level().get() < 5, "a dry run leaves the way back open");
+    assert!(node.base().format_level().get() < 5, "a dry run leaves the way back open");
 
     ledger.put("ada/2", "new").await;
     let Order::Erase { below, .. } = &mut asked.what else { unreachable!() };
@@ -349,17 +353,26 @@ async fn retention_goes_around_holds_and_longer_rules_and_stops_at_a_wrong_clock
 
     move_clock(&mut ledger, &ahead, 81).await;
     eventually("the rule runs", async || erased(&ledger.node).await == ["logs/a", "logs/z"]).await;
-    wait_done(&ledger.node, ledger.node.with_erasures(|all| all.newest_erase()).unwrap().unwrap())
-        .await;
+    wait_done(
+        &ledger.node,
+        ledger.node.base().with_erasures(|all| all.newest_erase()).unwrap().unwrap(),
+    )
+    .await;
 
     move_clock(&mut ledger, &ahead, 3_650).await;
-    eventually("retention stops", async || ledger.node.retention_problem().is_some()).await;
+    eventually("retention stops", async || {
+        ledger.node.rooms().erasing.retention_problem().is_some()
+    })
+    .await;
     // As a script does that sets the machine up.
     set_rule(&ledger.node, Action::Retain { age_ms: 90 * DAY_MS }, "logs/").await;
     assert_eq!(erased(&ledger.node).await, ["logs/a", "logs/z"]);
     assert_eq!(order(&ledger.node, Order::RunRetention).await.unwrap().values, 2);
     assert_eq!(erased(&ledger.node).await, ["logs/a", "logs/long/a", "logs/z", "logs/young"]);
-    eventually("the alert ends", async || ledger.node.retention_problem().is_none()).await;
+    eventually("the alert ends", async || {
+        ledger.node.rooms().erasing.retention_problem().is_none()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

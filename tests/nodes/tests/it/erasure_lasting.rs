@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use scribe_node::internal::rooms;
 use scribe_node::node::{ErasureOrder, Node, Order, OrderError, ReadError, Writer};
 use scribe_proof::erasure::{Action, Keys};
 use scribe_store::archive::Bucket;
@@ -48,12 +47,12 @@ async fn read_replica_of_an_archive_that_has_moved_is_not_ready_unless_the_archi
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     ledger.put("a", "1").await;
-    ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+    ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap();
     archive_all(&ledger.node).await;
     let (bucket, home) = (Bucket::in_store(store), tempfile::tempdir().unwrap());
     let replica = start_copy(&mut options(home.path()), &bucket).await;
-    let size = ledger.node.applied_size();
-    scribe_store::internal::mark_moved(&bucket, size, "s3://new/place").await.unwrap();
+    let size = ledger.node.base().applied_size();
+    bucket.mark_moved(size, "s3://new/place").await.unwrap();
     let has_moved = || replica.ready().is_err_and(|why| why.contains("moved to s3://new/place"));
     eventually("the replica reports the move", async || has_moved()).await;
 
@@ -64,7 +63,9 @@ async fn read_replica_of_an_archive_that_has_moved_is_not_ready_unless_the_archi
     // The store goes back behind the replica, so a restored ledger would go on before its place.
     ledger.node.shutdown().await;
     let (place, piece) = pieces(&bucket).await.pop_last().unwrap();
-    let has_all = async || replica.applied_size() >= ledger.node.archived_size().unwrap();
+    let has_all = async || {
+        replica.base().applied_size() >= ledger.node.rooms().archiving.archived_size().unwrap()
+    };
     eventually("the replica has all", has_all).await;
     bucket.replace(&place.name(), vec![0; piece.len()].into()).await.unwrap();
     eventually("the replica notices", async || {
@@ -92,8 +93,10 @@ async fn end_of_a_hold_excuses_only_what_it_has_held_from_the_stop_of_retention(
         order(&ledger.node, Order::End(hold)).await.unwrap();
         move_clock(&mut ledger, &ahead, 1).await;
         let node = &ledger.node;
-        let has_run =
-            async || node.retention_problem().is_some() || is_erased(node, "mail/held/1").await;
+        let has_run = async || {
+            node.rooms().erasing.retention_problem().is_some()
+                || is_erased(node, "mail/held/1").await
+        };
         eventually("the rule runs", has_run).await;
         assert_eq!(is_erased(node, "mail/held/1").await, !has_overdue);
     }
@@ -148,7 +151,9 @@ async fn each_member_says_that_retention_has_stopped() {
     }
     for id in 1..=3 {
         let says_so = async || {
-            rooms(cluster.node(id))
+            cluster
+                .node(id)
+                .rooms()
                 .erasing
                 .leaders_retention_problem()
                 .await

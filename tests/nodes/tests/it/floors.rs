@@ -61,8 +61,8 @@ async fn assert_is_not_refilled(cluster: &mut TestCluster, follower: u64) {
     // No event marks a refill that does not happen, so the leader gets the time for several retries.
     tokio::time::sleep(Duration::from_secs(2)).await;
     let node = cluster.node(follower);
-    assert!(node.latest(b"before the copy", node.applied_size()).unwrap().is_some());
-    assert!(node.latest(b"after the copy", node.applied_size()).unwrap().is_none());
+    assert!(node.latest(b"before the copy", node.base().applied_size()).unwrap().is_some());
+    assert!(node.latest(b"after the copy", node.base().applied_size()).unwrap().is_none());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use object_store::{ObjectStore, ObjectStoreExt as _};
-use scribe_node::internal::store_of;
 use scribe_node::node::options::NodeOptions;
 use scribe_node::node::{Condition, Node, Write};
 use scribe_proof::index::LeafIndex;
@@ -26,7 +25,10 @@ fn evicting(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
 
 async fn evict_all(node: &Node) {
     archive_all(node).await;
-    eventually("it evicts", async || node.evicted().unwrap().0 + 2 >= node.sealed_segments()).await;
+    eventually("it evicts", async || {
+        node.rooms().archiving.evicted().unwrap().0 + 2 >= node.sealed_segments()
+    })
+    .await;
 }
 
 async fn evicted_ledger(store: &Arc<dyn ObjectStore>) -> TestLedger {
@@ -40,14 +42,13 @@ async fn evicted_ledger(store: &Arc<dyn ObjectStore>) -> TestLedger {
 async fn footer_of_an_evicted_segment_is_read_when_it_is_needed() {
     let mut ledger = evicted_ledger(&store()).await;
     ledger.restart().await;
-    let (records, whole) =
-        (store_of(&ledger.node).log().sealed_records(), ledger.node.sealed_list());
+    let (records, whole) = (ledger.node.store().log().sealed_records(), ledger.node.sealed_list());
     assert!(records[1].sparse.is_empty() && whole.iter().all(|segment| !segment.sparse.is_empty()));
     let name = format!("log/{:016x}.evicted", whole[1].first_log_index.0);
     std::fs::write(ledger.options.data_dir.join(name), "damaged").unwrap();
     ledger.restart().await;
     let index = LeafIndex::new(whole[1].footer.end_size.get() - 1);
-    assert!(ledger.node.read_entry(index).await.unwrap().unwrap().private.is_some());
+    assert!(ledger.node.base().read_entry(index).await.unwrap().unwrap().private.is_some());
     eventually("it is repaired", async || ledger.node.sealed_list()[1] == whole[1]).await;
 }
 
@@ -64,7 +65,7 @@ async fn list_of_many_segments_comes_in_pages() {
             leader.append(put("key", &"v".repeat(3_000))).await.unwrap();
         }
         archive_all(leader).await;
-        let due = store_of(leader).log().purge_due().map(|id| id.index.0);
+        let due = leader.store().log().purge_due().map(|id| id.index.0);
         eventually("it has purged", async || {
             leader.consensus().metrics().purged.map(|id| id.index) >= due
         })
@@ -117,7 +118,7 @@ async fn first_erasure_skips_the_segments_in_which_it_would_change_nothing() {
     let changed = Vec::from_iter(changed.map(|(place, _)| place.segment));
     assert!(changed.len() == 2 && !holds(&bucket, SECRET).await, "{changed:?}");
     let needed = |ledger: &TestLedger| {
-        let store = store_of(&ledger.node);
+        let store = ledger.node.store();
         let all =
             store.segments_to_erase(Default::default(), store.sealed_erasures().unwrap()).unwrap();
         Vec::from_iter(all.into_iter().filter(|number| *number < 12))
@@ -133,14 +134,14 @@ async fn first_erasure_skips_the_segments_in_which_it_would_change_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn size_of_the_sorted_runs_is_known_without_the_archive() {
     let ledger = evicted_ledger(&store()).await;
-    let store = store_of(&ledger.node).clone();
+    let store = ledger.node.store().clone();
     let sealed = store.log().sealed_records().last().unwrap().footer.end_size.get();
-    let reads = || ledger.node.evicted().unwrap().1.reads.load(Relaxed);
+    let reads = || ledger.node.rooms().archiving.evicted().unwrap().1.reads.load(Relaxed);
     let (before, estimate) = (reads(), store.evicted_record_bytes(0..sealed));
     assert_eq!(reads(), before);
     let mut bytes = Vec::new();
     for index in (0..sealed).map(LeafIndex::new) {
-        let entry = ledger.node.read_entry(index).await.unwrap().unwrap();
+        let entry = ledger.node.base().read_entry(index).await.unwrap().unwrap();
         Record::of_leaf(&entry.parsed().unwrap(), index).encode_into(&mut bytes);
     }
     assert_eq!(estimate, bytes.len() as u64);
@@ -158,7 +159,8 @@ async fn scrub_reports_damage_until_it_is_gone_and_makes_missing_summaries() {
     let mut bytes = good.to_vec();
     bytes[good.len() / 2] ^= 1;
     store.put(&name, bytes.into()).await.unwrap();
-    let problem = |node: &Node| node.archive_status().unwrap().problem.unwrap_or_default();
+    let problem =
+        |node: &Node| node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
     // After a restart it begins at the damage, however long the period is.
     for period in [Duration::from_millis(500), Duration::from_secs(86_400)] {
         ledger.restart().await;
@@ -185,7 +187,8 @@ async fn scrub_reports_an_object_that_was_put_back_with_an_erased_value() {
     erase(&ledger.node, "key/70").await;
     store.put(&name, old.into()).await.unwrap();
     ledger.node.scrub_archive(Duration::from_millis(500));
-    let problem = || ledger.node.archive_status().unwrap().problem.unwrap_or_default();
+    let problem =
+        || ledger.node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
     eventually("it finds the value", async || {
         problem().contains("`scribe archive erase` removes it")
     })

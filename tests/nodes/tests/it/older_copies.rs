@@ -1,13 +1,12 @@
 //! Members that are started from an older copy of their directories, and what the other members do then.
 
-use scribe_node::internal::rooms;
 use scribe_node::node::{Change, Node};
 
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{publish, put};
 
 fn has(node: &Node, key: &str) -> bool {
-    node.latest(key.as_bytes(), node.applied_size()).unwrap().is_some()
+    node.latest(key.as_bytes(), node.base().applied_size()).unwrap().is_some()
 }
 
 async fn assert_unready(node: &Node, words: &str) {
@@ -27,7 +26,7 @@ async fn assert_stands_aside(cluster: &TestCluster, copy: u64) {
         eventually("another member writes", async || other.append(put("later", "v")).await.is_ok())
             .await;
         publish(other, "signed").await;
-        assert!(has(other, "after the copy") && rooms(other).members.stands_aside().is_none());
+        assert!(has(other, "after the copy") && other.rooms().members.stands_aside().is_none());
         eventually("another member is ready", async || other.ready().is_ok()).await;
     }
 }
@@ -61,8 +60,9 @@ async fn restored_member_stands_aside_until_it_is_replaced() {
 
     let through = cluster.all_but(copy)[0];
     let by = cluster.join_with(through, |options| options.stay_learner = true).await;
-    let replace =
-        async || cluster.node(through).administer(Change::Replace { old: copy, by }).await;
+    let replace = async || {
+        cluster.node(through).rooms().members.administer(Change::Replace { old: copy, by }).await
+    };
     eventually("the copy is replaced", async || replace().await.is_ok()).await;
     cluster.stop(copy).await;
     cluster.stop(through).await;

@@ -4,7 +4,6 @@ use std::fs;
 use std::path::Path;
 
 use object_store::ObjectStoreExt as _;
-use scribe_node::internal::rooms;
 use scribe_node::node::Node;
 use scribe_node::node::restore::{RestoreError, Until, restore};
 
@@ -27,7 +26,7 @@ fn sealed_bytes(node: &Node) -> [u64; 2] {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
     let mut alone = TestLedger::start().await;
-    rooms(&alone.node).members.raise_level(6, false).await.unwrap();
+    alone.node.rooms().members.raise_level(6, false).await.unwrap();
     let old = TestLedger::start_with(|options| options.pack_files = Some(true)).await;
     let unwilling = TestLedger::start_with(|options| {
         (options.archive, options.pack_files) = (archive(&store()), Some(false));
@@ -57,7 +56,7 @@ async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
     })
     .await;
     assert!(packed_files(&alone.options.data_dir).len() <= alone.node.sealed_segments() - 2);
-    alone.check_log(alone.node.applied_size().get()).await;
+    alone.check_log(alone.node.base().applied_size().get()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -79,7 +78,7 @@ async fn members_pack_and_a_node_joins_from_their_files() {
     let mut cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
     let is_raised =
-        async || rooms(cluster.node(leader)).members.raise_level(6, false).await.is_ok();
+        async || cluster.node(leader).rooms().members.raise_level(6, false).await.is_ok();
     eventually("the level rises", is_raised).await;
     fill(cluster.node(leader)).await;
     let mut firsts = Vec::new();
@@ -103,13 +102,15 @@ async fn erase_interval_holds_the_next_pass_back_while_the_erasure_is_in_force()
     ledger.put("ada/1", &secret()).await;
     wait_done(&ledger.node, erase(&ledger.node, "bob/").await).await;
 
-    let (node, size) = (&ledger.node, ledger.node.applied_size());
+    let (node, size) = (&ledger.node, ledger.node.base().applied_size());
     let second = erase(node, "ada/").await;
     let version = node.latest(b"ada/1", size).unwrap().unwrap();
     assert_eq!((version.erased_by, version.private.is_none()), (Some(second), true));
     eventually("the node names the setting", async || {
         let is_sealed = node.sealed_list().iter().any(|it| it.footer.end_size.contains(second));
-        is_sealed && format!("{:?}", node.erasure_progress(second).await).contains("erase_interval")
+        is_sealed
+            && format!("{:?}", node.rooms().erasing.erasure_progress(second).await)
+                .contains("erase_interval")
     })
     .await;
     // A ledger without the setting begins later, and ends two passes meanwhile.
@@ -118,7 +119,7 @@ async fn erase_interval_holds_the_next_pass_back_while_the_erasure_is_in_force()
         other.put("ada/1", "x").await;
         wait_done(&other.node, erase(&other.node, "ada/").await).await;
     }
-    assert!(!node.with_erasures(|all| all.done().contains(second)).unwrap());
+    assert!(!node.base().with_erasures(|all| all.done().contains(second)).unwrap());
     assert!(!files_with(&data_dir, &secrets).is_empty());
 
     ledger.options.erase_interval_ms = 0;
@@ -152,7 +153,7 @@ async fn node_with_a_small_disk_packs_while_it_joins() {
     // The marks come before their erase entry, and the level's frame comes last.
     wait_done(cluster.node(leader), erase(cluster.node(leader), "ada/").await).await;
     let is_raised =
-        async || rooms(cluster.node(leader)).members.raise_level(6, false).await.is_ok();
+        async || cluster.node(leader).rooms().members.raise_level(6, false).await.is_ok();
     eventually("the level rises", is_raised).await;
     let sealed_level = || cluster.node(leader).sealed_list().last().unwrap().footer.level.get();
     eventually("a footer has the level", async || sealed_level() == 6).await;

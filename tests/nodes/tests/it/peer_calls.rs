@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::join_all;
 use scribe_node::cluster::peer::{
-    CallError, Lane, PeerTimeouts, Pool, Security, Wait, remote_code,
+    CallError, ConnectionPool, Lane, PeerTimeouts, Security, Wait, remote_code,
 };
 
 use crate::peer_support::{
@@ -21,7 +21,7 @@ async fn call_is_answered_with_and_without_tls() {
     let ca = ca();
     for (ours, theirs) in [(Security::Plain, Security::Plain), (tls(&ca, 1), tls(&ca, 2))] {
         let node = Node::start(options(1, ours)).await;
-        let pool = Pool::new(options(2, theirs));
+        let pool = ConnectionPool::new(options(2, theirs));
         for lane in [Lane::Replication, Lane::Control, Lane::Bulk, Lane::Forward] {
             let parts = vec![
                 Bytes::from_static(b"one "),
@@ -55,7 +55,7 @@ async fn call_is_answered_with_and_without_tls() {
 async fn ten_thousand_calls_share_one_connection() {
     let ca = ca();
     let node = Node::start(options(1, tls(&ca, 1))).await;
-    let pool = Pool::new(options(2, tls(&ca, 2)));
+    let pool = ConnectionPool::new(options(2, tls(&ca, 2)));
     let callers = (0..50_u32).map(|caller| {
         let (pool, address) = (pool.clone(), node.address.clone());
         tokio::spawn(async move {
@@ -171,7 +171,7 @@ async fn dropped_calls_free_their_places() {
 async fn large_body_on_a_slow_link_is_not_cut_off() {
     let ca = ca();
     let node = Node::start(options(1, tls(&ca, 1))).await;
-    let pool = Pool::new(options(2, tls(&ca, 2)));
+    let pool = ConnectionPool::new(options(2, tls(&ca, 2)));
     let (bytes_per_ms, patience) = match std::env::var_os("SCRIBE_SLOW_LINK") {
         Some(_) => (125, PeerTimeouts::default().progress()),
         // 8 MiB at 6 MB/s take over a second. The kernel's buffers hide most of it from the sender.
@@ -217,7 +217,7 @@ async fn stopped_node_is_unreachable_at_once_and_found_again() {
     let mut slow = options(2, Security::Plain);
     slow.timeouts.backoff_first_ms = 3_600_000;
     slow.timeouts.backoff_max_ms = 3_600_000;
-    let pool = Pool::new(slow);
+    let pool = ConnectionPool::new(slow);
     node.still_serves(&pool).await;
 
     // Cut during a call: the outcome is unknown.
@@ -274,7 +274,7 @@ async fn idle_connection_stays_open() {
     quick.timeouts.ping_ms = 150;
     let node = Node::start(quick.clone()).await;
     quick.node_id = 2;
-    let pool = Pool::new(quick);
+    let pool = ConnectionPool::new(quick);
     node.still_serves(&pool).await;
     let before = pool.stats()[0].bytes_received;
     // Six pings of 16 bytes.
@@ -294,7 +294,7 @@ async fn idle_connection_stays_open() {
 async fn silent_connection_is_closed() {
     let mut quick = options(2, Security::Plain);
     quick.timeouts.connect_ms = 250;
-    let pool = Pool::new(quick);
+    let pool = ConnectionPool::new(quick);
     let short = Wait::Deadline(Duration::from_millis(300));
 
     let node = Node::start(options(1, Security::Plain)).await;

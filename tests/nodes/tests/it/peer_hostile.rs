@@ -8,7 +8,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use scribe_node::cluster::peer::{
-    ClusterCa, Lane, NodeKey, Pool, RefusalCode, Security, TlsIdentity, Wait, remote_code,
+    ClusterCa, ConnectionPool, Lane, NodeKey, RefusalCode, Security, TlsIdentity, Wait, remote_code,
 };
 use scribe_store::limits;
 use scribe_store::world::{Clock, SystemEntropy, World};
@@ -161,8 +161,8 @@ async fn slow_handshake_is_closed() {
     let ca = ca();
     for security in [Security::Plain, tls(&ca, 1)] {
         let pool = match &security {
-            Security::Plain => Pool::new(options(3, Security::Plain)),
-            Security::Tls(_) => Pool::new(options(3, tls(&ca, 3))),
+            Security::Plain => ConnectionPool::new(options(3, Security::Plain)),
+            Security::Tls(_) => ConnectionPool::new(options(3, tls(&ca, 3))),
         };
         let node = Node::start(options(1, security)).await;
         let mut silent = TcpStream::connect(&node.address).await.unwrap();
@@ -186,7 +186,7 @@ async fn silent_strangers_do_not_lock_out_nodes() {
         crowd.push(TcpStream::connect(&node.address).await.unwrap());
     }
     node.refused(RefusalCode::Busy, 8).await;
-    let pool = Pool::new(options(3, Security::Plain));
+    let pool = ConnectionPool::new(options(3, Security::Plain));
     node.still_serves(&pool).await;
     assert!(node.server.stats().handshaking <= limits::PEER_HANDSHAKES_MAX as u64);
 }
@@ -269,7 +269,7 @@ async fn without_certificate(
 async fn only_the_certificate_of_its_own_node_is_accepted() {
     let ca = ca();
     let node = Node::start(options(1, tls(&ca, 1))).await;
-    let good = Pool::new(options(3, tls(&ca, 3)));
+    let good = ConnectionPool::new(options(3, tls(&ca, 3)));
     node.still_serves(&good).await;
     let mut certificates_refused = 0;
     let mut one_more = async |node: &Node| {
@@ -290,19 +290,20 @@ async fn only_the_certificate_of_its_own_node_is_accepted() {
     let (chain, key) = certificate(&stranger, 2, &World::real());
     let both = format!("{}{}", ca.certificate_pem(), stranger.certificate_pem());
     let identity_of = |ca: &str| Arc::new(TlsIdentity::from_pem(&chain, &key, ca).unwrap());
-    let pool = Pool::new(options(2, Security::Tls(identity_of(&both))));
+    let pool = ConnectionPool::new(options(2, Security::Tls(identity_of(&both))));
     let answer = call(&pool, 1, &node.address, Lane::Control, ECHO, b"").await;
     assert_eq!(code(answer), RefusalCode::Certificate);
     one_more(&node).await;
 
     // The client refuses a server of another CA.
-    let pool = Pool::new(options(2, Security::Tls(identity_of(stranger.certificate_pem()))));
+    let pool =
+        ConnectionPool::new(options(2, Security::Tls(identity_of(stranger.certificate_pem()))));
     let answer = call(&pool, 1, &node.address, Lane::Control, ECHO, b"").await;
     assert_eq!(code(answer), RefusalCode::Certificate);
     one_more(&node).await;
 
     // The certificate of another node.
-    let pool = Pool::new(options(9, tls(&ca, 2)));
+    let pool = ConnectionPool::new(options(9, tls(&ca, 2)));
     let answer = call(&pool, 1, &node.address, Lane::Control, ECHO, b"").await;
     assert_eq!(code(answer), RefusalCode::Certificate);
     one_more(&node).await;
@@ -312,29 +313,29 @@ async fn only_the_certificate_of_its_own_node_is_accepted() {
     let long_ago = World::new(Arc::new(LongAgo), Arc::new(SystemEntropy));
     let chain = ca.issue(2, &key.request_pem().unwrap(), &long_ago, YEAR).unwrap();
     let expired = TlsIdentity::from_pem(&chain, &key.secret_pem(), ca.certificate_pem());
-    let pool = Pool::new(options(2, Security::Tls(Arc::new(expired.unwrap()))));
+    let pool = ConnectionPool::new(options(2, Security::Tls(Arc::new(expired.unwrap()))));
     let answer = call(&pool, 1, &node.address, Lane::Control, ECHO, b"").await;
     assert_eq!(code(answer), RefusalCode::Certificate);
     one_more(&node).await;
 
     // The client wanted another node. The server's certificate reveals it before the first request.
-    let pool = Pool::new(options(2, tls(&ca, 2)));
+    let pool = ConnectionPool::new(options(2, tls(&ca, 2)));
     let answer = call(&pool, 5, &node.address, Lane::Control, ECHO, b"").await;
     assert_eq!(code(answer), RefusalCode::WrongTarget);
 
     // A removed node with a valid certificate.
-    let pool = Pool::new(options(REMOVED, tls(&ca, REMOVED)));
+    let pool = ConnectionPool::new(options(REMOVED, tls(&ca, REMOVED)));
     let answer = call(&pool, 1, &node.address, Lane::Control, ECHO, b"").await;
     assert_eq!(code(answer), RefusalCode::Removed);
     node.refused(RefusalCode::Removed, 1).await;
 
     // Only one side uses TLS.
-    let pool = Pool::new(options(2, Security::Plain));
+    let pool = ConnectionPool::new(options(2, Security::Plain));
     let answer = call(&pool, 1, &node.address, Lane::Control, ECHO, b"").await;
     assert!(answer.is_err());
     node.refused(RefusalCode::Tls, 1).await;
     let plain = Node::start(options(1, Security::Plain)).await;
-    let pool = Pool::new(options(2, tls(&ca, 2)));
+    let pool = ConnectionPool::new(options(2, tls(&ca, 2)));
     let answer = call(&pool, 1, &plain.address, Lane::Control, ECHO, b"").await;
     assert!(answer.is_err());
     plain.refused(RefusalCode::Malformed, 1).await;
@@ -362,7 +363,7 @@ async fn bytes_between_nodes_are_encrypted() {
             false => Security::Plain,
         };
         let node = Node::start(options(1, security(1))).await;
-        let pool = Pool::new(options(2, security(2)));
+        let pool = ConnectionPool::new(options(2, security(2)));
         let proxy = Proxy::start(&node.address, Link::Fast).await;
         let large = Bytes::from(MARKER.repeat(10_000));
         for body in [Bytes::from_static(MARKER), large] {
@@ -388,7 +389,7 @@ async fn certificates_are_replaced_while_calls_go_on() {
     let ca = ca();
     let (ours, theirs) = (identity(&ca, 1), identity(&ca, 2));
     let node = Node::start(options(1, Security::Tls(Arc::clone(&ours)))).await;
-    let pool = Pool::new(options(2, Security::Tls(Arc::clone(&theirs))));
+    let pool = ConnectionPool::new(options(2, Security::Tls(Arc::clone(&theirs))));
     let stop = Arc::new(tokio::sync::Notify::new());
     let calling = tokio::spawn({
         let (pool, address, stop) = (pool.clone(), node.address.clone(), Arc::clone(&stop));
@@ -436,7 +437,7 @@ async fn certificates_are_replaced_while_calls_go_on() {
     // New connections use the new certificates and trust no others.
     let answer = call(&pool, 1, &node.address, Lane::Bulk, WHO, b"").await.unwrap();
     assert_eq!(answer, "Some(2) Bulk");
-    let old = Pool::new(options(3, tls(&ca, 3)));
+    let old = ConnectionPool::new(options(3, tls(&ca, 3)));
     let answer = call(&old, 1, &node.address, Lane::Control, ECHO, b"").await;
     assert_eq!(code(answer), RefusalCode::Certificate);
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scribe_node::cluster::peer::certificates::{PeerName, fingerprint_of_pem};
 use scribe_node::cluster::peer::{
-    ClusterCa, JoinToken, Lane, NodeKey, Pool, Redeem, RefusalCode, Security, TlsIdentity,
-    TokenBook, TokenError, join_call, join_call_plain,
+    ClusterCa, ConnectionPool, JoinToken, Lane, NodeKey, Redeem, RefusalCode, Security,
+    TlsIdentity, TokenBook, TokenError, join_call, join_call_plain,
 };
 use scribe_store::world::World;
 use tempfile::TempDir;
@@ -155,7 +155,7 @@ async fn new_node_joins_with_only_a_token() {
     let request = String::from_utf8(answer.to_vec()).unwrap();
     let chain = ca.issue(2, &request, &World::real(), YEAR).unwrap();
     let identity = TlsIdentity::from_pem(&chain, &key.secret_pem(), ca.certificate_pem()).unwrap();
-    let pool = Pool::new(options(2, Security::Tls(Arc::new(identity))));
+    let pool = ConnectionPool::new(options(2, Security::Tls(Arc::new(identity))));
     let who = call(&pool, 1, &node.address, Lane::Control, WHO, b"").await;
     assert_eq!(who.unwrap(), "Some(2) Control");
 

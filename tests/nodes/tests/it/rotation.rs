@@ -29,7 +29,7 @@ fn ledger_key(node: &Node) -> VerifierKey {
 /// Publishes an entry. Returns the checkpoint, and which of these keys signed it.
 async fn published(node: &Node, key: &str, keys: &[&VerifierKey]) -> (SignedCheckpoint, Vec<bool>) {
     let appended = node.append(put(key, "value")).await.unwrap();
-    let published = node.publish(appended.tree_size).await.unwrap();
+    let published = node.base().publish(appended.tree_size).await.unwrap();
     let signed = SignedCheckpoint::parse(&published.note).unwrap();
     let by = keys.iter().map(|key| signed.verify(key).is_ok()).collect();
     (signed, by)
@@ -58,7 +58,7 @@ async fn both_keys_sign_for_thirty_days_then_only_the_new_one() {
     let (_, by) = published(&ledger.node, "before", &[&old]).await;
     assert_eq!(by, [true]);
 
-    let rotated = ledger.node.rotate_ledger_key().await.unwrap();
+    let rotated = ledger.node.rooms().rotation.rotate_ledger_key().await.unwrap();
     let new = VerifierKey::parse(&rotated.verifier_key).unwrap();
     assert_ne!(new, old);
     // The entry contains the signed rotation and its own index.
@@ -98,11 +98,11 @@ async fn both_keys_sign_for_thirty_days_then_only_the_new_one() {
         assert_eq!(key_files(&ledger.options.key_dir), 2);
         ledger.restart().await;
     }
-    let again = ledger.node.rotate_ledger_key().await.unwrap();
+    let again = ledger.node.rooms().rotation.rotate_ledger_key().await.unwrap();
     let newest = VerifierKey::parse(&again.verifier_key).unwrap();
     let (_, by) = published(&ledger.node, "again", &[&old, &new, &newest]).await;
     assert_eq!(by, [false, true, true]);
-    check_log(&ledger.node, ledger.node.applied_size().get()).await;
+    check_log(&ledger.node, ledger.node.base().applied_size().get()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -112,7 +112,7 @@ async fn every_voter_signs_with_both_keys_after_a_rotation() {
     let old_policy = policy(cluster.node(leader));
     let old = ledger_key(cluster.node(leader));
     let follower = cluster.follower().await;
-    let rotated = cluster.node(follower).rotate_ledger_key().await.unwrap();
+    let rotated = cluster.node(follower).rooms().rotation.rotate_ledger_key().await.unwrap();
     let new = VerifierKey::parse(&rotated.verifier_key).unwrap();
     let joined = cluster.join(follower).await;
     eventually("the new node is a voter", async || {
@@ -127,7 +127,7 @@ async fn every_voter_signs_with_both_keys_after_a_rotation() {
         assert_eq!(by, [true, true], "node {id}");
         old_policy.evaluate(&signed).unwrap();
         for other in cluster.ids() {
-            let shown = cluster.node(other).publish(signed.checkpoint().size).await;
+            let shown = cluster.node(other).base().publish(signed.checkpoint().size).await;
             assert_eq!(shown.unwrap().root, signed.checkpoint().root);
         }
     }
@@ -140,7 +140,7 @@ async fn rotation_needs_every_voter() {
     let gone = cluster.follower().await;
     cluster.stop(gone).await;
     let old = ledger_key(cluster.node(leader));
-    let refused = cluster.node(leader).rotate_ledger_key().await.unwrap_err();
+    let refused = cluster.node(leader).rooms().rotation.rotate_ledger_key().await.unwrap_err();
     assert!(
         matches!(&refused, AdminError::Refused { rule, .. } if rule.contains(&format!("not stored by [{gone}]"))),
         "{refused}"
@@ -151,7 +151,7 @@ async fn rotation_needs_every_voter() {
     assert_eq!(by, [true]);
     cluster.start(gone).await;
     eventually("the key rotates with all voters", async || {
-        cluster.node(leader).rotate_ledger_key().await.is_ok()
+        cluster.node(leader).rooms().rotation.rotate_ledger_key().await.is_ok()
     })
     .await;
     let new = ledger_key(cluster.node(leader));
@@ -165,7 +165,7 @@ async fn rotation_needs_every_voter() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_a_key_of_its_ledger_is_not_ready() {
     let mut ledger = TestLedger::start().await;
-    ledger.node.rotate_ledger_key().await.unwrap();
+    ledger.node.rooms().rotation.rotate_ledger_key().await.unwrap();
     assert_eq!(ledger.node.ready(), Ok(()));
     // As from a backup made before the rotation.
     let new = ledger_key(&ledger.node);
@@ -203,7 +203,7 @@ async fn crash_during_a_rotation_leaves_a_working_ledger() {
     }
     // Crash here: the entry is committed, but its leader has signed nothing with the new key.
     let leader = cluster.leader().await;
-    let rotated = cluster.node(leader).rotate_ledger_key().await.unwrap();
+    let rotated = cluster.node(leader).rooms().rotation.rotate_ledger_key().await.unwrap();
     let new = VerifierKey::parse(&rotated.verifier_key).unwrap();
     cluster.stop(leader).await;
     let next = cluster.leader().await;
@@ -233,7 +233,7 @@ async fn member_cannot_announce_keys_of_others() {
     let node = cluster.node(member);
     let thief = new_key("x", KeyType::Ed25519).unwrap();
     let public_key = thief.verifier_key().public_key();
-    let before = cluster.node(leader).applied_size();
+    let before = cluster.node(leader).base().applied_size();
     for (subtype, body) in [
         (SystemKind::LedgerKey, key_body(None, 1, &public_key)),
         (SystemKind::NodeKey, key_body(Some(leader), 4, &public_key)),
@@ -253,7 +253,7 @@ async fn member_cannot_announce_keys_of_others() {
         };
         assert!(text.contains("announces its own key"), "{text}");
     }
-    assert_eq!(cluster.node(leader).applied_size(), before);
+    assert_eq!(cluster.node(leader).base().applied_size(), before);
 }
 
 /// The third cosignature arrives later, without a new checkpoint.
@@ -320,14 +320,16 @@ async fn answers_go_on_after_a_rotation() {
     let follower = cluster.ids().into_iter().find(|id| *id != leader).unwrap();
     let question = Question::latest(b"k");
     append_all(cluster.node(leader), std::iter::once(put("k", "v"))).await;
-    let at = cluster.node(leader).barrier().await.unwrap();
-    let before = cluster.node(leader).answer(question.clone(), None, at).await.unwrap();
-    cluster.node(follower).publish(before.found.state().tree_size()).await.unwrap();
-    let rotated = cluster.node(leader).rotate_ledger_key().await.unwrap();
+    let at = cluster.node(leader).base().barrier().await.unwrap();
+    let before =
+        cluster.node(leader).rooms().proofs.answer(question.clone(), None, at).await.unwrap();
+    cluster.node(follower).base().publish(before.found.state().tree_size()).await.unwrap();
+    let rotated = cluster.node(leader).rooms().rotation.rotate_ledger_key().await.unwrap();
     let new = VerifierKey::parse(&rotated.verifier_key).unwrap();
     append_all(cluster.node(leader), std::iter::once(put("k", "w"))).await;
     // The state from before the rotation covers this, but the new key did not sign for it.
-    let after = cluster.node(follower).answer(question.clone(), Some(at), at).await.unwrap();
+    let after =
+        cluster.node(follower).rooms().proofs.answer(question.clone(), Some(at), at).await.unwrap();
     let answer = Answer::parse(&after.text).unwrap();
     answer.verify(&new, &question, Some(at)).unwrap();
 }

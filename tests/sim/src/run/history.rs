@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use scribe_node::internal::store_of;
 use scribe_node::node::Node;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::chain_of;
 use scribe_store::store::segment::frame::LogIndex;
 
 use crate::machine::Machine;
@@ -29,11 +27,11 @@ impl History {
     /// Notes the unsealed frames of a node when it is first seen, except those that it has just written as a sole voter.
     pub(super) fn note_inherited(&mut self, machine: &Machine) {
         let Some(node) = machine.node().filter(|_| self.started.insert(machine.id)) else { return };
-        let (log, health) = (store_of(&node).log(), node.health());
+        let (log, health) = (node.store().log(), node.health());
         let indexes = (0..=log.last().map_or(0, |id| id.index.0)).rev();
         let ids = indexes.map_while(|index| log.id_at(LogIndex(index)));
         let earlier = ids.filter(|id| !health.is_leader || id.term < health.current_term);
-        self.inherited.extend(earlier.map_while(|id| chain_of(log, id)));
+        self.inherited.extend(earlier.map_while(|id| log.chain_of(id)));
     }
 
     /// What this node has done that belongs to a second history, if anything.
@@ -65,12 +63,12 @@ impl History {
 
     /// A chain CRC covers all earlier frames, so the newest applied frame with leaves decides.
     fn has_only_inherited_leaves(&self, node: &Node) -> bool {
-        let (store, log) = (store_of(node), store_of(node).log());
+        let (store, log) = (node.store(), node.store().log());
         let indexes = (0..=store.applied().last_log_id.map_or(0, |id| id.index.0)).rev();
         let newest = indexes
             .map_while(|index| log.read(index..index + 1, usize::MAX).ok()?.pop())
             .find(|frame| frame.count > 0);
-        let chain = newest.and_then(|frame| chain_of(log, frame.log_id));
+        let chain = newest.and_then(|frame| log.chain_of(frame.log_id));
         chain.is_some_and(|chain| self.inherited.contains(&chain))
     }
 }

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 
-use scribe_node::internal::rooms;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use turmoil::Sim;
@@ -240,7 +239,7 @@ impl World {
         }
         for machine in self.healthy_machines() {
             let Some(node) = machine.node() else { continue };
-            match (rooms(&node).members.stands_aside(), node.copy_alarm()) {
+            match (node.rooms().members.stands_aside(), node.copy_alarm()) {
                 (Some(_), _) => self.cluster.count("copies_aside"),
                 _ if must_serve && plan.restored == [machine.id] => self.court.violated(format!(
                     "older copies: {} does not know that it is one",
@@ -268,7 +267,7 @@ fn check_untouched(
     applied: &mut BTreeMap<u64, (TreeSize, Hash)>,
 ) -> Result<(), String> {
     let Some(node) = machine.node().filter(|_| machine.is_healthy()) else { return Ok(()) };
-    if let Some(harm) = machine.check_disk().or(rooms(&node).members.stands_aside()) {
+    if let Some(harm) = machine.check_disk().or(node.rooms().members.stands_aside()) {
         return Err(harm);
     }
     let size = node.applied_size();

@@ -13,7 +13,6 @@ use scribe_proof::erasure::Erasure;
 use scribe_proof::policy::Policy;
 use scribe_proof::tree::Frontier;
 use scribe_proof::{Hash, Leaf, LeafIndex, SignedCheckpoint, TreeSize, consistency};
-use scribe_store::internal::spawn;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -29,6 +28,7 @@ use crate::ledger::erasures::Erasures;
 use crate::observers::later;
 use crate::observers::source::{Hashed, Page, SourceError, WrongEntry, opened, shows_no_values};
 use crate::world::blocking;
+use crate::world::task::spawn;
 
 pub(super) const ENTRIES: &str = "/v1/entries";
 pub(super) const CHECKPOINT: &str = "/checkpoint";

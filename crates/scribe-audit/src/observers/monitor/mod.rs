@@ -19,10 +19,10 @@ use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use crate::world::task::spawn;
 use scribe_client::{Client, Error, PinStore};
 use scribe_proof::policy::{Policy, PolicyError};
 use scribe_proof::{CheckpointError, SignedCheckpoint, TreeSize};
-use scribe_store::internal::spawn;
 
 use self::entries::{Followed, Refused};
 pub use self::event::{Event, Kind, Severity};

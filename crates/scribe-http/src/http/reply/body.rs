@@ -6,10 +6,10 @@ use std::task::{Context, Poll};
 use axum::BoxError;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use scribe_node::internal::budget::{Permits, Portion};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::http::patience::BusyGuard;
+use crate::node::base::budget::{Permits, Portion};
 
 /// The body of a reply: bytes or a stream.
 ///
@@ -110,7 +110,7 @@ impl Body for ReplyBody {
     }
 }
 
-/// A share of a [`Budget`](crate::http::budget::Budget), returned when dropped; `None` for short data, which is free.
+/// A share of a [`Budget`](crate::node::base::budget::Budget), returned when dropped; `None` for short data, which is free.
 pub type Share = Option<OwnedSemaphorePermit>;
 
 /// Bytes of an answer; their share returns to the budget with the last of them.

@@ -16,10 +16,6 @@ use scribe_client::Outcome;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{MEDIA_PROBLEM, NotReady, Problem};
-use scribe_node::internal::FirstWrite;
-use scribe_node::internal::budget::NoMemory;
-use scribe_node::internal::rooms;
-use scribe_node::internal::sign_in::{JwtRefusal, RefusalCause, SignInError};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafError;
 use serde::Serialize;
@@ -27,8 +23,12 @@ use serde::Serialize;
 use super::body::{ReplyBody, RequestUnread};
 use super::headers;
 use crate::access::not_allowed::NotAllowed;
+use crate::access::sign_in::{JwtRefusal, RefusalCause};
 use crate::limits;
+use crate::node::access::sign_in::SignInError;
+use crate::node::base::budget::NoMemory;
 use crate::node::error::ReadError;
+use crate::node::writing::replay::FirstWrite;
 use crate::node::{AccessError, AdminError, AdmitError, ArchiveError, Node, OrderError};
 use crate::publisher::error::PublishError;
 use crate::sequencer::error::{AppendError, Part};
@@ -256,7 +256,7 @@ impl ApiError {
     /// A failed read. Only the node knows whether a missing value is erased or lost.
     pub(crate) fn of_read(node: &Node, error: ReadError) -> ApiError {
         let ReadError::Erased { index, by } = error else { return error.into() };
-        let is_lost = rooms(node).erasing.is_loss(by);
+        let is_lost = node.rooms().erasing.is_loss(by);
         is_lost.map_or_else(ApiError::from, |is_lost| ApiError::erased(index, by, is_lost))
     }
 
@@ -273,7 +273,7 @@ impl ApiError {
     /// The request names something beyond `size`, the newest that the node can learn of. Only a member knows that the
     /// ledger ends there. A copy for reading may be behind, and a shorter ledger would look like a fork.
     pub fn beyond(node: &Node, detail: String, size: TreeSize) -> ApiError {
-        if !node.follows_archive() {
+        if !node.base().follows_archive() {
             return ApiError::future(detail, size);
         }
         let detail = format!("{detail}, as far as this read replica knows");

@@ -38,7 +38,7 @@ pub(crate) async fn reply_when_done(
     }
     // The work has a task of its own, so a client that reads nothing cannot keep it waiting with a lock.
     let (sender, mut lines) = tokio::sync::mpsc::channel(1);
-    scribe_node::internal::spawn(async move {
+    crate::world::task::spawn(async move {
         let outcome = loop {
             let _ = sender.try_send(json!({"progress": *progress.lock()}).to_string().into_bytes());
             match tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {

@@ -5,13 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body::Body;
 use http_body_util::BodyExt as _;
-use scribe_node::internal::budget::{Account, BUDGET_UNIT, Portion, shrink};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::http::patience::Watch;
 use crate::http::reply::error::ApiError;
 use crate::limits;
+use crate::node::base::budget::{Account, BUDGET_UNIT, Portion, shrink};
 
 /// Makes an answer and reserves memory for it. The length is known only afterwards: if the answer must wait for
 /// memory, it is dropped and made again.
@@ -225,8 +225,8 @@ pub(crate) fn from_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::budget::Budget;
     use crate::http::reply::body::ReplyBody;
+    use crate::node::base::budget::Budget;
     use std::sync::atomic::AtomicUsize;
     use std::sync::atomic::Ordering::Relaxed;
 

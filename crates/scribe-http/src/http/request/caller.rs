@@ -16,8 +16,6 @@ use http::header::AUTHORIZATION;
 use scribe_client::Token;
 use scribe_client::token::without_tokens;
 use scribe_client::wire::{Principal, Public};
-use scribe_node::internal::rooms;
-use scribe_node::internal::sign_in::SignedIn;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::LeafIndex;
@@ -28,6 +26,7 @@ use crate::access::reach::{
     KeyRange, keys_of, may_not_read, may_not_write, may_read, may_read_range, may_write,
 };
 use crate::access::rules::{Credential, NotAllowed, Rules, Writer};
+use crate::access::sign_in::SignedIn;
 use crate::http::app::App;
 use crate::http::patience::{KnownToken, Peer, Watch};
 use crate::http::rates::Claimant;
@@ -148,7 +147,7 @@ impl Caller {
         let peer = match watch.peer() {
             Peer::Operator { uid } => {
                 // An operator gets in also when the rules cannot be read.
-                let rules = Box::pin(app.node.access()).await.unwrap_or_default();
+                let rules = Box::pin(app.node.base().access()).await.unwrap_or_default();
                 return Ok(Caller { rules, who: Who::Operator { uid }, is_current: true });
             }
             Peer::Address(address) => address,
@@ -170,15 +169,16 @@ impl Caller {
         let token = token_hash(watch, fields, &applied)?;
         match &token {
             None => drop(app.metrics.without_credential.fetch_add(1, Relaxed)),
-            Some(hash) if applied.identify(hash, app.node.later_time_ms()).is_err() => {
+            Some(hash) if applied.identify(hash, app.node.base().later_time_ms()).is_err() => {
                 app.count_wrong_token(peer)?;
             }
             Some(_) => {}
         }
         let Admitted { rules, credential, is_current, .. } =
-            app.node.admit(token.as_ref(), purpose).await?;
+            app.node.rooms().access.admit(token.as_ref(), purpose).await?;
         if let Some(credential) = credential {
-            let principal = Arc::clone(rules.principal(&credential, app.node.later_time_ms())?);
+            let principal =
+                Arc::clone(rules.principal(&credential, app.node.base().later_time_ms())?);
             let who = Who::Principal { credential, principal, signed_in: None };
             return Caller { rules, who, is_current }.counted(app);
         }
@@ -235,7 +235,9 @@ impl Caller {
     /// # Errors
     /// 503: the node does not know the current rules, or they have changed.
     pub(crate) async fn confirm_refusal(&self, app: &App) -> Result<(), ApiError> {
-        if self.is_current || app.node.confirm_access().await?.epoch() == self.rules.epoch() {
+        if self.is_current
+            || app.node.rooms().access.confirm_access().await?.epoch() == self.rules.epoch()
+        {
             return Ok(());
         }
         Err(ApiError::unavailable("the access rules have changed; send the request again"))
@@ -251,8 +253,8 @@ impl Caller {
             return Ok(());
         }
         if let Some(signed_in) = self.signed_in() {
-            let (rules, _) = rooms(&app.node).access.rules_for(purpose).await?;
-            let now_ms = app.node.later_time_ms();
+            let (rules, _) = app.node.rooms().access.rules_for(purpose).await?;
+            let now_ms = app.node.base().later_time_ms();
             let now = signed_in.check_again(&rules, now_ms)?;
             let now = now.filter(|_| !jwt::is_key_withdrawn(app, signed_in, now_ms));
             return expect_same_rights(&signed_in.registered, now);
@@ -261,10 +263,10 @@ impl Caller {
             Who::Principal { credential, .. } => Some(&credential.token),
             _ => None,
         };
-        let rules = app.node.admit(token, purpose).await?.rules;
+        let rules = app.node.rooms().access.admit(token, purpose).await?.rules;
         match &self.who {
             Who::Principal { credential, principal, .. } => {
-                let now = rules.principal(credential, app.node.later_time_ms())?;
+                let now = rules.principal(credential, app.node.base().later_time_ms())?;
                 expect_same_rights(principal, Some(now))
             }
             // An open ledger shows values, a closed one at most names.
@@ -559,6 +561,7 @@ fn expect_same_rights(
 
 async fn read_rules(app: &App) -> Result<Arc<Rules>, ApiError> {
     app.node
+        .base()
         .access()
         .await
         .map_err(|error| ApiError::unavailable(format!("the access rules cannot be read: {error}")))

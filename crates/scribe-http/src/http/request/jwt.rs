@@ -7,12 +7,12 @@ use std::sync::Arc;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
-use scribe_node::internal::rooms;
-use scribe_node::internal::sign_in::{Jwt, RefusalCause, SignedIn};
 
 use super::pages;
+use crate::access::jwt::Jwt;
 use crate::access::not_allowed::NotAllowed;
 use crate::access::rules::Rules;
+use crate::access::sign_in::{RefusalCause, SignedIn};
 use crate::http::app::App;
 use crate::http::patience::{KnownJwt, Watch};
 use crate::http::reply::error::ApiError;
@@ -60,8 +60,8 @@ pub(super) async fn admit(
     purpose: Purpose,
 ) -> Result<Option<JwtAdmission>, ApiError> {
     let chosen = chosen_principal(fields)?;
-    let (rules, is_current) = rooms(&app.node).access.rules_for(purpose).await?;
-    let now_ms = app.node.later_time_ms();
+    let (rules, is_current) = app.node.rooms().access.rules_for(purpose).await?;
+    let now_ms = app.node.base().later_time_ms();
     let is_same = |known: &&KnownJwt| {
         known.signed_in.epoch == rules.epoch()
             && is_recent(&known.signed_in, now_ms)
@@ -82,7 +82,7 @@ pub(super) async fn admit(
             return Err(NotAllowed::unknown(&error.to_string(), hint).into());
         }
     };
-    let (rules, is_current, signed_in) = match rooms(&app.node).access.sign_in(&rules, &jwt, chosen)
+    let (rules, is_current, signed_in) = match app.node.rooms().access.sign_in(&rules, &jwt, chosen)
     {
         Ok(signed_in) => (rules, is_current, signed_in),
         Err(refusal) if refusal.cause == RefusalCause::Foreign && !rules.is_closed() => {
@@ -92,7 +92,7 @@ pub(super) async fn admit(
         Err(refusal) if refusal.cause == RefusalCause::Expired => return Err(refusal.into()),
         Err(_) => {
             app.count_wrong_token(peer)?;
-            let (rules, signed_in) = rooms(&app.node).access.sign_in_afresh(&jwt, chosen).await?;
+            let (rules, signed_in) = app.node.rooms().access.sign_in_afresh(&jwt, chosen).await?;
             (rules, true, signed_in)
         }
     };
@@ -107,7 +107,7 @@ pub(super) async fn admit(
 
 /// Whether the issuer has withdrawn the key of a request that began earlier, such as a watch or an upload.
 pub(crate) fn is_key_withdrawn(app: &App, signed_in: &SignedIn, now_ms: u64) -> bool {
-    !is_recent(signed_in, now_ms) && !rooms(&app.node).access.has_key_of(signed_in)
+    !is_recent(signed_in, now_ms) && !app.node.rooms().access.has_key_of(signed_in)
 }
 
 fn is_recent(signed_in: &SignedIn, now_ms: u64) -> bool {

@@ -54,8 +54,8 @@ impl Operator {
         if self.by_socket {
             return Ok(());
         }
-        app.node.barrier().await?;
-        match app.node.access().await?.is_closed() {
+        app.node.base().barrier().await?;
+        match app.node.base().access().await?.is_closed() {
             true => Err(NotAllowed::no_token().into()),
             false => Ok(()),
         }

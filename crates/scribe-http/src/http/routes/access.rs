@@ -6,7 +6,6 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{AccessLog, AccessSelf, KnownPrincipal, OwnIdentity, SignInProviders};
-use scribe_node::internal::rooms;
 use serde::de::DeserializeOwned;
 
 use super::transactions::read_json;
@@ -20,8 +19,8 @@ use crate::limits;
 /// `GET /v1/access`
 pub(crate) async fn show(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
-    app.node.barrier().await?;
-    let mut access = app.node.access().await?.to_wire();
+    app.node.base().barrier().await?;
+    let mut access = app.node.base().access().await?.to_wire();
     access.server = match &app.options.tls {
         // Behind a proxy that ends TLS, clients still use TLS.
         None if is_for_others(&app.options.http_addr) => {
@@ -62,7 +61,7 @@ pub(crate) async fn change_issuers(
     let (asked, uid) = read_change(&app, &caller, request).await?;
     Ok(fresh(json_with_status(
         StatusCode::CREATED,
-        &rooms(&app.node).access.change_sign_in(asked, uid).await?,
+        &app.node.rooms().access.change_sign_in(asked, uid).await?,
     )))
 }
 
@@ -86,23 +85,23 @@ async fn read_change<T: DeserializeOwned>(
 /// `GET /v1/access/issuers`
 pub(crate) async fn issuers(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
-    app.node.barrier().await?;
-    Ok(fresh(json_reply(&Box::pin(rooms(&app.node).access.sign_in_rules()).await?)))
+    app.node.base().barrier().await?;
+    Ok(fresh(json_reply(&Box::pin(app.node.rooms().access.sign_in_rules()).await?)))
 }
 
 /// `GET /v1/sign-in`
 pub(crate) async fn providers(State(app): State<App>) -> Reply {
     let mut shown = SignInProviders::default();
-    shown.providers = Box::pin(rooms(&app.node).access.sign_in_providers()).await?;
+    shown.providers = Box::pin(app.node.rooms().access.sign_in_providers()).await?;
     Ok(fresh(json_reply(&shown)))
 }
 
 /// `GET /v1/access/log`
 pub(crate) async fn log(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
-    app.node.barrier().await?;
+    app.node.base().barrier().await?;
     let mut log = AccessLog::default();
-    log.changes = Box::pin(rooms(&app.node).access.access_log()).await?;
+    log.changes = Box::pin(app.node.rooms().access.access_log()).await?;
     Ok(fresh(json_reply(&log)))
 }
 

@@ -33,10 +33,6 @@ use scribe_client::code::ErrorCode;
 use scribe_client::wire::{
     BulkChange, BulkDone, BulkLine, BulkOperation, BulkReply, HEADER_IDEMPOTENCY_KEY, MEDIA_NDJSON,
 };
-use scribe_node::internal::budget::{Account, Permits};
-use scribe_node::internal::rooms;
-use scribe_node::internal::sign_in::SignedIn;
-use scribe_node::internal::spawn;
 use scribe_proof::leaf::Metadata;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
@@ -46,6 +42,7 @@ use self::order::Order;
 use self::results::{Outcomes, ResultReader, Results};
 use super::keys::{check_wait, late, reach};
 use crate::access::rules::Writer;
+use crate::access::sign_in::SignedIn;
 use crate::http::app::App;
 use crate::http::patience::Watch;
 use crate::http::reply::body::ReplyBody;
@@ -56,7 +53,9 @@ use crate::http::request::jwt::is_key_withdrawn;
 use crate::http::request::key_path;
 use crate::http::request::query::{self, Query, Wait};
 use crate::limits;
+use crate::node::base::budget::{Account, Permits};
 use crate::sequencer::{Condition, Write, WriteKind};
+use crate::world::task::spawn;
 
 /// Unanswered groups of one upload on a node that runs alone. A cluster takes one group at a time: a group that is
 /// retried with another leader must not be overtaken by the next.
@@ -243,7 +242,7 @@ impl Upload {
                     }
                 }
                 // Here and not in `submit`: a group that waits there would be overtaken.
-                app.node.let_sorter_keep_up().await;
+                app.node.rooms().proofs.let_sorter_keep_up().await;
                 let permit = match admit(&app, group.admission_units(), in_flight.is_empty()).await
                 {
                     Some(permit) => Some(permit),
@@ -302,7 +301,7 @@ impl Upload {
     }
 
     fn why_jwt_has_ended(&self) -> Option<&'static str> {
-        let (signed_in, now_ms) = (self.signed_in.as_ref()?, self.app.node.later_time_ms());
+        let (signed_in, now_ms) = (self.signed_in.as_ref()?, self.app.node.base().later_time_ms());
         if signed_in.expires_ms <= now_ms {
             return Some("the token has expired");
         }
@@ -473,7 +472,7 @@ async fn submit(
         Order::Each => app.node.append_many(writes).await,
         Order::Kept => {
             writes.truncate(lines.iter().take_while(|(_, refused)| refused.is_none()).count());
-            rooms(&app.node).writing.append_in_order(writes).await
+            app.node.rooms().writing.append_in_order(writes).await
         }
         Order::Stopped(_) => Vec::new(),
     };

@@ -12,7 +12,6 @@ use scribe_client::wire::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Format, HexHash,
     KeyRotated, Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest,
 };
-use scribe_node::internal::rooms;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -31,17 +30,17 @@ const MEMBERS_PREFIX: &str = "/v1/cluster/members/";
 
 /// `GET /v1/cluster`
 pub(crate) async fn cluster(State(app): State<App>) -> Reply {
-    let (statuses, dependable) = rooms(&app.node).members.dependable_members().await;
-    let links = rooms(&app.node).members.links(&statuses).await;
+    let (statuses, dependable) = app.node.rooms().members.dependable_members().await;
+    let links = app.node.rooms().members.links(&statuses).await;
     let formats = statuses.iter().filter_map(|status| {
         let known = status.status.as_ref().ok()?.level_known();
         Some(MemberFormat::new(status.member.node_id, known.get()))
     });
     let formats = formats.collect();
-    let of_archive = app.node.archive_warnings(&statuses);
+    let of_archive = app.node.rooms().archiving.archive_warnings(&statuses);
     let (mut members, waiting) = members_of(&app, statuses);
     let node = health::now(&app);
-    let removed = rooms(&app.node).members.removed().is_some();
+    let removed = app.node.rooms().members.removed().is_some();
     if removed {
         // A removed node knows only old states of the others, and must not give advice.
         members.retain(|member| member.node_id == node.node_id);
@@ -49,10 +48,10 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     let voters = members.iter().filter(|member| member.role == VOTER).count();
     let cluster = Cluster {
         // A node that is cut off remembers a leader that may be gone.
-        leader: node.current_leader.filter(|_| removed || rooms(&app.node).members.is_in_touch()),
+        leader: node.current_leader.filter(|_| removed || app.node.rooms().members.is_in_touch()),
         node,
         failures_tolerated: failures_tolerated(voters, in_step(&members, &dependable)),
-        warning: match rooms(&app.node).members.stands_aside() {
+        warning: match app.node.rooms().members.stands_aside() {
             // The other warnings assume that this node's membership is current.
             Some(reason) => Some(reason),
             None if removed => Some(REMOVED.to_owned()),
@@ -62,7 +61,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
             }
         },
         members,
-        format: Format::new(app.node.format_level().get(), formats),
+        format: Format::new(app.node.base().format_level().get(), formats),
         links,
     };
     Ok(fresh(json_reply(&cluster)))
@@ -70,7 +69,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
 
 /// `GET /v1/cluster/members`
 pub(crate) async fn members(State(app): State<App>) -> Reply {
-    let (members, _) = members_of(&app, rooms(&app.node).members.dependable_members().await.0);
+    let (members, _) = members_of(&app, app.node.rooms().members.dependable_members().await.0);
     Ok(fresh(json_reply(&Members { members })))
 }
 
@@ -78,11 +77,11 @@ pub(crate) async fn members(State(app): State<App>) -> Reply {
 pub(crate) async fn leader(State(app): State<App>) -> Reply {
     let mut health = app.node.health();
     // A node that is cut off remembers a leader that the others may have replaced.
-    health.current_leader.take_if(|_| !rooms(&app.node).members.is_in_touch());
+    health.current_leader.take_if(|_| !app.node.rooms().members.is_in_touch());
     let is_this_node = health.current_leader == Some(health.node_id);
     let http_addr = match health.current_leader {
         Some(_) if app.node.is_alone() => Some(app.options.http_addr.clone()),
-        Some(leader) => rooms(&app.node).members.http_addr(leader),
+        Some(leader) => app.node.rooms().members.http_addr(leader),
         None => None,
     };
     Ok(fresh(json_reply(&Leader {
@@ -105,7 +104,9 @@ pub(crate) async fn token(State(app): State<App>, operator: Operator, request: R
     operator.confirm(&app).await?;
     let node = app.node.clone();
     // Waits for the disk: the token must be known after a restart.
-    let token = blocking::run(move || node.join_token(Duration::from_secs(seconds))).await??;
+    let token =
+        blocking::run(move || node.rooms().members.join_token(Duration::from_secs(seconds)))
+            .await??;
     let token = ClusterToken { token: token.to_string(), expires_ms: token.expires_ms };
     Ok(fresh(json_with_status(StatusCode::CREATED, &token)))
 }
@@ -148,7 +149,7 @@ pub(crate) async fn rotate_key(
 ) -> Reply {
     let Nothing {} = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
-    let rotated = app.node.rotate_ledger_key().await?;
+    let rotated = app.node.rooms().rotation.rotate_ledger_key().await?;
     Ok(fresh(json_reply(&KeyRotated {
         verifier_key: rotated.verifier_key,
         index: rotated.index.get(),
@@ -163,7 +164,7 @@ pub(crate) async fn record_archive(
 ) -> Reply {
     let Nothing {} = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
-    let facts = app.node.record_archive().await?;
+    let facts = app.node.rooms().archiving.record_archive().await?;
     Ok(fresh(json_reply(&super::ledger::record_of(facts.as_deref()))))
 }
 
@@ -175,8 +176,8 @@ pub(crate) async fn raise_level(
 ) -> Reply {
     let LevelRequest { level, dry_run, .. } = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
-    rooms(&app.node).members.raise_level(level, dry_run).await?;
-    Ok(fresh(json_reply(&Format::new(app.node.format_level().get(), Vec::new()))))
+    app.node.rooms().members.raise_level(level, dry_run).await?;
+    Ok(fresh(json_reply(&Format::new(app.node.base().format_level().get(), Vec::new()))))
 }
 
 /// An empty JSON object.
@@ -186,7 +187,7 @@ struct Nothing {}
 
 async fn change(app: &App, operator: Operator, change: Change) -> Reply {
     operator.confirm(app).await?;
-    app.node.administer(change).await?;
+    app.node.rooms().members.administer(change).await?;
     Ok(fresh(json_reply(&ClusterChanged { done: true })))
 }
 

@@ -5,7 +5,6 @@ use scribe_client::wire::bytes::{to_base64, to_members};
 use scribe_client::wire::{
     self, EntryView, HexHash, Kind, PrevView, TransactionEntry, TransactionPlace, Version,
 };
-use scribe_node::internal::rooms;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{Leaf, LeafKind, Metadata, Prev};
@@ -92,7 +91,7 @@ pub fn shown(node: &Node, found: &Entry, view: View) -> Result<EntryView, ReadEr
 
 /// Whether the entry that covers a value records its loss.
 fn is_lost(node: &Node, entry: &Entry) -> Result<bool, ReadError> {
-    entry.erased_by.map_or(Ok(false), |by| rooms(node).erasing.is_loss(by))
+    entry.erased_by.map_or(Ok(false), |by| node.rooms().erasing.is_loss(by))
 }
 
 fn erased_by(entry: &Entry) -> Option<u64> {

@@ -30,7 +30,10 @@ fn check_reader(app: &App, caller: &Caller, entry: &Entry) -> Result<(), ApiErro
         Some(SystemKind::Access | SystemKind::State) => caller.check(Needs::Names),
         Some(SystemKind::Erasure) => match Erasure::of_leaf(&leaf, entry.index) {
             Ok(erasure)
-                if app.node.with_erasures(|all| erasures::sees(caller, all, &erasure))? =>
+                if app
+                    .node
+                    .base()
+                    .with_erasures(|all| erasures::sees(caller, all, &erasure))? =>
             {
                 Ok(())
             }
@@ -61,18 +64,19 @@ pub(crate) async fn entry(
     let text = request.uri().path().rsplit('/').next().unwrap_or_default();
     let index = query::parse_index(text)?;
     let consistency = query.consistency()?;
-    if !app.node.applied_size().contains(index) || query::has_min_index(request.headers()) {
+    if !app.node.base().applied_size().contains(index) || query::has_min_index(request.headers()) {
         let size = read_size(&app, None, consistency, request.headers()).await?;
         if !size.contains(index) {
             let detail =
                 format!("there is no entry at index {index}, the ledger has {size} entries");
-            return Err(match app.node.follows_archive() {
+            return Err(match app.node.base().follows_archive() {
                 true => ApiError::beyond(&app.node, detail, size),
                 false => ApiError::not_found(detail),
             });
         }
     }
-    let Some(entry) = caught_up!(app, app.node.read_entry(index).await.map_err(Into::into))? else {
+    let Some(entry) = caught_up!(app, app.node.base().read_entry(index).await.map_err(Into::into))?
+    else {
         return Err(ApiError::not_found(format!("there is no entry at index {index}")));
     };
     check_reader(&app, &caller, &entry)?;

@@ -9,8 +9,6 @@ use scribe_client::wire::{
     ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
     NodeErasure, Principal,
 };
-use scribe_node::internal::CompactErasures as _;
-use scribe_node::internal::{Scope, rooms};
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::readable::show_key;
@@ -24,7 +22,9 @@ use crate::http::request::body::from_json;
 use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::operator::Operator;
 use crate::http::request::query::{self, Query};
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::erasures::{Erasures, Logged, State as Stage};
+use crate::node::erasing::order::Scope;
 use crate::node::{ErasureOrder, Order, Writer};
 
 /// Longest body, in bytes: 1,024 indexes and two keys, each byte of them as an escape.
@@ -133,7 +133,7 @@ pub(crate) async fn order(
     let (reference, dry_run) = (asked.reference.unwrap_or_default(), asked.dry_run);
     let scope = Scope { except_held: asked.except_held, all_versions: asked.all_versions };
     let order = ErasureOrder { what, reference, dry_run, idempotency_key, writer };
-    let ordered = rooms(&app.node).erasing.order_within(order, scope).await?;
+    let ordered = app.node.rooms().erasing.order_within(order, scope).await?;
     let mut told = ErasureOutcome::default();
     (told.values, told.keys, told.current) = (ordered.values, ordered.keys, ordered.current);
     (told.deleted, told.below) = (ordered.deleted, ordered.below.get());
@@ -161,13 +161,13 @@ pub(crate) async fn order(
 /// Refuses a principal before the node counts: a dry run tells of keys, too. The leader judges each entry again.
 async fn check_principal(app: &App, caller: &Caller, what: &Order) -> Result<(), ApiError> {
     let Some((id, principal)) = caller.principal() else { return caller.check(Needs::Operator) };
-    app.node.barrier().await?;
+    app.node.base().barrier().await?;
     let (keys, index) = match what {
         Order::Erase { keys, .. } => (Some(keys), None),
         Order::End(index) | Order::Confirm { request: index, .. } => (None, Some(*index)),
         _ => return caller.check(Needs::Operator),
     };
-    let is_allowed = app.node.with_erasures(|erasures| {
+    let is_allowed = app.node.base().with_erasures(|erasures| {
         let named = index.and_then(|index| erasures.entry(index));
         let keys = keys.or(named.as_ref().map(|logged| &logged.erasure.keys));
         keys.is_some_and(|keys| erasures.may_erase(id, keys))
@@ -198,7 +198,7 @@ pub(crate) async fn list(
     let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
     let mut page = ErasureList::default();
     page.tree_size = size.get();
-    app.node.with_erasures(|erasures| {
+    app.node.base().with_erasures(|erasures| {
         let all = erasures.entries_from(from).take_while(|logged| size.contains(logged.index));
         for (looked_at, logged) in all.enumerate() {
             if page.erasures.len() == limit || looked_at == SCAN_MAX {
@@ -217,7 +217,7 @@ pub(crate) async fn list(
     })?;
     // Each page would ask the leader.
     if page.next.is_none() && caller.check(Needs::Names).is_ok() {
-        page.retention_problem = rooms(&app.node).erasing.leaders_retention_problem().await;
+        page.retention_problem = app.node.rooms().erasing.leaders_retention_problem().await;
     }
     Ok(fresh(json_reply(&page)))
 }
@@ -231,7 +231,7 @@ async fn find(
     let index = query::parse_index(request.uri().path().split('/').nth(3).unwrap_or_default())?;
     let consistency = Query::of(request)?.consistency()?;
     read_size(app, None, consistency, request.headers()).await?;
-    app.node.with_erasures(|erasures| match erasures.entry(index) {
+    app.node.base().with_erasures(|erasures| match erasures.entry(index) {
         None => Err(ApiError::not_found(format!("there is no erasure entry at index {index}"))
             .hint("`scribe erasure list` shows them")),
         Some(logged) if sees(caller, erasures, &logged.erasure) || concerns_customer(caller, &logged.erasure) => {
@@ -254,12 +254,12 @@ pub(crate) async fn one(
 ) -> Reply {
     let (mut view, erases) = find(&app, &caller, &request.map(drop)).await?;
     if view.state == "requested" {
-        let requests = rooms(&app.node).erasing.requests_with(LeafIndex::new(view.index));
+        let requests = app.node.rooms().erasing.requests_with(LeafIndex::new(view.index));
         let together = requests.map_or(0, |requests| requests.len());
         view.together = Some(together as u64);
     }
     if erases {
-        let progress = app.node.erasure_progress(LeafIndex::new(view.index)).await;
+        let progress = app.node.rooms().erasing.erasure_progress(LeafIndex::new(view.index)).await;
         // A problem may name paths and buckets.
         let tells = caller.check(Needs::Status).is_ok();
         let shown = |problem: Option<String>| match problem {
@@ -290,7 +290,7 @@ pub(crate) async fn receipt(
 ) -> Reply {
     let request = request.map(drop);
     let index = LeafIndex::new(find(&app, &caller, &request).await?.0.index);
-    match app.node.read_entry(index).await? {
+    match app.node.base().read_entry(index).await? {
         Some(entry) => receipt_of(&app, entry, request.headers()).await,
         None => Err(ApiError::not_found(format!("there is no entry at index {index}"))),
     }

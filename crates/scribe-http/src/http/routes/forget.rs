@@ -7,9 +7,6 @@ use axum::extract::{Request, State};
 use http::HeaderMap;
 use scribe_client::ErrorCode;
 use scribe_client::wire::{ForgetRequest, OrderFileRequest, OrderRequest};
-use scribe_node::internal::forget::{OrderCaller, OrderFailure, Visibility};
-use scribe_node::internal::rooms;
-use scribe_node::internal::sign_in;
 use scribe_proof::erasure::Erasure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,6 +22,8 @@ use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::operator::Operator;
 use crate::ledger::erasures::Erasures;
 use crate::limits;
+use crate::node::erasing::forget::caller::{OrderCaller, Visibility};
+use crate::node::erasing::forget::writing::OrderFailure;
 use crate::node::{Purpose, Writer};
 use crate::world::blocking;
 
@@ -75,8 +74,8 @@ impl Exchange {
             self.of_order.writer = Writer::Operator(app.node.health().node_id);
         }
         if let Some((id, principal)) = self.caller.principal() {
-            app.node.barrier().await?;
-            if app.node.with_erasures(|all| all.rights_of(id).next().is_none())? {
+            app.node.base().barrier().await?;
+            if app.node.base().with_erasures(|all| all.rights_of(id).next().is_none())? {
                 let name = &principal.name;
                 return Err(ApiError::forbidden(format!("`{name}` may not erase")).hint(format!(
                     "an operator can grant it: `scribe access change {name} --erase PREFIX/`, with its other permissions"
@@ -128,9 +127,12 @@ pub(crate) async fn plan(
     exchange.expect_readable(&asked)?;
     let work = |it: Exchange| async move {
         let mut plan = it
-            .if_still_allowed(rooms(&it.app.node).erasing.plan_forget(&asked, &it.of_order).await)
+            .if_still_allowed(it.app.node.rooms().erasing.plan_forget(&asked, &it.of_order).await)
             .await?;
-        plan.notes.extend(sign_in::notes_for_forgetting(&*it.app.node.access().await?, &asked));
+        plan.notes.extend(crate::node::access::reads::notes_for_forgetting(
+            &*it.app.node.base().access().await?,
+            &asked,
+        ));
         Ok(plan)
     };
     exchange.reply(work).await
@@ -147,7 +149,7 @@ pub(crate) async fn order(
     let asked: OrderRequest =
         exchange.read(operator, request, limits::JSON_BODY_LENGTH_MAX).await?;
     let work = |it: Exchange| async move {
-        rooms(&it.app.node).erasing.send_order(asked, &it.of_order).await.map_err(failed)
+        it.app.node.rooms().erasing.send_order(asked, &it.of_order).await.map_err(failed)
     };
     exchange.reply(work).await
 }
@@ -172,7 +174,7 @@ pub(crate) async fn status(
     let exchange = Exchange::new(app, caller, &request);
     let work = |it: Exchange| async move {
         it.if_still_allowed(
-            rooms(&it.app.node).erasing.order_status(&reference, &it.of_order).await,
+            it.app.node.rooms().erasing.order_status(&reference, &it.of_order).await,
         )
         .await
     };
@@ -191,7 +193,7 @@ pub(crate) async fn file(
     exchange.expect_readable(&asked.request)?;
     let work = |it: Exchange| async move {
         let node = it.app.node.clone();
-        let draft = rooms(&node).erasing.draft_page(&asked, &it.of_order).await?;
+        let draft = node.rooms().erasing.draft_page(&asked, &it.of_order).await?;
         let size = draft.size();
         let published = match prove::witnessed(&it.app, &it.fields, size)
             .await?
@@ -199,12 +201,13 @@ pub(crate) async fn file(
         {
             Some(published) => published,
             None => node
+                .base()
                 .publish(size)
                 .await
                 .map_err(|error| ApiError::not_published(error.to_string(), None))?,
         };
         let page =
-            it.app.read_tiles(move || rooms(&node).erasing.finish_page(draft, &published)).await?;
+            it.app.read_tiles(move || node.rooms().erasing.finish_page(draft, &published)).await?;
         it.if_still_allowed(page).await
     };
     exchange.reply(work).await

@@ -31,7 +31,7 @@ fn view(status: IndexStatus) -> IndexView {
 
 /// The indexes that the caller may know of.
 async fn visible(app: &App, caller: &Caller) -> Result<Vec<IndexStatus>, ApiError> {
-    let mut indexes = app.node.indexes().await?;
+    let mut indexes = app.node.rooms().proofs.indexes().await?;
     indexes.retain(|index| caller.or_audits(caller.reads_name(&index.rule.prefix)).is_ok());
     Ok(indexes)
 }
@@ -90,8 +90,12 @@ pub(crate) async fn add(State(app): State<App>, operator: Operator, request: Req
     let asked: IndexRequest = from_json(&body.bytes)?;
     check_names(&asked.prefix, &asked.field, asked.time_field.as_deref())?;
     operator.confirm(&app).await?;
-    let (index, is_new) =
-        app.node.add_index(&asked.prefix, &asked.field, asked.time_field.as_deref()).await?;
+    let (index, is_new) = app
+        .node
+        .rooms()
+        .proofs
+        .add_index(&asked.prefix, &asked.field, asked.time_field.as_deref())
+        .await?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     Ok(fresh(json_with_status(status, &view(index))))
 }
@@ -106,7 +110,7 @@ pub(crate) async fn remove(
     let query = Query::of(&request)?;
     let (prefix, field) = (query.required("prefix")?, query.required("field")?);
     operator.confirm(&app).await?;
-    match app.node.drop_index(prefix, field).await? {
+    match app.node.rooms().proofs.drop_index(prefix, field).await? {
         Some(index) => Ok(fresh(json_reply(&view(index)))),
         None => Err(no_index(&app, &caller, prefix, field)
             .await

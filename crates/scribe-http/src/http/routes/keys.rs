@@ -13,9 +13,6 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Status
 use hyper::body::Incoming;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{self, HEADER_META_PREFIX, ProofWanted};
-use scribe_node::internal::WrittenKey;
-use scribe_node::internal::budget::Portion;
-use scribe_node::internal::rooms;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
@@ -32,6 +29,8 @@ use crate::http::request::key_path::{self, KeyResource};
 use crate::http::request::query::{self, Consistency, Query, Wait, WriteHeaders};
 use crate::http::request::range::{self, ByteRange};
 use crate::limits;
+use crate::node::base::budget::Portion;
+use crate::node::writing::replay::WrittenKey;
 use crate::node::{AppendError, Entry, ReadError};
 use crate::sequencer::{Appended, Write, WriteKind};
 use crate::world::blocking;
@@ -148,7 +147,7 @@ pub(super) async fn explain_mismatch(
     let writer = caller.writer(app);
     match tokio::time::timeout(
         FIRST_WRITE_WAIT,
-        rooms(&app.node).writing.first_write(&key, &writer, written),
+        app.node.rooms().writing.first_write(&key, &writer, written),
     )
     .await
     {
@@ -277,7 +276,7 @@ async fn appended_reply(
 
 /// Refuses to wait for an archive that does not exist, before anything is written.
 pub(crate) fn check_wait(app: &App, wait: Wait) -> Result<Wait, ApiError> {
-    if wait == Wait::Archived && app.node.archived_size().is_none() {
+    if wait == Wait::Archived && app.node.rooms().archiving.archived_size().is_none() {
         return Err(ApiError::no_archive());
     }
     Ok(wait)
@@ -301,12 +300,13 @@ pub(crate) async fn reach(app: &App, wait: Wait, size: TreeSize) -> Result<(), S
     match wait {
         Wait::Appended => Ok(()),
         // Boxed, so that the future of a plain write stays small.
-        Wait::Published => {
-            Box::pin(app.node.publish(size)).await.map(drop).map_err(|error| error.to_string())
-        }
-        Wait::Archived => {
-            Box::pin(app.node.wait_archived(size)).await.map_err(|error| error.to_string())
-        }
+        Wait::Published => Box::pin(app.node.base().publish(size))
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string()),
+        Wait::Archived => Box::pin(app.node.rooms().archiving.wait_archived(size))
+            .await
+            .map_err(|error| error.to_string()),
     }
 }
 
@@ -401,14 +401,14 @@ async fn find(
         ));
     }
     let consistency = query.consistency()?;
-    let applied = app.node.applied_size();
+    let applied = app.node.base().applied_size();
     let size = match index {
         // An applied version never changes: no majority is needed.
         Some(index) if applied.contains(index) && !query::has_min_index(fields) => applied,
         _ => read_size(app, at, consistency, fields).await?,
     };
     let entry = match index {
-        None => app.node.read_latest(key, size).await?,
+        None => app.node.rooms().reading.read_latest(key, size).await?,
         Some(index) if !size.contains(index) => {
             return Err(ApiError::beyond_end(
                 &app.node,
@@ -505,10 +505,10 @@ async fn history(
     }
     let size = read_size(app, query.at()?, query.consistency()?, fields).await?;
     // A cursor is the index of the last version that was shown.
-    let applied = app.node.applied_size();
+    let applied = app.node.base().applied_size();
     if let Some(last) = cursor.map(|cursor| cursor.below.next_index())
         && applied.contains(last)
-        && app.node.find_version(&key, Some(last), applied)?.is_none()
+        && app.node.rooms().reading.find_version(&key, Some(last), applied)?.is_none()
     {
         return Err(cursor::refused());
     }
@@ -574,11 +574,11 @@ async fn receipt(
 ) -> Reply {
     let key = key_path::decode(segment, query.key_encoding()?)?;
     if let Some(index) = caller.proves(&key, query.number("index")?.map(LeafIndex::new))? {
-        if !app.node.applied_size().contains(index) {
+        if !app.node.base().applied_size().contains(index) {
             read_size(app, None, query.consistency()?, fields).await?;
         }
         // An entry that arrives after this check must not be shown unchecked.
-        let size = app.node.applied_size();
+        let size = app.node.base().applied_size();
         if !size.contains(index) {
             return Err(ApiError::beyond_end(
                 &app.node,
@@ -586,7 +586,7 @@ async fn receipt(
                 size,
             ));
         }
-        let entry = caught_up!(app, app.node.read_entry(index).await.map_err(Into::into))?;
+        let entry = caught_up!(app, app.node.base().read_entry(index).await.map_err(Into::into))?;
         caller.wrote(&key, entry.as_ref())?;
     }
     let entry = caught_up!(app, find_any(app, &key, &query, fields).await)?;
@@ -618,7 +618,7 @@ pub(super) async fn receipt_of(app: &App, entry: Entry, fields: &HeaderMap) -> R
     let published =
         match witnessed.or_else(|| app.node.checkpoint_covering(entry.index.tree_size())) {
             Some(published) => published,
-            None => app.node.publish(entry.index.tree_size()).await.map_err(|error| {
+            None => app.node.base().publish(entry.index.tree_size()).await.map_err(|error| {
                 ApiError::not_published(
                     format!("the entry at index {} is safe, but: {error}", entry.index),
                     Some(entry.index.get()),
@@ -627,11 +627,11 @@ pub(super) async fn receipt_of(app: &App, entry: Entry, fields: &HeaderMap) -> R
         };
     let (index, size) = (entry.index, published.size);
     // Most receipts need no disk, and so no other thread.
-    let receipt = match app.node.receipt_in_memory(&entry, &published)? {
+    let receipt = match app.node.rooms().reading.receipt_in_memory(&entry, &published)? {
         Some(receipt) => receipt,
         None => {
             let node = app.node.clone();
-            app.read_tiles(move || node.receipt(&entry, &published)).await??
+            app.read_tiles(move || node.rooms().reading.receipt(&entry, &published)).await??
         }
     };
     let text = receipt.to_text();

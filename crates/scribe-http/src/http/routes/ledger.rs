@@ -7,7 +7,6 @@ use axum::extract::{Request, State};
 use scribe_client::wire::{
     ArchiveRecord, ArchiveState, Format, KeyAnnouncement, LedgerInfo, WitnessState, Witnesses,
 };
-use scribe_node::internal::rooms;
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Note;
 
@@ -20,7 +19,7 @@ pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
     let query = Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
     // Not by default: clients ask a node without a majority for the ledger's name and keys.
     if query.text("consistency")? == Some("linearizable") {
-        app.node.barrier().await?;
+        app.node.base().barrier().await?;
     }
     let ledger = app.node.ledger();
     if ledger.verifier_keys.is_empty() {
@@ -31,10 +30,10 @@ pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
         origin: ledger.origin,
         verifier_keys: ledger.verifier_keys,
         policy: ledger.policy,
-        tree_size: app.node.applied_size().get(),
+        tree_size: app.node.base().applied_size().get(),
         published_size: published.as_ref().map_or(0, |published| published.size.get()),
         published_ms: published.as_ref().and_then(|published| cosigned_ms(&published.note)),
-        archived_size: app.node.archived_size().map(TreeSize::get),
+        archived_size: app.node.rooms().archiving.archived_size().map(TreeSize::get),
         checkpoint: published.map(|published| published.note.clone()),
         rotations: ledger.rotations,
         announcements: ledger
@@ -43,7 +42,7 @@ pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
             .map(|(verifier_key, index)| KeyAnnouncement { verifier_key, index: index.get() })
             .collect(),
         // Read after the tree size: the level must cover every entry below it.
-        format: Format::new(app.node.format_level().get(), Vec::new()),
+        format: Format::new(app.node.base().format_level().get(), Vec::new()),
     };
     Ok(json_reply(&info))
 }
@@ -59,17 +58,17 @@ fn cosigned_ms(note: &str) -> Option<u64> {
 
 pub(crate) async fn archive(State(app): State<App>) -> Reply {
     // A node that lags would say that the archive holds all entries.
-    app.node.barrier().await?;
-    let status = app.node.archive_status().ok_or_else(ApiError::no_archive)?;
-    let (stored_bytes, plain_bytes) = rooms(&app.node).archiving.archive_bytes().unzip();
+    app.node.base().barrier().await?;
+    let status = app.node.rooms().archiving.archive_status().ok_or_else(ApiError::no_archive)?;
+    let (stored_bytes, plain_bytes) = app.node.rooms().archiving.archive_bytes().unzip();
     Ok(json_reply(&ArchiveState {
         url: status.url,
         size: status.size.get(),
-        tree_size: app.node.applied_size().get(),
+        tree_size: app.node.base().applied_size().get(),
         behind_ms: status.behind_ms,
         problem: status.problem,
         taken: status.taken,
-        recorded: record_of(app.node.archive_facts().as_deref()),
+        recorded: record_of(app.node.rooms().archiving.archive_facts().as_deref()),
         stored_bytes,
         plain_bytes,
     }))

@@ -28,7 +28,7 @@ fn render_certificates(text: &mut String, app: &App) {
 
 /// When each principal's last token expires. The label is its id: the right to read metrics does not show names.
 async fn render_tokens(text: &mut String, app: &App) {
-    let Ok(rules) = app.node.access().await else { return };
+    let Ok(rules) = app.node.base().access().await else { return };
     let principals = rules.to_wire().principals;
     let ends = principals.iter().filter_map(|known| {
         let mut tokens = known.principal.tokens.iter();

@@ -2,12 +2,12 @@
 
 pub(crate) mod access;
 mod answer;
-pub(crate) mod bulk;
+pub mod bulk;
 pub(crate) mod cluster;
 pub(crate) mod convert;
 pub(crate) mod entries;
 mod erasures;
-pub(crate) mod exporter;
+pub mod exporter;
 mod forget;
 pub(crate) mod health;
 mod indexes;

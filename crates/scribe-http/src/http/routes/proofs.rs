@@ -24,12 +24,12 @@ pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply
     }
     let node = app.node.clone();
     let proof = blocking::run(move || -> Result<InclusionProof, ApiError> {
-        let (leaf_hash, hashes) = node.inclusion(index, size)?;
+        let (leaf_hash, hashes) = node.rooms().reading.inclusion(index, size)?;
         Ok(InclusionProof {
             index: index.get(),
             tree_size: size.get(),
             leaf_hash: hex(&leaf_hash),
-            root_hash: hex(&node.root_at(size)?),
+            root_hash: hex(&node.base().root_at(size)?),
             hashes: hexes(&hashes),
         })
     })
@@ -50,13 +50,16 @@ pub(crate) async fn consistency(State(app): State<App>, request: Request) -> Rep
     let node = app.node.clone();
     let proof = blocking::run(move || -> Result<ConsistencyProof, ApiError> {
         // A tree always extends the empty tree and itself: the proof is empty (RFC 9162, 2.1.4).
-        let hashes =
-            if old.is_empty() || old == new { Vec::new() } else { node.consistency(old, new)? };
+        let hashes = if old.is_empty() || old == new {
+            Vec::new()
+        } else {
+            node.rooms().reading.consistency(old, new)?
+        };
         Ok(ConsistencyProof {
             old_size: old.get(),
             new_size: new.get(),
-            old_root_hash: hex(&node.root_at(old)?),
-            new_root_hash: hex(&node.root_at(new)?),
+            old_root_hash: hex(&node.base().root_at(old)?),
+            new_root_hash: hex(&node.base().root_at(new)?),
             hashes: hexes(&hashes),
         })
     })
@@ -71,9 +74,9 @@ async fn tree_size(app: &App, asked: Option<u64>) -> Result<TreeSize, ApiError> 
             Some(published) => Ok(published.size),
             None => Err(ApiError::not_published("there is no checkpoint yet", None)),
         },
-        Some(size) if size <= app.node.applied_size() => Ok(size),
+        Some(size) if size <= app.node.base().applied_size() => Ok(size),
         Some(size) => {
-            let newest = app.node.barrier().await?;
+            let newest = app.node.base().barrier().await?;
             if size > newest {
                 return Err(ApiError::beyond_end(
                     &app.node,

@@ -11,8 +11,6 @@ use std::time::Duration;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, VARY};
 use http::{HeaderMap, HeaderValue, Response};
 use scribe_client::wire::{Proof, ProofConsistency, ProofWanted};
-use scribe_node::internal::budget::Portion;
-use scribe_node::internal::rooms;
 use scribe_proof::index::TreeSize;
 
 use super::convert::hexes;
@@ -22,6 +20,7 @@ use crate::http::reply::error::ApiError;
 use crate::http::reply::headers;
 use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::query::Wait;
+use crate::node::base::budget::Portion;
 use crate::node::{Entry, Node, Published, Purpose};
 use crate::sequencer::Appended;
 
@@ -52,7 +51,7 @@ pub(super) async fn witnessed(
     if !wants_witnesses(fields) {
         return Ok(None);
     }
-    let found = Box::pin(rooms(&app.node).proofs.witnessed_covering(size)).await;
+    let found = Box::pin(app.node.rooms().proofs.witnessed_covering(size)).await;
     found.map_err(|error| ApiError::not_published(error.to_string(), None))
 }
 
@@ -62,7 +61,7 @@ pub(super) fn announce(
     wait: Wait,
     proof: Option<ProofWanted>,
 ) -> Option<impl Send + Sync + use<>> {
-    (wait == Wait::Published || proof.is_some()).then(|| rooms(&app.node).writing.wish_checkpoint())
+    (wait == Wait::Published || proof.is_some()).then(|| app.node.rooms().writing.wish_checkpoint())
 }
 
 /// Adds the member `proof` to the JSON object that acknowledges these entries. Returns its share of the memory.
@@ -99,7 +98,7 @@ async fn of_write(
             let entry = node.entry(index).ok()??.with_value().ok()?;
             // A repeated PUT may name the entry of another author.
             writer.wrote(entry.parsed().ok()?.key, Some(&entry)).ok()?;
-            Some(node.receipt(&entry, &published).ok()?.to_text())
+            Some(node.rooms().reading.receipt(&entry, &published).ok()?.to_text())
         };
         let receipts = indexes.into_iter().map(receipt).collect::<Option<_>>()?;
         Some(Proof::new(receipts, sizes.and_then(|sizes| link(&node, sizes))))
@@ -146,13 +145,13 @@ async fn of_read(app: &App, caller: &Caller, wanted: ProofWanted, entry: &Entry)
     let sizes = sizes_to_link(app, caller, wanted, &published);
     // While the checkpoint stays, most reads need no disk, and so no other thread.
     if sizes.is_none()
-        && let Some(receipt) = app.node.receipt_in_memory(entry, &published).ok()?
+        && let Some(receipt) = app.node.rooms().reading.receipt_in_memory(entry, &published).ok()?
     {
         return Some(Proof::new(vec![receipt.to_text()], None));
     }
     let (node, entry) = (app.node.clone(), entry.clone());
     let prove = move || {
-        let receipt = node.receipt(&entry, &published).ok()?.to_text();
+        let receipt = node.rooms().reading.receipt(&entry, &published).ok()?.to_text();
         Some(Proof::new(vec![receipt], sizes.and_then(|sizes| link(&node, sizes))))
     };
     app.read_tiles(prove).await.ok()?
@@ -166,7 +165,7 @@ async fn covering(app: &App, wanted: ProofWanted, size: TreeSize) -> Option<Arc<
     };
     match published {
         Some(published) => Some(published),
-        None => app.node.publish(size).await.ok(),
+        None => app.node.base().publish(size).await.ok(),
     }
 }
 
@@ -180,12 +179,12 @@ fn sizes_to_link(
     let pinned = TreeSize::new(wanted.pinned);
     let (old, new) = (pinned.min(published.size), pinned.max(published.size));
     let is_needed = !old.is_empty() && old != new;
-    (is_needed && new <= app.node.applied_size() && caller.check(Needs::Hashes).is_ok())
+    (is_needed && new <= app.node.base().applied_size() && caller.check(Needs::Hashes).is_ok())
         .then_some((old, new))
 }
 
 /// May wait for the disk.
 fn link(node: &Node, (old, new): (TreeSize, TreeSize)) -> Option<ProofConsistency> {
-    let hashes = node.consistency(old, new).ok()?;
+    let hashes = node.rooms().reading.consistency(old, new).ok()?;
     Some(ProofConsistency::new(old.get(), new.get(), hexes(&hashes)))
 }

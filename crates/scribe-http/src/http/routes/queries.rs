@@ -10,10 +10,6 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use scribe_client::ErrorCode;
 use scribe_client::wire::{EventRoles, QueryChart, QueryEntry, QueryPage, StreamDescription};
-use scribe_node::internal::query::{
-    DescriptionsError, ListedVersions, Page, PageWanted, QueryError, Start,
-};
-use scribe_node::internal::rooms;
 use scribe_proof::filter::{Content, Filter, Version, parse_moment};
 use scribe_proof::hash::sha256;
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -27,6 +23,8 @@ use crate::http::request::cursor;
 use crate::http::request::query::{Consistency, Query};
 use crate::limits;
 use crate::node::Entry;
+use crate::node::reading::descriptions::DescriptionsError;
+use crate::node::reading::query::{ListedVersions, Page, PageWanted, QueryError, Start};
 use crate::world::blocking;
 
 /// The parameters that make a question. A cursor is good only with the same ones.
@@ -143,7 +141,7 @@ pub(super) async fn add_descriptions(
     let index;
     (index, query.streams) = caught_up!(
         app,
-        rooms(&app.node).reading.descriptions(prefix, list).await.map_err(refusal)
+        app.node.rooms().reading.descriptions(prefix, list).await.map_err(refusal)
     )?;
     Ok(Some(index))
 }
@@ -202,7 +200,7 @@ pub(super) fn wanted_of(
 
 /// `from`, `until` and `appended_since`. An age counts back from now.
 pub(super) fn times_of(app: &App, parameters: &Query<'_>) -> Result<[Option<u64>; 3], ApiError> {
-    let moment_of = |name| moment_of(parameters, name, app.node.later_time_ms());
+    let moment_of = |name| moment_of(parameters, name, app.node.base().later_time_ms());
     let (from_ms, until_ms) = (moment_of("from")?, moment_of("until")?);
     if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms <= from_ms.unwrap_or(0)) {
         let (from, until) = (moment(from_ms.unwrap_or(0)), moment(until_ms));
@@ -262,7 +260,7 @@ pub(crate) async fn query(
         let busy = || ApiError::overloaded("too many queries wait for this node", 1_000);
         let turn = Arc::new(app.scans.take(caller.claimant()).await.ok_or_else(busy)?);
         let held = Box::new(Arc::clone(&turn));
-        match rooms(&app.node).reading.query(wanted.clone(), start.clone(), held).await {
+        match app.node.rooms().reading.query(wanted.clone(), start.clone(), held).await {
             Ok(found) => Ok((found, turn)),
             Err(QueryError::Read(error)) => Err(error.into()),
             Err(QueryError::TooManyValues(rule)) => {
@@ -273,7 +271,7 @@ pub(crate) async fn query(
     if let Start::First { .. } = start {
         cursor.total = found.leaves_before;
     }
-    let is_replica = app.node.follows_archive();
+    let is_replica = app.node.base().follows_archive();
     // A page may have megabytes, so the turn lasts until it is written.
     let write = move || {
         let _turn = turn;

@@ -8,7 +8,6 @@ use http::HeaderValue;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::{from_members, to_members};
 use scribe_client::wire::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
-use scribe_node::internal::rooms;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::transactions::read_json;
@@ -63,7 +62,7 @@ pub(crate) async fn receipts(
         .map(|(place, entry)| wanted(&caller, entry).map_err(|error| error.about_operation(place)))
         .collect::<Result<Vec<_>, ApiError>>()?;
 
-    let applied = app.node.applied_size();
+    let applied = app.node.base().applied_size();
     let settled = |wanted: &Wanted| wanted.index.is_some_and(|index| applied.contains(index));
     // An applied version never changes: no majority is needed.
     let size = match wanted.iter().all(settled) && !query::has_min_index(&fields) {
@@ -101,7 +100,7 @@ pub(crate) async fn receipts(
         let (node, found, published) = (app.node.clone(), Arc::clone(&found), published.clone());
         let prove = move || {
             let indexes = found.iter().filter_map(|(_, index)| index.as_ref().ok().copied());
-            rooms(&node).reading.read_ahead(indexes)?;
+            node.rooms().reading.read_ahead(indexes)?;
             let prove = |(key, index)| receipt(&node, key, index, published.as_deref());
             found.iter().cloned().map(prove).collect::<Result<Vec<_>, ApiError>>()
         };
@@ -131,7 +130,7 @@ fn find(node: &Node, wanted: &Wanted, size: TreeSize) -> Result<LeafIndex, ApiEr
     {
         return Err(ApiError::beyond_end(node, format!("index {index} was asked for"), size));
     }
-    match (node.find_version(&wanted.key, wanted.index, size)?, wanted.index) {
+    match (node.rooms().reading.find_version(&wanted.key, wanted.index, size)?, wanted.index) {
         (Some(index), _) => Ok(index),
         (None, Some(index)) => Err(ApiError::not_found(format!(
             "the entry at index {index} is not a version of this key"
@@ -149,7 +148,7 @@ async fn covering(
     let witnessed = super::prove::witnessed(app, fields, index.tree_size()).await?;
     match witnessed.or_else(|| app.node.checkpoint()) {
         Some(published) if published.size.contains(index) => Ok(published),
-        _ => app.node.publish(index.tree_size()).await.map_err(|error| {
+        _ => app.node.base().publish(index.tree_size()).await.map_err(|error| {
             ApiError::not_published(
                 format!("the entries up to index {index} are safe, but: {error}"),
                 Some(index.get()),
@@ -186,6 +185,6 @@ fn receipt(
         .version(&key, index)?
         .ok_or_else(|| ApiError::not_found(format!("there is no entry at index {index}")))?;
     answer.index = Some(index.get());
-    answer.receipt = Some(node.receipt(&entry, published)?.to_text());
+    answer.receipt = Some(node.rooms().reading.receipt(&entry, published)?.to_text());
     Ok(answer)
 }

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Response};
 use scribe_client::wire::{FindChart, FindPage, FoundEntry, Unsearched};
-use scribe_node::internal::rooms;
 use scribe_proof::evidence::Asked;
 use scribe_proof::field::parse_time_or_day;
 use scribe_proof::field_index::Place;
@@ -87,7 +86,7 @@ async fn refusal(
     let is_building = error.is_building();
     match (error, search) {
         (SearchError::Read(ReadError::Unavailable(reason)), _) if is_building => {
-            ApiError::building(reason, app.node.applied_size())
+            ApiError::building(reason, app.node.base().applied_size())
         }
         // The cursor may be from a node that is further.
         (SearchError::Read(ReadError::BeyondTree { asked, size }), _) => {
@@ -137,10 +136,10 @@ pub(crate) async fn find(
     };
     caught_up!(app, {
         let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
-        let proofs = rooms(&app.node).proofs;
+        let proofs = &app.node.rooms().proofs;
         let found = match unsearched_of(&query)? {
             Some(reason) => proofs.unsearched(&search, reason, paging, size).await,
-            None => app.node.find(&search, paging, size).await,
+            None => app.node.rooms().proofs.find(&search, paging, size).await,
         };
         match found {
             Ok(found) => {
@@ -184,7 +183,13 @@ pub(super) async fn answer(
     let size = read_size(app, at, query.consistency()?, fields).await?;
     let at = page.map(|(_, at)| at).or(at.map(|_| size));
     caught_up!(app, {
-        match app.node.search_answer(&search, page.map(|(place, _)| place), at, size).await {
+        match app
+            .node
+            .rooms()
+            .proofs
+            .search_answer(&search, page.map(|(place, _)| place), at, size)
+            .await
+        {
             Ok((text, found)) => {
                 let mut reply = text_reply(
                     text,
@@ -236,7 +241,7 @@ pub(crate) async fn evidence(
     wanted.sees_names = caller.check(Needs::Names).is_ok();
     let search = if let Asked::Find { search, .. } = &wanted.asked { Some(search) } else { None };
     caught_up!(app, {
-        match app.node.evidence(&wanted).await {
+        match app.node.rooms().proofs.evidence(&wanted).await {
             Ok(part) => Ok(text_reply(part.text, headers::NDJSON, part.next)),
             Err(error) => Err(refusal(&app, &caller, search, error).await),
         }

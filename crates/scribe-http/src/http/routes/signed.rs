@@ -2,9 +2,6 @@
 
 use http::{HeaderMap, HeaderValue};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use scribe_node::internal::query::ListedVersions;
-use scribe_node::internal::rooms;
-use scribe_node::internal::signed::{FilePart, FilePosition};
 use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
@@ -16,6 +13,8 @@ use crate::http::reply::error::ApiError;
 use crate::http::request::caller::Caller;
 use crate::http::request::cursor;
 use crate::http::request::query::{At, Consistency, Query};
+use crate::node::proving::signed::{FilePart, FilePosition};
+use crate::node::reading::query::ListedVersions;
 
 /// Proxies limit all headers of a response together, nginx to 4 KiB by default.
 const NOTE_HEADER_LENGTH_MAX: usize = 2_048;
@@ -73,7 +72,7 @@ fn position_of(
 
 fn expect_voters(app: &App, parameters: &Query<'_>) -> Result<(), ApiError> {
     let (found, hint) = match parameters.consistency()? {
-        _ if app.node.follows_archive() => ("a read replica", "ask a member of the cluster"),
+        _ if app.node.base().follows_archive() => ("a read replica", "ask a member of the cluster"),
         Consistency::Stale => ("consistency=stale", "leave it out"),
         Consistency::Linearizable => return Ok(()),
     };
@@ -127,14 +126,14 @@ pub(super) async fn part(
         let size = read_size(app, at, Consistency::Linearizable, fields).await?;
         (asked.at, asked.as_of_ms) = match at {
             Some(At::Time { timestamp_ms }) => (size.get(), timestamp_ms),
-            _ => Box::pin(rooms(&app.node).proofs.horizon(at.map(|_| size))).await?,
+            _ => Box::pin(app.node.rooms().proofs.horizon(at.map(|_| size))).await?,
         };
     }
     let busy = || ApiError::overloaded("too many signed results wait for this node", 1_000);
     let _turn = app.signed_parts.take(caller.claimant()).await.ok_or_else(busy)?;
     let mut part = caught_up!(
         app,
-        rooms(&app.node).proofs.signed_part(&asked, position.clone()).await.map_err(ApiError::from)
+        app.node.rooms().proofs.signed_part(&asked, position.clone()).await.map_err(ApiError::from)
     )?;
     let next = part.next.take().map(|next| cursor_of(question, &asked, next, list));
     Ok((part, next))

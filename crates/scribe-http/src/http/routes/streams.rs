@@ -17,11 +17,8 @@ use scribe_events::found::{BODY_LENGTH_MAX, ROOM_MAX, Unreadable};
 use scribe_events::message;
 use scribe_events::packing::Packing;
 use scribe_events::reader::{Doubt, Layout};
-use scribe_node::internal::budget::{BUDGET_UNIT, Portion, shrink};
-use scribe_node::internal::bulk_sha256_of;
-use scribe_node::internal::rooms;
-use scribe_node::internal::stream::{StreamError, StreamRequest};
 use scribe_proof::index::LeafIndex;
+use scribe_store::bulk_hash::bulk_sha256_of;
 
 use super::keys::{check_wait, wait_for};
 use crate::http::app::App;
@@ -33,6 +30,8 @@ use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::query::{self, Query, Wait};
 use crate::http::request::{key_path, media_type};
 use crate::limits::MIB;
+use crate::node::base::budget::{BUDGET_UNIT, Portion, shrink};
+use crate::node::writing::stream::{StreamError, StreamRequest};
 use crate::world::blocking;
 
 pub(crate) const STREAMS_PREFIX: &str = "/v1/streams/";
@@ -84,7 +83,7 @@ pub(crate) async fn answer(
             memory: app.writes.of(caller.id()),
             stopping: &app.stopping,
         };
-        let (mut appended, outcome) = rooms(&app.node).writing.append_stream(&request).await;
+        let (mut appended, outcome) = app.node.rooms().writing.append_stream(&request).await;
         app.metrics.count_events(&appended);
         outcome.map_err(|error| interrupted(error, &appended, events.list.spans.len()))?;
         let unopened = events.unopened.as_ref();

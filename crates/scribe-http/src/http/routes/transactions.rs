@@ -11,7 +11,6 @@ use http::{HeaderValue, StatusCode};
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{self, KeyEntry, KeyList, KeyPrefix, KeyVersion, KeysGetResponse};
-use scribe_node::internal::rooms;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
@@ -104,6 +103,8 @@ pub(crate) async fn transaction(
     let wish = prove::announce(&app, wait, proof);
     let appended = app
         .node
+        .rooms()
+        .writing
         .append_transaction(Transaction {
             operations,
             idempotency_key,
@@ -308,7 +309,7 @@ fn scan_page(
         if details && folders.is_none() {
             let puts = found.iter().filter(|(_, version)| version.kind == LeafKind::Put);
             let shown = puts.map(|(_, version)| version.index).take(limit - keys.len());
-            rooms(node).reading.read_ahead(shown)?;
+            node.rooms().reading.read_ahead(shown)?;
         }
         for (key, version) in found {
             looked_at += 1;

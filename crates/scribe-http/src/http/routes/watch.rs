@@ -20,9 +20,6 @@ use scribe_client::code::ErrorCode;
 use scribe_client::wire::{
     EVENT_ENTRY, EVENT_ERASED, EVENT_ERASURE, EVENT_ERROR, EVENT_PROGRESS, WatchProgress,
 };
-use scribe_node::internal::CompactErasures as _;
-use scribe_node::internal::WatchPages;
-use scribe_node::internal::budget::{Permits, Portion};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
@@ -39,7 +36,10 @@ use crate::http::reply::headers;
 use crate::http::request::body::within;
 use crate::http::request::caller::Caller;
 use crate::http::request::query::{self, Query};
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
+use crate::node::api::watching::WatchPages;
+use crate::node::base::budget::{Permits, Portion};
 use crate::node::{Applied, Entry, Purpose};
 
 /// After this silence a comment keeps proxies from closing the connection, and detects a client that is gone.
@@ -63,10 +63,10 @@ pub(crate) async fn watch(
     };
     let is_from_now = from.is_none();
     let from = match from {
-        None => app.node.barrier().await?.next_index(),
-        Some(from) if from.get() <= app.node.applied_size().get() => from,
+        None => app.node.base().barrier().await?.next_index(),
+        Some(from) if from.get() <= app.node.base().applied_size().get() => from,
         Some(from) => {
-            let newest = app.node.barrier().await?;
+            let newest = app.node.base().barrier().await?;
             if from.get() > newest.get() {
                 return Err(ApiError::beyond_end(&app.node, format!("from is {from}"), newest));
             }
@@ -84,7 +84,7 @@ pub(crate) async fn watch(
         ));
     };
     app.metrics.watchers.fetch_add(1, Relaxed);
-    let backlog_end = app.node.applied_size();
+    let backlog_end = app.node.base().applied_size();
     let watcher = Watcher {
         applied: app.node.watch_applied(),
         caller,
@@ -158,7 +158,7 @@ impl EventId {
 
     /// Checks that this ledger has the entry.
     async fn check(self, app: &App) -> Result<(), ApiError> {
-        match caught_up!(app, app.node.read_entry(self.index).await.map_err(Into::into))? {
+        match caught_up!(app, app.node.base().read_entry(self.index).await.map_err(Into::into))? {
             Some(entry) if self.leaf.is_some() && EventId::of(&entry) != self => {
                 Err(ApiError::new(
                     ErrorCode::ConditionFailed,
@@ -406,7 +406,7 @@ fn page_of(
             let name = if entry.erased_by.is_some() { EVENT_ERASED } else { EVENT_ENTRY };
             (name, serde_json::to_vec(&convert::shown(&app.node, entry, view)?))
         } else if filter.is_erasure(caller, entry) {
-            let view = app.node.with_erasures(|all| {
+            let view = app.node.base().with_erasures(|all| {
                 all.entry(entry.index).map(|logged| erasures::view(all, &logged))
             })?;
             let unread = || ApiError::unavailable(format!("entry {} is not applied", entry.index));

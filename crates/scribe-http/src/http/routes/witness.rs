@@ -17,7 +17,6 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::metrics::metrics_reply;
-use crate::http::budget::Budget;
 use crate::http::log_limit::{LogLimit, LogLine, REQUESTS};
 use crate::http::patience::Watch;
 use crate::http::reply::body::ReplyBody;
@@ -28,6 +27,7 @@ use crate::http::server::connection::{self, Site};
 use crate::http::server::counters::HttpMetrics;
 use crate::http::{HttpTls, Listener, check_head};
 use crate::limits;
+use crate::node::base::budget::Budget;
 use crate::node::metrics::{family, label, metric};
 use crate::observers::witness::{Outcome, Refused, Witness};
 
@@ -45,7 +45,7 @@ pub async fn serve_witness(
     let site = WitnessSite(Arc::new(Inner {
         witness,
         tls,
-        budget: Budget::of_requests(),
+        budget: Budget::new(crate::limits::HTTP_BODIES_BYTES_MAX, "request bodies"),
         room: Semaphore::new(limits::WITNESS_REQUESTS_MAX),
         stopping: CancellationToken::new(),
         metrics: HttpMetrics::default(),

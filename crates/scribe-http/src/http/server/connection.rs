@@ -33,8 +33,6 @@ use hyper::body::Incoming;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use scribe_node::internal::budget::BUDGET_UNIT;
-use scribe_node::internal::spawn;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
@@ -48,7 +46,9 @@ use crate::http::patience::{
 };
 use crate::http::reply::body::{ReplyBody, RequestUnread};
 use crate::limits;
+use crate::node::base::budget::BUDGET_UNIT;
 use crate::world::descriptors::Descriptors;
+use crate::world::task::spawn;
 
 /// How long a refused body is still read: closing a socket with unread bytes may reset it before the answer is read.
 const LINGER_MS: u64 = 2_000;

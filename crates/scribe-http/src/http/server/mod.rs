@@ -4,4 +4,4 @@ pub(crate) mod connection;
 pub mod counters;
 pub mod operators;
 pub mod own_ca;
-pub(crate) mod tls;
+pub mod tls;

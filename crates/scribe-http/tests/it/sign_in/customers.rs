@@ -240,7 +240,7 @@ async fn customer_gets_an_erasure_that_covers_its_log_and_names_no_other_custome
         let write = |customer| Write { writer, ..put(&format!("t/c{customer}/a"), "1") };
         append_all(node, (1..=3).map(write)).await;
         order(node, erasure_of(keys.clone())).await.unwrap();
-        let index = node.with_erasures(|all| all.newest_erase()).unwrap().unwrap();
+        let index = node.base().with_erasures(|all| all.newest_erase()).unwrap().unwrap();
         let receipt = ask(&server, &own, &format!("GET /v1/erasures/{index}/receipt"), None).await;
         assert_eq!(receipt.status, status, "{keys:?}");
     }

@@ -135,7 +135,7 @@ async fn plan_to_forget_names_the_records_and_adds_no_name_to_them() {
     let issuer = app(&json!({ "record_reads": RECORDS }));
     let by_sub = identity("privacy", &json!({ "claims": { "/sub": "ann" } }));
     apply(node, json!([{ "name": "privacy", "read_all": true }]), json!([issuer, by_sub])).await;
-    let principal = *node.access().await.unwrap().principals().keys().next().unwrap();
+    let principal = *node.base().access().await.unwrap().principals().keys().next().unwrap();
     for prefix in ["t/", "reads/"] {
         set_rule(node, Action::Allow { principal }, prefix).await;
     }

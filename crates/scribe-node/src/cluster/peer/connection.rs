@@ -13,7 +13,6 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use scribe_store::internal::spawn;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -29,6 +28,7 @@ use super::outbox::{self, CallState, Outbox, Outgoing};
 use super::{CallError, Lane, NodeId, PeerTimeouts, RefusalCode, remote_code, socket, tls};
 use crate::limits;
 use crate::world::net::TcpStream;
+use crate::world::task::spawn;
 
 pub(crate) type Receiving = Box<dyn AsyncRead + Send + Unpin>;
 pub(crate) type Sending = Box<dyn AsyncWrite + Send + Unpin>;

@@ -1,7 +1,7 @@
 //! The wire between nodes: frames over long-lived connections, with TLS 1.3 and certificates on both sides.
 //!
 //! ```text
-//! caller ─ Pool ─ one connection per (target, lane) ═══════ Server ─ Handler
+//! caller ─ ConnectionPool ─ one connection per (target, lane) ═══════ Server ─ Handler
 //!                  handshake, multiplexed requests, back-off         admission, limits, order of a lane
 //! ```
 //!
@@ -45,7 +45,7 @@ pub use self::frame::{PROTOCOL, PROTOCOL_MIN};
 pub(crate) use self::hello::{Floor, FloorExchange};
 pub use self::join::{join_call, join_call_plain};
 pub(crate) use self::pool::LONG_FORWARD_LENGTH;
-pub use self::pool::{PeerStats, Pool};
+pub use self::pool::{ConnectionPool, PeerStats};
 pub use self::registry::ServerStats;
 pub use self::server::Server;
 pub use self::session::ProgressHandle;

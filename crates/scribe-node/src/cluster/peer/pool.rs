@@ -21,7 +21,7 @@ const LONG_FORWARD_SLOT: usize = usize::MAX;
 
 /// Connections to other nodes. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Pool {
+pub struct ConnectionPool {
     inner: Arc<Inner>,
 }
 
@@ -54,10 +54,10 @@ pub struct PeerStats {
     pub last_rtt_us: u64,
 }
 
-impl Pool {
+impl ConnectionPool {
     /// Makes a pool without connections: each is made when first needed.
-    pub fn new(options: PeerOptions) -> Pool {
-        Pool {
+    pub fn new(options: PeerOptions) -> ConnectionPool {
+        ConnectionPool {
             inner: Arc::new(Inner {
                 options,
                 targets: Mutex::default(),

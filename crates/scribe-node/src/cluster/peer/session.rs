@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use scribe_store::internal::spawn;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -19,6 +18,7 @@ use super::frame::{Activity, FrameError, FrameReader, Header, Role, put_error};
 use super::outbox::{self, Outbox, Outgoing};
 use super::{Handler, Lane, NodeId, PeerTimeouts, RemoteError, Request, Response, remote_code};
 use crate::limits;
+use crate::world::task::spawn;
 
 /// Shortest pause between two progress frames of a request.
 const PROGRESS_INTERVAL_MS: u64 = 100;

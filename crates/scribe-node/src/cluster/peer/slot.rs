@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::world::task::spawn;
 use parking_lot::Mutex;
-use scribe_store::internal::spawn;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

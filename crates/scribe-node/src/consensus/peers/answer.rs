@@ -21,6 +21,7 @@ use crate::consensus::{ConsensusError, ConsensusNode, NodeId, TypeConfig};
 use crate::limits;
 use crate::store::segment::frame::LogId;
 
+#[doc(hidden)]
 impl ConsensusNode {
     /// Whether [`Self::answer`] answers this kind of message.
     pub const fn answers(kind: u8) -> bool {
@@ -205,7 +206,7 @@ impl ConsensusNode {
     /// Calls a peer at the address this node uses for it.
     ///
     /// # Errors
-    /// As [`crate::cluster::peer::Pool::call`]. `Unreachable` if this node runs alone or knows no address.
+    /// As [`crate::cluster::peer::ConnectionPool::call`]. `Unreachable` if this node runs alone or knows no address.
     pub async fn call(
         &self,
         target: NodeId,

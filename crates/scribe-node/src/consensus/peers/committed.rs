@@ -11,6 +11,7 @@ use crate::store::segment::frame::Frame;
 /// Stands for the archive where the core wants a leader. No member has this id.
 const ARCHIVE: NodeId = u64::MAX;
 
+#[doc(hidden)]
 impl ConsensusNode {
     /// Appends frames that are known to be committed, and applies all of the log. The node must be no member.
     ///

@@ -7,15 +7,13 @@
 use std::time::Instant;
 
 use openraft::raft::AppendEntriesRequest;
-use scribe_store::internal::{
-    FrameMatch, can_share_log, chain_of, compare_frame, has_other_content,
-};
 
 use super::judge::{AnswerError, failed};
 use crate::consensus::raft::chain::find_chain;
 use crate::consensus::raft::log_store::{frame_of, to_store_id};
 use crate::consensus::standing::{MANUAL, RejectedLeader};
 use crate::consensus::{ConsensusNode, NodeId, TypeConfig};
+use crate::store::log::history::{FrameMatch, can_share_log};
 use crate::store::segment::frame::LogId;
 
 impl ConsensusNode {
@@ -40,15 +38,12 @@ impl ConsensusNode {
         let log = self.store.log();
         let own_chain = match previous.map(to_store_id) {
             Some(id) if prev_chain.is_some() => find_chain(log, id).await,
-            Some(id) => chain_of(log, id),
+            Some(id) => log.chain_of(id),
             None => Some(0),
         };
         let differs = prev_chain.zip(own_chain).is_some_and(|(theirs, own)| theirs != own)
-            || has_other_content(
-                log,
-                prev_chain.or(own_chain),
-                request.entries.iter().map(frame_of),
-            );
+            || log
+                .has_other_content(prev_chain.or(own_chain), request.entries.iter().map(frame_of));
         match self.last_committed().filter(|_| differs) {
             Some(committed) => Err(self.reject_leader(leader, term, committed)),
             None => Ok(()),
@@ -79,7 +74,7 @@ impl ConsensusNode {
         let contradicts = |id: LogId| {
             !can_share_log(id, committed)
                 || id.index < committed.index
-                    && compare_frame(self.store.log(), id, None) == FrameMatch::Different
+                    && self.store.log().compare_frame(id, None) == FrameMatch::Different
         };
         let is_second_leader =
             vote.is_some_and(|vote| vote.committed && vote.term == term && vote.node_id != leader);

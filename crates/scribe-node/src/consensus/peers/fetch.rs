@@ -14,7 +14,6 @@ use futures::{StreamExt as _, stream};
 use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::VoteOf;
 use prost::Message as _;
-use scribe_store::internal::{DivergentSegment, make_room};
 use tokio::time::Instant;
 
 use super::judge::{AnswerError, Judge, failed};
@@ -26,6 +25,7 @@ use crate::consensus::{ConsensusNode, NodeId, SnapshotManifest, TypeConfig};
 use crate::limits;
 use crate::progress_log::ProgressLog;
 use crate::store::Missing;
+use crate::store::log::history::DivergentSegment;
 use crate::store::segment::format::SealedSegment;
 
 /// Pieces asked for at once: they keep a long link full while one is written.
@@ -148,7 +148,7 @@ impl ConsensusNode {
             self.expect_room(fetching.total).await?;
         }
         if let Some(last) = segments.last().filter(|_| first_end < segments.len()) {
-            scribe_store::internal::await_erasures(&self.store, last.footer.end_size);
+            self.store.await_erasures(last.footer.end_size);
         }
         let mut answer = own;
         for end in (first_end..segments.len()).step_by(step).chain([segments.len()]) {
@@ -276,7 +276,7 @@ impl ConsensusNode {
         if needed == 0 || store.log().free_bytes() >= wanted {
             return Ok(());
         }
-        let free = blocking(move || Ok(make_room(&store, wanted))).await?;
+        let free = blocking(move || Ok(store.make_room(wanted))).await?;
         if free >= wanted {
             return Ok(());
         }

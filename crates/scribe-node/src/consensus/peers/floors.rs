@@ -1,14 +1,13 @@
 //! The floors in the hellos. Each node tells its peer the last committed frame that the peer has had, and the peer checks its
 //! own log for that frame. A node thus stands aside only because of a fact about itself.
 
-use scribe_store::internal::{FrameMatch, awaits_install, chain_of, compare_frame, has_new_leaves};
-
 use crate::cluster::peer::{Floor, FloorExchange, RefusalCode};
 use crate::consensus::raft::acknowledged::{Acknowledged, WAYS_OUT};
 use crate::consensus::remembered::Resync;
 use crate::consensus::standing::{MANUAL, OlderCopyState};
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
+use crate::store::log::history::FrameMatch;
 
 #[derive(Debug)]
 pub(crate) struct HelloFloors {
@@ -21,14 +20,14 @@ pub(crate) struct HelloFloors {
 impl FloorExchange for HelloFloors {
     fn floor_for(&self, peer: NodeId) -> Option<Floor> {
         let id = self.acknowledged.floor(peer).filter(|_| self.standing.aside().is_none())?;
-        Some(Floor { id, chain: chain_of(&self.log, id) })
+        Some(Floor { id, chain: self.log.chain_of(id) })
     }
 
     fn check(&self, peer: NodeId, floor: Floor) -> Result<(), (RefusalCode, String)> {
         // Both states are read before and after the log, because either may begin or end meanwhile.
-        let is_refilling = || self.resync.blocks() || awaits_install(&self.log);
+        let is_refilling = || self.resync.blocks() || self.log.awaits_install();
         let was_refilling = is_refilling();
-        let found = compare_frame(&self.log, floor.id, floor.chain);
+        let found = self.log.compare_frame(floor.id, floor.chain);
         if found == FrameMatch::Same
             || was_refilling
             || is_refilling()
@@ -37,7 +36,7 @@ impl FloorExchange for HelloFloors {
             return Ok(());
         }
         let (own, index) = (self.log.identity().node_id, floor.id.index);
-        if found == FrameMatch::Different && has_new_leaves(&self.log) {
+        if found == FrameMatch::Different && self.log.has_new_leaves() {
             let text = format!(
                 "nodes {own} and {peer} have divergent histories: node {own} has replaced log entry {index}, which it had \
                  acknowledged, so one of them was started from an older copy of its directories; see {MANUAL}"
@@ -45,7 +44,7 @@ impl FloorExchange for HelloFloors {
             self.standing.alarm(&format!("node {peer}"), &text);
             return Err((RefusalCode::NotAllowed, text));
         }
-        let fork = match has_new_leaves(&self.log) {
+        let fork = match self.log.has_new_leaves() {
             true => {
                 ", and has accepted other writes since, so there are divergent histories: keep the directories of all nodes"
             }

@@ -36,6 +36,7 @@ impl std::fmt::Display for Source {
     }
 }
 
+#[doc(hidden)]
 impl ConsensusNode {
     /// Repairs a damaged segment; `fetched` gets the bytes fetched so far. Returns the length of its file.
     ///

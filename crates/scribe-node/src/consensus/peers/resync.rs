@@ -41,6 +41,7 @@ pub fn others_can_lead(known: KnownMembership<'_>, node_id: NodeId) -> bool {
     })
 }
 
+#[doc(hidden)]
 impl ConsensusNode {
     /// Why this node neither votes nor leads now, if so.
     pub fn restoring(&self) -> Option<&'static str> {

@@ -14,11 +14,11 @@ use std::sync::Arc;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use openraft::type_config::alias::LogIdOf;
 use parking_lot::Mutex;
-use scribe_store::internal::Floors;
 
 use super::log_store::to_store_id;
 use super::type_config::TypeConfig;
 use crate::ledger::system::NodeId;
+use crate::store::floors::Floors;
 use crate::store::segment::frame::LogId;
 
 /// What this node knows of the log of each peer.

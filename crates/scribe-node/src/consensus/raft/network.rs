@@ -29,7 +29,6 @@ use openraft::type_config::alias::{SnapshotOf, VoteOf, WatchReceiverOf};
 use openraft::{Instant as _, OptionalSend, RaftMetrics, ServerState};
 use parking_lot::Mutex;
 use prost::Message as _;
-use scribe_store::internal::chain_of;
 
 use super::acknowledged::{Acknowledged, missed_floor};
 use super::chain::find_chain;
@@ -38,7 +37,7 @@ use super::state_machine::SnapshotManifest;
 use super::type_config::TypeConfig;
 use crate::cluster::address::PeerAddress;
 use crate::cluster::messages::{MalformedMessage, code};
-use crate::cluster::peer::{CallError, Lane, PeerTimeouts, Pool, RefusalCode, Wait};
+use crate::cluster::peer::{CallError, ConnectionPool, Lane, PeerTimeouts, RefusalCode, Wait};
 use crate::consensus::addresses::Addresses;
 use crate::consensus::peers::judge;
 use crate::consensus::peers::messages::{self, AppendAbilities, AppendExtras, kind};
@@ -63,7 +62,7 @@ impl std::fmt::Debug for CoreMetrics {
 #[derive(Debug, Clone, Default)]
 pub struct Transport {
     /// `None` on a node that runs alone.
-    pub pool: Option<Pool>,
+    pub pool: Option<ConnectionPool>,
     /// This node's address, sent with each offer of a snapshot.
     pub own_raft_addr: String,
     /// Why this node was removed, as a leader said.
@@ -84,7 +83,7 @@ pub(crate) fn is_confirmed_leader(metrics: &RaftMetrics<TypeConfig>) -> bool {
 
 impl Transport {
     /// With connections, and the address of this node.
-    pub fn new(pool: Option<Pool>, own_raft_addr: String) -> Self {
+    pub fn new(pool: Option<ConnectionPool>, own_raft_addr: String) -> Self {
         Self { pool, own_raft_addr, ..Self::default() }
     }
 
@@ -461,7 +460,7 @@ impl Network {
 
     fn encode(&self, request: &AppendEntriesRequest<TypeConfig>) -> Vec<Bytes> {
         let previous = request.prev_log_id.as_ref().map(super::log_store::to_store_id);
-        self.encode_with(request, previous.and_then(|id| chain_of(&self.factory.log, id)))
+        self.encode_with(request, previous.and_then(|id| self.factory.log.chain_of(id)))
     }
 
     fn encode_with(

@@ -18,8 +18,8 @@ use tokio::time::timeout;
 use super::{a_leader, a_long_log, append, apply, entries_proposal, entry, open, open_small};
 use crate::cluster::messages::code;
 use crate::cluster::peer::{
-    CallError, Handler, Lane, PeerOptions, PeerTimeouts, Pool, RefusalCode, RemoteError, Request,
-    Response, Security, Server, Wait,
+    CallError, ConnectionPool, Handler, Lane, PeerOptions, PeerTimeouts, RefusalCode, RemoteError,
+    Request, Response, Security, Server, Wait,
 };
 use crate::consensus::peers::messages::{self, AppendAbilities, kind};
 use crate::consensus::raft::log_store::to_raft_id;
@@ -54,7 +54,7 @@ fn peer_options(node_id: NodeId) -> PeerOptions {
 
 /// The connections of node 1.
 fn transport() -> Transport {
-    Transport::new(Some(Pool::new(peer_options(1))), String::new())
+    Transport::new(Some(ConnectionPool::new(peer_options(1))), String::new())
 }
 
 async fn serve(node_id: NodeId, handler: impl Handler) -> (Server, PeerAddress) {
@@ -135,14 +135,14 @@ struct Follower {
     node: ConsensusNode,
     server: Server,
     address: PeerAddress,
-    leader_pool: Pool,
+    leader_pool: ConnectionPool,
 }
 
 impl Follower {
     async fn start(store: &Store) -> Self {
         let node = start(store, Transport::default()).await;
         let (server, address) = serve(1, node.clone()).await;
-        Self { node, server, address, leader_pool: Pool::new(peer_options(2)) }
+        Self { node, server, address, leader_pool: ConnectionPool::new(peer_options(2)) }
     }
 
     async fn call(&self, lane: Lane, kind: u8, parts: Vec<Bytes>) -> Result<Bytes, CallError> {

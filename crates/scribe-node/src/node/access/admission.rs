@@ -12,11 +12,10 @@ use scribe_client::wire::Public;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::Leaf;
-use scribe_store::internal::sign_in::changes_rules;
-use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
 use super::Access;
+use crate::access::changes::changes_rules;
 use crate::access::rules::{Credential, NotAllowed, Rules};
 use crate::ledger::batch::Batch;
 use crate::limits;
@@ -25,6 +24,7 @@ use crate::node::base::lease::LEASE;
 use crate::node::base::{Base, REQUEST_TIMEOUT};
 use crate::store::Store;
 use crate::store::segment::frame::FrameKind;
+use crate::world::task::spawn;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -78,7 +78,11 @@ impl Access {
         }
     }
 
-    pub(crate) async fn admit(
+    /// Finds out who sends a request. `token` is the hash of its token. Operators need no admission.
+    ///
+    /// # Errors
+    /// The token is not valid, a read of a closed ledger has no token, or this node cannot tell.
+    pub async fn admit(
         &self,
         token: Option<&Hash>,
         purpose: Purpose,
@@ -96,7 +100,11 @@ impl Access {
         }
     }
 
-    pub(crate) async fn confirm_access(&self) -> Result<Arc<Rules>, AdmitError> {
+    /// The rules after every change that was acknowledged before this call. On a copy for reading: that it has read.
+    ///
+    /// # Errors
+    /// [`AdmitError::NotKnown`], at once if this node is cut off.
+    pub async fn confirm_access(&self) -> Result<Arc<Rules>, AdmitError> {
         let cut_off = async {
             loop {
                 match self.base.connected() {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use scribe_client::wire::Issuer;
-use scribe_store::internal::sign_in::{
-    JWT_LENGTH_MAX, Jwk, Jwt, KEY_SET_LENGTH_MAX, is_safe_url, parse_key_set,
-};
 use serde::{Deserialize, Serialize};
 
+use crate::access::changes::is_safe_url;
+use crate::access::jwk::{Jwk, KEY_SET_LENGTH_MAX, parse_key_set};
+use crate::access::jwt::{JWT_LENGTH_MAX, Jwt};
 use crate::world::{blocking, files};
 
 /// For both requests together. A client gives its own request 12 s.

@@ -11,13 +11,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use scribe_client::wire::Issuer;
 use scribe_proof::hash::sha256;
-use scribe_store::internal::spawn;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use super::discovery::{IssuerMetadata, fetch};
 use crate::keys::{put_private, read_private};
+use crate::world::task::spawn;
 use crate::world::{World, blocking};
 
 const FILE_NAME: &str = "issuer-keys.json";

@@ -3,8 +3,8 @@
 pub(super) mod admission;
 mod discovery;
 mod issuer_keys;
-pub(crate) mod reads;
-pub(crate) mod sign_in;
+pub mod reads;
+pub mod sign_in;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -16,9 +16,6 @@ use scribe_client::wire::{
     SignInChange, SignInRecord, SignInRequest,
 };
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::sign_in::{
-    FEATURE as SIGN_IN, SignedIn, changes_rules, check_changes, encode_sign_in, parse_sign_in,
-};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
@@ -30,7 +27,9 @@ use super::base::lease::LEASE;
 use super::members::Members;
 use super::writing::Writing;
 use super::{AppendError, Feature, ReadError};
+use crate::access::changes::{changes_rules, check_changes, encode_sign_in, parse_sign_in};
 use crate::access::rules::{Writer, encode, parse};
+use crate::access::sign_in::SignedIn;
 use crate::limits;
 use crate::sequencer::job::Job;
 use crate::sequencer::rights::invalid_change;
@@ -54,6 +53,7 @@ pub enum AccessError {
     Read(#[from] ReadError),
 }
 
+/// Authenticates requests, and changes the access rules.
 #[derive(Debug, Clone)]
 pub struct Access {
     base: Arc<Base>,
@@ -155,7 +155,7 @@ impl Access {
                 check_changes(&rules, records.iter().map(|body| &body[..]))
                     .map_err(invalid_change)?;
             }
-            Some(SIGN_IN)
+            Some(Feature::SIGN_IN)
         } else {
             (rules.epoch() == TreeSize::EMPTY).then_some(Feature::ACCESS)
         };

@@ -8,12 +8,13 @@ use scribe_client::wire::ForgetRequest;
 use scribe_proof::erasure::Keys;
 use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::leaf::Metadata;
-use scribe_store::internal::sign_in::{SignedIn, issuers_of};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
+use crate::access::changes::issuers_of;
 use crate::access::rules::{Rules, Writer};
+use crate::access::sign_in::SignedIn;
 use crate::node::writing::Writing;
 use crate::sequencer::error::AppendError;
 use crate::sequencer::job::Job;

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use scribe_client::wire::{Issuer, SignInProvider, SignInRules};
-use scribe_store::internal::sign_in::{
-    FEATURE, Jwt, JwtRefusal, RefusalCause, SignedIn, issuers_of, sign_in, sign_in_rules,
-};
 
 use super::Access;
 use super::admission::AdmitError;
 use super::issuer_keys::Occasion;
+use crate::access::changes::{issuers_of, sign_in_rules};
+use crate::access::jwt::Jwt;
 use crate::access::rules::Rules;
+use crate::access::sign_in::{JwtRefusal, RefusalCause, SignedIn, sign_in};
+use crate::ledger::level::FormatLevel;
 use crate::node::ReadError;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 
@@ -154,7 +155,7 @@ impl Duty<Access> for FetchIssuerKeys {
     const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
 
     async fn step(&mut self, access: &Access) -> Step {
-        if access.base.format_level() >= FEATURE.level {
+        if access.base.format_level() >= FormatLevel::SIGN_IN {
             let issuers = Vec::from_iter(issuers_of(&*access.base.access().await?).cloned());
             access.refresh(issuers.iter(), Occasion::Schedule).await;
             let problem = |issuer: &Issuer| {

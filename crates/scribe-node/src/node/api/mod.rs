@@ -1,4 +1,4 @@
-//! The released methods of [`Node`](super::Node), by subject. Each forwards to a room, or to the store.
+//! The methods of [`Node`](super::Node), by subject. Those in hidden blocks are for our own crates.
 
 mod archive;
 pub(super) mod embedding;
@@ -6,5 +6,5 @@ mod erasures;
 mod members;
 pub(super) mod proofs;
 pub(super) mod reads;
-pub(crate) mod watching;
+pub mod watching;
 mod writes;

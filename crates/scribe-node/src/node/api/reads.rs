@@ -1,15 +1,12 @@
 //! Reads. The methods that are not async may wait for the disk. The `read_` methods do so on another thread.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use tokio::sync::watch;
 
 use crate::node::reading::columns::KeepColumns;
-use crate::node::{At, Consistency, Node, ReadError};
+use crate::node::{At, Node, ReadError};
 use crate::store::{Applied, Entry, ScanRange, Version};
 
 /// One key of a listing.
@@ -22,12 +19,6 @@ pub struct VersionSummary {
 }
 
 impl Node {
-    /// Makes this node build the columns that speed up queries, until it stops. `setting` is that of `query_columns`, with `None`
-    /// for `auto`. Call it once. Until then, queries use no columns.
-    pub fn keep_query_columns(&self, setting: Option<bool>) {
-        self.start_in(|node| &node.inner.reading, KeepColumns::new(&self.inner.reading, setting));
-    }
-
     /// The newest version of a key. `None` if the key has no version, or is deleted. The read sees every write that any
     /// node has acknowledged before. A copy that follows an archive sees what it has fetched.
     ///
@@ -44,57 +35,14 @@ impl Node {
     pub async fn get_at(&self, key: impl AsRef<[u8]>, at: At) -> Result<Option<Entry>, ReadError> {
         self.inner.reading.value_at(key.as_ref(), Some(at)).await
     }
+}
 
-    /// The tree size that a read sees: `at`, or the newest one for `consistency`. It never ends inside a transaction.
-    ///
-    /// # Errors
-    /// [`ReadError::BeyondTree`] for a size that the ledger has not reached, [`ReadError::Invalid`] for such a time. Or no
-    /// majority answers in time.
-    pub async fn read_size(
-        &self,
-        at: Option<At>,
-        consistency: Consistency,
-    ) -> Result<TreeSize, ReadError> {
-        self.inner.reading.read_size(at, consistency).await
-    }
-
-    /// Waits until this node has all entries with a time up to `time_ms`, and no further one can be added.
-    ///
-    /// # Errors
-    /// The time is in the future: by how many milliseconds. 0 if this node cannot tell; [`Self::read_size`] says why.
-    pub async fn wait_time(&self, time_ms: u64) -> Result<(), u64> {
-        self.inner.reading.wait_time(time_ms).await
-    }
-
-    /// Waits until everything acknowledged before is applied here. Reads at the returned size are linearizable, but not on
-    /// a node that follows an archive.
-    pub async fn barrier(&self) -> Result<TreeSize, ReadError> {
-        self.base().barrier().await
-    }
-
-    /// The tree size applied on this node now. Reads at this size may be stale.
-    pub fn applied_size(&self) -> TreeSize {
-        self.base().applied_size()
-    }
-
-    /// Waits until this node has applied at least `size` leaves.
-    pub async fn wait_size(&self, size: TreeSize, timeout: Duration) -> Result<(), ReadError> {
-        self.base().wait_size(size, timeout).await
-    }
-
-    /// As [`Self::entry`]. Waits for the disk on another thread.
-    pub async fn read_entry(&self, index: LeafIndex) -> Result<Option<Entry>, ReadError> {
-        self.base().read_entry(index).await
-    }
-
-    /// Root hash of the first `size` leaves.
-    pub fn root_at(&self, size: TreeSize) -> Result<Hash, ReadError> {
-        self.base().root_at(size)
-    }
-
-    /// As [`Self::latest`]. Waits for the disk on another thread.
-    pub async fn read_latest(&self, key: &[u8], at: TreeSize) -> Result<Option<Entry>, ReadError> {
-        self.inner.reading.read_latest(key, at).await
+#[doc(hidden)]
+impl Node {
+    /// Makes this node build the columns that speed up queries, until it stops. `setting` is that of `query_columns`, with `None`
+    /// for `auto`. Call it once. Until then, queries use no columns.
+    pub fn keep_query_columns(&self, setting: Option<bool>) {
+        self.start_in(|node| &node.inner.reading, KeepColumns::new(&self.inner.reading, setting));
     }
 
     /// Follows the applied state.
@@ -139,7 +87,7 @@ impl Node {
         limit: usize,
     ) -> Result<Vec<Entry>, ReadError> {
         let versions = self.base().store.history(key, below, limit)?;
-        let entries = scribe_store::internal::read_versions(&self.base().store, versions);
+        let entries = self.base().store.read_versions(versions);
         entries.map(|entry| Ok(entry?.with_value()?)).collect()
     }
 

@@ -9,10 +9,10 @@ use parking_lot::Mutex;
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
-use scribe_store::internal::Backlog;
 
 use crate::consensus::Leadership;
 use crate::node::{Entry, Node, ReadError};
+use crate::store::view::selecting::backlog::Backlog;
 use crate::world::blocking;
 
 const PAGE_ENTRIES: u64 = 256;
@@ -106,7 +106,7 @@ impl Watch {
             if *node.base().leadership.borrow() == Leadership::Stopped {
                 return Err(ReadError::Unavailable("the node has stopped".to_owned()));
             }
-            match node.wait_size(from.tree_size(), CHECK_INTERVAL).await {
+            match node.base().wait_size(from.tree_size(), CHECK_INTERVAL).await {
                 Err(ReadError::BeyondTree { .. }) => {
                     node.connected().map_err(ReadError::Unavailable)?;
                 }
@@ -114,7 +114,8 @@ impl Watch {
             }
         }
         let pages = self.pages.clone();
-        let page = blocking::io(move || Ok(pages.read(&node, from, node.applied_size()))).await??;
+        let page =
+            blocking::io(move || Ok(pages.read(&node, from, node.base().applied_size()))).await??;
         let missing = || ReadError::Damaged(format!("the entry at index {from} cannot be read"));
         self.next = page.last().ok_or_else(missing)?.index.next();
         self.page = page.into();

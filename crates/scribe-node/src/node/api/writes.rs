@@ -5,12 +5,10 @@
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use scribe_proof::index::TreeSize;
 
 use crate::node::writing::first_entry;
 use crate::node::{
-    AppendError, Appended, ImportedEntry, Node, Operation, Transaction, TransactionAppended, Write,
-    Writer,
+    AppendError, Appended, Node, Operation, Transaction, TransactionAppended, Write, Writer,
 };
 use crate::sequencer::job::Job;
 use crate::sequencer::order::Order;
@@ -48,7 +46,10 @@ impl Node {
     ) -> Result<TransactionAppended, AppendError> {
         let operations = operations.into_iter().collect();
         let (idempotency_key, writer) = (self.retry_key(), self.operator());
-        self.append_transaction(Transaction { operations, idempotency_key, writer }).await
+        self.inner
+            .writing
+            .append_transaction(Transaction { operations, idempotency_key, writer })
+            .await
     }
 
     /// This node's operator, as the `writer` of a [`Write`] or a [`Transaction`]. A closed ledger takes its writes, too.
@@ -60,10 +61,12 @@ impl Node {
     pub async fn append(&self, write: Write) -> Result<Appended, AppendError> {
         first_entry(self.inner.writing.append_job(Job::Write(write)).await?)
     }
+}
 
+#[doc(hidden)]
+impl Node {
     /// As [`Self::append`], for a caller with a cheaper timer. `late` ends
     /// [`REQUEST_TIMEOUT_MS`](crate::limits::REQUEST_TIMEOUT_MS) after its first poll.
-    #[doc(hidden)]
     pub fn append_until(
         &self,
         write: Write,
@@ -82,20 +85,6 @@ impl Node {
     /// may overlap: it never retries, and takes writes without a condition when the call is first polled.
     pub async fn append_many(&self, writes: Vec<Write>) -> Vec<Result<Appended, AppendError>> {
         self.inner.writing.append_writes(writes, Order::Each).await
-    }
-
-    /// Appends all operations of a transaction, or none.
-    pub async fn append_transaction(
-        &self,
-        transaction: Transaction,
-    ) -> Result<TransactionAppended, AppendError> {
-        self.inner.writing.append_transaction(transaction).await
-    }
-
-    /// Imports entries byte for byte, at most [`FRAME_OPERATIONS_MAX`](crate::limits::FRAME_OPERATIONS_MAX) at once.
-    /// Only for an offline import.
-    pub async fn import(&self, entries: Vec<ImportedEntry>) -> Result<TreeSize, AppendError> {
-        self.inner.writing.import(entries).await
     }
 
     async fn append_own(&self, write: Write) -> Result<Appended, AppendError> {

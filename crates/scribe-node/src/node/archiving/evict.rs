@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{prepare_eviction, segment_bytes_max, spawn, stored_length};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -26,6 +25,7 @@ use crate::publisher::sorting::Sorting;
 use crate::store::segment::format::SealedSegment;
 use crate::store::{Missing, Repair, Store};
 use crate::world::blocking;
+use crate::world::task::spawn;
 
 /// How often the size of the log is looked at.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -73,7 +73,7 @@ impl Evict {
     /// With `archive_keep`, the eviction also bounds each catch-up.
     pub(crate) fn new(archiving: &Archiving, archive: Arc<Archive>, remote: Arc<Remote>) -> Evict {
         let is_bounded = archive.options.keep_bytes.is_some();
-        let segment_bytes = segment_bytes_max(archiving.base.store.log());
+        let segment_bytes = archiving.base.store.log().segment_bytes_max();
         let eviction = Arc::new(Eviction(Mutex::new(Evictor {
             archive,
             remote,
@@ -190,7 +190,7 @@ impl Evictor {
         let fields = self.sorting.fields().await.unwrap_or_default();
         let indexed = fields.iter().map(|field| field.sorter(&self.store).sorted_size()).min();
         due.retain(|segment| {
-            let length = stored_length(log, segment);
+            let length = log.stored_length(segment);
             let waits =
                 length <= room && indexed.is_some_and(|size| size < segment.footer.end_size);
             room -= if waits { length } else { 0 };
@@ -217,7 +217,7 @@ impl Evictor {
             let stays =
                 segment.number as usize >= newest || self.damaged.contains_key(&segment.number);
             if segment.footer.end_size <= archived && !stays {
-                bytes = bytes.saturating_sub(stored_length(log, &segment));
+                bytes = bytes.saturating_sub(log.stored_length(&segment));
                 due.push(segment);
             }
         }
@@ -246,7 +246,7 @@ impl Evictor {
             }
         }
         let store = self.store.clone();
-        let summarize = blocking::io(move || prepare_eviction(&store, &segment));
+        let summarize = blocking::io(move || store.prepare_eviction(&segment));
         if let Some(Err(error)) = self.run(is_late, summarize).await {
             tracing::warn!(segment = number, %error, "a segment has no summary; the first query makes it from the archive");
         }

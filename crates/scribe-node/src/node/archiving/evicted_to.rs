@@ -4,8 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use scribe_store::internal::piece_runs;
-
 use crate::archive::{Bucket, BucketError};
 use crate::keys::put_private;
 use crate::node::options::{NodeOptions, StartError};
@@ -37,7 +35,7 @@ pub(in crate::node) async fn lacking(
     bucket: &Bucket,
 ) -> Result<BTreeSet<u32>, BucketError> {
     let mut ends = BTreeMap::<u32, u64>::new();
-    for run in piece_runs(bucket).await? {
+    for run in bucket.runs().await? {
         let end = ends.entry(run.first.segment).or_default();
         if *end == run.first.offset {
             *end = run.end.offset;

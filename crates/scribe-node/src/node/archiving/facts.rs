@@ -8,8 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use scribe_store::internal::SWEEPS;
-
 use super::Archiving;
 use crate::archive::settings::Settings;
 use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
@@ -91,11 +89,17 @@ fn common_settings(members: &[MemberStatus]) -> Result<Settings, AdminError> {
 }
 
 impl Archiving {
-    pub(crate) fn archive_facts(&self) -> Option<Arc<ArchiveFacts>> {
+    /// What the ledger has recorded about its archive, as of the last frame that this node has applied.
+    pub fn archive_facts(&self) -> Option<Arc<ArchiveFacts>> {
         self.base.store.applied().archive
     }
 
-    pub(crate) async fn record_archive(&self) -> Result<Option<Arc<ArchiveFacts>>, AdminError> {
+    /// Records the voters' `archive` and `archive_first` as facts of the ledger; `None` if they have no archive. Raises the
+    /// format level to 3.
+    ///
+    /// # Errors
+    /// The voters' settings differ, a member does not know the level, or there is no leader.
+    pub async fn record_archive(&self) -> Result<Option<Arc<ArchiveFacts>>, AdminError> {
         self.base.barrier().await.map_err(AdminError::unavailable)?;
         // Before the level rises: it never falls.
         let settings = common_settings(&self.members.cluster_status().await)?;
@@ -184,7 +188,7 @@ impl Archiving {
         ) {
             // A new ledger has no older program to go back to. If a member knows less, it starts lower.
             if recorded.is_none() && self.state.began_ledger.load(Ordering::Relaxed) {
-                let _ = self.members.require_level(SWEEPS).await;
+                let _ = self.members.require_level(Feature::SWEEPS).await;
             }
             // After a failure, the next round is the next attempt.
             if self.members.require_level(Feature::ARCHIVE_FACTS).await.is_ok() {
@@ -207,7 +211,8 @@ impl Archiving {
         })
     }
 
-    pub(crate) fn archive_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
+    /// Warnings about members whose archive settings are not the recorded ones, or else not the leader's.
+    pub fn archive_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
         let facts = self.archive_facts().filter(|_| !self.base.follows_archive());
         let leader = self.base.consensus.health_check().current_leader;
         let leaders = members.iter().find(|member| Some(member.member.node_id) == leader);

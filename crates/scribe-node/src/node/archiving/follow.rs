@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use scribe_store::internal::places;
 use tokio::time::Instant;
 
 use super::Archiving;
@@ -48,7 +47,7 @@ async fn has_last_piece(Follow(follow, last): &mut Follow) -> Result<bool, Bucke
     let Some(segment) = end.segment.checked_sub(u32::from(end.offset == 0)) else {
         return Ok(true);
     };
-    let pieces = places(bucket, &Place::folder(segment), None).await?;
+    let pieces = bucket.places(&Place::folder(segment), None).await?;
     let Some(place) = pieces.into_iter().rfind(|place| *place < end) else {
         return Ok(false);
     };
@@ -101,7 +100,7 @@ async fn sign_of_loss(
     if bucket.owner().await?.is_none() {
         return Ok(Some(format!("{} holds no archive", bucket.url())));
     }
-    if let Some(url) = scribe_store::internal::moved_to(bucket, cursor.tree_size).await? {
+    if let Some(url) = bucket.moved_to(cursor.tree_size).await? {
         return Ok(Some(format!(
             "the archive has moved to {url}, so this read replica misses later entries and erasures: start it with that URL for `follow`"
         )));
@@ -139,7 +138,10 @@ impl Archiving {
             return Ok(true);
         }
         let last = follow.1.as_ref().map(|(place, _)| *place);
-        let later = places(&follow.0.bucket, LOG_PREFIX, last.or(Some(end)))
+        let later = follow
+            .0
+            .bucket
+            .places(LOG_PREFIX, last.or(Some(end)))
             .await
             .map_err(|error| error.message)?;
         let loss = sign_of_loss(&follow.0, later.last() > Some(&end))
@@ -203,7 +205,8 @@ impl Archiving {
         Ok(true)
     }
 
-    pub(crate) fn follow_age(&self) -> Option<Duration> {
+    /// How long ago a copy for reading last had all of its archive; `None` on other nodes.
+    pub fn follow_age(&self) -> Option<Duration> {
         self.base.follows_archive().then(|| self.state.followed_at.lock().elapsed())
     }
 }

@@ -283,7 +283,13 @@ fn last_bundle(size: TreeSize) -> Option<TilePath> {
 }
 
 impl Archiving {
-    pub(crate) async fn mirror(&self, published: &Arc<Published>) -> Result<(), String> {
+    /// Makes the public half of the archive show this checkpoint now. Does nothing if it shows a larger one, or if the
+    /// ledger makes nothing public.
+    ///
+    /// # Errors
+    /// There is no archive, it does not hold the entries yet or does not answer, or it shows a checkpoint that this ledger
+    /// does not extend.
+    pub async fn mirror(&self, published: &Arc<Published>) -> Result<(), String> {
         match Mirror::of(self, published, Duration::ZERO).await? {
             Some(mirror) => mirror.show(&mut mirror.find_sent().await?).await,
             None => Ok(()),

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{check_archived, check_objects, save_scrub_position, scrub_position};
 use tokio::time::Instant;
 
 use super::Archiving;
@@ -63,7 +62,7 @@ impl ScrubArchive {
         let damaged = &archiving.state.scrub.damaged;
         let mut next = match self.next {
             Some(next) => next,
-            None => archiving.base.slowly(|store| Ok(scrub_position(store))).await?,
+            None => archiving.base.slowly(|store| Ok(store.scrub_position())).await?,
         };
         if self.next_at <= Instant::now() {
             let began = Instant::now();
@@ -88,7 +87,7 @@ impl ScrubArchive {
         }
         // A restart must not forget the damage, so the scrub then begins there.
         let position = damaged.lock().keys().next().copied().unwrap_or(next);
-        archiving.base.slowly(move |store| save_scrub_position(store, position)).await
+        archiving.base.slowly(move |store| store.save_scrub_position(position)).await
     }
 }
 
@@ -137,10 +136,10 @@ impl Archiving {
             .filter(|it| it.footer.end_size < size)
             .cloned()
         {
-            self.base.slowly(move |store| check_archived(store, &segment)).await?;
+            self.base.slowly(move |store| store.check_archived(&segment)).await?;
         }
         let Some(bucket) = self.base.options.bucket() else { return Ok(()) };
-        check_objects(store, bucket, number, size).await
+        store.check_objects(bucket, number, size).await
     }
 
     /// Returns whether the archive's copy is good.

@@ -29,11 +29,13 @@ pub struct ArchiveStatus {
 }
 
 impl Archiving {
-    pub(crate) fn archived_size(&self) -> Option<TreeSize> {
+    /// Leaves that the archive holds; `None` without an archive.
+    pub fn archived_size(&self) -> Option<TreeSize> {
         Some(self.state.archive.as_ref()?.size())
     }
 
-    pub(crate) fn archive_status(&self) -> Option<ArchiveStatus> {
+    /// The state of the archive; `None` without one.
+    pub fn archive_status(&self) -> Option<ArchiveStatus> {
         let differs = self.differs_from_facts();
         let Some(archive) = &self.state.archive else {
             return Some(ArchiveStatus {
@@ -87,15 +89,16 @@ impl Archiving {
         let archive = self.state.archive.as_ref()?;
         let leads = matches!(*self.base.leadership.borrow(), Leadership::Leading { .. });
         let is_listed = archive.listed.lock().is_some();
-        scribe_store::internal::known_bytes(&archive.options.bucket)
-            .filter(|_| leads && is_listed && !archive.has_gap())
+        archive.options.bucket.known_bytes().filter(|_| leads && is_listed && !archive.has_gap())
     }
 
-    pub(crate) fn archive_stats(&self) -> Option<&BucketStats> {
+    /// Counters of this node's requests to the archive; `None` without one.
+    pub fn archive_stats(&self) -> Option<&BucketStats> {
         Some(self.state.archive.as_ref()?.options.bucket.stats())
     }
 
-    pub(crate) fn evicted(&self) -> Option<(usize, &RemoteStats)> {
+    /// Segments whose frames are in the archive alone, and counters of their reads; `None` without an archive.
+    pub fn evicted(&self) -> Option<(usize, &RemoteStats)> {
         let remote = self.state.remote.as_ref()?;
         Some((self.base.store.log().evicted_segments(), &remote.stats))
     }
@@ -137,7 +140,11 @@ impl Archiving {
         }
     }
 
-    pub(crate) async fn wait_archived(&self, size: TreeSize) -> Result<(), ArchiveError> {
+    /// Waits until the archive holds the first `size` leaves.
+    ///
+    /// # Errors
+    /// There is no archive, or not in time.
+    pub async fn wait_archived(&self, size: TreeSize) -> Result<(), ArchiveError> {
         let archive = self.state.archive.as_ref().ok_or(ArchiveError::None)?;
         let waited = archive.wait(size, Duration::from_millis(limits::ARCHIVE_WAIT_MS)).await;
         waited.map_err(|error| match self.differs_from_facts() {

@@ -3,8 +3,6 @@
 use std::io::Read as _;
 use std::time::Duration;
 
-use scribe_store::internal::{complete_table, encode_table, known_bytes, load_table};
-
 use crate::archive::Bucket;
 use crate::keys::put_private;
 use crate::limits::MIB;
@@ -25,7 +23,7 @@ pub(super) async fn load(store: &Store, bucket: &Bucket) {
     let _ = blocking::io(move || {
         let mut bytes = Vec::new();
         std::fs::File::open(path)?.take(FILE_LENGTH_MAX).read_to_end(&mut bytes)?;
-        load_table(&bucket, &bytes);
+        bucket.load_table(&bytes);
         Ok(())
     })
     .await;
@@ -33,7 +31,7 @@ pub(super) async fn load(store: &Store, bucket: &Bucket) {
 
 /// After a list of the whole archive: saves the table, and keeps it complete. Never returns.
 pub(super) async fn keep(store: &Store, bucket: &Bucket) {
-    if let Some(bytes) = encode_table(bucket, PIECES_MIN) {
+    if let Some(bytes) = bucket.encode_table(PIECES_MIN) {
         let path = store.directory().join(FILE);
         if let Ok(Err(error)) = blocking::run(move || put_private(&path, &bytes)).await {
             tracing::warn!(%error, "cannot save the table of pieces: the next start reads their heads again");
@@ -42,7 +40,7 @@ pub(super) async fn keep(store: &Store, bucket: &Bucket) {
     let mut backoff = BACKOFF;
     loop {
         // It asks the store only if a list has raced an upload or an erasure. The upload reports a store that is away.
-        if complete_table(bucket).await.is_ok() && known_bytes(bucket).is_some() {
+        if bucket.complete_table().await.is_ok() && bucket.known_bytes().is_some() {
             backoff.reset();
         }
         tokio::time::sleep(backoff.next_pause()).await;

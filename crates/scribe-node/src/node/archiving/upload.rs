@@ -7,7 +7,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use prost::Message as _;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{claim_at, listed_length};
 use tokio::time::Instant;
 
 use super::Archiving;
@@ -147,7 +146,7 @@ impl Duty<Archiving> for Upload {
                 let recorded = applied.wait_for(|applied| applied.archive.is_some());
                 let _ = tokio::time::timeout(RECORD_WAIT, recorded).await;
             }
-            claim_at(&archive.options.bucket, owner, store.applied().level).await?;
+            archive.options.bucket.claim(owner, store.applied().level).await?;
             match now {
                 Leadership::Leading { .. } => {
                     if let Some(keys) = archive.options.bucket.keys() {
@@ -303,7 +302,7 @@ async fn expect_listed(
 ) -> Result<(), UploadError> {
     for segment in first..=end.segment {
         let length = store.log().sealed_records().get(segment as usize).map(|it| it.file_length);
-        let offset = listed_length(&archive.options.bucket, segment).await?;
+        let offset = archive.options.bucket.listed_length(segment).await?;
         if offset < length.filter(|_| segment < end.segment).unwrap_or(end.offset) {
             let error = UploadError::Lost { name: Place { segment, offset }.name() };
             archive.set_gap(Some(error.to_string()));

@@ -2,7 +2,7 @@
 //!
 //! A method without a comment is described at the method of `Node` that has its name. The same goes for the rooms.
 
-pub(crate) mod budget;
+pub mod budget;
 pub(crate) mod duty;
 pub(crate) mod lease;
 pub(crate) mod tasks;
@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::spawn;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -22,11 +21,13 @@ use self::duty::Wake;
 use super::error::ReadError;
 use super::options::NodeOptions;
 use crate::access::rules::Rules;
+use crate::codec::hex;
 use crate::consensus::barrier::ReadBarrier;
 use crate::consensus::{ConsensusError, ConsensusNode, Leadership};
 use crate::keys::Keys;
 use crate::ledger::erasures::Erasures;
 use crate::ledger::level::FormatLevel;
+use crate::limits;
 use crate::publisher::error::PublishError;
 use crate::publisher::sorting::Sorting;
 use crate::publisher::{Published, Publisher};
@@ -36,13 +37,14 @@ use crate::sequencer::error::AppendError;
 use crate::sequencer::{Preparer, Sequencer, UnitOutcome};
 use crate::store::{Entry, Store};
 use crate::world::blocking;
-use crate::{codec::hex, limits};
+use crate::world::task::spawn;
 
 /// The name of the duty with which a read replica follows its archive.
 pub(crate) const FOLLOW: &str = "follow";
 
+/// The parts that all rooms share.
 #[derive(Debug)]
-pub(crate) struct Base {
+pub struct Base {
     pub(crate) store: Store,
     pub(crate) consensus: ConsensusNode,
     pub(crate) leadership: watch::Receiver<Leadership>,
@@ -61,7 +63,9 @@ pub(crate) struct Base {
 }
 
 impl Base {
-    pub(crate) async fn barrier(&self) -> Result<TreeSize, ReadError> {
+    /// Waits until everything acknowledged before is applied here. Reads at the returned size are linearizable, but not on
+    /// a node that follows an archive.
+    pub async fn barrier(&self) -> Result<TreeSize, ReadError> {
         if self.follows_archive() {
             // No member can say what was acknowledged.
             return Ok(self.applied_size());
@@ -83,15 +87,13 @@ impl Base {
         }
     }
 
-    pub(crate) fn applied_size(&self) -> TreeSize {
+    /// The tree size applied on this node now. Reads at this size may be stale.
+    pub fn applied_size(&self) -> TreeSize {
         self.store.applied_size()
     }
 
-    pub(crate) async fn wait_size(
-        &self,
-        size: TreeSize,
-        timeout: Duration,
-    ) -> Result<(), ReadError> {
+    /// Waits until this node has applied at least `size` leaves.
+    pub async fn wait_size(&self, size: TreeSize, timeout: Duration) -> Result<(), ReadError> {
         let mut applied = self.store.watch_applied();
         let reached = async {
             while applied.borrow_and_update().tree_size < size {
@@ -106,16 +108,19 @@ impl Base {
         })
     }
 
-    pub(crate) async fn read_entry(&self, index: LeafIndex) -> Result<Option<Entry>, ReadError> {
+    /// As [`Self::entry`]. Waits for the disk on another thread.
+    pub async fn read_entry(&self, index: LeafIndex) -> Result<Option<Entry>, ReadError> {
         Ok(self.store.read_entry(index).await?.map(Entry::with_value).transpose()?)
     }
 
-    pub(crate) fn root_at(&self, size: TreeSize) -> Result<Hash, ReadError> {
+    /// Root hash of the first `size` leaves.
+    pub fn root_at(&self, size: TreeSize) -> Result<Hash, ReadError> {
         self.within(size)?;
         Ok(self.store.root_at(size)?)
     }
 
-    pub(crate) async fn publish(&self, at_least: TreeSize) -> Result<Arc<Published>, PublishError> {
+    /// Waits for a checkpoint that covers `at_least` leaves. Makes one if needed.
+    pub async fn publish(&self, at_least: TreeSize) -> Result<Arc<Published>, PublishError> {
         self.publisher.wait(at_least, Duration::from_millis(limits::PUBLISH_WAIT_MS)).await
     }
 
@@ -129,11 +134,17 @@ impl Base {
         }
     }
 
-    pub(crate) fn later_time_ms(&self) -> u64 {
+    /// The time by which tokens expire: the later of this machine's and the ledger's, so that no clock that was set back
+    /// prolongs them.
+    pub fn later_time_ms(&self) -> u64 {
         self.options.world.now_ms().max(self.ledger_time_ms())
     }
 
-    pub(crate) async fn access(&self) -> Result<Arc<Rules>, ReadError> {
+    /// The access rules after every entry applied before this call.
+    ///
+    /// # Errors
+    /// An access entry cannot be read.
+    pub async fn access(&self) -> Result<Arc<Rules>, ReadError> {
         Ok(self.rules.get().await?)
     }
 
@@ -142,18 +153,21 @@ impl Base {
         time.unwrap_or_else(|| self.options.world.now_ms())
     }
 
-    pub(crate) fn format_level(&self) -> FormatLevel {
+    /// The ledger's format level, as of the last frame that this node has applied.
+    pub fn format_level(&self) -> FormatLevel {
         self.store.applied().level
     }
 
-    pub(crate) fn follows_archive(&self) -> bool {
+    /// Whether this node follows an archive: it takes no writes, and answers each read as of what it has.
+    pub fn follows_archive(&self) -> bool {
         self.options.follow.is_some()
     }
 
-    pub(crate) fn with_erasures<T>(
-        &self,
-        read: impl FnOnce(&Erasures) -> T,
-    ) -> Result<T, ReadError> {
+    /// Reads the erasure entries that this node has applied. `read` must be short, and must not call the node.
+    ///
+    /// # Errors
+    /// The key index is being rebuilt.
+    pub fn with_erasures<T>(&self, read: impl FnOnce(&Erasures) -> T) -> Result<T, ReadError> {
         Ok(self.store.with_erasures(read)?)
     }
 

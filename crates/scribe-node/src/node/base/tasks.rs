@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::world::task::spawn;
 use parking_lot::Mutex;
-use scribe_store::internal::spawn;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinError, JoinHandle};
 

@@ -27,7 +27,7 @@ impl Duty<Node> for WatchSpace {
 
     async fn step(&mut self, node: &Node) -> Step {
         let base = node.base();
-        if scribe_store::internal::is_directory_gone(&base.store) {
+        if base.store.is_directory_gone() {
             base.tasks.stop_node(format!(
                 "the data directory `{}` was removed, emptied or moved while the node ran",
                 base.options.data_dir.display()

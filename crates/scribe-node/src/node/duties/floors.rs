@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use scribe_store::internal::{Floors, log_id_of, save_floors, without_archive};
-
+use crate::archive::local_reads::without_archive;
 use crate::node::Node;
 use crate::node::base::duty::{Duty, Step, Wake};
+use crate::store::floors::Floors;
 use crate::world::blocking;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ impl Node {
     async fn save_floors(&self, floors: Floors, syncs: bool) -> std::io::Result<()> {
         let saving = self.inner.saving_floors.clone().lock_owned().await;
         let store = self.base().store.clone();
-        blocking::io(move || save_floors(&store, &floors, syncs).map(|()| drop(saving))).await
+        blocking::io(move || store.save_floors(&floors, syncs).map(|()| drop(saving))).await
     }
 
     /// A member cosigns only entries that are on its disk. That is how a follower learns of the others' logs.
@@ -54,7 +54,7 @@ impl Node {
         for (id, size) in base.publisher.cosigned_sizes() {
             let store = base.store.clone();
             if let Some(index) = size.last_index().filter(|_| members.contains(&id)) {
-                let read = blocking::run(move || without_archive(|| log_id_of(&store, index))?);
+                let read = blocking::run(move || without_archive(|| store.log_id_of(index))?);
                 let Ok(Some(floor)) = read.await else { continue };
                 base.consensus.acknowledged().raise_floor(id, floor);
             }

@@ -9,16 +9,17 @@ use std::time::Duration;
 use futures::future::join_all;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{ArchiveEnd, FrameMatch, archive_end, compare_frame, has_new_leaves};
 use tokio_util::sync::CancellationToken;
 
 use crate::archive::bucket::Owner;
+use crate::archive::past_gaps::ArchiveEnd;
 use crate::cluster::messages::kind;
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::standing::{FirstLook, MANUAL};
 use crate::node::Node;
 use crate::node::archiving::reach::PROBE_TIMEOUT;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::store::log::history::FrameMatch;
 use crate::world::blocking;
 
 /// How often the node looks whether a source has begun to agree or to disagree.
@@ -53,7 +54,7 @@ impl SourceEnd {
         let store = node.base().store.clone();
         match self {
             SourceEnd::Frame(end) => {
-                Some(compare_frame(store.log(), end.last, Some(end.chain)) == FrameMatch::Same)
+                Some(store.log().compare_frame(end.last, Some(end.chain)) == FrameMatch::Same)
             }
             SourceEnd::TreeHead(size, _) if size > store.applied_size() => Some(false),
             SourceEnd::TreeHead(size, root) => {
@@ -102,7 +103,7 @@ impl Source {
                 let cluster_id = log.identity().cluster_id;
                 let owner = Owner { origin: base.keys.origin.clone(), cluster_id };
                 let open_segment = log.sealed_records().len() as u32;
-                archive_end(bucket, &owner, open_segment).await.ok()?.map(SourceEnd::Frame)
+                bucket.archive_end(&owner, open_segment).await.ok()?.map(SourceEnd::Frame)
             }
             Source::Witness(position) => {
                 let checkpoint = base.publisher.witnessed_checkpoint(position).await?;
@@ -129,7 +130,7 @@ impl Node {
         let (greeted, consensus) = (members_greeted.clone(), self.base().consensus.clone());
         let members = self.inner.members.other_members();
         if consensus.standing().first_look() == FirstLook::Expected {
-            let has_start_entries = has_new_leaves(self.base().store.log());
+            let has_start_entries = self.base().store.log().has_new_leaves();
             consensus.standing().set_first_look(FirstLook::Running { has_start_entries });
         }
         // Only the hellos matter. They are exchanged at the start, so that a silent member does not delay a later election.

@@ -10,11 +10,12 @@ use std::collections::BTreeSet;
 use std::io;
 
 use scribe_proof::erasure::Keys;
-use scribe_store::internal::sign_in::{is_in_customer_name, sign_in_rules};
 
 use super::view::LedgerView;
+use crate::access::changes::sign_in_rules;
 use crate::access::reach::keys_of;
 use crate::access::rules::Rules;
+use crate::access::sign_in::is_in_customer_name;
 
 #[derive(Debug, Default)]
 pub(super) struct RightBorders {

@@ -15,7 +15,6 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use scribe_proof::erasure::InArchive;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{ErasedNote, Pass};
 use tokio::time::Instant;
 
 use super::Erasing;
@@ -25,10 +24,12 @@ use crate::archive::BucketError;
 use crate::archive::cursor::Cursor;
 use crate::archive::erase::{Eraser, erase_segment};
 use crate::archive::fetch::FetchError;
+use crate::archive::note_text::ErasedNote;
 use crate::archive::progress::Archive;
 use crate::archive::source::Source as _;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 use crate::progress_log::ProgressLog;
+use crate::store::pass::Pass;
 use crate::store::segment::format::SealedSegment;
 
 /// How often a duty looks while it has nothing to do.

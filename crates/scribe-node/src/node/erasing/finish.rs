@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use scribe_proof::erasure::{Action, Erasure, InArchive, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::{CompactErasures as _, SWEEPS, is_sweep_due};
 
 use super::Erasing;
 use super::erase::{BACKOFF, IDLE_PAUSE, first_erasure, text};
 use super::progress::{LEADER_LACKS_ARCHIVE, has_archive};
 use crate::consensus::Proposal;
+use crate::ledger::erasures::compact::CompactErasures as _;
+use crate::ledger::level::FormatLevel;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 
 pub(crate) struct FinishErasures;
@@ -43,13 +44,14 @@ impl Erasing {
         })?;
         let is_pending = pending.is_some();
         let is_open = |sweep: LeafIndex| !store.open_segment_start().contains(sweep);
-        let has_sweep = self.base.format_level() >= SWEEPS.level && sweep.is_some_and(is_open);
+        let has_sweep =
+            self.base.format_level() >= FormatLevel::SWEEPS && sweep.is_some_and(is_open);
         if has_sweep || self.roll_wait()? == Some(Duration::ZERO) {
             // A second roll, after an unknown outcome, only costs a short segment.
             self.base.consensus.propose(Proposal::Roll, term).await.result().await;
         }
         let is_time_sure = self.base.time.unsure().is_none();
-        if !(is_pending || is_time_sure && is_sweep_due(store, self.base.ledger_time_ms())?) {
+        if !(is_pending || is_time_sure && store.is_sweep_due(self.base.ledger_time_ms())?) {
             return Ok(());
         }
         let own = match self.archiving.has_archive() {

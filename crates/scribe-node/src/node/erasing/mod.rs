@@ -4,12 +4,12 @@
 mod borders;
 pub(super) mod erase;
 pub(super) mod finish;
-pub(crate) mod forget;
+pub mod forget;
 mod matching;
-pub(crate) mod order;
+pub mod order;
 mod ordering;
 mod owners;
-pub(crate) mod pause;
+pub mod pause;
 mod pieces;
 mod plan;
 pub(super) mod progress;
@@ -25,10 +25,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use crate::archive::note_text::ErasedNote;
 use parking_lot::Mutex;
 use scribe_proof::erasure::InArchive;
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::ErasedNote;
 use tokio::time::Instant;
 
 use super::archiving::Archiving;
@@ -39,6 +39,7 @@ use super::proving::Proofs;
 use super::reading::Reading;
 use super::writing::Writing;
 
+/// Orders erasures, and carries them out.
 #[derive(Debug, Clone)]
 pub struct Erasing {
     base: Arc<Base>,

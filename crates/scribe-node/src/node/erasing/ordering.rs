@@ -2,7 +2,6 @@
 
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
 use super::order::{ErasureOrder, Order, OrderError, Ordered, Scope, invalid};
@@ -10,6 +9,7 @@ use super::pause::passes_pause;
 use super::survey::{self, Survey};
 use super::transaction::{Terms, TransactionPlan};
 use crate::access::rules::NotAllowed;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::erasures::{Broken, Erasures, Facts, Logged, State};
 use crate::limits;
 use crate::node::base::REQUEST_TIMEOUT;
@@ -114,7 +114,12 @@ impl Erasing {
         Ok(ordered)
     }
 
-    pub(crate) async fn append_as_ledger(
+    /// Writes entries with the ledger as their author: holds and erasures that a restore or an import has to repeat.
+    /// Returns their leaf indexes.
+    ///
+    /// # Errors
+    /// As [`Node::order_erasure`]. The entries before the failed one are written.
+    pub async fn append_as_ledger(
         &self,
         entries: Vec<Erasure>,
     ) -> Result<Vec<LeafIndex>, OrderError> {

@@ -12,14 +12,15 @@ use std::io;
 
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::{CompactErasures as _, Put};
 
 use super::borders::RightBorders;
 use super::matching::Found;
 use super::survey::{Erased, Survey, size_at_age};
 use super::view::{LedgerView, fold_entry};
 use crate::ledger::erasures::Erasures;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
+use crate::store::Put;
 
 /// Fewer versions in a row are not worth a walk through their key's history.
 const RUN_MIN: usize = 4;

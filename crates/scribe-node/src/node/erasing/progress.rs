@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use scribe_proof::index::LeafIndex;
-use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
 use super::{ErasureStats, Finished};
@@ -12,6 +11,7 @@ use crate::archive::settings::Settings;
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::NodeId;
 use crate::ledger::erasures::State;
+use crate::ledger::erasures::compact::CompactErasures as _;
 
 /// The names of the duties whose problems a member reports.
 pub(super) const IN_FILES: &str = "erase in files";
@@ -51,7 +51,8 @@ pub struct Holder {
 }
 
 impl Erasing {
-    pub(crate) async fn erasure_progress(&self, index: LeafIndex) -> ErasureProgress {
+    /// Asks each member how far it is with the erasure at `index`.
+    pub async fn erasure_progress(&self, index: LeafIndex) -> ErasureProgress {
         let is_done = self.base.with_erasures(|all| all.done().contains(index)).unwrap_or(false);
         let holder = |node_id, in_force: bool, reached: u64, problem: Option<String>| {
             let done = is_done || reached > index.get();
@@ -123,7 +124,8 @@ impl Erasing {
         reason
     }
 
-    pub(crate) fn erasure_pending(&self) -> Duration {
+    /// How long the oldest erasure that is not done has waited; zero if there is none.
+    pub fn erasure_pending(&self) -> Duration {
         let since =
             self.base.with_erasures(|all| Some(all.oldest_pending()?.timestamp_ms)).ok().flatten();
         Duration::from_millis(
@@ -144,7 +146,8 @@ impl Erasing {
         Duration::from_millis(self.base.later_time_ms().saturating_sub(ready_ms))
     }
 
-    pub(crate) fn retention_problem(&self) -> Option<String> {
+    /// Why retention has stopped, if this node leads and it has.
+    pub fn retention_problem(&self) -> Option<String> {
         self.state.retention_problem.lock().clone()
     }
 
@@ -167,7 +170,8 @@ impl Erasing {
         }
     }
 
-    pub(crate) fn erasure_stats(&self) -> &ErasureStats {
+    /// Counters of erasures.
+    pub fn erasure_stats(&self) -> &ErasureStats {
         &self.state.stats
     }
 

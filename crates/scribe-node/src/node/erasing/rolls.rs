@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
 use crate::ledger::erasures::Logged;
+use crate::ledger::erasures::compact::CompactErasures as _;
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 /// Each roll costs a segment, and a ledger has at most 200,000. After so many in 24 hours, only an operator's erasure

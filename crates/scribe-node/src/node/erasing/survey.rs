@@ -6,15 +6,15 @@ use std::io;
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
-use scribe_store::internal::{CompactErasures as _, Put};
 
 use super::Erasing;
 use super::borders::RightBorders;
 use super::order::Ordered;
 use super::view::LedgerView;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::error::ReadError;
-use crate::store::Store;
+use crate::store::{Put, Store};
 use crate::world::blocking;
 
 /// Keys that a count names.

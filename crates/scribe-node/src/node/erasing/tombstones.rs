@@ -8,7 +8,6 @@ use bytes::Bytes;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::LeafKind;
-use scribe_store::internal::spawn;
 
 use super::Erasing;
 use super::order::OrderError;
@@ -16,6 +15,7 @@ use crate::limits;
 use crate::node::{AppendError, Condition, Operation, ReadError, Transaction, Writer};
 use crate::store::ScanRange;
 use crate::world::blocking;
+use crate::world::task::spawn;
 
 /// The keys are deleted also if no checkpoint comes, so the response waits no longer for one.
 const CHECKPOINT_WAIT: Duration = Duration::from_secs(5);

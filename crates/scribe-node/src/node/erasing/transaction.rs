@@ -6,7 +6,6 @@ use std::io;
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
-use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
 use super::borders::RightBorders;
@@ -15,6 +14,7 @@ use super::order::{Kept, OrderError, Scope, invalid};
 use super::plan::{HoldsAround, Planner, entry, holds_since, version_entries};
 use super::survey::{Survey, counts_lost, key_of_put};
 use crate::ledger::erasures::Erasures;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::error::ReadError;
 use crate::store::Store;

@@ -6,11 +6,10 @@ use std::ops::Range;
 use scribe_proof::erasure::{Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
-use scribe_store::internal::{Put, fold_puts};
 
 use crate::ledger::erasures::{Erasures, Logged};
 use crate::node::reading::has_no_version;
-use crate::store::Store;
+use crate::store::{Put, Store};
 
 /// Keys, versions and erasure entries, without values. Each call may block.
 pub(super) trait LedgerView {
@@ -48,7 +47,7 @@ impl LedgerView for Store {
         all_current: bool,
         add: impl FnMut(&mut T, Put<'_>) -> io::Result<()>,
     ) -> io::Result<T> {
-        fold_puts(self, keys, leaves, all_current, add)
+        self.fold_puts(keys, leaves, all_current, add)
     }
 
     fn newest(&self, key: &[u8]) -> io::Result<Option<LeafIndex>> {

@@ -29,7 +29,11 @@ pub enum Change {
 }
 
 impl Members {
-    pub(crate) async fn administer(&self, change: Change) -> Result<(), AdminError> {
+    /// Has the leader change the cluster.
+    ///
+    /// # Errors
+    /// The change breaks a rule, or no leader answered in time.
+    pub async fn administer(&self, change: Change) -> Result<(), AdminError> {
         let (action, node_id, by) = match change {
             Change::Promote(id) => (admin::PROMOTE, id, 0),
             Change::Remove(id) => (admin::REMOVE, id, 0),

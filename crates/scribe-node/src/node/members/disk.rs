@@ -48,7 +48,7 @@ impl Members {
         let store = self.base.store.clone();
         let written = blocking::io(move || {
             let began = Instant::now();
-            scribe_store::internal::probe_disk(&store)?;
+            store.probe_disk()?;
             Ok(probed.insert((began, began.elapsed())).1)
         });
         written.await

@@ -25,7 +25,11 @@ impl Members {
         self.state.files.as_ref().ok_or_else(alone)
     }
 
-    pub(crate) fn join_token(&self, validity: Duration) -> Result<JoinToken, AdminError> {
+    /// Makes a token with which one new node can join through this member until it expires.
+    ///
+    /// # Errors
+    /// This node runs alone, its keys are withheld, or the system refused.
+    pub fn join_token(&self, validity: Duration) -> Result<JoinToken, AdminError> {
         let files = self.may_admit()?;
         let fingerprint = match &self.state.tls {
             Some(_) => files.ca()?.fingerprint(),
@@ -131,7 +135,11 @@ impl Members {
         })
     }
 
-    pub(crate) fn reload_certificates(&self) -> Result<(), FilesError> {
+    /// Uses the new certificates in the key directory. Closes no connection.
+    ///
+    /// # Errors
+    /// The new files do not belong together or to this node. The old ones stay in use.
+    pub fn reload_certificates(&self) -> Result<(), FilesError> {
         match (&self.state.files, &self.state.tls) {
             (Some(files), Some(identity)) => files.reload(identity),
             _ => Ok(()),

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use scribe_store::internal::PACKING;
 
 use super::{AdminError, Members};
 use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin};
@@ -52,7 +51,12 @@ impl Members {
         }
     }
 
-    pub(crate) async fn require_level(&self, feature: Feature<'_>) -> Result<(), AdminError> {
+    /// Makes sure that the ledger may use a feature. Raises the ledger's level if the feature needs that: from then on
+    /// older programs refuse the ledger.
+    ///
+    /// # Errors
+    /// A member does not know the feature's level or does not answer, or there is no leader.
+    pub async fn require_level(&self, feature: Feature<'_>) -> Result<(), AdminError> {
         if self.base.format_level().is_recorded() && self.base.format_level() >= feature.level {
             return Ok(());
         }
@@ -97,8 +101,8 @@ impl Members {
                     "format level raised"
                 );
                 // A joining node learns from a footer that it may pack. If this roll is lost, the next seal says it.
-                if before < PACKING.level
-                    && feature.level >= PACKING.level
+                if before < FormatLevel::PACKING
+                    && feature.level >= FormatLevel::PACKING
                     && self.base.store.log().sealed_records().len() > limits::SEGMENTS_KEPT_AS_LOG
                 {
                     self.base.consensus.propose(Proposal::Roll, term).await.result().await;

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use prost::Message as _;
-use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
 use super::base::Base;
@@ -21,6 +20,7 @@ use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin, k
 use crate::cluster::peer::{CallError, Lane, TlsIdentity, TokenError, Wait};
 use crate::consensus::raft::acknowledged::lost_entry;
 use crate::consensus::{ConsensusError, Leadership, Member, NodeId};
+use crate::world::task::spawn;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest time for a change of the cluster. It may wait for an election and for replication.
@@ -165,7 +165,8 @@ impl Members {
         }
     }
 
-    pub(crate) async fn cluster_status(&self) -> Vec<MemberStatus> {
+    /// Every member with its status. A member that does not answer within a second has an error.
+    pub async fn cluster_status(&self) -> Vec<MemberStatus> {
         let asked = self.base.consensus.members().into_iter().map(|member| async move {
             MemberStatus { status: self.status_of(member.node_id).await, member }
         });

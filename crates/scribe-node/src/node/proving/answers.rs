@@ -104,7 +104,13 @@ pub struct Answered {
 }
 
 impl Proofs {
-    pub(crate) async fn answer(
+    /// Answers a question as of the first `at` leaves; without `at`, as of all that the newest state covers. That state
+    /// covers at least `covers` leaves. An answer has at most [`PAGE_LIMIT_MAX`](crate::limits::PAGE_LIMIT_MAX) versions or keys: a longer history
+    /// begins later, and a longer list ends earlier. The question in the answer says where.
+    ///
+    /// # Errors
+    /// No state was made in time, or the answer is too long.
+    pub async fn answer(
         &self,
         question: Question,
         at: Option<TreeSize>,
@@ -141,7 +147,8 @@ impl Proofs {
         .await
     }
 
-    pub(crate) async fn states_at_end(&self, size: TreeSize, most: u64) -> Result<u64, ReadError> {
+    /// How many state entries end the ledger, counted up to `most`. 0 unless the ledger has exactly `size` entries.
+    pub async fn states_at_end(&self, size: TreeSize, most: u64) -> Result<u64, ReadError> {
         if size != self.base.applied_size() {
             return Ok(0);
         }
@@ -406,7 +413,8 @@ impl Proofs {
         Ok(published)
     }
 
-    pub(crate) async fn let_sorter_keep_up(&self) {
+    /// Slows uploads while clients ask for answers: an upload can outrun the merges, or leave a state no processor.
+    pub async fn let_sorter_keep_up(&self) {
         let (store, began) = (&self.base.store, Instant::now());
         while self.base.sorting().keys.unused_for().is_some_and(|unused| unused < LATELY)
             && (self.state.state_in_work.is_slow(Instant::now())
@@ -461,7 +469,7 @@ mod tests {
             };
             node.append(write).await.unwrap().tree_size
         };
-        node.publish(put().await).await.unwrap();
+        node.base().publish(put().await).await.unwrap();
         let publisher = &node.base().publisher;
         publisher.publish_state(async { Err("leadership moved".to_owned()) }).await.unwrap_err();
 
@@ -472,7 +480,7 @@ mod tests {
             .write_state(&node.base().sorting().keys, state.to_body())
             .await
             .unwrap();
-        node.publish(put().await).await.unwrap();
+        node.base().publish(put().await).await.unwrap();
         assert_ne!(publisher.newest_state().map(|shown| shown.size), Some(behind_state));
         node.shutdown().await;
     }

@@ -10,7 +10,6 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, KEY_LENGTH_MAX, Leaf, LeafKind};
 use scribe_proof::search::covered_until_ms;
 use scribe_proof::{Question, Search};
-use scribe_store::internal::read_many;
 use tokio::time::Instant;
 
 use super::Proofs;
@@ -259,7 +258,7 @@ impl Writer {
         let (mut entries, mut budget) = (Vec::new(), PageBudget::new(&self.proofs));
         versions.retain(|version| values && (!is_list || version.kind == LeafKind::Put));
         let store = self.proofs.base.store.clone();
-        let mut read = read_many(&store, versions.iter().map(|version| version.index).collect());
+        let mut read = store.read_many(versions.iter().map(|version| version.index).collect());
         for version in &versions {
             if budget.is_spent() {
                 question = narrowed(&question, version);
@@ -317,10 +316,11 @@ impl Writer {
 }
 
 impl Proofs {
-    pub(crate) async fn evidence(
-        &self,
-        request: &EvidenceRequest,
-    ) -> Result<EvidencePart, SearchError> {
+    /// The first part of an evidence file, or the one at a cursor. The parts, joined, are the file.
+    ///
+    /// # Errors
+    /// As [`Node::search_answer`], or the cursor is of another question.
+    pub async fn evidence(&self, request: &EvidenceRequest) -> Result<EvidencePart, SearchError> {
         let cursor = request
             .cursor
             .as_deref()

@@ -44,11 +44,16 @@ fn status(subject: &Subject) -> Option<IndexStatus> {
 }
 
 impl Proofs {
-    pub(crate) async fn indexes(&self) -> Result<Vec<IndexStatus>, ReadError> {
+    /// The field indexes that the applied entries declare, oldest first.
+    ///
+    /// # Errors
+    /// A system entry cannot be read.
+    pub async fn indexes(&self) -> Result<Vec<IndexStatus>, ReadError> {
         Ok(self.base.sorting().fields().await?.iter().filter_map(status).collect())
     }
 
-    pub(crate) async fn field_index(&self, prefix: &str, field: &str) -> Option<Arc<FieldIndex>> {
+    /// This node's runs of an index, for tests that make them wrong.
+    pub async fn field_index(&self, prefix: &str, field: &str) -> Option<Arc<FieldIndex>> {
         self.index_of(prefix, field).await.ok()??.field
     }
 
@@ -64,7 +69,12 @@ impl Proofs {
         Ok(self.base.sorting().fields().await?.into_iter().find(is_it))
     }
 
-    pub(crate) async fn add_index(
+    /// Adds an index of `field` in the values below `prefix`, also of those that exist. Each node begins to build it.
+    /// Returns the index, and whether it is new. If it exists, this node goes on to build it.
+    ///
+    /// # Errors
+    /// The index breaks a rule, a member is too old for indexes, or there is no leader.
+    pub async fn add_index(
         &self,
         prefix: &str,
         field: &str,
@@ -91,7 +101,11 @@ impl Proofs {
         Ok((added, before.is_none()))
     }
 
-    pub(crate) async fn drop_index(
+    /// Drops an index, and returns it. `None` if there is none. Evidence files that rest on it stay valid.
+    ///
+    /// # Errors
+    /// There is no leader.
+    pub async fn drop_index(
         &self,
         prefix: &str,
         field: &str,

@@ -5,7 +5,7 @@ mod cosigned;
 pub(super) mod evidence;
 pub(super) mod indexes;
 pub(super) mod search;
-pub(crate) mod signed;
+pub mod signed;
 pub(super) mod sort;
 mod state_pace;
 mod unsearched;
@@ -21,6 +21,7 @@ use super::members::Members;
 use super::reading::Reading;
 use crate::limits;
 
+/// Makes proved answers, evidence files and signed results.
 #[derive(Debug, Clone)]
 pub struct Proofs {
     base: Arc<Base>,

@@ -10,7 +10,6 @@ use scribe_proof::field_index::{ERASED, FieldRecord, Place, Rule, TIME_END, Tag,
 use scribe_proof::index::TreeSize;
 use scribe_proof::search::{Matches, TEXT_LENGTH_MAX};
 use scribe_proof::{Search, SearchAnswer};
-use scribe_store::internal::read_many;
 
 use super::Proofs;
 use super::answers::{ProvedState, twice};
@@ -158,7 +157,12 @@ impl Searching {
 }
 
 impl Proofs {
-    pub(crate) async fn find(
+    /// One page of the versions whose field has a text. It sees at least `size` entries, which this node has applied, and
+    /// waits for no other node.
+    ///
+    /// # Errors
+    /// There is no such index, it is still being built, or an entry cannot be read.
+    pub async fn find(
         &self,
         search: &Search,
         paging: Paging,
@@ -179,7 +183,12 @@ impl Proofs {
         .await?)
     }
 
-    pub(crate) async fn search_answer(
+    /// One page of a search with the proof that it is complete, as text: as of the first `at` entries, or else of all that
+    /// the newest index state covers. That state covers each put among the first `size` entries.
+    ///
+    /// # Errors
+    /// As [`Node::find`], or no state was made in time.
+    pub async fn search_answer(
         &self,
         search: &Search,
         start: Option<Place>,
@@ -346,7 +355,7 @@ impl Proofs {
         let (records, mut page) = self.next_records(searching, sorted, at, limit)?;
         let (mut matches, mut budget) = (Vec::with_capacity(records.len()), PageBudget::new(self));
         let mut entries =
-            read_many(&self.base.store, records.iter().map(|record| record.place.index).collect());
+            self.base.store.read_many(records.iter().map(|record| record.place.index).collect());
         for record in records {
             if budget.is_spent() {
                 page.end = record.place;

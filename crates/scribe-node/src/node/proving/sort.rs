@@ -9,8 +9,6 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
-use scribe_store::internal::make_room;
-
 use super::Proofs;
 use crate::limits;
 use crate::node::base::duty::Backoff;
@@ -78,7 +76,7 @@ impl Leaves for Limited<'_> {
 
     fn go_on(&self) -> io::Result<()> {
         self.source.go_on()?;
-        match make_room(&self.limits.store, self.limits.free_min) {
+        match self.limits.store.make_room(self.limits.free_min) {
             free if free < self.limits.free_min => Err(io::Error::other(format!(
                 "{} bytes of the disk must stay free, found {free}",
                 self.limits.free_min

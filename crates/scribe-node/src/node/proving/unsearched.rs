@@ -7,12 +7,12 @@ use scribe_proof::Search;
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::field_index::{ERASED, Place, TIME_END, UNREADABLE};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::CompactErasures as _;
 
 use super::Proofs;
 use super::answers::twice;
 use super::search::{Found, Loaded, Paging, SearchError, Searching};
 use crate::ledger::erasures::Logged;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::{Entry, ReadError};
 use crate::store::order::Sorted;

@@ -5,15 +5,12 @@ use std::time::Duration;
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{Field, Role};
 use scribe_proof::index::LeafIndex;
-use scribe_store::internal::{
-    ColumnPolicy, build_columns, next_for_columns, segment_bytes_max, set_column_policy,
-    set_whole_fields, tidy_columns,
-};
 use tokio::time::Instant;
 
 use super::Reading;
 use super::descriptions::DescriptionsError;
 use crate::node::base::duty::{Duty, Step, Wake};
+use crate::store::view::selecting::columns::inventory::ColumnPolicy;
 
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 /// Above so many writes a second, a build is followed by a rest that is so many times as long. It then takes 3 % of a core.
@@ -42,10 +39,10 @@ impl KeepColumns {
             .or(options.follow.as_ref().map(|it| &it.bucket));
         // Those who encrypt their archive expect an evicted value to be readable nowhere else.
         let keeps_evicted = setting.unwrap_or(bucket.is_none_or(|bucket| bucket.keys().is_none()));
-        set_column_policy(
-            &reading.base.store,
-            ColumnPolicy { is_enabled: setting != Some(false), keeps_evicted },
-        );
+        reading
+            .base
+            .store
+            .set_column_policy(ColumnPolicy { is_enabled: setting != Some(false), keeps_evicted });
         let now = Instant::now();
         KeepColumns {
             setting,
@@ -66,7 +63,7 @@ impl KeepColumns {
             Err(DescriptionsError::Read(_)) => return,
             Err(_) => Descriptions::default(),
         };
-        set_whole_fields(&reading.base.store, whole_fields(&all));
+        reading.base.store.set_whole_fields(whole_fields(&all));
         self.descriptions = Some((newest, !all.is_empty()));
     }
 
@@ -96,14 +93,14 @@ impl Duty<Reading> for KeepColumns {
         let free_min = base
             .options
             .disk_reserve_bytes
-            .saturating_add(segment_bytes_max(base.store.log()))
+            .saturating_add(base.store.log().segment_bytes_max())
             .saturating_mul(2);
         // Reading the archive costs money, so the operator must have asked for it.
         let reads_archive =
             self.setting == Some(true) || self.descriptions.is_some_and(|(_, has_any)| has_any);
         let next = base.slowly(move |store| {
-            tidy_columns(store, free_min)?;
-            Ok(next_for_columns(store, reads_archive, free_min))
+            store.tidy_columns(free_min)?;
+            Ok(store.next_for_columns(reads_archive, free_min))
         });
         let next = next.await?;
         let must_rest = self.is_busy(base.applied_size().get()) && Instant::now() < self.rested_at;
@@ -112,7 +109,7 @@ impl Duty<Reading> for KeepColumns {
         };
         let (began, length) = (Instant::now(), segment.file_length);
         let is_evicted = base.store.log().is_evicted(segment.number);
-        base.slowly(move |store| build_columns(store, &segment)).await?;
+        base.slowly(move |store| store.build_columns(&segment)).await?;
         self.rested_at = Instant::now() + REST_FACTOR * began.elapsed();
         if is_evicted {
             base.keep_pace(began, length).await;

@@ -1,9 +1,9 @@
 //! Reads with the ledger's rules: nothing acknowledged is missed, and no read sees half of a transaction.
 
 pub(crate) mod columns;
-pub(crate) mod descriptions;
+pub mod descriptions;
 mod past_time;
-pub(crate) mod query;
+pub mod query;
 mod receipts;
 mod spellings;
 pub(crate) mod stream_gaps;
@@ -55,6 +55,7 @@ pub enum At {
     },
 }
 
+/// Serves reads, queries and receipts.
 #[derive(Debug, Clone)]
 pub struct Reading {
     base: Arc<Base>,
@@ -117,7 +118,12 @@ impl Reading {
         blocking::io(read).await?.ok_or_else(|| unavailable("no entry names the ledger's key yet"))
     }
 
-    pub(crate) async fn read_size(
+    /// The tree size that a read sees: `at`, or the newest one for `consistency`. It never ends inside a transaction.
+    ///
+    /// # Errors
+    /// [`ReadError::BeyondTree`] for a size that the ledger has not reached, [`ReadError::Invalid`] for such a time. Or no
+    /// majority answers in time.
+    pub async fn read_size(
         &self,
         at: Option<At>,
         consistency: Consistency,
@@ -160,7 +166,7 @@ impl Reading {
         if evicted.len() < 2 {
             return Ok(());
         }
-        for entry in scribe_store::internal::read_many(store, evicted) {
+        for entry in store.read_many(evicted) {
             match entry.map_err(ReadError::from) {
                 // The caller's own read reports it.
                 Err(ReadError::Damaged(_)) => break,
@@ -212,11 +218,8 @@ impl Reading {
         Ok(size)
     }
 
-    pub(crate) async fn read_latest(
-        &self,
-        key: &[u8],
-        at: TreeSize,
-    ) -> Result<Option<Entry>, ReadError> {
+    /// As [`Self::latest`]. Waits for the disk on another thread.
+    pub async fn read_latest(&self, key: &[u8], at: TreeSize) -> Result<Option<Entry>, ReadError> {
         self.base.within(at)?;
         let entry = self.base.store.read_latest(key, at, |_| true).await?;
         Ok(entry.map(Entry::with_value).transpose()?)

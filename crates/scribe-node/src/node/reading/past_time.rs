@@ -14,7 +14,11 @@ use crate::sequencer::time_marks::AHEAD_MAX_MS;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Reading {
-    pub(crate) async fn wait_time(&self, time_ms: u64) -> Result<(), u64> {
+    /// Waits until this node has all entries with a time up to `time_ms`, and no further one can be added.
+    ///
+    /// # Errors
+    /// The time is in the future: by how many milliseconds. 0 if this node cannot tell; [`Self::read_size`] says why.
+    pub async fn wait_time(&self, time_ms: u64) -> Result<(), u64> {
         match self.too_far_ahead_ms(time_ms) {
             Some(ahead_ms) => Err(ahead_ms),
             None if self.has_entry_after(time_ms) => Ok(()),

@@ -14,19 +14,19 @@ use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
 use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyValues, Undecided};
-use scribe_store::internal::{
-    ColumnCounts, ColumnsDisagree, CompactErasures as _, Selected, Selection, Stretch, Visitor,
-    select,
-};
 use tokio::time::Instant;
 
 use super::stream_gaps::StreamGaps;
 use super::{Reading, has_no_version};
 use crate::ledger::batch::PrivateRecord;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::error::unavailable;
 use crate::node::{Entry, ReadError};
 use crate::store::Store;
+use crate::store::view::selecting::columns::evaluate::ColumnCounts;
+use crate::store::view::selecting::page::{ColumnsDisagree, Selected, Selection, Visitor};
+use crate::store::view::selecting::picker::Stretch;
 
 /// The lengths of a chart's bars. Each divides the next, so a client can add pages with different ones.
 const STEPS_MS: [u64; 6] = [1_000, 10_000, 60_000, 600_000, 3_600_000, DAY_MS];
@@ -309,7 +309,7 @@ fn judge_leaves<'a>(
         wants_times: wanted.has_chart,
         noted_metadata: wanted.prefix.is_empty().then_some(OPERATION),
     };
-    select(store, &selection, &mut left, &mut builder)?;
+    store.select(&selection, &mut left, &mut builder)?;
     Ok((builder, left.leaves))
 }
 

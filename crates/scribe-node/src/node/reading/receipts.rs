@@ -3,23 +3,27 @@
 use scribe_proof::receipt::{Opening, Receipt};
 use scribe_proof::tree::{HashReader, ProveError};
 use scribe_proof::{Hash, LeafIndex, TreeSize, inclusion, leaf_hash};
-use scribe_store::internal::stored_tree;
 
 use super::Reading;
 use crate::node::{Entry, Published, ReadError};
 use crate::store::ProofTree;
 
 impl Reading {
-    pub(crate) fn receipt(
-        &self,
-        entry: &Entry,
-        published: &Published,
-    ) -> Result<Receipt, ReadError> {
+    /// The receipt of an entry under a checkpoint. May wait for the disk, so never call it from an async task.
+    ///
+    /// # Errors
+    /// [`ReadError::Invalid`] if the checkpoint does not cover the entry, [`ReadError::Damaged`] if the stored hashes
+    /// do not lead to the checkpoint's root.
+    pub fn receipt(&self, entry: &Entry, published: &Published) -> Result<Receipt, ReadError> {
         let proof = self.inclusion_under(entry, published, false).map_err(proof_error)?;
         receipt_of(entry, published, proof)
     }
 
-    pub(crate) fn receipt_in_memory(
+    /// As [`Node::receipt`], from memory alone. `None` if a tile must be read from disk.
+    ///
+    /// # Errors
+    /// As [`Node::receipt`].
+    pub fn receipt_in_memory(
         &self,
         entry: &Entry,
         published: &Published,
@@ -33,7 +37,12 @@ impl Reading {
         }
     }
 
-    pub(crate) fn find_version(
+    /// The leaf index of a key's version among the first `at` leaves: the newest one, or the one at `index` if that
+    /// is a version of the key. Reads no value.
+    ///
+    /// # Errors
+    /// The index cannot be read.
+    pub fn find_version(
         &self,
         key: &[u8],
         index: Option<LeafIndex>,
@@ -57,13 +66,14 @@ impl Reading {
         inclusion::prove(&tree, entry.index, published.size)
     }
 
-    pub(crate) fn inclusion(
+    /// Leaf hash and inclusion proof of a leaf in the tree of `size` leaves.
+    pub fn inclusion(
         &self,
         index: LeafIndex,
         size: TreeSize,
     ) -> Result<(Hash, Vec<Hash>), ReadError> {
         self.base.within(size)?;
-        let proof = inclusion::prove(&stored_tree(&self.base.store, size), index, size)
+        let proof = inclusion::prove(&ProofTree::stored(&self.base.store, size), index, size)
             .map_err(proof_error)?;
         let mut leaf = Vec::new();
         HashReader::read(&&self.base.store, 0, index.get(), 1, &mut leaf)?;
@@ -74,9 +84,10 @@ impl Reading {
         Ok((leaf_hash, proof))
     }
 
-    pub(crate) fn consistency(&self, old: TreeSize, new: TreeSize) -> Result<Vec<Hash>, ReadError> {
+    /// Proof that the tree of `new` leaves extends the tree of `old`.
+    pub fn consistency(&self, old: TreeSize, new: TreeSize) -> Result<Vec<Hash>, ReadError> {
         self.base.within(new)?;
-        scribe_proof::consistency::prove(&stored_tree(&self.base.store, new), old, new)
+        scribe_proof::consistency::prove(&ProofTree::stored(&self.base.store, new), old, new)
             .map_err(proof_error)
     }
 }

@@ -270,7 +270,7 @@ impl Node {
         for keys in deletes.chunks(limits::TRANSACTION_OPERATIONS_MAX) {
             let operations = keys.iter().cloned().map(Operation::delete).collect();
             let deletes = Transaction { operations, idempotency_key: None, writer: Writer::Ledger };
-            self.append_transaction(deletes).await.map_err(not_appended)?;
+            self.inner.writing.append_transaction(deletes).await.map_err(not_appended)?;
         }
         if erasures + losses + holds + rules > 0 {
             tracing::warn!(
@@ -288,7 +288,7 @@ impl Node {
 
     /// Call it only while retention does not run.
     pub(super) async fn append_owed(&self, owed: &Owed) -> Result<(), OrderError> {
-        self.append_as_ledger([&owed.erasures[..], &owed.holds].concat()).await?;
+        self.inner.erasing.append_as_ledger([&owed.erasures[..], &owed.holds].concat()).await?;
         // An operator has named the list that has them.
         let operator = Writer::Operator(self.base().consensus.node_id());
         for rule in &owed.rules {

@@ -5,7 +5,6 @@ use std::io;
 use bytes::Bytes;
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{Leaf, LeafKind};
-use scribe_store::internal::{PACKING, archive_level, is_tight, pack_ahead, salvage};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
@@ -14,6 +13,7 @@ use crate::archive::Bucket;
 use crate::archive::cursor::{Cursor, Place, Unit, find_footer};
 use crate::archive::fetch::{FetchError, Pieces};
 use crate::ledger::batch::{Batch, BatchBuilder};
+use crate::ledger::level::FormatLevel;
 use crate::store::Store;
 use crate::store::error::IoContext as _;
 use crate::store::log::{Flushed, Log};
@@ -147,11 +147,11 @@ pub(super) async fn fetch(
     let (pieces, gap) = Pieces::list_to_gap(bucket, first).await?;
     let mut done: u64 = sealed.iter().map(|segment| segment.file_length).sum();
     let total = done + pieces.bytes_from(first);
-    let may_pack = !room.evicts() && archive_level(bucket).await? >= Some(PACKING.level);
+    let may_pack = !room.evicts() && bucket.archive_level().await? >= Some(FormatLevel::PACKING);
     let packs_below = packs_below.filter(|_| may_pack);
     // A restore that ends earlier may end below that level. So it packs only when the disk is nearly full.
     let packs_all =
-        until == Until::END && packs_below.is_some_and(|free| is_tight(store, total - done, free));
+        until == Until::END && packs_below.is_some_and(|free| store.is_tight(total - done, free));
     if until == Until::END && !room.evicts() && !packs_all {
         room.expect_free(store, total - done)?;
     }
@@ -167,7 +167,7 @@ pub(super) async fn fetch(
             None => break gap.map(|_| missing),
             Some(Err(FetchError::Bucket(error))) => return Err(error.into()),
             Some(Err(error @ FetchError::NotAuthentic(_))) => {
-                let Some(left) = salvage(bucket, cursor.place).await? else {
+                let Some(left) = bucket.salvage(cursor.place).await? else {
                     break Some(Stop::Broken(error));
                 };
                 damage = Some(error);
@@ -205,11 +205,12 @@ pub(super) async fn fetch(
             on_disk(store, move |store| {
                 install(store, &footer, &whole)?;
                 if packs_all
-                    || packs_below.is_some_and(|free| is_tight(store, footer.file_length, free))
+                    || packs_below.is_some_and(|free| store.is_tight(footer.file_length, free))
                 {
                     // The next segment finds a disk that is really full, and says what to do.
                     let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
-                    pack_ahead(store)
+                    store
+                        .pack_ahead()
                         .or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })?;
                 }
                 room.evict(store)
@@ -267,7 +268,7 @@ async fn cut_open(log: &Log) -> io::Result<()> {
     if log.last() == sealed {
         return Ok(());
     }
-    scribe_store::internal::forget_commit(log);
+    log.forget_commit();
     let (sender, receiver) = tokio::sync::oneshot::channel();
     log.truncate_after(sealed, Flushed::new(move |outcome| drop(sender.send(outcome))))?;
     receiver.await.map_err(io::Error::other)?

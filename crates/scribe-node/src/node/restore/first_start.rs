@@ -6,6 +6,7 @@ use crate::archive::bucket::Owner;
 use crate::archive::upload::UploadError;
 use crate::consensus::ConsensusNode;
 use crate::keys::{Keys, parent_of, put_private};
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 use crate::node::archiving::upload::find_end;
 use crate::node::base::RECOVERY_TIMEOUT;
@@ -20,7 +21,7 @@ use crate::world::disk::real::RealDisk;
 /// File in a data directory that was made from an archive, until the first start has appended to the archive.
 pub const RESTORED_FILE: &str = "RESTORED";
 /// Its text while the restore is not finished.
-pub(super) const UNFINISHED: &str = scribe_store::internal::RESTORE_UNFINISHED;
+pub(super) const UNFINISHED: &str = crate::archive::restored::RESTORE_UNFINISHED;
 /// Its text in the directory of a node that follows an archive.
 pub(super) const FOLLOWS: &str = "follows\n";
 /// Begins its text when the restore is finished. The log index of the new node's membership follows.
@@ -118,7 +119,7 @@ pub(in crate::node) async fn take_over_archive(
         StartError::Identity { rule, hint: hint.to_owned() }
     };
     let bucket = archive.bucket.clone();
-    bucket.claim(owner).await.map_err(|error| failed(error.into()))?;
+    bucket.claim(owner, FormatLevel::BASE).await.map_err(|error| failed(error.into()))?;
     let mut uploader = find_end(store, bucket).await.map_err(failed)?;
     // An empty place has no other writer to keep out.
     while uploader.archived().last.is_some_and(|(last, _)| last.index < begins) {

@@ -55,7 +55,7 @@ pub(super) async fn find(
             _ => {
                 read =
                     pieces.starting_at(Place { offset: place.offset + 1, ..place }).read(bucket, 0);
-                scribe_store::internal::salvage(bucket, place).await?
+                bucket.salvage(place).await?
             }
         };
         let Some(bytes) = found else {

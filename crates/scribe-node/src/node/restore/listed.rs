@@ -7,12 +7,12 @@ use bytes::Bytes;
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
-use scribe_store::internal::{CompactErasures as _, fold_puts};
 
 use super::kept::{LATER_FILE, in_force, of_lines, read_if_there, to_lines};
 use super::owed::{LaterEntries, Owed, pauses};
 use crate::consensus;
 use crate::keys::put_private;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::node::erasing::pause::is_stop;
 use crate::node::options::{NodeOptions, StartError};
 use crate::node::start::opening::open_stopped;
@@ -252,7 +252,7 @@ fn doubts(store: &Store, list: &List, size: TreeSize) -> io::Result<Vec<String>>
         let Action::Erase { below, .. } = erasure.action else { continue };
         if below > size && store.applied_size() > size {
             let leaves = size.get()..below.min(store.size_at_time(time_ms)?).get();
-            spared += fold_puts(store, &erasure.keys, leaves, false, |count: &mut u64, put| {
+            spared += store.fold_puts(&erasure.keys, leaves, false, |count: &mut u64, put| {
                 let is_there =
                     store.with_erasures(|own| own.erased_by(put.key, put.index).is_none())?;
                 *count += u64::from(is_there && erasure.covers_put(put.key, put.index));

@@ -5,16 +5,15 @@ use std::io;
 
 use bytes::Bytes;
 use scribe_proof::hash::sha256;
-use scribe_store::internal::{
-    PACKING, ReadAhead, SegmentPieces, claim_at, stored_length, with_sparse_table,
-};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
 use crate::archive::Bucket;
+use crate::archive::ahead::{ReadAhead, SegmentPieces};
 use crate::archive::bucket::Owner;
 use crate::archive::cursor::{Cursor, Place, Unit};
 use crate::archive::fetch::FetchError;
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 use crate::node::archiving::evicted_to;
 use crate::node::options::{NodeOptions, StartError};
@@ -70,7 +69,7 @@ impl Room {
             return Err(not_empty(new));
         }
         if new.owner().await?.is_some() {
-            new.claim(owner).await?;
+            new.claim(owner, FormatLevel::BASE).await?;
         }
         let room = Self {
             new_archive: Some((new.clone(), owner.clone())),
@@ -115,10 +114,10 @@ impl Room {
         let Some((new, owner)) = &self.new_archive else { return Ok(()) };
         // A write-once store keeps the level at which it is claimed, and only a segment's footer has that.
         if segment.number == 0 {
-            claim_at(new, owner, segment.footer.level).await?;
+            new.claim(owner, segment.footer.level).await?;
         }
         // Not by the old archive's level: the restore may end before the frame that raised it.
-        if segment.footer.level >= PACKING.level {
+        if segment.footer.level >= FormatLevel::PACKING {
             new.raise(segment.footer.level).await?;
         }
         let bucket = new.clone();
@@ -151,7 +150,7 @@ impl Room {
             if bytes <= *keep_bytes {
                 break;
             }
-            bytes = bytes.saturating_sub(stored_length(log, &segment));
+            bytes = bytes.saturating_sub(log.stored_length(&segment));
             evicted_to::evict(store, url, segment.number)?;
         }
         Ok(())
@@ -186,7 +185,7 @@ async fn read_again(
     let is_same =
         blocking::run(move || match file.split_at_checked(segment.body_length as usize) {
             Some((body, footer))
-                if footer == with_sparse_table(store.log(), &segment).encode_footer() =>
+                if footer == store.log().with_sparse_table(&segment).encode_footer() =>
             {
                 sha256(body) == segment.body_sha256 || has_content(&store, start, &file)
             }

@@ -242,6 +242,7 @@ pub(crate) fn take_over(
     Ok(may_sign)
 }
 
+#[doc(hidden)]
 impl Node {
     /// Ends an import. Returns whether the keys may sign for it. They replace the key of another ledger.
     ///
@@ -253,7 +254,6 @@ impl Node {
     }
 
     /// The public key that signs after an import: the newest of the entries, unless they do not name this node's keys.
-    #[doc(hidden)]
     pub fn key_after_import(&self) -> VerifierKey {
         let (named, own) = (self.named_keys(), self.base().keys.ledger.first());
         if named.names(own) { named.newest() } else { own }.clone()
@@ -467,10 +467,10 @@ mod tests {
             let mut given_up = std::pin::pin!(write());
             assert!(futures::poll!(&mut given_up).is_pending());
         }
-        assert_eq!(node.applied_size(), TreeSize::EMPTY, "its outcome is known");
+        assert_eq!(node.base().applied_size(), TreeSize::EMPTY, "its outcome is known");
         write().await.unwrap();
         write().await.unwrap();
-        let kinds: Vec<u16> = (0..node.applied_size().get())
+        let kinds: Vec<u16> = (0..node.base().applied_size().get())
             .map(|index| {
                 let entry = node.base().store.entry(LeafIndex::new(index)).unwrap();
                 entry.unwrap().parsed().unwrap().subtype

@@ -39,7 +39,7 @@ use crate::archive::bucket::Owner;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
 use crate::cluster::files::ClusterFiles;
-use crate::cluster::peer::{PeerOptions, Pool, Security, Server};
+use crate::cluster::peer::{ConnectionPool, PeerOptions, Security, Server};
 use crate::consensus::barrier::ReadBarrier;
 use crate::consensus::standing::FirstLook;
 use crate::consensus::{
@@ -84,6 +84,29 @@ impl Node {
         Self::start_on(options, Arc::new(RealDisk), IndexKind::Fjall).await
     }
 
+    /// Stops the node: hands leadership over, refuses new writes, settles proposed ones, stops the Raft core, closes
+    /// the store. A kill at any point loses no acknowledged entry.
+    pub async fn shutdown(&self) {
+        self.leave().await;
+        self.inner.archiving.archive_the_rest().await;
+        drop(self.inner.scrubber.lock().take());
+        let server = self.inner.raft_server.lock().take();
+        if let Err(error) = self.base().consensus.shutdown().await {
+            tracing::warn!(%error, "the Raft core did not stop cleanly");
+        }
+        if let Some(server) = server {
+            server.shutdown().await;
+        }
+        self.base().tasks.stop().await;
+        self.sync_floors().await;
+        drop(self.inner.key_lock.lock().take());
+        let store = self.base().store.clone();
+        let _ = crate::world::blocking::run(move || store.shutdown()).await;
+    }
+}
+
+#[doc(hidden)]
+impl Node {
     /// As [`Node::start`], with another disk and key index.
     pub async fn start_on(
         options: NodeOptions,
@@ -119,7 +142,7 @@ impl Node {
         };
         let opened = open(&options, disk, index, files).await?;
         let store = opened.store.clone();
-        let pool = port.as_ref().map(|port| Pool::new(port.options.clone()));
+        let pool = port.as_ref().map(|port| ConnectionPool::new(port.options.clone()));
         let transport = Transport::new(pool, options.raft_addr.clone());
         let consensus =
             ConsensusNode::start(opened.node_id, store.clone(), options.consensus, transport).await;
@@ -414,26 +437,6 @@ impl Node {
             self.inner.archiving.hurry_archive(self.base().applied_size()).await;
         }
         self.hand_over().await;
-    }
-
-    /// Stops the node: hands leadership over, refuses new writes, settles proposed ones, stops the Raft core, closes
-    /// the store. A kill at any point loses no acknowledged entry.
-    pub async fn shutdown(&self) {
-        self.leave().await;
-        self.inner.archiving.archive_the_rest().await;
-        drop(self.inner.scrubber.lock().take());
-        let server = self.inner.raft_server.lock().take();
-        if let Err(error) = self.base().consensus.shutdown().await {
-            tracing::warn!(%error, "the Raft core did not stop cleanly");
-        }
-        if let Some(server) = server {
-            server.shutdown().await;
-        }
-        self.base().tasks.stop().await;
-        self.sync_floors().await;
-        drop(self.inner.key_lock.lock().take());
-        let store = self.base().store.clone();
-        let _ = crate::world::blocking::run(move || store.shutdown()).await;
     }
 }
 

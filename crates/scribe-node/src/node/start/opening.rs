@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use scribe_store::internal::open_packing;
-
 use crate::archive::remote::Remote;
 use crate::node::options::{NodeOptions, StartError};
 use crate::store::log::evicted::Elsewhere;
@@ -37,6 +35,7 @@ pub(crate) fn open_store(
         disk_reserve_bytes: options.disk_reserve_bytes,
         log: log_options(options),
         index,
+        packs_index: options.pack_files != Some(false),
         caches: CacheSizes {
             entry_bytes: options.entry_cache_bytes,
             index_bytes: options.index_cache_bytes,
@@ -44,8 +43,7 @@ pub(crate) fn open_store(
             ..CacheSizes::default()
         },
     };
-    let open = if options.pack_files == Some(false) { Store::open } else { open_packing };
-    let (store, report) = open(disk, &options.data_dir, identity, store_options)?;
+    let (store, report) = Store::open(disk, &options.data_dir, identity, store_options)?;
     Ok(OpenStore { store, report, remote })
 }
 

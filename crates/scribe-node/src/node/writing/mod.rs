@@ -4,8 +4,8 @@
 //! request's deadline. So clients do not notice short elections. A write with an unknown outcome is retried only with
 //! an idempotency key. Writes from another node are never forwarded again.
 
-pub(crate) mod replay;
-pub(crate) mod stream;
+pub mod replay;
+pub mod stream;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -41,6 +41,7 @@ const PAUSE_AFTER_CHANGE: Duration = Duration::from_millis(10);
 /// Jobs of one call whose key's newest value is read at once, to compare it.
 const READS_IN_FLIGHT: usize = 16;
 
+/// Appends writes, and forwards them to the leader.
 #[derive(Debug, Clone)]
 pub struct Writing {
     base: Arc<Base>,
@@ -145,10 +146,9 @@ impl Writing {
         results
     }
 
-    pub(crate) async fn import(
-        &self,
-        entries: Vec<ImportedEntry>,
-    ) -> Result<TreeSize, AppendError> {
+    /// Imports entries byte for byte, at most [`FRAME_OPERATIONS_MAX`](crate::limits::FRAME_OPERATIONS_MAX) at once.
+    /// Only for an offline import.
+    pub async fn import(&self, entries: Vec<ImportedEntry>) -> Result<TreeSize, AppendError> {
         if entries.is_empty() {
             return Ok(self.base.applied_size());
         }
@@ -396,7 +396,8 @@ impl Writing {
         true
     }
 
-    pub(crate) async fn append_transaction(
+    /// Appends all operations of a transaction, or none.
+    pub async fn append_transaction(
         &self,
         transaction: Transaction,
     ) -> Result<TransactionAppended, AppendError> {

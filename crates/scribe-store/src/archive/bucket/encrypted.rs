@@ -252,6 +252,7 @@ mod tests {
     use super::*;
     use crate::archive::bucket::{OWNER_NAME, Owner};
     use crate::archive::keyring::ArchiveKey;
+    use crate::ledger::level::FormatLevel;
     use crate::world::World;
 
     const NAME: &str = "log/0000000000/0000000000";
@@ -270,7 +271,7 @@ mod tests {
 
     async fn claimed(bucket: Bucket, id: u8) -> Bucket {
         let bucket = bucket.with_keys(keys(1));
-        bucket.claim(&owner(id)).await.unwrap();
+        bucket.claim(&owner(id), FormatLevel::BASE).await.unwrap();
         bucket
     }
 
@@ -343,7 +344,14 @@ mod tests {
                     bucket.keys().unwrap().ids().into_iter().collect()
                 );
             }
-            assert!(bucket.with_keys(None).claim(&owner(1)).await.unwrap_err().lacks_key());
+            assert!(
+                bucket
+                    .with_keys(None)
+                    .claim(&owner(1), FormatLevel::BASE)
+                    .await
+                    .unwrap_err()
+                    .lacks_key()
+            );
             assert_eq!(bucket.with_keys(keys(1)).read(NAME).await, Ok(Some(text(200))));
             bucket.store.delete(&Path::from(OWNER_NAME)).await.unwrap();
         }
@@ -352,9 +360,16 @@ mod tests {
     #[tokio::test]
     async fn plain_archive_gets_no_encrypted_object_and_a_store_cannot_ask_for_plain_text() {
         let plain = in_memory();
-        plain.claim(&owner(1)).await.unwrap();
+        plain.claim(&owner(1), FormatLevel::BASE).await.unwrap();
         let keyed = plain.with_keys(keys(1));
-        assert!(keyed.claim(&owner(1)).await.unwrap_err().message.contains("is not encrypted"));
+        assert!(
+            keyed
+                .claim(&owner(1), FormatLevel::BASE)
+                .await
+                .unwrap_err()
+                .message
+                .contains("is not encrypted")
+        );
         keyed.create(NAME, text(9)).await.unwrap_err();
         assert!(!plain.has(NAME).await.unwrap());
         assert!(keyed.as_found().await.unwrap().keys().is_none());

@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{Bucket, BucketError};
 use crate::archive::cursor::{LOG_PREFIX, Place};
+use crate::archive::fetch::Pieces;
 use crate::archive::table::{Stored, Table};
 use crate::limits;
 
@@ -67,7 +68,7 @@ impl Bucket {
     }
 
     /// Where the pieces of a folder begin, in order, without the empty ones. Reads no head.
-    pub(crate) async fn places(
+    pub async fn places(
         &self,
         folder: &str,
         after: Option<Place>,
@@ -77,7 +78,7 @@ impl Bucket {
     }
 
     /// The whole log as runs, in order. Its memory follows the segments and gaps, and not the pieces.
-    pub(crate) async fn runs(&self) -> Result<Vec<PieceRun>, BucketError> {
+    pub async fn runs(&self) -> Result<Vec<PieceRun>, BucketError> {
         let before = self.table().clone();
         let mut listed = self.each_object(LOG_PREFIX, None, stored_piece).await?;
         let mut runs = Vec::new();
@@ -215,5 +216,41 @@ impl Bucket {
             ready(Ok(name.and_then(|name| keep(name, found.size, found.e_tag.as_deref()))))
         });
         Ok(kept.map_err(move |error| self.failed("list", folder, &error)).boxed())
+    }
+
+    /// How many bytes of a segment the listed pieces cover before the first gap.
+    ///
+    /// # Errors
+    /// The object store rejects the request, or is unreachable.
+    pub async fn listed_length(&self, segment: u32) -> Result<u64, BucketError> {
+        let pieces = Pieces::cover(&self.pieces(&Place::folder(segment)).await?, segment).0;
+        Ok(pieces.bytes_from(segment))
+    }
+
+    /// Stored and plain bytes of the pieces that this bucket has listed or read; `None` if it has missed some.
+    pub fn known_bytes(&self) -> Option<(u64, u64)> {
+        self.table().bytes()
+    }
+
+    /// Lists the segments that keep [`Self::known_bytes`] from a result.
+    ///
+    /// # Errors
+    /// The store refuses, or does not answer.
+    pub async fn complete_table(&self) -> Result<(), BucketError> {
+        let incomplete = self.table().incomplete();
+        for segment in incomplete {
+            self.pieces(&Place::folder(segment)).await?;
+        }
+        Ok(())
+    }
+
+    /// The table of pieces, for [`Self::load_table`] after a restart; `None` with fewer pieces than `pieces_min`.
+    pub fn encode_table(&self, pieces_min: u64) -> Option<Vec<u8>> {
+        self.table().encode(pieces_min)
+    }
+
+    /// Takes an encoded table, unless it is damaged.
+    pub fn load_table(&self, bytes: &[u8]) {
+        self.table().load(bytes);
     }
 }

@@ -99,19 +99,11 @@ impl Bucket {
     }
 
     /// Claims the place for a ledger, and checks that the store can hold an archive: creating an object again must fail.
+    /// A new archive begins at `level`, because a write-once store refuses [`Bucket::raise`].
     ///
     /// # Errors
     /// The place is another ledger's, the store ignores the condition, refuses, or does not answer.
-    pub async fn claim(&self, owner: &Owner) -> Result<(), BucketError> {
-        self.claim_at(owner, FormatLevel::BASE).await
-    }
-
-    /// As [`Bucket::claim`]. A new archive begins at this level, because a write-once store refuses [`Bucket::raise`].
-    pub(crate) async fn claim_at(
-        &self,
-        owner: &Owner,
-        level: FormatLevel,
-    ) -> Result<(), BucketError> {
+    pub async fn claim(&self, owner: &Owner, level: FormatLevel) -> Result<(), BucketError> {
         let (encrypted, has_note) = (self.keys.is_some(), level >= FormatLevel::SWEEPS);
         let level = if encrypted { level.max(Feature::ARCHIVE_ENCRYPTION.level) } else { level };
         let text = Bytes::from(owner.to_text(level, encrypted));
@@ -170,5 +162,13 @@ impl Bucket {
                 "docs/archive.md lists stores that work; Ceph ignores it in buckets with versions",
             ),
         })
+    }
+
+    /// The format level that the archive names.
+    ///
+    /// # Errors
+    /// As [`Bucket::owner`].
+    pub async fn archive_level(&self) -> Result<Option<FormatLevel>, BucketError> {
+        Ok(self.owner_and_level().await?.map(|(_, level)| level))
     }
 }

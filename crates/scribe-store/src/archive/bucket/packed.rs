@@ -77,10 +77,8 @@ impl Bucket {
     }
 
     /// What is left of a piece that does not unpack. The caller must check each frame. `None` if nothing is left.
-    pub(in crate::archive) async fn salvage(
-        &self,
-        name: &str,
-    ) -> Result<Option<Bytes>, BucketError> {
+    pub async fn salvage(&self, place: Place) -> Result<Option<Bytes>, BucketError> {
+        let name = &place.name();
         let Some(stored) = self.get_stored(name, None).await? else { return Ok(None) };
         let Ok((packed, _)) = self.decrypted(name, stored).await else { return Ok(None) };
         let Ok(head) = self.parse_head(name, &packed) else { return Ok(None) };

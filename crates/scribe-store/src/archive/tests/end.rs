@@ -3,7 +3,6 @@
 use super::*;
 use crate::archive::bucket::Owner;
 use crate::archive::fetch::Pieces;
-use crate::archive::past_gaps::archive_end;
 
 #[tokio::test]
 async fn only_frames_that_were_read_count() {
@@ -11,7 +10,7 @@ async fn only_frames_that_were_read_count() {
     store.faults.store(0, Ordering::Relaxed);
     let bucket = Bucket::in_store(Arc::clone(&store) as _);
     let owner = Owner { origin: "example.com/ledger".to_owned(), cluster_id: CLUSTER };
-    bucket.claim(&owner).await.unwrap();
+    bucket.claim(&owner, FormatLevel::BASE).await.unwrap();
     let mut history = History::new();
     history.append(1, b"first");
     let cut = history.bytes().len();
@@ -20,7 +19,7 @@ async fn only_frames_that_were_read_count() {
     let newest = Path::from(name(cut as u64));
     store.put(&Path::from(name(0)), bytes[..cut].to_vec().into()).await.unwrap();
     store.put(&newest, bytes[cut..].to_vec().into()).await.unwrap();
-    let size = async || archive_end(&bucket, &owner, 0).await.unwrap().unwrap().size.get();
+    let size = async || bucket.archive_end(&owner, 0).await.unwrap().unwrap().size.get();
     assert_eq!(size().await, 2);
 
     *store.only_listed.lock() = Some(newest.clone());

@@ -33,7 +33,10 @@ impl Eraser for KeepsAll {
 async fn eviction_and_erasure_wait_for_fewer_round_trips_than_a_segment_has_pieces() {
     let config = ThrottleConfig { wait_get_per_call: ROUND_TRIP, ..ThrottleConfig::default() };
     let bucket = Bucket::in_store(Arc::new(ThrottledStore::new(InMemory::new(), config)));
-    bucket.claim(&Owner { origin: "example.com/log".into(), cluster_id: CLUSTER }).await.unwrap();
+    bucket
+        .claim(&Owner { origin: "example.com/log".into(), cluster_id: CLUSTER }, FormatLevel::BASE)
+        .await
+        .unwrap();
     let (log, pieces) = archived(&bucket).await;
     assert!(pieces.iter().filter(|(place, _)| place.segment == 0).count() >= 8);
 

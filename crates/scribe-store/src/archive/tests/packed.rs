@@ -4,7 +4,6 @@ use super::*;
 use crate::archive::BucketError;
 use crate::archive::bucket::Owner;
 use crate::archive::fetch::Pieces;
-use crate::archive::inner::{encode_table, known_bytes, load_table, with_packing};
 use crate::archive::keyring::{ArchiveKey, HEAD_LENGTH, Keyring};
 use crate::pack::format::is_packed;
 
@@ -15,7 +14,7 @@ fn owner() -> Owner {
 }
 
 pub(super) async fn begin(bucket: &Bucket) -> Result<(), BucketError> {
-    bucket.claim(&owner()).await?;
+    bucket.claim(&owner(), FormatLevel::BASE).await?;
     bucket.raise(FormatLevel::PACKING).await
 }
 
@@ -48,11 +47,11 @@ async fn stored(bucket: &Bucket, name: &str) -> Bytes {
 #[tokio::test]
 async fn piece_is_packed_only_at_its_level_if_wanted_and_worth_it() {
     let put = async |bucket: &Bucket, pack: Option<bool>, bytes: &Bytes| {
-        with_packing(bucket.clone(), pack).replace(NAME, bytes.clone()).await.unwrap();
+        bucket.clone().with_packing(pack).replace(NAME, bytes.clone()).await.unwrap();
         stored(bucket, NAME).await
     };
     let (bucket, plain) = (Bucket::in_store(Arc::new(InMemory::new())), text(0, 200_000));
-    bucket.claim(&owner()).await.unwrap();
+    bucket.claim(&owner(), FormatLevel::BASE).await.unwrap();
     bucket.raise(FormatLevel::new(5)).await.unwrap();
     assert!(put(&bucket, Some(true), &plain).await == plain);
     bucket.raise(FormatLevel::PACKING).await.unwrap();
@@ -133,10 +132,10 @@ async fn each_lost_piece_is_found_by_the_leader_after_its_restart_and_by_a_new_o
         while uploader.step(true).await.unwrap() {}
     }
     let (gets, end) = (|| bucket.stats().gets.load(Ordering::Relaxed), uploader.archived().place);
-    let (table, before) = (encode_table(&bucket, 0).unwrap(), gets());
+    let (table, before) = (bucket.encode_table(0).unwrap(), gets());
     let restarted = || {
         let restarted = anew(&bucket);
-        load_table(&restarted, &table);
+        restarted.load_table(&table);
         restarted
     };
     let pieces = bucket.pieces(LOG_PREFIX).await.unwrap();
@@ -145,11 +144,11 @@ async fn each_lost_piece_is_found_by_the_leader_after_its_restart_and_by_a_new_o
     assert!(is_packed(&stored(&bucket, &pieces[1].0.name()).await));
     for (place, _) in &pieces[..pieces.len() - 1] {
         for leader in [restarted(), anew(&bucket), bucket.clone()] {
-            leader.claim(&owner()).await.unwrap();
+            leader.claim(&owner(), FormatLevel::BASE).await.unwrap();
             bucket.store.delete(&place.name().into()).await.unwrap();
             Uploader::fill_gaps(log.clone(), leader.clone(), end).await.unwrap();
             assert_eq!(leader.pieces(LOG_PREFIX).await.unwrap(), pieces);
-            assert_eq!(known_bytes(&leader).unwrap().1, log.0.lock().bytes().len() as u64);
+            assert_eq!(leader.known_bytes().unwrap().1, log.0.lock().bytes().len() as u64);
         }
     }
 }

@@ -36,7 +36,6 @@ use crate::store::segment::footer::read_footer;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SealedSegment, sealed_path};
 use crate::store::segment::reader::Frames;
 use crate::store::segment::transfer::{Transfer, part_name, part_path, resume};
-use crate::store::view::selecting::keeping::make_room;
 use crate::store::view::{Store, View, rebuild};
 use crate::world::disk::Open;
 
@@ -207,7 +206,7 @@ impl Store {
             resume(inner.log.disk(), &inner.make_incoming()?, segment)?
         };
         let needed = segment.file_length - transfer.have;
-        let free = make_room(self, needed.saturating_add(limits::REPAIR_RESERVE_BYTES));
+        let free = self.make_room(needed.saturating_add(limits::REPAIR_RESERVE_BYTES));
         if free < needed.saturating_add(limits::REPAIR_RESERVE_BYTES) {
             return Err(io::Error::new(
                 io::ErrorKind::StorageFull,

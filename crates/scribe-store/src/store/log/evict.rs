@@ -58,7 +58,7 @@ impl Log {
     }
 
     /// The record with its sparse table. May read a file.
-    pub(crate) fn with_sparse_table(&self, segment: &SealedSegment) -> SealedSegment {
+    pub fn with_sparse_table(&self, segment: &SealedSegment) -> SealedSegment {
         SealedSegment { sparse: self.inner.sparse_table(segment), ..segment.clone() }
     }
 

@@ -34,86 +34,88 @@ pub fn can_share_log(one: LogId, other: LogId) -> bool {
     }
 }
 
-/// Compares the log with the frame `id`, and with its chain CRC if that is known. Within a sealed segment, memory has only
-/// the last frame.
-pub fn compare_frame(log: &Log, id: LogId, chain: Option<u32>) -> FrameMatch {
-    let state = log.inner.state.lock();
-    let is_same = match (state.frame_mark(id.index), state.sealed_segment_of(id.index)) {
-        (Some((own, own_chain)), _) => own == id && chain.is_none_or(|chain| chain == own_chain),
-        (None, Some(sealed)) => can_share_log(id, sealed.last_log_id),
-        (None, None) => return FrameMatch::Missing,
-    };
-    if is_same { FrameMatch::Same } else { FrameMatch::Different }
-}
-
-/// Whether the log has the frame `id` with this chain CRC. Unlike [`compare_frame`], it reads the frame, so the result is
-/// also exact within a sealed segment. Blocks.
-///
-/// # Errors
-/// The frame cannot be read.
-pub fn has_frame(log: &Log, id: LogId, chain: u32) -> io::Result<bool> {
-    Ok(read_chain(log, id)? == Some(chain))
-}
-
-/// Reads the chain CRC of the frame `id` from its segment. `None` if the log has another frame there, or none. Blocks.
-///
-/// # Errors
-/// The frame cannot be read.
-pub fn read_chain(log: &Log, id: LogId) -> io::Result<Option<u32>> {
-    let Some(at) = log.inner.sealed_position(id.index)? else { return Ok(None) };
-    let found = frame::parse(&log.read_raw(at.segment, at.offset, at.length)?)
-        .map_err(|error| corrupt(format!("frame at {at:?}: {error}")))?;
-    Ok((found.frame.log_id == id).then_some(found.chain))
-}
-
-/// Whether this index lies within a sealed segment, so that only [`read_chain`] can find the chain CRC of its frame.
-pub fn is_within_sealed(log: &Log, index: LogIndex) -> bool {
-    let state = log.inner.state.lock();
-    state.sealed.last().is_some_and(|last| index < last.last_log_id.index)
-}
-
-/// Whether the log has other content under the log id of one of these consecutive frames. Raft would take such a frame for
-/// one that the log already has. `chain` is the chain CRC of the frame before them, if that is known.
-pub fn has_other_content(
-    log: &Log,
-    mut chain: Option<u32>,
-    frames: impl Iterator<Item = Frame>,
-) -> bool {
-    let last = log.last().map(|last| last.index);
-    frames.take_while(|frame| Some(frame.log_id.index) <= last).any(|frame| {
-        // The chain does not cover the private CRC.
-        let offered = chain.map(|previous| frame::encode_header_with(&frame, previous, 0).1);
-        let own = chain_of(log, frame.log_id);
-        chain = offered.or(own);
-        own.is_some() && own != chain
-    })
-}
-
-/// The chain CRC of the frame `id`, if the log has that frame unsealed or as its last sealed one.
-pub fn chain_of(log: &Log, id: LogId) -> Option<u32> {
-    let (own, chain) = log.inner.state.lock().frame_mark(id.index)?;
-    (own == id).then_some(chain)
-}
-
-/// Whether checked segments wait to replace the unsealed frames. The log may be cut in memory meanwhile.
-pub fn awaits_install(log: &Log) -> bool {
-    log.inner.state.lock().awaits_install
-}
-
-/// Whether the log has received leaves since it was opened, from the leader that sequenced them. Leaves that it only caught
-/// up on do not count, because an older copy can supply those.
-pub fn has_new_leaves(log: &Log) -> bool {
-    log.inner.state.lock().has_new_leaves
-}
-
-/// Lets the caller cut unsealed frames even though they are committed. A restore does so before it fetches them again.
-pub fn forget_commit(log: &Log) {
-    let mut state = log.inner.state.lock();
-    let sealed = state.sealed.last().map(|sealed| sealed.last_log_id);
-    state.committed = super::state::at_most(state.committed, sealed);
-}
-
 impl Log {
+    /// Compares the log with the frame `id`, and with its chain CRC if that is known. Within a sealed segment, memory has only
+    /// the last frame.
+    pub fn compare_frame(&self, id: LogId, chain: Option<u32>) -> FrameMatch {
+        let state = self.inner.state.lock();
+        let is_same = match (state.frame_mark(id.index), state.sealed_segment_of(id.index)) {
+            (Some((own, own_chain)), _) => {
+                own == id && chain.is_none_or(|chain| chain == own_chain)
+            }
+            (None, Some(sealed)) => can_share_log(id, sealed.last_log_id),
+            (None, None) => return FrameMatch::Missing,
+        };
+        if is_same { FrameMatch::Same } else { FrameMatch::Different }
+    }
+
+    /// Whether the log has the frame `id` with this chain CRC. Unlike [`compare_frame`], it reads the frame, so the result is
+    /// also exact within a sealed segment. Blocks.
+    ///
+    /// # Errors
+    /// The frame cannot be read.
+    pub fn has_frame(&self, id: LogId, chain: u32) -> io::Result<bool> {
+        Ok(self.read_chain(id)? == Some(chain))
+    }
+
+    /// Reads the chain CRC of the frame `id` from its segment. `None` if the log has another frame there, or none. Blocks.
+    ///
+    /// # Errors
+    /// The frame cannot be read.
+    pub fn read_chain(&self, id: LogId) -> io::Result<Option<u32>> {
+        let Some(at) = self.inner.sealed_position(id.index)? else { return Ok(None) };
+        let found = frame::parse(&self.read_raw(at.segment, at.offset, at.length)?)
+            .map_err(|error| corrupt(format!("frame at {at:?}: {error}")))?;
+        Ok((found.frame.log_id == id).then_some(found.chain))
+    }
+
+    /// Whether this index lies within a sealed segment, so that only [`read_chain`] can find the chain CRC of its frame.
+    pub fn is_within_sealed(&self, index: LogIndex) -> bool {
+        let state = self.inner.state.lock();
+        state.sealed.last().is_some_and(|last| index < last.last_log_id.index)
+    }
+
+    /// Whether the log has other content under the log id of one of these consecutive frames. Raft would take such a frame for
+    /// one that the log already has. `chain` is the chain CRC of the frame before them, if that is known.
+    pub fn has_other_content(
+        &self,
+        mut chain: Option<u32>,
+        frames: impl Iterator<Item = Frame>,
+    ) -> bool {
+        let last = self.last().map(|last| last.index);
+        frames.take_while(|frame| Some(frame.log_id.index) <= last).any(|frame| {
+            // The chain does not cover the private CRC.
+            let offered = chain.map(|previous| frame::encode_header_with(&frame, previous, 0).1);
+            let own = self.chain_of(frame.log_id);
+            chain = offered.or(own);
+            own.is_some() && own != chain
+        })
+    }
+
+    /// The chain CRC of the frame `id`, if the log has that frame unsealed or as its last sealed one.
+    pub fn chain_of(&self, id: LogId) -> Option<u32> {
+        let (own, chain) = self.inner.state.lock().frame_mark(id.index)?;
+        (own == id).then_some(chain)
+    }
+
+    /// Whether checked segments wait to replace the unsealed frames. The log may be cut in memory meanwhile.
+    pub fn awaits_install(&self) -> bool {
+        self.inner.state.lock().awaits_install
+    }
+
+    /// Whether the log has received leaves since it was opened, from the leader that sequenced them. Leaves that it only caught
+    /// up on do not count, because an older copy can supply those.
+    pub fn has_new_leaves(&self) -> bool {
+        self.inner.state.lock().has_new_leaves
+    }
+
+    /// Lets the caller cut unsealed frames even though they are committed. A restore does so before it fetches them again.
+    pub fn forget_commit(&self) {
+        let mut state = self.inner.state.lock();
+        let sealed = state.sealed.last().map(|sealed| sealed.last_log_id);
+        state.committed = super::state::at_most(state.committed, sealed);
+    }
+
     /// The log id and chain CRC of the last committed frame at or before `limit`, if memory has them.
     pub(crate) fn committed_mark(&self, limit: LogIndex) -> Option<(LogId, u32)> {
         let state = self.inner.state.lock();

@@ -10,7 +10,7 @@
 mod evict;
 pub mod evicted;
 pub mod files;
-pub(crate) mod history;
+pub mod history;
 mod install;
 mod local_files;
 pub mod lost_end;
@@ -399,7 +399,8 @@ impl Log {
         self.inner.state.lock().flushed
     }
 
-    pub(crate) fn segment_bytes_max(&self) -> u64 {
+    /// The size at which this log seals a segment. A test ledger has its own.
+    pub fn segment_bytes_max(&self) -> u64 {
         self.inner.options.segment_bytes_max
     }
 

@@ -53,14 +53,14 @@ impl Log {
     pub(crate) fn leave_plain(&self, number: u32) {
         self.inner.local.lock().unpacked.remove(&number);
     }
-}
 
-/// Bytes of the sealed segments that are not evicted, without packing.
-pub fn plain_bytes_here(log: &Log) -> u64 {
-    log.inner.local.lock().plain_bytes
-}
+    /// Bytes of the sealed segments that are not evicted, without packing.
+    pub fn plain_bytes_here(&self) -> u64 {
+        self.inner.local.lock().plain_bytes
+    }
 
-/// Bytes on the disk of a sealed segment that is not evicted.
-pub fn stored_length(log: &Log, segment: &SealedSegment) -> u64 {
-    log.inner.local.lock().packed_length(segment.number).unwrap_or(segment.file_length)
+    /// Bytes on the disk of a sealed segment that is not evicted.
+    pub fn stored_length(&self, segment: &SealedSegment) -> u64 {
+        self.inner.local.lock().packed_length(segment.number).unwrap_or(segment.file_length)
+    }
 }

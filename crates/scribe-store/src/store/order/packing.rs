@@ -21,25 +21,25 @@ fn waiting(kept: &Kept) -> impl Iterator<Item = &Arc<Run>> {
     })
 }
 
-/// Whether [`pack_run`] has work now. Does not block.
-pub fn has_run_to_pack(sorter: &Sorter) -> bool {
-    sorter.kept.try_lock().is_some_and(|kept| waiting(&kept).next().is_some())
-}
-
-/// Packs one run whose copy leaves `free_min` bytes of the disk free. The ledger must have the level of packing.
-/// Returns the plain bytes that it has packed.
-///
-/// # Errors
-/// What the disk refuses. The run keeps its file.
-pub fn pack_run(sorter: &Sorter, source: &dyn Leaves, free_min: u64) -> io::Result<u64> {
-    let Some(run) = sorter.begin_packing(free_min)? else { return Ok(0) };
-    match sorter.pack(&run, source, free_min) {
-        Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(0),
-        packed => packed,
-    }
-}
-
 impl Sorter {
+    /// Whether [`pack_run`] has work now. Does not block.
+    pub fn has_run_to_pack(&self) -> bool {
+        self.kept.try_lock().is_some_and(|kept| waiting(&kept).next().is_some())
+    }
+
+    /// Packs one run whose copy leaves `free_min` bytes of the disk free. The ledger must have the level of packing.
+    /// Returns the plain bytes that it has packed.
+    ///
+    /// # Errors
+    /// What the disk refuses. The run keeps its file.
+    pub fn pack_run(&self, source: &dyn Leaves, free_min: u64) -> io::Result<u64> {
+        let Some(run) = self.begin_packing(free_min)? else { return Ok(0) };
+        match self.pack(&run, source, free_min) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(0),
+            packed => packed,
+        }
+    }
+
     fn begin_packing(&self, free_min: u64) -> io::Result<Option<Arc<Run>>> {
         let kept = self.kept.lock();
         // An operator may delete the folder at any time.

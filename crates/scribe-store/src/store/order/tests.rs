@@ -9,7 +9,6 @@ use scribe_proof::leaf::{KEY_LENGTH_MAX, LeafKind, Prev};
 use scribe_proof::order::MemoryRun;
 use scribe_scale::scaled;
 
-use super::packing::{has_run_to_pack, pack_run};
 use super::*;
 use crate::pack::format::{is_packed, unpack};
 use crate::world::disk::simulated::SimDisk;
@@ -377,7 +376,7 @@ fn packed_runs_serve_the_state_before_a_restart_and_a_merge() {
     let (made, disk) = (Made::new(9_300), SimDisk::new());
     let (order, [size, then]) = (open(&disk), [7_000, 9_300].map(TreeSize::new));
     let (sorted, plain) = (order.at(size, &made).unwrap(), disk.used_bytes());
-    while pack_run(&order, &made, 0).unwrap() > 0 {}
+    while order.pack_run(&made, 0).unwrap() > 0 {}
     assert!(disk.files().iter().all(|path| is_packed(&disk.bytes(path).unwrap())));
     assert!(2 * disk.used_bytes() < plain, "{} {plain}", disk.used_bytes());
     for run in &sorted.runs {
@@ -387,7 +386,7 @@ fn packed_runs_serve_the_state_before_a_restart_and_a_merge() {
         assert!(shown == expected);
     }
     let order = open(&disk);
-    assert_eq!((order.sorted_size().get(), has_run_to_pack(&order)), (4_096, false));
+    assert_eq!((order.sorted_size().get(), order.has_run_to_pack()), (4_096, false));
     assert_eq!(order.at(then, &made).unwrap().state, made.state(then));
 }
 
@@ -399,7 +398,7 @@ fn power_cut_during_packing_keeps_the_run_and_no_copy() {
         let disk = before.kill();
         let order = open(&disk);
         disk.crash_at(disk.operations() + step);
-        let has_ended = pack_run(&order, &made, 0).is_ok();
+        let has_ended = order.pack_run(&made, 0).is_ok();
         for disk in (0..8).map(|seed| disk.crash(seed)).chain([disk.kill()]) {
             assert_eq!(open(&disk).sorted_size().get(), 4_096, "cut at {step}");
             assert_eq!(disk.files(), [Path::new(FIRST_RUN)]);
@@ -433,19 +432,19 @@ fn run_stays_plain_until_its_copy_has_room() {
     let (disk, plain) = disk_with_a_run(&made);
     let order = open(&disk);
     disk.set_capacity(Some(1 << 20));
-    assert_eq!(pack_run(&order, &made, 900 << 10).unwrap(), 0);
-    pack_run(&order, &Filling(&disk), 0).unwrap_err();
+    assert_eq!(order.pack_run(&made, 900 << 10).unwrap(), 0);
+    order.pack_run(&Filling(&disk), 0).unwrap_err();
     assert_eq!(disk.files(), [Path::new(FIRST_RUN)]);
     assert!(disk.bytes(Path::new(FIRST_RUN)).unwrap() == plain);
     disk.set_capacity(None);
-    assert!(pack_run(&order, &made, 0).unwrap() > 0);
+    assert!(order.pack_run(&made, 0).unwrap() > 0);
 }
 
 #[test]
 fn damaged_packed_run_is_made_again() {
     let (made, size) = (Made::new(9_300), TreeSize::new(9_300));
     let ((before, _), expected) = (disk_with_a_run(&made), made.state(size));
-    assert!(pack_run(&open(&before), &made, 0).unwrap() > 0);
+    assert!(open(&before).pack_run(&made, 0).unwrap() > 0);
     let length = before.bytes(Path::new(FIRST_RUN)).unwrap().len() as u64;
     for offset in [0, 20, 30, 200, length * 3 / 4, length - 1] {
         let disk = before.kill();
@@ -467,9 +466,9 @@ fn run_that_would_save_little_stays_plain() {
     for source in [&random as &dyn Leaves, &sparse] {
         let order = open(&SimDisk::new());
         order.at(TreeSize::new(4_096), source).unwrap();
-        assert!(has_run_to_pack(&order));
-        assert_eq!(pack_run(&order, source, 0).unwrap(), 0);
-        assert!(!has_run_to_pack(&order));
+        assert!(order.has_run_to_pack());
+        assert_eq!(order.pack_run(source, 0).unwrap(), 0);
+        assert!(!order.has_run_to_pack());
     }
 }
 

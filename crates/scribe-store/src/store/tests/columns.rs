@@ -5,13 +5,10 @@ use std::path::{Path, PathBuf};
 
 use super::erasing::{DIR, erasure, filled, frames_with, open_on};
 use super::model::*;
-use crate::internal::{
-    ColumnPolicy, build_columns, column_stats, make_room, next_for_columns, set_column_policy,
-    tidy_columns,
-};
 use crate::limits::REPAIR_RESERVE_BYTES;
 use crate::store::segment::frame::Frame;
 use crate::store::view::Store;
+use crate::store::view::selecting::columns::inventory::ColumnPolicy;
 use crate::world::disk::simulated::SimDisk;
 
 fn summaries(disk: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -23,7 +20,7 @@ fn summaries(disk: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
 fn open_with_columns(disk: &SimDisk, frames: &[Frame]) -> Store {
     let store = open_on(disk);
     apply_rest(&store, frames).unwrap();
-    set_column_policy(&store, ColumnPolicy { is_enabled: true, keeps_evicted: true });
+    store.set_column_policy(ColumnPolicy { is_enabled: true, keeps_evicted: true });
     store
 }
 
@@ -38,11 +35,11 @@ fn with_columns() -> (SimDisk, Vec<Frame>, Vec<Frame>) {
     let erasing = frames.split_off(frames.len() - 2);
     let disk = filled(&frames);
     let store = open_with_columns(&disk, &frames);
-    tidy_columns(&store, 0).unwrap();
-    while let Some(segment) = next_for_columns(&store, false, 0) {
-        build_columns(&store, &segment).unwrap();
+    store.tidy_columns(0).unwrap();
+    while let Some(segment) = store.next_for_columns(false, 0) {
+        store.build_columns(&segment).unwrap();
     }
-    assert!(column_stats(&store).segments >= 3);
+    assert!(store.column_stats().segments >= 3);
     store.shutdown();
     (disk, frames, erasing)
 }
@@ -58,7 +55,7 @@ fn power_cut_at_any_step_of_a_rewrite_leaves_no_erased_value_behind_the_mark() {
     let (frames, stale) = ([frames, erasing].concat(), summaries(&before));
 
     let whole = before.kill();
-    tidy_columns(&open_with_columns(&whole, &frames), 0).unwrap();
+    open_with_columns(&whole, &frames).tidy_columns(0).unwrap();
     let (wanted, mark) = (summaries(&whole), Path::new(DIR).join("summaries/checked"));
     assert!(wanted.keys().eq(stale.keys()));
     assert!(wanted.iter().filter(|(path, bytes)| stale[*path] != **bytes).count() >= 4);
@@ -70,14 +67,14 @@ fn power_cut_at_any_step_of_a_rewrite_leaves_no_erased_value_behind_the_mark() {
         let disk = before.kill();
         let store = open_with_columns(&disk, &frames);
         disk.crash_at(disk.operations() + step);
-        let _ = tidy_columns(&store, 0);
+        let _ = store.tidy_columns(0);
         let has_ended = !disk.crashed();
         store.shutdown();
         for image in [disk.crash(step), disk.crash(!step), disk.kill()] {
             let is_marked = image.bytes(&mark).as_ref() == Some(&wanted[&mark]);
             assert!(!is_marked || is_clean(&image), "step {step}: it was noted too early");
             let store = open_with_columns(&image, &frames);
-            tidy_columns(&store, 0).unwrap();
+            store.tidy_columns(0).unwrap();
             assert!(is_clean(&image), "step {step}");
             store.shutdown();
         }
@@ -92,19 +89,19 @@ fn power_cut_at_any_step_of_a_rewrite_leaves_no_erased_value_behind_the_mark() {
 fn columns_give_way_oldest_first_and_are_not_built_into_the_room() {
     let (disk, frames, _) = with_columns();
     let store = open_with_columns(&disk, &frames);
-    tidy_columns(&store, 0).unwrap();
-    let (all, files) = (column_stats(&store), summaries(&disk));
+    store.tidy_columns(0).unwrap();
+    let (all, files) = (store.column_stats(), summaries(&disk));
     disk.set_capacity(Some(disk.used_bytes() + all.bytes));
-    tidy_columns(&store, 0).unwrap();
-    assert_eq!(column_stats(&store), all);
+    store.tidy_columns(0).unwrap();
+    assert_eq!(store.column_stats(), all);
 
-    assert!(make_room(&store, all.bytes + 1) > all.bytes);
+    assert!(store.make_room(all.bytes + 1) > all.bytes);
     let changed = summaries(&disk).into_iter().filter(|(path, bytes)| files[path] != *bytes);
     assert!(changed.map(|(path, _)| path).eq(files.keys().take(1).cloned()));
-    assert!(next_for_columns(&store, false, 0).is_none());
+    assert!(store.next_for_columns(false, 0).is_none());
 
-    tidy_columns(&store, 2 * all.bytes).unwrap();
-    assert_eq!((column_stats(&store).bytes, store.log().free_bytes()), (0, 2 * all.bytes));
+    store.tidy_columns(2 * all.bytes).unwrap();
+    assert_eq!((store.column_stats().bytes, store.log().free_bytes()), (0, 2 * all.bytes));
 }
 
 #[test]
@@ -112,7 +109,7 @@ fn columns_give_way_to_the_copy_of_an_erasure_and_of_a_repair() {
     for is_repair in [false, true] {
         let (disk, frames, erasing) = with_columns();
         let store = open_with_columns(&disk, &frames);
-        tidy_columns(&store, 0).unwrap();
+        store.tidy_columns(0).unwrap();
         feed(&store, &erasing).unwrap();
         settle(&store);
         let needed = store.log().sealed_records()[0].file_length + REPAIR_RESERVE_BYTES;
@@ -131,7 +128,7 @@ fn forbidden_columns_are_removed_even_if_their_days_are_damaged() {
     let first = summaries(&disk).into_keys().next().unwrap();
     assert!(disk.flip(&first, 0, 1));
     let store = open_with_columns(&disk, &frames);
-    set_column_policy(&store, ColumnPolicy::default());
-    tidy_columns(&store, 0).unwrap();
+    store.set_column_policy(ColumnPolicy::default());
+    store.tidy_columns(0).unwrap();
     assert_eq!(disk.bytes(&first), None);
 }

@@ -10,7 +10,6 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 
 use super::model::*;
-use crate::archive::scrub::check_archived;
 use crate::ledger::batch::{Batch, BatchBuilder, ZEROS, parse_refusals};
 use crate::ledger::level::FormatLevel;
 use crate::store::log::evicted::Elsewhere;
@@ -137,9 +136,9 @@ fn scrub_calls_no_segment_good_while_the_erasures_are_unknown() {
     let file = disk.open(&segment_path(&store, Path::new(DIR), 0), Open::READ).unwrap();
     store.log().set_elsewhere(Arc::new(ArchivedFile(file)));
     let segment = store.log().sealed_records()[0].clone();
-    check_archived(&store, &segment).unwrap();
+    store.check_archived(&segment).unwrap();
     store.0.mask.is_known.store(false, Ordering::Release);
-    let error = check_archived(&store, &segment).unwrap_err();
+    let error = store.check_archived(&segment).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::HostUnreachable, "{error}");
 }
 
@@ -349,15 +348,10 @@ fn puts_among_some_leaves_are_those_of_the_model() {
             .map(|at| (leaves[at].key.to_vec(), at as u64, is_current(at)))
             .collect();
         wanted.sort_by(|one, other| one.0.cmp(&other.0));
-        let found = store.fold_puts(
-            &all,
-            range.clone(),
-            all_current,
-            &mut |found: &mut Vec<_>, key, index, is_current| {
-                found.push((key.to_vec(), index.get(), is_current));
-                Ok(())
-            },
-        );
+        let found = store.fold_puts(&all, range.clone(), all_current, |found: &mut Vec<_>, put| {
+            found.push((put.key.to_vec(), put.index.get(), put.is_current));
+            Ok(())
+        });
         assert_eq!(found.unwrap(), wanted, "{range:?}");
     }
 }

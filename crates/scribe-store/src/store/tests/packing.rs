@@ -9,7 +9,6 @@ use super::erasing::{DIR, compare, erasure, files, filled, frames_with, open_on,
 use super::model::*;
 use crate::ledger::level::FormatLevel;
 use crate::pack::format::{is_packed, unpack};
-use crate::store::packing::{next_to_pack, pack_segment};
 use crate::store::segment::frame::FrameKind;
 use crate::store::view::Store;
 use crate::store::{Finished, Verdict};
@@ -25,8 +24,8 @@ fn ledger() -> (SimDisk, Model, [Erasure; 1]) {
 }
 
 fn pack_all(store: &Store) -> io::Result<()> {
-    while let Some(number) = next_to_pack(store, usize::MAX) {
-        pack_segment(store, number)?;
+    while let Some(number) = store.next_to_pack(usize::MAX) {
+        store.pack_segment(number)?;
     }
     Ok(())
 }
@@ -41,7 +40,7 @@ fn plain_files(disk: &SimDisk, store: &Store) -> Vec<Vec<u8>> {
 fn nothing_is_packed_below_its_level() {
     let store = open_on(&filled(&frames_with(&Model::of(&some_ops(30)), &[erasure(3, 40)])));
     assert!(store.log().sealed().len() > 2);
-    assert_eq!(next_to_pack(&store, usize::MAX), None);
+    assert_eq!(store.next_to_pack(usize::MAX), None);
 }
 
 #[test]
@@ -144,6 +143,6 @@ fn mark_is_no_damage_while_its_erase_entry_is_still_to_come() {
     staging.finish(&sealed[0], |_, _| {}).unwrap();
     joining.install(&sealed[..1]).unwrap();
     assert!(joining.scrub_segment(0).is_err());
-    crate::internal::await_erasures(&joining, sealed.last().unwrap().footer.end_size);
+    joining.await_erasures(sealed.last().unwrap().footer.end_size);
     joining.scrub_segment(0).unwrap();
 }

@@ -10,7 +10,6 @@ use crate::store::ProofTree;
 use crate::store::damage::is_damage;
 use crate::store::view::Store;
 use crate::store::view::index::IndexKind;
-use crate::store::view::running_root::running_root_confirms;
 use crate::world::disk::simulated::SimDisk;
 
 /// An empty store, and so many frames of one entry each.
@@ -25,7 +24,7 @@ fn flip_last_leaf_hash(store: &Store) {
 
 fn confirms_stored_root(store: &Store, size: u64) -> std::io::Result<bool> {
     let size = TreeSize::new(size);
-    running_root_confirms(store, size, &store.root_at(size)?)
+    store.running_root_confirms(size, &store.root_at(size)?)
 }
 
 #[test]

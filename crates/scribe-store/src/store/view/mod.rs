@@ -13,7 +13,7 @@ pub(crate) mod reading;
 pub mod rebuild;
 pub(crate) mod running_root;
 pub(crate) mod sealer;
-pub(crate) mod selecting;
+pub mod selecting;
 pub mod tree;
 pub mod types;
 mod window;

@@ -39,16 +39,6 @@ impl Store {
         identity: LogIdentity,
         options: StoreOptions,
     ) -> Result<(Self, OpenReport), StoreError> {
-        Self::open_with(disk, directory, identity, options, false)
-    }
-
-    pub(crate) fn open_with(
-        disk: Arc<dyn Disk>,
-        directory: &Path,
-        identity: LogIdentity,
-        options: StoreOptions,
-        packs_index: bool,
-    ) -> Result<(Self, OpenReport), StoreError> {
         let (log, recovered) = match &options.restore {
             None => Log::open(disk.clone(), directory, identity, options.log.clone())?,
             Some(rule) => {
@@ -58,8 +48,7 @@ impl Store {
         if let Some(elsewhere) = &options.elsewhere {
             log.set_elsewhere(Arc::clone(elsewhere));
         }
-        let opened =
-            Self::open_view(disk, directory, log.clone(), recovered, &options, packs_index);
+        let opened = Self::open_view(disk, directory, log.clone(), recovered, &options);
         if opened.is_err() {
             log.shutdown();
         }
@@ -72,7 +61,6 @@ impl Store {
         log: Log,
         recovered: RecoveredLog,
         options: &StoreOptions,
-        packs_index: bool,
     ) -> Result<(Self, OpenReport), StoreError> {
         let sealed = recovered.sealed.clone();
         let mut report = OpenReport { log: recovered, ..OpenReport::default() };
@@ -80,7 +68,7 @@ impl Store {
         let tree = TreeFiles::open(disk, &directory.join("tree"))?;
         report.tree_segments_rebuilt = rebuild::update_tree(directory, &log, &tree, &sealed)?;
         let applied = sealed.last().map_or_else(Applied::default, applied_at_end);
-        let index_packing = IndexPacking::new(packs_index);
+        let index_packing = IndexPacking::new(options.packs_index);
         index_packing.reached(applied.level);
         let index_trouble = watch::Sender::new(false);
         let index =

@@ -9,7 +9,6 @@ use scribe_client::wire::{
     Access, AccessChange, AccessChanged, Identity, Issuer, Principal, Public, SignInRules,
 };
 use scribe_proof::query::counted;
-use scribe_store::internal::sign_in::FEATURE;
 use serde::Deserialize;
 
 use super::change::{Changes, change_with_sign_in};
@@ -19,6 +18,7 @@ use super::rights::sentence;
 use crate::cli::common::erasure::orders::is_confirmed;
 use crate::cli::common::files::read_text;
 use crate::cli::output::{Failure, say};
+use scribe_store::ledger::level::FormatLevel;
 
 /// Longest file, in bytes: thousands of principals.
 const FILE_LENGTH_MAX: u64 = 4 << 20;
@@ -126,7 +126,7 @@ pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Fa
         ..failure
     })?;
     let raises_level = wanted.issuers.as_ref().is_some_and(|all| !all.is_empty())
-        && client.ledger().await?.format.level < FEATURE.level.get();
+        && client.ledger().await?.format.level < FormatLevel::SIGN_IN.get();
     let mut lines = Vec::new();
     let (_, changed) = change_with_sign_in(client, false, async |access: &Access| {
         let mut changes = Changes {
@@ -154,7 +154,7 @@ pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Fa
     if raises_level {
         lines.push(format!(
             "raise the format level to {} permanently: older versions of scribe cannot open this ledger afterwards",
-            FEATURE.level.get()
+            FormatLevel::SIGN_IN.get()
         ));
     }
     lines.into_iter().for_each(say);

@@ -9,9 +9,9 @@ use scribe_client::wire::{
 use scribe_client::{Client, Error, ErrorCode};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::SIGN_IN_SUBTYPE;
-use scribe_store::internal::sign_in::{InvalidChange, check_changes, encode_sign_in, fold_entry};
 
 use super::issuers::sign_in_changes;
+use crate::access::changes::{InvalidChange, check_changes, encode_sign_in, fold_entry};
 use crate::access::rules::{Rules, encode};
 use crate::cli::output::Failure;
 use crate::limits;

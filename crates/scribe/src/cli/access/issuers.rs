@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use scribe_client::wire::{Identity, Issuer, SignInChange, SignInRules};
 use scribe_proof::query::counted;
-use scribe_store::internal::sign_in::{KEY_SET_LENGTH_MAX, KeySetError, parse_key_set};
 use serde::Deserialize;
 
+use crate::access::jwk::{KEY_SET_LENGTH_MAX, KeySetError, parse_key_set};
 use crate::cli::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
 use crate::cli::output::{Failure, say};
 use crate::cli::settings::units::{format_duration_ms, parse_duration_ms};

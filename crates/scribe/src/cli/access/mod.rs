@@ -17,6 +17,7 @@ use scribe_client::wire::{
     Public, SignInRules,
 };
 use scribe_client::{Client, Token};
+use scribe_http::http::server::operators::SOCKET_FILE;
 
 use self::change::change;
 use self::erasers::Erasers;
@@ -25,7 +26,6 @@ use super::args::{OutputArgs, read_key, socket_client};
 use super::output::{Failure, Output, print_raw, say, show_key, show_time};
 use super::settings::{self, Flags};
 use crate::access::reach::{may_read, may_write};
-use crate::http::server::operators::SOCKET_FILE;
 use crate::world::World;
 
 /// Manage principals, permissions and tokens

@@ -103,7 +103,7 @@ pub(super) async fn copy(
             Failure::user("FROM and TO are the same place").hint("TO names an empty folder")
         );
     }
-    if scribe_store::internal::is_bucket_ignored(&from, &to) {
+    if from.is_bucket_ignored(&to) {
         return Err(Failure::user(
             "cannot copy to another bucket: with AWS_VIRTUAL_HOSTED_STYLE_REQUEST, the endpoint selects the bucket for both URLs",
         )
@@ -122,13 +122,13 @@ pub(super) async fn copy(
     })?;
     let (url, archive) = (to.url().to_owned(), copied.archive);
     if moves {
-        let marked = scribe_store::internal::mark_moved(&from, archive.size, &url).await;
+        let marked = from.mark_moved(archive.size, &url).await;
         let done = format!("{url} holds the copy, but {} has no note of the move", from.url());
         marked.map_err(|error| Failure::from(error).after(done))?;
     }
     // The copy is whole, also if its size cannot be listed now.
-    let is_listed = scribe_store::internal::piece_runs(&to).await.is_ok();
-    match scribe_store::internal::known_bytes(&to).filter(|_| is_listed) {
+    let is_listed = to.runs().await.is_ok();
+    match to.known_bytes().filter(|_| is_listed) {
         Some((stored, plain)) if stored < plain => say(format_args!(
             "note: its log is packed, and takes {stored} bytes in the store{}",
             if to.keys().is_some() {

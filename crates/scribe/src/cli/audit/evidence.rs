@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use scribe_audit::internal::{SignedFile, compare_signed};
 use scribe_client::Client;
 use scribe_proof::Policy;
 use scribe_proof::evidence::Proved;
@@ -15,6 +14,7 @@ use crate::cli::common::searching::summary::statement;
 use crate::cli::common::verifying::evidence::EvidenceFile;
 use crate::cli::output::Failure;
 use crate::observers::audit::evidence::{Compared, Source, compare};
+use crate::observers::audit::signed::{SignedFile, compare_signed};
 use crate::observers::audit::{AuditError, Progress};
 
 /// What is audited.

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use scribe_audit::internal::{SinceReport, audit_since};
 use scribe_proof::policy::Policy;
 
 use super::evidence::Audited;
@@ -12,6 +11,7 @@ use crate::cli::common::files::read_signed;
 use crate::cli::common::searching::search::counted;
 use crate::cli::common::verifying::trust::nothing_trusted;
 use crate::cli::output::{Failure, ProgressUnit, long_progress, say};
+use crate::observers::audit::since::{SinceReport, audit_since};
 
 pub(super) async fn run(
     arguments: &Arguments,

@@ -6,10 +6,9 @@
 use std::io;
 use std::net::SocketAddr;
 
+use scribe_http::http::TlsTarget;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-
-use crate::http::TlsTarget;
 
 const BUFFER_LENGTH: usize = 32 * 1_024;
 const HEAD_LENGTH_MAX: usize = 16 * 1_024;

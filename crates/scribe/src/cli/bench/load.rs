@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use rand::RngExt as _;
-use scribe_store::internal::spawn;
 use serde::Serialize;
 
 use super::connection::{Connection, Target};
 use crate::cli::output::{Failure, NO_NODE_HINT, ProgressUnit, progress};
+use crate::world::task::spawn;
 
 /// A connection gives up after this many failures in a row.
 const FAILURES_MAX: u32 = 20;

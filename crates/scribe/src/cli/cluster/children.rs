@@ -9,10 +9,10 @@ use std::process::{Child, ChildStderr, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use scribe_node::consensus::NodeId;
 use tokio::sync::mpsc;
 
 use super::super::output::{Failure, say};
-use crate::consensus::NodeId;
 
 #[derive(Debug)]
 pub(super) struct Ended {

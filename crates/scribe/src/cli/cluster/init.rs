@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use scribe_node::consensus::NodeId;
 use scribe_proof::VerifierKey;
 use serde::Serialize;
 
@@ -12,7 +13,6 @@ use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::cli::output::{Failure, Output, say};
 use crate::cluster::files::{self, ClusterFiles};
 use crate::codec::hex;
-use crate::consensus::NodeId;
 use crate::keys::KeyDir;
 use crate::node::repair::expect_own_keys;
 use crate::store::lock::DirLock;

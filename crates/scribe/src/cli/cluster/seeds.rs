@@ -10,10 +10,11 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use scribe_node::consensus::{NodeId, PeerAddress};
+
 use crate::cli::output::Failure;
 use crate::cluster::address::is_unspecified;
 use crate::cluster::files::ClusterFiles;
-use crate::consensus::{NodeId, PeerAddress};
 use crate::limits;
 
 const KEYS: &str = "keys";

@@ -8,6 +8,8 @@ use std::time::Duration;
 use clap::FromArgMatches as _;
 use scribe_client::wire::LedgerInfo;
 use scribe_client::{Client, Error, TransportError};
+use scribe_http::http::server::operators::SOCKET_FILE;
+use scribe_node::consensus::{NodeId, PeerAddress};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -19,8 +21,6 @@ use crate::cli::common::serving::signals::stop_signal;
 use crate::cli::output::{Failure, print_raw, say};
 use crate::cli::settings::Config;
 use crate::cluster::files;
-use crate::consensus::{NodeId, PeerAddress};
-use crate::http::server::operators::SOCKET_FILE;
 use crate::world::World;
 
 /// Default number of nodes: the fewest that tolerate a failure.

@@ -7,7 +7,6 @@ use std::path::Path;
 
 use scribe_client::wire::{At, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, ErrorCode};
-use scribe_node::internal::later::{Listed, add_erasure, too_small};
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::{Leaf, LeafIndex};
 
@@ -15,6 +14,8 @@ use super::Arguments;
 use crate::cli::common::erasure::covers::count;
 use crate::cli::common::erasure::later;
 use crate::cli::output::{Failure, say, show_key, show_time};
+use crate::node::restore::again::{Listed, add_erasure};
+use crate::node::restore::listed::too_small;
 
 /// What the list does beside the requests that are counted and sent.
 #[derive(Default)]

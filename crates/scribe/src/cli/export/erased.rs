@@ -9,10 +9,10 @@ use scribe_proof::erasure::Action;
 use scribe_proof::tile::{Tile, parse_bundle};
 use scribe_proof::tree::TILE_WIDTH;
 use scribe_proof::{LEAF_LENGTH_MAX, Leaf, LeafIndex, LeafKind, TreeSize};
+use scribe_store::ledger::erasures::Erasures;
 
 use super::super::output::Failure;
 use super::directory::Directory;
-use crate::ledger::erasures::Erasures;
 
 /// Longest entry bundle in bytes: 256 of the longest leaves, each after its length.
 pub(super) const BUNDLE_LENGTH_MAX: u64 = (TILE_WIDTH * (2 + LEAF_LENGTH_MAX)) as u64;

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use scribe_client::Client;
-use scribe_node::internal::SurvivorLog;
 use scribe_proof::TreeSize;
+use scribe_store::ledger::level::{Feature, FormatLevel};
 
 use super::super::common::searching::summary::say_gone;
 use super::super::output::{Failure, say};
@@ -19,8 +19,8 @@ use super::writer::{Exported, Writer};
 use super::{Arguments, expect_values, offline, partial_name, past_gaps, stopped_node, survivor};
 use crate::cli::common::gaps::PAST_GAPS_HINT;
 use crate::cli::common::serving::node::{node_options, start_failure};
-use crate::ledger::level::{Feature, FormatLevel};
 use crate::limits;
+use crate::node::survivor::SurvivorLog;
 use crate::world::blocking;
 
 /// # Errors
@@ -202,13 +202,13 @@ fn has_erasures(level: FormatLevel) -> bool {
 async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
     let node = offline(&arguments.directory).await?;
     let exported = async {
-        let size = node.applied_size();
+        let size = node.base().applied_size();
         let origin = node.ledger().origin;
         let checkpoint = node.checkpoint();
         writer.begin(
             &origin,
             size,
-            node.format_level(),
+            node.base().format_level(),
             checkpoint.as_ref().map(|published| published.note.as_str()),
         )?;
         writer.copy(size, |from| stored_entries(&node, from, size.get())).await?;

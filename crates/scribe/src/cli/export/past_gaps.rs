@@ -6,16 +6,16 @@ use scribe_proof::query::counted;
 use scribe_proof::tile::{Tile, TilePath};
 use scribe_proof::tree::TILE_WIDTH;
 use scribe_proof::{Hash, LeafIndex, LeafKind, TreeSize};
-use scribe_store::internal::{IntactEntries, archive_level};
+use scribe_store::ledger::erasures::Erasures;
+use scribe_store::ledger::opening::ImportedEntry;
 
 use super::Arguments;
 use super::source::{Read, served_entries};
 use super::writer::{Exported, Writer};
 use crate::archive::fetch::Pieces;
+use crate::archive::past_gaps::IntactEntries;
 use crate::cli::common::serving::archive::open_existing;
 use crate::cli::output::{Failure, say};
-use crate::ledger::erasures::Erasures;
-use crate::ledger::opening::ImportedEntry;
 use crate::node::FormatLevel;
 
 /// A node reads no more pages of evicted entries at once.
@@ -80,7 +80,7 @@ pub(super) async fn from_archive(
         Failure::user(format!("{url} is no archive: it has no object `ledger`"))
             .hint("check the URL")
     })?;
-    let level = archive_level(&bucket).await?.unwrap_or(FormatLevel::BASE);
+    let level = bucket.archive_level().await?.unwrap_or(FormatLevel::BASE);
     let shown = bucket.checkpoint().await?.and_then(Result::ok);
     let pieces = Pieces::list_with_gaps(&bucket, 0).await?;
 

@@ -9,9 +9,9 @@ use scribe_client::wire::EntryView;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tile::TilePath;
 use scribe_proof::tree::Frontier;
+use scribe_store::ledger::opening::ImportedEntry;
 
 use super::super::output::{Exit, Failure};
-use crate::ledger::opening::ImportedEntry;
 use crate::limits;
 use crate::node::{Entry, FormatLevel, Node, Published, ReadError};
 use crate::observers::later;
@@ -30,13 +30,13 @@ pub(super) enum Source {
 impl Source {
     /// A stopped node as the source. No checkpoint is kept on disk, so the node signs one over all its entries.
     pub(super) async fn of_directory(node: Node) -> Result<Source, Failure> {
-        let size = node.applied_size();
+        let size = node.base().applied_size();
         if size == TreeSize::EMPTY {
             return Err(Failure::user(
                 "the ledger has no entries, so there is no checkpoint of it",
             ));
         }
-        let published = node.publish(size).await.map_err(|error| {
+        let published = node.base().publish(size).await.map_err(|error| {
             Failure::unexpected(format!("no checkpoint can be signed: {error}"))
                 .hint("the ledger key and the node key are needed: --key-dir names their directory")
         })?;
@@ -56,7 +56,7 @@ impl Source {
     pub(super) async fn level(&self) -> Result<FormatLevel, Failure> {
         match self {
             Source::Server(client) => served_level(client).await,
-            Source::Directory(node, _) => Ok(node.format_level()),
+            Source::Directory(node, _) => Ok(node.base().format_level()),
         }
     }
 

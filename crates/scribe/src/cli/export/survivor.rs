@@ -1,13 +1,12 @@
 //! Compares the log of a stopped member with its archive and its witnesses, which may know of entries that it lacks.
 
 use scribe_client::witness::{Witness, WitnessAddress};
-use scribe_node::internal::SurvivorLog;
-use scribe_store::internal::last_archived;
 
 use super::super::output::{Failure, say};
 use super::Arguments;
 use crate::cli::common::serving::archive::open_existing;
 use crate::cli::settings::Config;
+use crate::node::survivor::SurvivorLog;
 
 /// Says how the log compares with each source in the settings. Only the archive decides the exit code, because only it
 /// can supply the missing entries: a log that lacks a witness's entries may still be the best that is left.
@@ -40,7 +39,7 @@ async fn compare_with_archive(config: &Config, log: &SurvivorLog) -> Result<(), 
         let owner = bucket.owner().await?.filter(|owner| owner.cluster_id == log.cluster_id());
         let owner =
             owner.ok_or_else(|| Failure::user(format!("{url} is not this ledger's archive")))?;
-        Ok::<_, Failure>(last_archived(&bucket, &owner).await?)
+        Ok::<_, Failure>(bucket.last_archived(&owner).await?)
     };
     let last = last.await.map_err(|failure| {
         Failure::unexpected(format!("{NOT_COMPARED}: {}", failure.message))

@@ -8,15 +8,15 @@ use scribe_audit::export::checked::Checked;
 use scribe_audit::export::lines::{End, Header, Line};
 use scribe_audit::export::missing::Lost;
 use scribe_client::wire::HexHash;
-use scribe_node::internal::SurvivorLog;
 use scribe_proof::{Checkpoint, Hash, LeafIndex, SignedCheckpoint, TreeSize};
+use scribe_store::ledger::level::FormatLevel;
 use serde::Serialize;
 
 use super::source::Read;
 use super::temporary_failed;
 use crate::cli::common::gaps::{EndWithGaps, MissingEntries};
 use crate::cli::output::{Failure, ProgressUnit, progress};
-use crate::ledger::level::FormatLevel;
+use crate::node::survivor::SurvivorLog;
 
 #[derive(Default, Serialize)]
 pub(super) struct Exported {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::{Mutex, RwLock};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::{Leaf, LeafIndex, LeafKind, TreeSize};
+use scribe_store::ledger::erasures::{self, Erasures};
 
 use crate::cli::output::say;
-use crate::ledger::erasures::{self, Erasures};
 
 /// What the first reading has found. It is the file's word: the checks of the whole file come on top.
 #[derive(Debug, Default)]

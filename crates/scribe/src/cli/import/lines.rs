@@ -7,11 +7,11 @@ use scribe_client::wire::bulk::Pairs;
 use scribe_client::wire::{BulkLine, Text, json};
 use scribe_convert::input::{ENCODING_HINT, without_mark};
 use scribe_proof::{LeafIndex, Metadata, Receipt};
+use scribe_store::ledger::level::FormatLevel;
 
 use super::erased::Erased;
 use super::{Arguments, LineFormat, Reading};
 use crate::cli::common::gaps::EndWithGaps;
-use crate::ledger::level::FormatLevel;
 
 #[derive(Debug, Clone)]
 pub(super) struct LineReader {

@@ -6,7 +6,6 @@ use std::path::Path;
 use scribe_audit::export::checked::Checked;
 use scribe_audit::export::lines::End;
 use scribe_audit::export::missing::Lost;
-use scribe_node::internal::later::{List, Owed, is_paused, pause_import, repeat_now};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::{Hash, Leaf, LeafIndex, TreeSize};
@@ -24,8 +23,9 @@ use crate::cli::common::serving::node::{node_options, start_failure, start_node}
 use crate::cli::logging::start_logging;
 use crate::cli::output::{Failure, say};
 use crate::node::options::NodeOptions;
-use crate::node::{Feature, FormatLevel};
-use crate::node::{IMPORTING_FILE, Node};
+use crate::node::restore::listed::{List, is_paused, pause_import, repeat_now};
+use crate::node::restore::owed::Owed;
+use crate::node::{Feature, FormatLevel, IMPORTING_FILE, Node};
 use crate::sequencer::ImportedEntry;
 use crate::{keys, limits};
 
@@ -217,7 +217,7 @@ async fn erase(
     marker: &Path,
 ) -> Result<Option<Owed>, Failure> {
     let accepted = summary.accepted.iter().filter(|_| summary.is_whole());
-    let wanted = node.with_erasures(|erasures| {
+    let wanted = node.base().with_erasures(|erasures| {
         let there = erasures.since(summary.size.next_index()).iter();
         let bytes = |erasure: &Erasure| (erasure.keys.start.clone(), erasure.to_body());
         let there: HashSet<_> = there.map(|one| bytes(&one.erasure)).collect();
@@ -231,7 +231,7 @@ async fn erase(
     if !marker.exists() {
         keys::put_private(marker, b"")?;
     }
-    let appended = node.append_as_ledger(wanted).await;
+    let appended = node.rooms().erasing.append_as_ledger(wanted).await;
     appended.map_err(Failure::caused("cannot append the erasures"))?;
     let Some(list) = list else { return Ok(None) };
     let repeated = repeat_now(node, list, summary.size).await;
@@ -346,7 +346,7 @@ async fn append_all(
 ) -> Result<u64, Failure> {
     let mut skipped = 0;
     while let Some(mut batch) = batches.recv().await {
-        let had = node.applied_size().get().saturating_sub(batch.first.get());
+        let had = node.base().applied_size().get().saturating_sub(batch.first.get());
         let had = usize::try_from(had).unwrap_or(usize::MAX).min(batch.entries.len());
         for (position, entry) in batch.entries.drain(..had).enumerate() {
             let index = LeafIndex::new(batch.first.get() + position as u64);
@@ -361,11 +361,12 @@ async fn append_all(
             // is appended.
             keys::put_private(marker, b"")?;
         }
-        if batch.level > node.format_level() {
-            let raised = node.require_level(Feature::new("the export", batch.level)).await;
+        if batch.level > node.base().format_level() {
+            let raised =
+                node.rooms().members.require_level(Feature::new("the export", batch.level)).await;
             raised.map_err(Failure::unexpected)?;
         }
-        node.import(batch.entries).await.map_err(|error| {
+        node.rooms().writing.import(batch.entries).await.map_err(|error| {
             Failure::unexpected(format!("cannot append starting at index {}: {error}", batch.first))
         })?;
     }
@@ -396,8 +397,10 @@ fn expect_same(node: &Node, index: LeafIndex, entry: &ImportedEntry) -> Result<(
 }
 
 fn compare(node: &Node, summary: &Summary) -> Result<(), Failure> {
-    let root =
-        node.root_at(summary.size).map_err(Failure::caused("cannot compute the root hash"))?;
+    let root = node
+        .base()
+        .root_at(summary.size)
+        .map_err(Failure::caused("cannot compute the root hash"))?;
     if root == summary.root {
         return Ok(());
     }

@@ -10,7 +10,7 @@ use scribe_client::Client;
 use scribe_client::wire::BulkLine;
 use scribe_client::wire::bulk::{BulkChange, BulkOperation};
 use scribe_convert::{Checker, Summary};
-use scribe_http::internal::check_line;
+use scribe_http::http::routes::bulk::check_line;
 use scribe_proof::readable;
 use serde::Serialize;
 

@@ -2,10 +2,10 @@
 
 use std::io::{BufRead, Read as _};
 
+use scribe_store::ledger::level::FormatLevel;
 use serde::Deserialize;
 
 use crate::cli::output::Failure;
-use crate::ledger::level::FormatLevel;
 use crate::limits;
 
 /// Reads a line of at most [`limits::BULK_LINE_LENGTH_MAX`] bytes, without its newline; `false` at the end.

@@ -9,7 +9,6 @@ use scribe_client::Client;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{BulkLine, Text};
 use scribe_convert::KeyTable;
-use scribe_node::internal::derived;
 use sha2::{Digest as _, Sha256};
 
 use super::super::output::{Failure, say};
@@ -48,7 +47,7 @@ impl Namer {
                 Err(error) => Err(Failure::from(error)),
             }
         };
-        let mark = derived::import_mark(&Sha256::digest(&import).into());
+        let mark = crate::sequencer::derived::import_mark(&Sha256::digest(&import).into());
         let by_number = match is_used(&format!("{import}-{number}"), NO_INDEX).await? {
             true => !is_used(&mark, NO_INDEX).await?,
             false => is_used(&mark, NO_INDEX + 1).await.map(|_| false)?,
@@ -70,7 +69,8 @@ impl Namer {
         let hash = Sha256::digest(serde_json::to_vec(line)?);
         let earlier = self.counts.update(&hash, |count| [count.map_or(1, |[count]| count + 1)])?;
         let [count] = earlier.unwrap_or_default();
-        line.idempotency_key = Some(Text::from(derived::import_line(&hash.into(), count)));
+        line.idempotency_key =
+            Some(Text::from(crate::sequencer::derived::import_line(&hash.into(), count)));
         Ok(())
     }
 }
@@ -94,7 +94,8 @@ impl Overtaken {
             Some([newest]) if newest > index => {
                 // The same in the next repetition, so the line is appended again only once.
                 let name = line.idempotency_key.take().map(|name| name.0).unwrap_or_default();
-                line.idempotency_key = Some(Text::from(derived::import_line_after(&name, newest)));
+                line.idempotency_key =
+                    Some(Text::from(crate::sequencer::derived::import_line_after(&name, newest)));
                 self.last_lines.insert(key, line);
             }
             _ => drop(self.last_lines.remove(&key)),

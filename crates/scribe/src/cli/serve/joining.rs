@@ -5,6 +5,7 @@
 use std::io;
 use std::path::Path;
 
+use scribe_node::consensus::PeerAddress;
 use tokio::net::TcpListener;
 
 use crate::cli::common::files::read_text;
@@ -12,7 +13,6 @@ use crate::cli::output::{Failure, say};
 use crate::cluster::files::ClusterFiles;
 use crate::cluster::join;
 use crate::cluster::peer::JoinToken;
-use crate::consensus::PeerAddress;
 use crate::keys::names::LEDGER_KEY_FILE;
 use crate::node::options::NodeOptions;
 use crate::store::log::files::vote::read_identity;

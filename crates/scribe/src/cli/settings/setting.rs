@@ -41,11 +41,6 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// The command line flag that sets it: `--data-dir` for `data_dir`.
-    pub fn flag(&self) -> String {
-        flag_of(self.name)
-    }
-
     /// The environment variable that sets it: `SCRIBE_DATA_DIR` for `data_dir`.
     pub fn variable(&self) -> String {
         variable_of(self.name)

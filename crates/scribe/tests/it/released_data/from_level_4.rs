@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use scribe::node::Node;
-use scribe::node::options::NodeOptions;
 use scribe_client::schema::Schema;
+use scribe_node::node::Node;
+use scribe_node::node::options::NodeOptions;
 use serde_json::{Value, json};
 
 use super::{bucket, compare_entries, magic, options, text, unpack, with_archive};
@@ -80,7 +80,7 @@ impl Opened {
 
     /// Starts a node, and compares its entries and responses with those of the release.
     pub async fn compared(home: &Path, options: &NodeOptions, level: u32) -> Self {
-        let is_paused = scribe_node::internal::later::is_paused(&options.data_dir);
+        let is_paused = scribe_node::node::restore::listed::is_paused(&options.data_dir);
         let opened = Self::start(home, options).await;
         compare_entries(&opened.node, home).await;
         for (path, released) in stored::<BTreeMap<String, Value>>(home, "responses") {
@@ -94,7 +94,7 @@ impl Opened {
             }
             assert_keeps(&released, &today, &path);
         }
-        assert_eq!(opened.node.format_level().get(), level);
+        assert_eq!(opened.node.base().format_level().get(), level);
         opened
     }
 

@@ -5,9 +5,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::sync::mpsc;
 
-use scribe::node::Node;
-use scribe_node::internal::store_of;
-use scribe_store::internal::{load_floors, scrub_position};
+use scribe_node::node::Node;
 use serde_json::{Value, json};
 
 use super::from_level_4::{Opened, assert_keeps, check_files, run, stored};
@@ -19,7 +17,7 @@ use crate::test_cluster::{eventually, free_address};
 use crate::test_ledger::start_again;
 
 pub fn count_versions(node: &Node, key: &str) -> usize {
-    node.history(key.as_bytes(), node.applied_size(), 1_000).unwrap().len()
+    node.history(key.as_bytes(), node.base().applied_size(), 1_000).unwrap().len()
 }
 
 fn assert_same_verdict(home: &Path, name: &str) {
@@ -195,7 +193,7 @@ pub async fn scrub_copy_and_gaps(commit: &str) {
     assert_eq!(serde_json::from_str::<Value>(&copied).unwrap()["objects_written"], 0, "{copied}");
 
     let node = start_again(&with_archive(home)).await;
-    assert_eq!(scrub_position(store_of(&node)), 1);
+    assert_eq!(node.store().scrub_position(), 1);
     node.shutdown().await;
 
     let new = Opened::start(home, &options(&home.join("new"))).await;
@@ -218,7 +216,7 @@ pub async fn floors(commit: &str) {
     options.peers = (1..=3).map(|id| (id, free_address())).collect();
     options.raft_addr.clone_from(&options.peers[&1]);
     let node = start_again(&options).await;
-    let floors = load_floors(store_of(&node));
+    let floors = node.store().load_floors();
     let today = floors.iter().flat_map(|(id, floor)| [*id, floor.term, floor.index.0]);
     assert_eq!(Vec::from_iter(today), released);
     node.shutdown().await;

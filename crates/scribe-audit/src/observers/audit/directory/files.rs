@@ -8,7 +8,6 @@ use scribe_proof::TreeSize;
 
 use crate::observers::audit::{AuditError, Finding};
 use crate::observers::later::NeedsNewerVersion;
-use crate::store::Damage;
 use crate::store::lock::LOCK_NAME;
 use crate::store::log::files::manifest::{self, ManifestRecord};
 use crate::store::log::files::vote;
@@ -17,9 +16,9 @@ use crate::store::paths::{
     DAMAGED_DIR, ERASED_NAME, ERASING_NAME, EVICTED_ENDING, FIELDS_DIR, MANIFEST_NAME, NEXT_NAME,
     RESTORING_NAME, VOTE_NAME, WATERMARKS_NAME, parse_file_name,
 };
-use crate::store::progress;
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::LogIndex;
+use crate::store::{Damage, progress};
 use crate::world::disk::Disk as _;
 use crate::world::disk::real::RealDisk;
 
@@ -116,7 +115,7 @@ impl Inventory {
     }
 
     fn names(&mut self, directory: &Path) -> Result<(), AuditError> {
-        if scribe_store::internal::is_unfinished_restore(directory) {
+        if scribe_store::archive::restored::is_unfinished_restore(directory) {
             return Err(AuditError::User {
                 message: format!("the restore into `{}` is not finished", directory.display()),
                 hint: "run the same `scribe restore` again".to_owned(),
@@ -154,16 +153,16 @@ impl Inventory {
                     "`{ERASED_NAME}` is damaged, so the node will carry out all erasures again"
                 )),
                 ERASED_NAME => self.files += 1,
-                scribe_store::internal::PASS_NAME => self.notes.push(format!(
+                crate::store::paths::PASS_NAME => self.notes.push(format!(
                     "`{name}` says how far a running erasure has come, and was not read"
                 )),
-                scribe_store::internal::STRAY_FREE_NAME => self.notes.push(format!(
+                crate::store::paths::STRAY_FREE_NAME => self.notes.push(format!(
                     "`{name}` says which segments an erasure need not search, and was not read"
                 )),
-                scribe_store::internal::ARCHIVE_SCRUB_NAME => self.notes.push(format!(
+                crate::store::paths::ARCHIVE_SCRUB_NAME => self.notes.push(format!(
                     "`{name}` says where the scrub of the archive continues, and was not read"
                 )),
-                scribe_store::internal::FLOORS_NAME => self.notes.push(format!(
+                crate::store::paths::FLOORS_NAME => self.notes.push(format!(
                     "`{name}` says how far the other members' logs reach, and was not read"
                 )),
                 ERASING_NAME => self.notes.push(format!(
@@ -192,7 +191,7 @@ impl Inventory {
                 FIELDS_DIR => self.notes.push(format!(
                     "`{FIELDS_DIR}/` has the runs of field indexes, which are made again when needed; it was not read"
                 )),
-                scribe_store::internal::SUMMARIES_DIR => self.notes.push(format!(
+                crate::store::paths::SUMMARIES_DIR => self.notes.push(format!(
                     "`{name}/` is a cache for queries, which is made again when needed; it was not read"
                 )),
                 other => self

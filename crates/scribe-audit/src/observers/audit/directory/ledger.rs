@@ -247,7 +247,7 @@ impl Ledger {
         if let Some(archive) = rules.archive {
             self.archive = archive;
         }
-        if self.level < scribe_store::internal::SWEEPS.level {
+        if self.level < FormatLevel::SWEEPS {
             self.before_sweeps = self.builder.size();
         }
         self.note_cleared(name, start_size, rules.cleared, rules.entries.has_restore);

@@ -6,12 +6,12 @@ use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use http_body::Body as _;
 use scribe_client::code::ErrorCode;
-use scribe_node::internal::budget::Portion;
 
-use crate::http::budget::Budget;
 use crate::http::reply::error::ApiError;
 use crate::http::request::body::{Pace, next_data};
 use crate::limits;
+use crate::node::base::budget::Budget;
+use crate::node::base::budget::Portion;
 
 /// Bytes discarded at most after an upload was stopped, so that its client gets to read the reason.
 const DISCARD_BYTES_MAX: usize = 256 * limits::MIB;
@@ -134,7 +134,7 @@ mod tests {
             vec![Ok("a"), Ok("b\n\nc"), Ok("\n"), Ok("\nlast")];
         let mut lines = LineReader::new(
             Body::from_stream(futures::stream::iter(pieces)),
-            Budget::of_requests(),
+            Budget::new(crate::limits::HTTP_BODIES_BYTES_MAX, "request bodies"),
             None,
         );
         let mut found = Vec::new();

@@ -156,9 +156,9 @@ impl Results {
         if waiting >= UNAPPLIED_BYTES_MAX {
             // This node lags behind the leader. After the deadline, the results take memory after all.
             let wait = Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
-            let _ = node.wait_size(newest, wait).await;
+            let _ = node.base().wait_size(newest, wait).await;
         }
-        self.add(runs(outcomes, node.applied_size()))
+        self.add(runs(outcomes, node.base().applied_size()))
     }
 
     fn add(&self, chunks: impl IntoIterator<Item = Chunk>) -> bool {

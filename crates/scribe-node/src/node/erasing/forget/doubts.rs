@@ -8,11 +8,11 @@ use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::query::{Report, Tally, counted, grouped};
 use scribe_proof::readable::{line, show_key};
-use scribe_store::internal::CompactErasures as _;
 
 use super::caller::Visibility;
 use super::selection::{Selection, refused, whole_entry};
 use super::status::{OrderEntry, fold_values, order_entries};
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::erasures::{Erasures, State};
 use crate::limits::PAGE_LIMIT_MAX;
 use crate::node::erasing::matching::{Found, Matches};

@@ -10,7 +10,6 @@ use scribe_client::wire::{
 use scribe_proof::Receipt;
 use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::read_many;
 
 use super::caller::{OrderCaller, Visibility};
 use super::status::{OrderEntry, fold_values, order_entries};
@@ -225,7 +224,7 @@ impl Erasing {
     ) -> Result<OrderFilePage, ReadError> {
         let wanted =
             draft.lines.iter().flat_map(|line| line.versions.iter().copied().chain([line.entry]));
-        let mut entries = read_many(&self.base.store, wanted.collect());
+        let mut entries = self.base.store.read_many(wanted.collect());
         let mut next_receipt = || {
             let missing =
                 || ReadError::Unavailable("an entry of the order is not applied here".to_owned());

@@ -1,14 +1,14 @@
 //! Orders that forget a person (decision 46). An order is all erase entries and requests with one reference and the ground
 //! *request*, so the ledger itself says how far it is, and a rerun finishes it. In an older copy, its entries have the ground *again*.
 
-pub(crate) mod caller;
+pub mod caller;
 mod doubts;
-pub(crate) mod file;
+pub mod file;
 mod planning;
 mod row_history;
 mod rows;
-pub(crate) mod selection;
+pub mod selection;
 mod split_lines;
 mod status;
 mod tables;
-pub(crate) mod writing;
+pub mod writing;

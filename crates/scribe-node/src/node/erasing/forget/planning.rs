@@ -14,7 +14,6 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::query::{Outcome, Query, Report, grouped};
 use scribe_proof::readable::show_key;
-use scribe_store::internal::CompactErasures as _;
 
 use super::caller::OrderCaller;
 use super::doubts::{check_names, check_requests, check_search, is_stream, note_pending};
@@ -23,6 +22,7 @@ use super::rows::RowSearch;
 use super::selection::{Selection, overrides_filter, refused, whole_entry};
 use super::split_lines::{SOURCES, split_lines};
 use super::status::{order_entries, view_of};
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::ReadError;
 use crate::node::erasing::Erasing;

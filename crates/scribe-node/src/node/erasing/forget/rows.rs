@@ -9,16 +9,17 @@ use scribe_proof::filter::Field;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::query::counted;
 use scribe_proof::readable::{line, show_key};
-use scribe_store::internal::{CompactErasures as _, Put, fold_puts};
 use serde_json::{Map, Value};
 
 use super::row_history::{FORMER_KEY, MIGRATION, NEXT_KEY, OPERATION, RowReader, Stay};
 use super::selection::Selection;
 use super::status::order_entries;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::node::erasing::matching::Found;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::owners::{Owner, divide};
 use crate::node::reading::tables::Connectors;
+use crate::store::Put;
 
 const KEYS_NAMED: usize = 5;
 
@@ -85,7 +86,7 @@ impl RowSearch<'_> {
                 named.insert(put.key.to_vec());
                 Ok(())
             };
-            for key in fold_puts(store, keys, 0..size.get(), false, add)? {
+            for key in store.fold_puts(keys, 0..size.get(), false, add)? {
                 self.add_named_row(&key, &mut all)?;
             }
         }

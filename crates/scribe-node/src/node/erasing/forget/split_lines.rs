@@ -12,10 +12,10 @@ use scribe_client::names;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::CompactErasures as _;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits::{MIB, PAGE_LIMIT_MAX};
 use crate::node::Entry;
 use crate::node::erasing::matching::FilterJudge;

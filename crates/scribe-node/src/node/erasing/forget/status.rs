@@ -7,16 +7,16 @@ use scribe_client::order_file::add_place;
 use scribe_client::wire::{OrderStatus, WaitingRequests};
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::{CompactErasures as _, Put};
 
 use super::caller::{OrderCaller, Visibility};
 use super::selection::expect_reference;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::erasures::{Erasures, Logged, State};
 use crate::node::ReadError;
 use crate::node::erasing::Erasing;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::view::{LedgerView, RequestedPuts, WithRequests};
-use crate::store::Store;
+use crate::store::{Put, Store};
 use crate::world::blocking;
 
 pub(super) struct OrderEntry {

@@ -9,7 +9,6 @@ use scribe_client::wire::{
 };
 use scribe_proof::erasure::{Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::spawn;
 
 use super::caller::OrderCaller;
 use super::selection::whole_entry;
@@ -24,6 +23,7 @@ use crate::node::erasing::survey::key_of_put;
 use crate::node::erasing::view::RequestedPuts;
 use crate::node::{AppendError, Writer};
 use crate::store::Store;
+use crate::world::task::spawn;
 
 /// Why an order has failed, and whether it had written anything by then.
 #[derive(Debug)]

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use scribe_proof::Checkpoint;
 use scribe_proof::evidence::signed::{ListHasher, ResultNote, SignedQuery};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::CompactErasures as _;
 
 use crate::cluster::messages::ResultRequest;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::error::unavailable;
 use crate::node::proving::Proofs;

@@ -9,7 +9,6 @@ use prost::Message as _;
 use scribe_proof::evidence::signed::{ResultNote, SignedQuery};
 use scribe_proof::note::{Note, Signature};
 use scribe_proof::{LeafIndex, cosignature};
-use scribe_store::internal::spawn;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -20,6 +19,7 @@ use crate::consensus::NodeId;
 use crate::node::error::unavailable;
 use crate::node::proving::Proofs;
 use crate::world::blocking;
+use crate::world::task::spawn;
 
 /// A voter that fails sooner costs a page little, so it stays awaited.
 const LATE_AFTER: Duration = Duration::from_secs(1);

@@ -14,7 +14,6 @@ use scribe_proof::order::{MemoryRun, Record, runs};
 use super::*;
 use crate::pack::format::{is_packed, unpack};
 use crate::store::order::TakeLeaf;
-use crate::store::order::packing::pack_run;
 use crate::world::disk::simulated::SimDisk;
 
 /// A ledger in which two of three leaves have a record. Three leaves share a time.
@@ -175,7 +174,7 @@ fn state_is_the_same_on_every_way_or_superseded() {
         for merge in sorter.catch_up(TreeSize::new(size), &events).unwrap() {
             sorter.merge_ahead(&merge, &events).unwrap();
         }
-        pack_run(&sorter, &events, 0).unwrap();
+        sorter.pack_run(&events, 0).unwrap();
     }
     assert!(computed > 0 && superseded > 0, "{computed} {superseded}");
 }
@@ -185,7 +184,7 @@ fn erasure_reads_only_its_leaves_and_writes_only_its_runs() {
     let (events, disk) = (Events::default(), SimDisk::new());
     let sorter = open(&disk);
     let before = sorter.at(TreeSize::new(41_000), &events).unwrap().runs;
-    assert!(pack_run(&sorter, &events, 0).unwrap() > 0);
+    assert!(sorter.pack_run(&events, 0).unwrap() > 0);
     // Leaf 33,000 has no record.
     events.erase(41_000, [1, 20_000, 33_000]);
     assert_eq!(events.left_on(&disk), [1, 20_000].into());
@@ -314,7 +313,7 @@ fn erasure_during_packing_leaves_no_copy_of_an_old_record() {
         let later = Arc::clone(&events);
         *events.on_look.lock() =
             Some(Box::new(move || *later.on_look.lock() = Some(Box::new(erase))));
-        assert_eq!(pack_run(&sorter, &*events, 0).unwrap() > 0, is_kept);
+        assert_eq!(sorter.pack_run(&*events, 0).unwrap() > 0, is_kept);
         assert!(disk.files().iter().all(|path| path.to_str().unwrap().ends_with("-5201.run")));
         assert_eq!(events.left_on(&disk), BTreeSet::new());
         assert_eq!(events.sorted(&open(&disk), 5_201).unwrap(), events.roots(5_201));

@@ -18,8 +18,16 @@ use crate::store::view::types::{Covered, Version};
 /// Then the leaves themselves are the shorter way.
 const STEPS_IN_VAIN: u64 = 4_096;
 
-/// Gets the sum, a put's key and index, and whether it is the newest version of its key.
-type AddPut<'a, T> = &'a mut dyn FnMut(&mut T, &[u8], LeafIndex, bool) -> io::Result<()>;
+/// A put that [`Store::fold_puts`] has found.
+#[derive(Debug, Clone, Copy)]
+pub struct Put<'a> {
+    /// Its key.
+    pub key: &'a [u8],
+    /// Its entry.
+    pub index: LeafIndex,
+    /// Whether it is the newest version of its key.
+    pub is_current: bool,
+}
 
 impl Store {
     /// Visits all versions of these keys: keys ascending, the newest version first. May take long.
@@ -75,13 +83,17 @@ impl Store {
         Ok(goes_on)
     }
 
-    /// See [`crate::internal::fold_puts`]. Its work follows `leaves`, not the history of the keys.
-    pub(crate) fn fold_puts<T: Default>(
+    /// Folds the puts of some keys among some leaves: keys ascending, the newest first. With `all_current`, also the
+    /// current puts before these leaves. Its work follows `leaves`, not the history of the keys. Blocks.
+    ///
+    /// # Errors
+    /// What the key index cannot read; the first error of `add`.
+    pub fn fold_puts<T: Default>(
         &self,
         keys: &Keys,
         leaves: Range<u64>,
         all_current: bool,
-        add: AddPut<'_, T>,
+        mut add: impl FnMut(&mut T, Put<'_>) -> io::Result<()>,
     ) -> io::Result<T> {
         let leaves = leaves.start..leaves.end.min(self.applied_size().get());
         if leaves.is_empty() && !all_current {
@@ -101,7 +113,7 @@ impl Store {
                     if !(start..leaves.end).contains(&index.get()) {
                         in_vain += 1;
                     } else if kind == LeafKind::Put {
-                        add(&mut sum, key, index, is_current)?;
+                        add(&mut sum, Put { key, index, is_current })?;
                     }
                     Ok(in_vain <= patience)
                 })?;
@@ -117,7 +129,7 @@ impl Store {
             for versions in puts.chunk_by(|one, next| one.0 == next.0) {
                 let newest = self.latest(&versions[0].0, size)?.map(|newest| newest.index);
                 for (key, index) in versions.iter().rev() {
-                    add(&mut sum, key, *index, newest == Some(*index))?;
+                    add(&mut sum, Put { key, index: *index, is_current: newest == Some(*index) })?;
                 }
             }
             return Ok(sum);
@@ -158,9 +170,9 @@ impl Store {
             let entry = self.with_erasures(|all| all.entry(index).map(|it| it.into_owned()))?;
             let Some(entry) = entry else { continue };
             let newly = entry.newly.start.max(leaves.start)..entry.newly.end.min(leaves.end);
-            let mut add = |covered: &mut Covered, key: &[u8], put, _| {
-                if self.with_erasures(|all| all.erased_by(key, put))? == Some(index) {
-                    covered.insert(put);
+            let mut add = |covered: &mut Covered, put: Put<'_>| {
+                if self.with_erasures(|all| all.erased_by(put.key, put.index))? == Some(index) {
+                    covered.insert(put.index);
                 }
                 Ok(())
             };
@@ -170,11 +182,18 @@ impl Store {
                 (Action::Erase { only_last: true, .. }, Some(key)) => {
                     let version = self.is_version(key, LeafIndex::new(newly.start))?;
                     let put = version.filter(|version| version.kind == LeafKind::Put);
-                    put.map_or(Ok(()), |put| add(&mut covered, key, put.index, false))?;
+                    put.map_or(Ok(()), |put| {
+                        add(&mut covered, Put { key, index: put.index, is_current: false })
+                    })?;
                 }
                 _ => covered.add(&self.fold_puts(&entry.erasure.keys, newly, false, &mut add)?),
             }
         }
         Ok(covered)
+    }
+
+    /// The store will get further erase entries. Until it has `size` entries, a mark without its erase entry is not damage.
+    pub fn await_erasures(&self, size: TreeSize) {
+        self.0.mask.awaited.store(size.get(), std::sync::atomic::Ordering::Release);
     }
 }

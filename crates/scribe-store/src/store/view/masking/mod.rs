@@ -1,6 +1,6 @@
 //! What the applied erasures cover, and the mask that keeps those values from each reader.
 
-pub(super) mod covered;
+pub(crate) mod covered;
 pub(super) mod mask;
 pub(super) mod mask_table;
 pub(crate) mod sweeps;

@@ -35,8 +35,8 @@ impl Store {
             let earlier = self.with_erasures(|all| all.newest_erase_of(&keys, from))?;
             let leaves = shared_below.get().max(earlier.map_or(0, LeafIndex::get))..by.get();
             let found: Covered =
-                self.fold_puts(&keys, leaves, false, &mut |found: &mut Covered, _, index, _| {
-                    found.insert(index);
+                self.fold_puts(&keys, leaves, false, |found: &mut Covered, put| {
+                    found.insert(put.index);
                     Ok(())
                 })?;
             puts.add(&found);
@@ -86,44 +86,46 @@ fn is_due(all: &Erasures, from: TreeSize, now_ms: u64) -> bool {
     oldest.is_some_and(|oldest| is_old(oldest.timestamp_ms)) && is_old(time(last_sweep))
 }
 
-/// Whether the leader should append a sweep at this ledger time.
-///
-/// # Errors
-/// The erasures are not known now.
-pub fn is_sweep_due(store: &Store, now_ms: u64) -> io::Result<bool> {
-    if store.applied().level < FormatLevel::SWEEPS {
-        return Ok(false);
-    }
-    // A segment that is not sealed yet will have the level, too.
-    let sealed = store.log().sealed_records();
-    let from = sweeps_from(&sealed)
-        .min(sealed.last().map_or(TreeSize::EMPTY, |last| last.footer.end_size));
-    store.with_erasures(|all| is_due(all, from, now_ms))
-}
-
-/// Whether an erasure can have removed the idempotency key of a put of `key` that was appended at tree size `since` or later.
-///
-/// Applies the filter's rules for derived idempotency keys to a put whose index is only known to be `since` or later.
-pub fn may_have_forgotten(
-    store: &Store,
-    key: &[u8],
-    fingerprint: &[u8; 16],
-    since: TreeSize,
-) -> io::Result<bool> {
-    if !is_derived(fingerprint) {
-        return Ok(false);
-    }
-    let sealed = store.log().sealed_records();
-    let size = store.applied_size();
-    store.with_erasures(|all| {
-        if fingerprint.ends_with(&SHARED) {
-            return sealed_filter(all, &sealed, size).shared_below > since
-                || all.erases_key(key, since.next_index(), size);
+impl Store {
+    /// Whether the leader should append a sweep at this ledger time.
+    ///
+    /// # Errors
+    /// The erasures are not known now.
+    pub fn is_sweep_due(&self, now_ms: u64) -> io::Result<bool> {
+        if self.applied().level < FormatLevel::SWEEPS {
+            return Ok(false);
         }
-        all.entries_from(since.next_index()).any(|entry| {
-            entry.erasure.erases()
-                && entry.erasure.keys.has(key)
-                && matches!(entry.erasure.action, Action::Erase { below, .. } if below > since)
+        // A segment that is not sealed yet will have the level, too.
+        let sealed = self.log().sealed_records();
+        let from = sweeps_from(&sealed)
+            .min(sealed.last().map_or(TreeSize::EMPTY, |last| last.footer.end_size));
+        self.with_erasures(|all| is_due(all, from, now_ms))
+    }
+
+    /// Whether an erasure can have removed the idempotency key of a put of `key` that was appended at tree size `since` or later.
+    ///
+    /// Applies the filter's rules for derived idempotency keys to a put whose index is only known to be `since` or later.
+    pub fn may_have_forgotten(
+        &self,
+        key: &[u8],
+        fingerprint: &[u8; 16],
+        since: TreeSize,
+    ) -> io::Result<bool> {
+        if !is_derived(fingerprint) {
+            return Ok(false);
+        }
+        let sealed = self.log().sealed_records();
+        let size = self.applied_size();
+        self.with_erasures(|all| {
+            if fingerprint.ends_with(&SHARED) {
+                return sealed_filter(all, &sealed, size).shared_below > since
+                    || all.erases_key(key, since.next_index(), size);
+            }
+            all.entries_from(since.next_index()).any(|entry| {
+                entry.erasure.erases()
+                    && entry.erasure.keys.has(key)
+                    && matches!(entry.erasure.action, Action::Erase { below, .. } if below > since)
+            })
         })
-    })
+    }
 }

@@ -37,7 +37,7 @@ impl<'a> ProofTree<'a> {
     }
 
     /// The tree of `size` leaves as it is stored now. Its tiles are read again, and are not checked against a root.
-    pub(crate) fn stored(store: &'a Store, size: TreeSize) -> Self {
+    pub fn stored(store: &'a Store, size: TreeSize) -> Self {
         Self { store, size, root: None, memory_only: false, touched: RefCell::default() }
     }
 

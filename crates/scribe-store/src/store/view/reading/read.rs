@@ -438,6 +438,21 @@ impl Store {
         }
         root_at(&super::proofs::ProofTree::stored(self, size), size)
     }
+
+    /// The entries at these indexes, in this order, each as [`Store::entry`] gives it. Evicted ones are read together, some
+    /// ahead of the caller and in bounded memory. For consecutive entries, page through [`Store::entries`]. Blocks.
+    pub fn read_many(
+        &self,
+        indexes: Vec<LeafIndex>,
+    ) -> impl Iterator<Item = io::Result<Option<Entry>>> {
+        self.0.many(indexes.into_iter().map(|index| (index, None)))
+    }
+
+    /// As [`Self::read_many`], for versions from the key index.
+    pub fn read_versions(&self, versions: Vec<Version>) -> impl Iterator<Item = io::Result<Entry>> {
+        let wanted = versions.into_iter().map(|version| (version.index, Some(version)));
+        self.0.many(wanted).filter_map(Result::transpose)
+    }
 }
 
 /// Hashes of the whole applied tree, from disk and memory.

@@ -47,7 +47,8 @@ impl Store {
         }
     }
 
-    pub(crate) fn is_unused(&self, key_hash: &[u8; 16]) -> bool {
+    /// Whether it is certain that no applied write has used this idempotency key. Reads no file.
+    pub fn is_unused(&self, key_hash: &[u8; 16]) -> bool {
         // In this order: a segment leaves memory only after the index has it.
         let is_recent =
             self.0.view.read().newest_first().any(|open| open.remembered(key_hash).is_some());

@@ -22,107 +22,110 @@ use crate::world::disk::Open;
 const SEGMENT_SHARE: u64 = 10;
 const VALUES_LENGTH_ALWAYS_ALLOWED: u64 = 256 << 10;
 
-/// Applies the setting `query_columns`. Until then, the store uses no columns.
-pub fn set_column_policy(store: &Store, policy: ColumnPolicy) {
-    store.0.summaries.inventory.lock().policy = policy;
-}
-
-/// Sets the fields that must not be thinned. A segment that has thinned one of them needs new columns.
-pub fn set_whole_fields(store: &Store, fields: Vec<Field>) {
-    store.0.summaries.inventory.lock().set_whole_fields(fields);
-}
-
-/// What is known of the columns. [`tidy_columns`] completes it.
-pub fn column_stats(store: &Store) -> ColumnStats {
-    store.0.summaries.inventory.lock().stats()
-}
-
-/// The size of the evicted segments that may have columns, which is the most that building them reads from the archive.
-pub fn evicted_bytes_for_columns(store: &Store) -> u64 {
-    let is_counted = |segment: &&SealedSegment| {
-        store.log().is_evicted(segment.number) && store.may_have_columns(segment.number)
-    };
-    store.log().sealed_records().iter().filter(is_counted).map(|segment| segment.file_length).sum()
-}
-
-/// Removes what the files must not hold: erased values, the columns that the policy forbids, and those that take more than the
-/// free bytes above `free_min`. Blocks.
-///
-/// # Errors
-/// The disk refuses, or the erasures are not known yet.
-pub fn tidy_columns(store: &Store, free_min: u64) -> io::Result<()> {
-    for segment in store.log().sealed_records().iter() {
-        if matches!(store.columns_of(segment), ColumnState::Present { .. })
-            && !store.may_have_columns(segment.number)
-        {
-            store.drop_columns(segment)?;
-        }
-    }
-    store.drop_columns_while(|bytes| bytes > store.log().free_bytes().saturating_sub(free_min))?;
-    store.refresh_summaries()
-}
-
-/// Removes columns, oldest first, until `needed` bytes are free. Returns the bytes that are free then. Blocks only if it removes any.
-pub fn make_room(store: &Store, needed: u64) -> u64 {
-    let free = store.log().free_bytes();
-    if free >= needed {
-        return free;
-    }
-    if let Err(error) = store.drop_columns_while(|_| store.log().free_bytes() < needed) {
-        tracing::warn!(%error, "cannot remove the columns of queries to free disk space");
-    }
-    store.log().free_bytes()
-}
-
-/// The newest segment that needs columns, if there is room for them. Evicted ones count only if the caller `reads_archive`.
-pub fn next_for_columns(
-    store: &Store,
-    reads_archive: bool,
-    free_min: u64,
-) -> Option<SealedSegment> {
-    let is_wanted = |segment: &&SealedSegment| {
-        let inventory = store.0.summaries.inventory.lock();
-        let state =
-            inventory.get(segment.number).filter(|_| !inventory.failed.contains(&segment.number));
-        drop(inventory);
-        matches!(
-            state,
-            Some(ColumnState::Missing | ColumnState::Present { needs_rebuild: true, .. })
-        ) && store.may_have_columns(segment.number)
-            && (reads_archive || !store.log().is_evicted(segment.number))
-    };
-    let segment = store.log().sealed_records().iter().rfind(is_wanted).cloned()?;
-    let bytes = column_stats(store).bytes + segment.file_length / SEGMENT_SHARE;
-    (2 * bytes < store.log().free_bytes().saturating_sub(free_min)).then_some(segment)
-}
-
-/// Reads a segment, and stores its days and columns. Blocks.
-///
-/// # Errors
-/// The segment cannot be read, or the disk refuses. Unless the archive is only unreachable, the segment is not tried again
-/// before a restart.
-pub fn build_columns(store: &Store, segment: &SealedSegment) -> io::Result<()> {
-    store.build_columns(segment).inspect_err(|error| {
-        if !matches!(error.kind(), io::ErrorKind::HostUnreachable | io::ErrorKind::StorageFull) {
-            store.0.summaries.inventory.lock().failed.insert(segment.number);
-        }
-    })
-}
-
-/// Makes the days of a segment that is about to be evicted, and removes its columns unless it may keep them. Blocks.
-///
-/// # Errors
-/// The segment cannot be read, or the disk refuses.
-pub fn prepare_eviction(store: &Store, segment: &SealedSegment) -> io::Result<()> {
-    if !store.0.summaries.inventory.lock().policy.keeps_evicted {
-        let _writing = store.0.summaries.writing.lock();
-        store.0.summaries.inventory.lock().leaving = Some(segment.number);
-        store.truncate_to_days(segment)?;
-    }
-    store.ensure_summary(segment)
-}
-
 impl Store {
+    /// Applies the setting `query_columns`. Until then, the store uses no columns.
+    pub fn set_column_policy(&self, policy: ColumnPolicy) {
+        self.0.summaries.inventory.lock().policy = policy;
+    }
+
+    /// Sets the fields that must not be thinned. A segment that has thinned one of them needs new columns.
+    pub fn set_whole_fields(&self, fields: Vec<Field>) {
+        self.0.summaries.inventory.lock().set_whole_fields(fields);
+    }
+
+    /// What is known of the columns. [`tidy_columns`] completes it.
+    pub fn column_stats(&self) -> ColumnStats {
+        self.0.summaries.inventory.lock().stats()
+    }
+
+    /// The size of the evicted segments that may have columns, which is the most that building them reads from the archive.
+    pub fn evicted_bytes_for_columns(&self) -> u64 {
+        let is_counted = |segment: &&SealedSegment| {
+            self.log().is_evicted(segment.number) && self.may_have_columns(segment.number)
+        };
+        self.log()
+            .sealed_records()
+            .iter()
+            .filter(is_counted)
+            .map(|segment| segment.file_length)
+            .sum()
+    }
+
+    /// Removes what the files must not hold: erased values, the columns that the policy forbids, and those that take more than the
+    /// free bytes above `free_min`. Blocks.
+    ///
+    /// # Errors
+    /// The disk refuses, or the erasures are not known yet.
+    pub fn tidy_columns(&self, free_min: u64) -> io::Result<()> {
+        for segment in self.log().sealed_records().iter() {
+            if matches!(self.columns_of(segment), ColumnState::Present { .. })
+                && !self.may_have_columns(segment.number)
+            {
+                self.drop_columns(segment)?;
+            }
+        }
+        self.drop_columns_while(|bytes| bytes > self.log().free_bytes().saturating_sub(free_min))?;
+        self.refresh_summaries()
+    }
+
+    /// Removes columns, oldest first, until `needed` bytes are free. Returns the bytes that are free then. Blocks only if it removes any.
+    pub fn make_room(&self, needed: u64) -> u64 {
+        let free = self.log().free_bytes();
+        if free >= needed {
+            return free;
+        }
+        if let Err(error) = self.drop_columns_while(|_| self.log().free_bytes() < needed) {
+            tracing::warn!(%error, "cannot remove the columns of queries to free disk space");
+        }
+        self.log().free_bytes()
+    }
+
+    /// The newest segment that needs columns, if there is room for them. Evicted ones count only if the caller `reads_archive`.
+    pub fn next_for_columns(&self, reads_archive: bool, free_min: u64) -> Option<SealedSegment> {
+        let is_wanted = |segment: &&SealedSegment| {
+            let inventory = self.0.summaries.inventory.lock();
+            let state = inventory
+                .get(segment.number)
+                .filter(|_| !inventory.failed.contains(&segment.number));
+            drop(inventory);
+            matches!(
+                state,
+                Some(ColumnState::Missing | ColumnState::Present { needs_rebuild: true, .. })
+            ) && self.may_have_columns(segment.number)
+                && (reads_archive || !self.log().is_evicted(segment.number))
+        };
+        let segment = self.log().sealed_records().iter().rfind(is_wanted).cloned()?;
+        let bytes = self.column_stats().bytes + segment.file_length / SEGMENT_SHARE;
+        (2 * bytes < self.log().free_bytes().saturating_sub(free_min)).then_some(segment)
+    }
+
+    /// Reads a segment, and stores its days and columns. Blocks.
+    ///
+    /// # Errors
+    /// The segment cannot be read, or the disk refuses. Unless the archive is only unreachable, the segment is not tried again
+    /// before a restart.
+    pub fn build_columns(&self, segment: &SealedSegment) -> io::Result<()> {
+        self.write_columns(segment).inspect_err(|error| {
+            if !matches!(error.kind(), io::ErrorKind::HostUnreachable | io::ErrorKind::StorageFull)
+            {
+                self.0.summaries.inventory.lock().failed.insert(segment.number);
+            }
+        })
+    }
+
+    /// Makes the days of a segment that is about to be evicted, and removes its columns unless it may keep them. Blocks.
+    ///
+    /// # Errors
+    /// The segment cannot be read, or the disk refuses.
+    pub fn prepare_eviction(&self, segment: &SealedSegment) -> io::Result<()> {
+        if !self.0.summaries.inventory.lock().policy.keeps_evicted {
+            let _writing = self.0.summaries.writing.lock();
+            self.0.summaries.inventory.lock().leaving = Some(segment.number);
+            self.truncate_to_days(segment)?;
+        }
+        self.ensure_summary(segment)
+    }
+
     pub(super) fn may_have_columns(&self, segment: u32) -> bool {
         let (policy, leaving) = {
             let inventory = self.0.summaries.inventory.lock();
@@ -169,7 +172,7 @@ impl Store {
         state.unwrap_or(damaged(bytes))
     }
 
-    fn build_columns(&self, segment: &SealedSegment) -> io::Result<()> {
+    fn write_columns(&self, segment: &SealedSegment) -> io::Result<()> {
         let (began, about, mut builder) =
             (self.applied_size(), about(segment), TableBuilder::default());
         let mut is_known = true;

@@ -1,13 +1,13 @@
 //! Finds the versions of some keys in the order of the ledger, for a query or a watch.
 
-pub(crate) mod backlog;
-pub(crate) mod columns;
+pub mod backlog;
+pub mod columns;
 pub(crate) mod cores;
 mod counting;
 pub(crate) mod keeping;
-pub(crate) mod page;
-pub(crate) mod picker;
+pub mod page;
+pub mod picker;
 pub(crate) mod select;
 pub(super) mod summaries;
-pub(crate) mod summary;
+pub mod summary;
 mod time_tags;

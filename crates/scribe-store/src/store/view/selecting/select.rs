@@ -145,116 +145,123 @@ impl Switch<'_> {
     }
 }
 
-/// Visits the next versions of some keys, from the front of `left`, and takes their leaves off. Ends when the visitor
-/// says so, or after one page's work; that takes at least one leaf off. Blocks.
-///
-/// # Errors
-/// What the key index, the disk or the archive cannot read; the first error of the visitor.
-pub fn select(
-    store: &Store,
-    selection: &Selection<'_>,
-    left: &mut Stretch,
-    visitor: &mut impl Visitor,
-) -> io::Result<()> {
-    let Selection { keys, query, expected, .. } = *selection;
-    let reader = PageReader::new(store, selection);
-    let _own_core = store.0.scan_cores.take_one();
-    let stale = store.stale_leaves().ok();
-    let tags = if stale.is_some() { TimeTags::new(query, keys) } else { TimeTags::none(query) };
-    let no_leaves = Covered::default();
-    let mut sieve = Sieve {
-        store,
-        tags: &tags,
-        stale: stale.as_deref().unwrap_or(&no_leaves),
-        segment: None,
-        answers: Vec::new(),
-    };
-    let counter =
-        stale.as_deref().and_then(|stale| ColumnCounter::new(store, selection, &tags, stale));
-    let mut switch = counter.map(|counter| Switch {
-        store,
-        counter,
-        is_scan_productive: expected != usize::MAX,
-        is_dense: false,
-        failed: None,
-    });
-    let (mut picker, mut used) = (Picker::new(store, keys, &tags, left.clone()), Used::default());
-    // A long search of the key index is wasted if columns take over.
-    let mut count = reader.first_batch_length().min(if switch.is_some() {
-        2 * COLUMNS_FROM.max(64)
-    } else {
-        BATCH_MAX
-    });
-    loop {
-        if picker.found.is_empty() {
-            sieve.trim(&mut picker.unsearched);
-            left.clone_from(&picker.unsearched);
-            if left.leaves.is_empty() {
-                return Ok(());
-            }
-        }
-        let default = if picker.found.is_empty() { Choice::Search } else { Choice::Entries };
-        match (switch.as_ref().map_or(default, |switch| switch.choose(&picker)), &mut switch) {
-            (Choice::Search, _) => {
-                picker.search(count as u64)?;
-                continue;
-            }
-            (Choice::Columns(segment), Some(switch)) => {
-                let Some(passed) = switch.counter.pass(&segment, left, &reader, used, visitor)?
-                else {
-                    switch.failed = Some(segment.number);
-                    continue;
-                };
-                (used, switch.is_dense) = (passed.used, passed.versions >= COLUMNS_FROM as u64);
-                left.pass(passed.leaves.clone());
-                picker.pass(passed.leaves);
-                if passed.has_ended_page {
+impl Store {
+    /// Visits the next versions of some keys, from the front of `left`, and takes their leaves off. Ends when the visitor
+    /// says so, or after one page's work; that takes at least one leaf off. Blocks.
+    ///
+    /// # Errors
+    /// What the key index, the disk or the archive cannot read; the first error of the visitor.
+    pub fn select(
+        &self,
+        selection: &Selection<'_>,
+        left: &mut Stretch,
+        visitor: &mut impl Visitor,
+    ) -> io::Result<()> {
+        let Selection { keys, query, expected, .. } = *selection;
+        let reader = PageReader::new(self, selection);
+        let _own_core = self.0.scan_cores.take_one();
+        let stale = self.stale_leaves().ok();
+        let tags = if stale.is_some() { TimeTags::new(query, keys) } else { TimeTags::none(query) };
+        let no_leaves = Covered::default();
+        let mut sieve = Sieve {
+            store: self,
+            tags: &tags,
+            stale: stale.as_deref().unwrap_or(&no_leaves),
+            segment: None,
+            answers: Vec::new(),
+        };
+        let counter =
+            stale.as_deref().and_then(|stale| ColumnCounter::new(self, selection, &tags, stale));
+        let mut switch = counter.map(|counter| Switch {
+            store: self,
+            counter,
+            is_scan_productive: expected != usize::MAX,
+            is_dense: false,
+            failed: None,
+        });
+        let (mut picker, mut used) =
+            (Picker::new(self, keys, &tags, left.clone()), Used::default());
+        // A long search of the key index is wasted if columns take over.
+        let mut count = reader.first_batch_length().min(if switch.is_some() {
+            2 * COLUMNS_FROM.max(64)
+        } else {
+            BATCH_MAX
+        });
+        loop {
+            if picker.found.is_empty() {
+                sieve.trim(&mut picker.unsearched);
+                left.clone_from(&picker.unsearched);
+                if left.leaves.is_empty() {
                     return Ok(());
                 }
-                continue;
             }
-            _ => {}
-        }
-        let (mut batch, mut has_summarized) = (Vec::new(), false);
-        let mut segment_leaves = 0..0;
-        while let Some(next) = picker.found.front().copied().filter(|_| batch.len() < count) {
-            if let Some(switch) =
-                switch.as_ref().filter(|_| !segment_leaves.contains(&next.index.get()))
-            {
-                if !batch.is_empty() && !matches!(switch.choose(&picker), Choice::Entries) {
+            let default = if picker.found.is_empty() { Choice::Search } else { Choice::Entries };
+            match (switch.as_ref().map_or(default, |switch| switch.choose(&picker)), &mut switch) {
+                (Choice::Search, _) => {
+                    picker.search(count as u64)?;
+                    continue;
+                }
+                (Choice::Columns(segment), Some(switch)) => {
+                    let Some(passed) =
+                        switch.counter.pass(&segment, left, &reader, used, visitor)?
+                    else {
+                        switch.failed = Some(segment.number);
+                        continue;
+                    };
+                    (used, switch.is_dense) = (passed.used, passed.versions >= COLUMNS_FROM as u64);
+                    left.pass(passed.leaves.clone());
+                    picker.pass(passed.leaves);
+                    if passed.has_ended_page {
+                        return Ok(());
+                    }
+                    continue;
+                }
+                _ => {}
+            }
+            let (mut batch, mut has_summarized) = (Vec::new(), false);
+            let mut segment_leaves = 0..0;
+            while let Some(next) = picker.found.front().copied().filter(|_| batch.len() < count) {
+                if let Some(switch) =
+                    switch.as_ref().filter(|_| !segment_leaves.contains(&next.index.get()))
+                {
+                    if !batch.is_empty() && !matches!(switch.choose(&picker), Choice::Entries) {
+                        break;
+                    }
+                    segment_leaves = self
+                        .0
+                        .sealed_segment_of(next.index)
+                        .map_or(self.sealed_applied().tree_size.get()..u64::MAX, |it| {
+                            leaves_of(&it)
+                        });
+                }
+                if has_summarized && matches!(sieve.of_picked(&next), Some((_, Sieved::Missing))) {
                     break;
                 }
-                segment_leaves = store
-                    .0
-                    .sealed_segment_of(next.index)
-                    .map_or(store.sealed_applied().tree_size.get()..u64::MAX, |it| leaves_of(&it));
+                has_summarized |= sieve.complete(&picker.found);
+                batch.push(Candidate {
+                    picked: next,
+                    is_ruled_out: sieve.rules_out(&next),
+                    outcome: None,
+                    ledger_ms: None,
+                });
+                picker.found.pop_front();
             }
-            if has_summarized && matches!(sieve.of_picked(&next), Some((_, Sieved::Missing))) {
-                break;
+            let listed = visitor.listed();
+            let visited = reader.visit_in_parallel(&batch, used, visitor)?;
+            used = visited.used;
+            visited.were_wanted.iter().for_each(|was_wanted| picker.has_read(*was_wanted));
+            if let Some(last) = batch[..visited.count].last().map(|it| it.picked.index.get()) {
+                left.pass(last..last + 1);
             }
-            has_summarized |= sieve.complete(&picker.found);
-            batch.push(Candidate {
-                picked: next,
-                is_ruled_out: sieve.rules_out(&next),
-                outcome: None,
-                ledger_ms: None,
-            });
-            picker.found.pop_front();
+            // A summary is a page's work.
+            if visited.has_ended_page || has_summarized {
+                return Ok(());
+            }
+            if let Some(switch) = &mut switch {
+                switch.is_scan_productive =
+                    (visitor.listed() - listed) * PRODUCTIVE >= visited.count;
+            }
+            count = (4 * count).min(BATCH_MAX);
         }
-        let listed = visitor.listed();
-        let visited = reader.visit_in_parallel(&batch, used, visitor)?;
-        used = visited.used;
-        visited.were_wanted.iter().for_each(|was_wanted| picker.has_read(*was_wanted));
-        if let Some(last) = batch[..visited.count].last().map(|it| it.picked.index.get()) {
-            left.pass(last..last + 1);
-        }
-        // A summary is a page's work.
-        if visited.has_ended_page || has_summarized {
-            return Ok(());
-        }
-        if let Some(switch) = &mut switch {
-            switch.is_scan_productive = (visitor.listed() - listed) * PRODUCTIVE >= visited.count;
-        }
-        count = (4 * count).min(BATCH_MAX);
     }
 }

@@ -2,7 +2,7 @@
 //! unread. `docs/format-index.md` has the byte map.
 
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
+pub mod fuzzing;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

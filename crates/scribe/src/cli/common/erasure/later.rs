@@ -6,7 +6,6 @@ use std::path::Path;
 use bytes::Bytes;
 use scribe_client::wire::ErasureView;
 use scribe_client::wire::bytes::from_base64;
-use scribe_node::internal::later::{List, ListError, Numbered, Owed};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::{Leaf, LeafIndex, Receipt, SignedCheckpoint};
 
@@ -15,6 +14,8 @@ use super::erasures::in_words;
 use crate::cli::common::searching::search::counted;
 use crate::cli::common::serving::node::start_failure;
 use crate::cli::output::{Failure, say};
+use crate::node::restore::listed::{List, ListError};
+use crate::node::restore::owed::{Numbered, Owed};
 
 /// Entries that are named one by one.
 const NAMED_MAX: usize = 20;

@@ -6,13 +6,13 @@ use parking_lot::Mutex;
 use scribe_client::Error;
 use scribe_client::order_file::day_of;
 use scribe_client::wire::{ErasureView, OrderStatus, QueryProgress};
-use scribe_node::internal::forget::names_order;
 use scribe_proof::readable;
 
 use super::erasures::{are_together, author, in_words};
 use crate::cli::common::searching::filter::ScanBar;
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, show_time};
+use crate::node::erasing::forget::selection::names_order;
 
 pub(crate) fn progress_bar() -> impl Fn(QueryProgress) + Sync {
     let bar = Mutex::new(ScanBar::new());

@@ -15,7 +15,7 @@ use crate::world::{World, blocking};
 
 /// Warns if an archive of `size` entries has the note of `archive copy --move`. Returns whether it has.
 pub(crate) async fn warn_if_moved(bucket: &Bucket, size: TreeSize) -> Result<bool, Failure> {
-    let moved = scribe_store::internal::moved_to(bucket, size).await?;
+    let moved = bucket.moved_to(size).await?;
     if let Some(url) = &moved {
         say(format_args!(
             "warning: a note says that the archive has moved to {}. Then {} lacks all later entries, and has the values of later erasures",
@@ -51,7 +51,7 @@ pub(crate) fn open(url: &str, config: &Config) -> Result<Bucket, Failure> {
         Failure { exit: Exit::User, ..error.into() }
             .hint("`archive_key_file` has one key a line; for a new archive, `scribe archive keygen FILE` makes it")
     })?;
-    Ok(scribe_store::internal::with_packing(bucket.with_keys(keys), config.archive_pack))
+    Ok(bucket.with_keys(keys).with_packing(config.archive_pack))
 }
 
 /// Reads the archive's keys again at each SIGHUP. Never resolves.

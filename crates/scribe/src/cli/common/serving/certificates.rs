@@ -7,14 +7,14 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use scribe_http::internal::Dates;
+use scribe_http::http::options::HttpOptions;
+use scribe_http::http::server::tls::Dates;
+use scribe_http::http::{HttpTls, HttpTlsError};
 use tokio::signal::unix::Signal;
 use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::cli::output::Failure;
 use crate::cluster::files::{CERTIFICATE_FILE, ClusterFiles};
-use crate::http::options::HttpOptions;
-use crate::http::{HttpTls, HttpTlsError};
 use crate::node::Node;
 use crate::node::options::NodeOptions;
 use crate::world::World;
@@ -120,7 +120,7 @@ impl Certificates {
         let file = self.key_dir.join(CERTIFICATE_FILE);
         let dates = Dates::read(&file)?;
         dates.may_replace(in_use, &file, now_ms())?;
-        node.reload_certificates()?;
+        node.rooms().members.reload_certificates()?;
         self.uses(dates);
         Ok(())
     }

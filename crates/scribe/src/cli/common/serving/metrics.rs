@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use scribe_store::internal::spawn;
+use scribe_http::http;
 
 use crate::cli::output::Failure;
-use crate::http;
+use crate::world::task::spawn;
 
 /// Serves what `render` returns until the program ends. Returns the line that tells the user where.
 pub(crate) async fn serve_metrics_at(
@@ -16,6 +16,6 @@ pub(crate) async fn serve_metrics_at(
     let listener = listener
         .map_err(|error| Failure::listen(format!("cannot listen on {address}: {error}"), &error))?;
     let line = format!("metrics at http://{}/metrics", listener.local_addr());
-    spawn(scribe_http::internal::serve_metrics(listener, render));
+    spawn(scribe_http::http::routes::exporter::serve_metrics(listener, render));
     Ok(line)
 }

@@ -1,10 +1,11 @@
 //! From settings to a node: its options, its start, and why it does not start.
 
+use scribe_node::consensus::ConsensusOptions;
+
 use super::archive::archive_options;
 use crate::cli::output::{Failure, owner_hint};
 use crate::cli::settings::Config;
 use crate::cluster::peer::PeerTimeouts;
-use crate::consensus::ConsensusOptions;
 use crate::node::Node;
 use crate::node::options::{NodeOptions, StartError};
 use crate::world::descriptors::Descriptors;

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use scribe_audit::internal::replaced_key_warning;
 use scribe_client::Client;
 use scribe_client::wire::LedgerInfo;
 use scribe_proof::policy::Trust;
@@ -11,6 +10,7 @@ use scribe_proof::{Policy, SignedCheckpoint, VerifierKey};
 
 use crate::cli::common::files::{POLICY_LENGTH_MAX, SMALL_FILE_LENGTH_MAX, parse_own, read_text};
 use crate::cli::output::{Failure, say};
+use crate::observers::replaced_key::replaced_key_warning;
 
 /// How often a policy is asked for again while it lacks a voter, and the pause between.
 const POLICY_ATTEMPTS: u32 = 15;

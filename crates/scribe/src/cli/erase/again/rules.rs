@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use scribe_client::wire::{ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, ErrorCode};
-use scribe_node::internal::later::{Listed, Repetition, SharedPast, Steps, keys_of, request};
 use scribe_proof::LeafIndex;
 use scribe_proof::erasure::{Action, Erasure};
 
@@ -14,6 +13,7 @@ use crate::cli::common::erasure::later::{warn_of, words};
 use crate::cli::common::searching::search::counted;
 use crate::cli::erase::add;
 use crate::cli::output::{Failure, say};
+use crate::node::restore::again::{Listed, Repetition, SharedPast, Steps, keys_of, request};
 
 const STOPPED: &str =
     "on the stopped node, `scribe repair --erasures FILE --below SIZE` repeats the whole list";

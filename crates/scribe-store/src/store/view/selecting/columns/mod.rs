@@ -18,11 +18,11 @@
 
 pub(super) mod build;
 pub(super) mod days;
-pub(crate) mod evaluate;
+pub mod evaluate;
 pub(super) mod format;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
-pub(crate) mod inventory;
+pub mod fuzzing;
+pub mod inventory;
 pub(super) mod rewrite;
 pub(super) mod table;
 #[cfg(test)]
