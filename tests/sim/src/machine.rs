@@ -261,10 +261,6 @@ impl Machine {
             Ok(node) => node,
             Err(error) => return self.end(format!("does not start: {error}")).await,
         };
-        // A cluster can have both kinds of voters, for example during an upgrade.
-        if !(self.id + life).is_multiple_of(3) {
-            node.rooms().members.stand_when_lease_ends();
-        }
         // Voters with and without columns must sign the same results.
         node.keep_query_columns(
             [None, Some(true), None, Some(false), Some(true)][((self.id + life) % 5) as usize],

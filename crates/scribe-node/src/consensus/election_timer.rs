@@ -64,8 +64,6 @@ pub(super) struct ElectionTimer {
     timeout: Duration,
     /// `election_timeout_max`.
     lease: Duration,
-    /// How long this node waits after the lease of a silent leader before it asks for pre-votes.
-    wait_after_lease: Duration,
     leader: Option<NodeId>,
     /// How many messages of leaders have arrived.
     messages: u64,
@@ -89,7 +87,6 @@ impl ElectionTimer {
         Self {
             timeout,
             lease,
-            wait_after_lease: timeout,
             leader: None,
             messages: 0,
             silent_at: now + timeout,
@@ -106,10 +103,6 @@ impl ElectionTimer {
 
     pub(super) fn timeout(&self) -> Duration {
         self.timeout
-    }
-
-    pub(super) fn stand_when_lease_ends(&mut self) {
-        self.wait_after_lease = Duration::ZERO;
     }
 
     pub(super) fn messages(&self) -> u64 {
@@ -133,7 +126,7 @@ impl ElectionTimer {
     /// This node leads. Until a majority has answered it, it still lets its own election finish.
     pub(super) fn lead(&mut self, now: Instant) {
         self.messages += 1;
-        self.silent_at = now + self.lease + self.wait_after_lease;
+        self.silent_at = now + self.lease;
         self.yielded = (0, now);
         (self.gone_since, self.candidacies, self.pause) = (None, 0, FIRST_PAUSE);
     }
@@ -226,20 +219,11 @@ mod tests {
         let (probed, messages) = (timer.take_probe(), timer.messages());
         assert!(probed == Some(1) && timer.hear(1, now));
         timer.find_gone(messages, now);
-        assert_eq!(timer.stands_at(Duration::ZERO), now + 3 * SECOND);
+        assert_eq!(timer.stands_at(Duration::ZERO), now + 2 * SECOND);
         assert_eq!(timer.take_probe(), Some(1));
         timer.find_gone(timer.messages(), now);
         assert_eq!(timer.stands_at(Duration::ZERO), now);
         assert!(!timer.hear(3, now) && !timer.is_leader_gone());
-    }
-
-    #[test]
-    fn timeout_follows_the_lease_of_a_silent_leader_unless_it_is_waived() {
-        let (mut timer, now) = following();
-        assert_eq!(timer.stands_at(Duration::ZERO), now + 3 * SECOND);
-        timer.stand_when_lease_ends();
-        timer.hear(1, now);
-        assert_eq!(timer.stands_at(Duration::ZERO), now + 2 * SECOND);
     }
 
     #[test]

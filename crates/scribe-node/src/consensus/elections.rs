@@ -35,10 +35,6 @@ impl ConsensusNode {
         }
     }
 
-    pub(crate) fn stand_when_lease_ends(&self) {
-        self.elections.timer().stand_when_lease_ends();
-    }
-
     /// Resolves when [`Self::watch_leader`] should run before its pause has ended.
     pub(crate) fn election_news(&self) -> impl Future<Output = ()> + Send + use<> {
         self.elections.woken()

@@ -76,10 +76,10 @@ pub const LOG_TARGET: &str = "openraft";
 pub struct ConsensusOptions {
     /// Time between two heartbeats of a leader.
     pub heartbeat_interval_ms: u64,
-    /// Shortest time that a follower waits after the lease of a silent leader before it stands for election.
+    /// The time that an election gets before another begins. It doubles after a failure.
     pub election_timeout_min_ms: u64,
-    /// Longest such time, and the lease: so long after a leader's last message no node votes for another one, unless
-    /// the leader's process is gone. An election begins after a silence of `max + min`.
+    /// The lease: so long after a leader's last message no node votes for another one, unless the leader's process is
+    /// gone. An election begins when it ends.
     pub election_timeout_max_ms: u64,
     /// How fast this node fetches missing sealed segments; 0 means no limit.
     pub snapshot_bytes_per_second: u64,
@@ -89,7 +89,7 @@ impl Default for ConsensusOptions {
     fn default() -> Self {
         Self {
             heartbeat_interval_ms: 250,
-            // An election begins after 2.25 s of silence. Even after a split vote, writes go on within 5 s.
+            // An election begins after 1.5 s of silence. Even after a split vote, writes go on within 5 s.
             election_timeout_min_ms: 750,
             election_timeout_max_ms: 1_500,
             snapshot_bytes_per_second: 0,

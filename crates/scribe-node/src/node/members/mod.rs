@@ -143,11 +143,6 @@ impl Members {
         self.base.consensus.peer_address(id).map(|address| address.http_addr)
     }
 
-    /// Lets this node stand for election as soon as the lease of a silent leader ends, and not `election_timeout_min` later.
-    pub fn stand_when_lease_ends(&self) {
-        self.base.consensus.stand_when_lease_ends();
-    }
-
     pub(crate) fn files(&self) -> Option<&ClusterFiles> {
         self.state.files.as_ref()
     }

@@ -127,10 +127,10 @@ settings! {
     // An election begins when the leader has been silent for its lease, or for both timeouts if a timer is set.
     // Shorter ones would make elections of the half-second syncs that shared disks have.
     "election_timeout_min", Kind::Duration(20, HOUR_MS), "750ms", tuning = true,
-        "minimum time that followers wait before an election once an unresponsive leader's lease has expired; applies only if you set this, election_timeout_max or heartbeat_interval",
+        "time that an election may take before another one begins; it doubles after a failure",
         election_timeout_min_ms: u64 = election_timeout_min;
     "election_timeout_max", Kind::Duration(20, HOUR_MS), "1500ms", tuning = true,
-        "maximum wait before an election, and the length of the lease: the time after a heartbeat during which followers will not vote for another leader",
+        "length of the lease: how long followers wait for an unresponsive leader before they elect another",
         election_timeout_max_ms: u64 = election_timeout_max;
     "peer_connect_timeout", Kind::Duration(50, 60_000), "2s", tuning = true,
         "timeout for connecting to another node, per address that its host name resolves to",

@@ -109,12 +109,6 @@ pub fn resolve(
 }
 
 impl Config {
-    /// Whether the user has set none of Raft's timers, not even to its default value (decision 43).
-    pub(crate) fn has_default_timers(&self) -> bool {
-        let timers = ["heartbeat_interval", "election_timeout_min", "election_timeout_max"];
-        self.resolved.iter().all(|it| it.source == Source::Default || !timers.contains(&it.name))
-    }
-
     /// Refuses an HTTP address that other machines can reach without encryption, unless a setting allows it: tokens and
     /// values would be readable on the way.
     ///

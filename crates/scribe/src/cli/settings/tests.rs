@@ -41,18 +41,6 @@ fn flag_beats_variable_beats_file_beats_default() {
 }
 
 #[test]
-fn timer_that_is_set_to_its_default_value_counts_as_set() {
-    assert!(resolve_file("publish_interval = '2s'").unwrap().has_default_timers());
-    for line in [
-        "heartbeat_interval = '250ms'",
-        "election_timeout_min = '750ms'",
-        "election_timeout_max = '1500ms'",
-    ] {
-        assert!(!resolve_file(line).unwrap().has_default_timers(), "{line}");
-    }
-}
-
-#[test]
 fn defaults_are_the_limits() {
     let config = defaults();
     assert_eq!(config.value_length_max, limits::VALUE_LENGTH_DEFAULT_MAX);
