@@ -62,6 +62,7 @@ pub fn options(directory: &Path) -> NodeOptions {
         // The test machine may be short of space.
         disk_reserve_bytes: 0,
         scrub_bytes_per_second: 0,
+        query_columns: Some(false),
         ..NodeOptions::default()
     }
 }

@@ -255,16 +255,16 @@ impl Machine {
         if let Some(archive) = &mut archive {
             archive.bucket = archive.bucket.clone().with_packing(draw());
         }
-        let options = NodeOptions { archive, pack_files: draw(), ..self.options.clone() };
+        // Voters with and without columns must sign the same results.
+        let query_columns =
+            [None, Some(true), None, Some(false), Some(true)][((self.id + life) % 5) as usize];
+        let options =
+            NodeOptions { archive, pack_files: draw(), query_columns, ..self.options.clone() };
         let started = Node::start_on(options, Arc::new(disk), IndexKind::Memory).await;
         let node = match started {
             Ok(node) => node,
             Err(error) => return self.end(format!("does not start: {error}")).await,
         };
-        // Voters with and without columns must sign the same results.
-        node.keep_query_columns(
-            [None, Some(true), None, Some(false), Some(true)][((self.id + life) % 5) as usize],
-        );
         let health = node.health();
         self.trace.line(format_args!(
             "{} is up: tree size {}, last log index {:?}, term {}",

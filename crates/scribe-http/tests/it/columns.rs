@@ -84,8 +84,12 @@ fn column_metric(node: &Node, name: &str) -> usize {
     text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).unwrap()
 }
 
-async fn with_columns(node: &Node, setting: Option<bool>, expected: impl Fn() -> usize) {
-    node.keep_query_columns(setting);
+async fn restart_with(ledger: &mut TestLedger, setting: Option<bool>) {
+    ledger.options.query_columns = setting;
+    ledger.restart().await;
+}
+
+async fn with_columns(node: &Node, expected: impl Fn() -> usize) {
     eventually("the columns are built", async || column_metric(node, "segments") == expected())
         .await;
 }
@@ -161,7 +165,8 @@ async fn columns_change_no_answer_even_if_damaged_or_foreign() {
     let mut ledger = filled(|_| {}).await;
     let scanned = answers(&ledger.node).await;
     assert!(scanned.iter().all(|answer| answer.tally.events > 0) && scanned[9].notes.len() > 2);
-    with_columns(&ledger.node, None, || ledger.node.sealed_segments()).await;
+    restart_with(&mut ledger, None).await;
+    with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
     assert_eq!(answers(&ledger.node).await, scanned);
 
     let files =
@@ -177,8 +182,7 @@ async fn columns_change_no_answer_even_if_damaged_or_foreign() {
     }
     assert_eq!(answers(&ledger.node).await, scanned);
 
-    ledger.restart().await;
-    ledger.node.keep_query_columns(Some(false));
+    restart_with(&mut ledger, Some(false)).await;
     eventually("the columns are removed", async || !has_in_summaries(&ledger, "SCRCOL1")).await;
     assert_eq!(answers(&ledger.node).await, scanned);
 }
@@ -187,11 +191,12 @@ async fn columns_change_no_answer_even_if_damaged_or_foreign() {
 async fn evicted_segments_are_counted_without_the_archive_also_after_an_erasure() {
     let mut ledger = filled(|options| options.archive = archive(&store())).await;
     without_packing(&mut ledger.options);
-    with_columns(&ledger.node, None, || ledger.node.sealed_segments()).await;
+    restart_with(&mut ledger, None).await;
+    with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
     archive_all(&ledger.node).await;
     ledger.options.archive.as_mut().unwrap().keep_bytes = Some(1);
     ledger.restart().await;
-    with_columns(&ledger.node, None, || ledger.node.sealed_segments()).await;
+    with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
     let is_evicted = async || {
         ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
     };
@@ -239,31 +244,31 @@ async fn evicted_values_of_an_encrypted_archive_stay_in_columns_only_if_asked() 
             .for_each(|it| it.bucket = it.bucket.with_keys(Some(keys.clone())));
     })
     .await;
-    with_columns(&ledger.node, None, || ledger.node.sealed_segments()).await;
+    restart_with(&mut ledger, None).await;
+    with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
     assert!(has_in_summaries(&ledger, "role/rare"));
     archive_all(&ledger.node).await;
     ledger.options.archive.as_mut().unwrap().keep_bytes = Some(1);
     ledger.restart().await;
-    with_columns(&ledger.node, None, || 2).await;
+    with_columns(&ledger.node, || 2).await;
     eventually("the older segments are evicted", async || {
         ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
     })
     .await;
     assert!(!has_in_summaries(&ledger, "role/rare"));
 
-    ledger.restart().await;
-    with_columns(&ledger.node, Some(true), || ledger.node.sealed_segments()).await;
+    restart_with(&mut ledger, Some(true)).await;
+    with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
     assert!(has_in_summaries(&ledger, "role/rare"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn binary_values_get_no_columns() {
-    let ledger = TestLedger::start().await;
+    let ledger = TestLedger::start_with(|options| options.query_columns = None).await;
     for hundred in 0..10 {
         append_all(&ledger.node, (0..100).map(|n| put("blob", &format!("\0{hundred}{n}")))).await;
     }
     eventually("segments are sealed", async || ledger.node.sealed_segments() >= 2).await;
-    ledger.node.keep_query_columns(None);
     let is_settled = async || {
         summaries(&ledger).len() >= 2 && column_metric(&ledger.node, "missing_segments") == 0
     };
@@ -278,8 +283,9 @@ async fn read_replica_erases_in_its_columns() {
     archive_all(&ledger.node).await;
     let mut copy_options = options(&ledger.directory.path().join("replica"));
     with_larger_segments(&mut copy_options);
+    copy_options.query_columns = None;
     let replica = start_copy(&mut copy_options, &archive(&objects).unwrap().bucket).await;
-    with_columns(&replica, None, || ledger.node.sealed_segments()).await;
+    with_columns(&replica, || ledger.node.sealed_segments()).await;
     let holds_secret = || {
         !files_with(&copy_options.data_dir.join("summaries"), &["confidential".into()]).is_empty()
     };
@@ -305,6 +311,7 @@ async fn read_replica_erases_in_its_columns() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn daily_retention_keeps_the_columns_and_held_events_are_still_found() {
     let (mut ledger, ahead) = with_clock().await;
+    restart_with(&mut ledger, None).await;
     set_rule(&ledger.node, Action::Hold { age_ms: 0 }, "e/held/").await;
     set_rule(&ledger.node, Action::Retain { age_ms: 5 * DAY_MS / 2 }, "e/").await;
     for day in 0..5_u64 {
@@ -315,7 +322,6 @@ async fn daily_retention_keeps_the_columns_and_held_events_are_still_found() {
         for hundred in 0..7 {
             append_all(&ledger.node, (100 * hundred..100 * hundred + 100).map(event)).await;
         }
-        ledger.node.keep_query_columns(None);
         // Each erasure seals a segment early, so the number of segments does not tell whose events have columns.
         let has_all = async || {
             column_metric(&ledger.node, "segments") >= 2 * (day as usize + 1)
@@ -334,11 +340,11 @@ async fn daily_retention_keeps_the_columns_and_held_events_are_still_found() {
         assert!(has_in_summaries(&ledger, "held-0"));
     }
     let question = "prefix=e/&filter=user:*&limit=0&count_by=user";
-    let scanned = ask(&TestServer::over(&ledger.node).await, question).await;
-    ledger.node.keep_query_columns(None);
     eventually("the columns are known", async || column_metric(&ledger.node, "segments") >= 10)
         .await;
     let counted = ask(&TestServer::over(&ledger.node).await, question).await;
+    restart_with(&mut ledger, Some(false)).await;
+    let scanned = ask(&TestServer::over(&ledger.node).await, question).await;
     assert_eq!(
         (counted.groups["held-0"], counted.groups.len(), counted.tally.erased),
         (350, 7, 1_050)
@@ -354,11 +360,15 @@ async fn wait_erasures(node: &Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_that_is_full_only_of_columns_takes_writes_and_erasures() {
     let (directory, disk) = (tempfile::tempdir().unwrap(), SimDisk::new());
-    let mut options = NodeOptions { disk_reserve_bytes: 128 << 20, ..options(directory.path()) };
+    let mut options = NodeOptions {
+        disk_reserve_bytes: 128 << 20,
+        query_columns: None,
+        ..options(directory.path())
+    };
     with_larger_segments(&mut options);
     let node = Node::start_on(options, Arc::new(disk.clone()), IndexKind::Memory).await.unwrap();
     fill(&node).await;
-    with_columns(&node, None, || node.sealed_segments()).await;
+    with_columns(&node, || node.sealed_segments()).await;
     let bytes = column_metric(&node, "bytes") as u64;
     disk.set_capacity(Some(disk.used_bytes() + (128 << 20) - bytes / 4));
     eventually("the columns give way", async || column_metric(&node, "bytes") == 0).await;
@@ -408,7 +418,7 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
             node.rooms().archiving.evicted().unwrap().0 >= 3
         })
         .await;
-        with_columns(node, None, || node.sealed_segments()).await;
+        with_columns(node, || node.sealed_segments()).await;
     }
 
     let server = TestServer::over(voters[0]).await;

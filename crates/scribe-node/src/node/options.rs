@@ -76,6 +76,10 @@ pub struct NodeOptions {
     pub erase_interval_ms: u64,
     /// Whether files are packed, from format level 6 on. `None`: derived files, and the segments that have a second copy.
     pub pack_files: Option<bool>,
+    /// Whether sealed segments get columns, which speed up queries. `None`: yes, except those evicted to an encrypted archive.
+    pub query_columns: Option<bool>,
+    /// The period in which the whole archive is read and checked once; 0 turns that off.
+    pub archive_scrub_ms: u64,
     /// Whether entries are imported. Then a new ledger gets no genesis entry of its own.
     pub importing: bool,
     /// Whether the operator confirms this machine's clock, however far it moved since the last start.
@@ -116,6 +120,8 @@ impl Default for NodeOptions {
             erase_bytes_per_second: 32 * limits::MIB as u64,
             erase_interval_ms: 0,
             pack_files: None,
+            query_columns: None,
+            archive_scrub_ms: 0,
             importing: false,
             clock_is_right: false,
             consensus: ConsensusOptions::default(),
@@ -126,7 +132,7 @@ impl Default for NodeOptions {
 
 impl NodeOptions {
     /// The archive that this node keeps or follows.
-    pub(super) fn bucket(&self) -> Option<&Bucket> {
+    pub(crate) fn bucket(&self) -> Option<&Bucket> {
         let kept = self.archive.as_ref().map(|archive| &archive.bucket);
         kept.or(self.follow.as_ref().map(|follow| &follow.bucket))
     }

@@ -109,8 +109,6 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let options_of_node = options.clone();
     let archive_keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
     let node = start_node(options).await?;
-    node.scrub_archive(config.archive_scrub());
-    node.keep_query_columns(config.query_columns());
     if config.http_tls_auto {
         // Only now: a node joins with an empty key directory.
         http_options.tls = Some(own_certificate(&config, &http_options.http_addr)?);

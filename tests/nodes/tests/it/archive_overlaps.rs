@@ -69,8 +69,10 @@ fn scrubbed(node: &Node) -> u64 {
     count.unwrap().parse().unwrap()
 }
 
-async fn scrub_finds(node: &Node, text: &str) {
-    node.scrub_archive(Duration::from_millis(100));
+async fn scrub_finds(ledger: &mut TestLedger, text: &str) {
+    ledger.options.archive_scrub_ms = 100;
+    ledger.restart().await;
+    let node = &ledger.node;
     let problem = || node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
     eventually("the scrub reports it", async || problem().contains(text)).await;
 }
@@ -79,13 +81,13 @@ async fn scrub_finds(node: &Node, text: &str) {
 async fn archive_with_undeleted_objects_is_continued_copied_restored_and_erased() {
     let mut replaced = Replaced::new().await;
     replaced.undelete().await;
+    replaced.ledger.options.archive_scrub_ms = 100;
     replaced.ledger.restart().await;
     let Replaced { ledger, bucket, .. } = &replaced;
     ledger.put("last", "value").await;
     archive_all(&ledger.node).await;
     let size = ledger.node.rooms().archiving.archived_size().unwrap();
     checked(bucket).await.unwrap();
-    ledger.node.scrub_archive(Duration::from_millis(100));
     eventually("each segment is scrubbed", async || scrubbed(&ledger.node) > 3).await;
     assert_eq!(ledger.node.rooms().archiving.archive_status().unwrap().problem, None);
 
@@ -108,13 +110,14 @@ async fn archive_with_undeleted_objects_is_continued_copied_restored_and_erased(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn erased_value_in_a_redundant_object_is_found_by_check_and_scrub() {
-    let replaced = Replaced::new().await;
+    let mut replaced = Replaced::new().await;
     let Replaced { ledger, bucket, .. } = &replaced;
     erase(&ledger.node, "person").await;
     replaced.undelete().await;
     assert!(holds(bucket, SECRET).await);
     assert_eq!(checked(bucket).await.unwrap().left_after_done, 1);
-    scrub_finds(&ledger.node, "is back").await;
+    scrub_finds(&mut replaced.ledger, "is back").await;
+    let bucket = &replaced.bucket;
 
     let owner = bucket.owner().await.unwrap().unwrap();
     copy::erase(bucket, &owner, |_, _, _| {}).await.unwrap();
@@ -139,13 +142,13 @@ async fn read_replica_continues_in_the_middle_of_an_object() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scrub_compares_the_open_segment_with_the_log() {
     let store = store();
-    let ledger = archived(&store, 2).await;
+    let mut ledger = archived(&store, 2).await;
     let bucket = Bucket::in_store(store);
     let (place, bytes) = pieces(&bucket).await.pop_first().unwrap();
     let mut changed = bytes.to_vec();
     changed[bytes.len() / 2] ^= 1;
     bucket.replace(&place.name(), changed.into()).await.unwrap();
-    scrub_finds(&ledger.node, &place.name()).await;
+    scrub_finds(&mut ledger, &place.name()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

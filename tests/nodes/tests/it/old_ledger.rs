@@ -162,18 +162,16 @@ async fn scrub_reports_damage_until_it_is_gone_and_makes_missing_summaries() {
     let problem =
         |node: &Node| node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
     // After a restart it begins at the damage, however long the period is.
-    for period in [Duration::from_millis(500), Duration::from_secs(86_400)] {
+    for period_ms in [500, 86_400_000, 500] {
+        ledger.options.archive_scrub_ms = period_ms;
         ledger.restart().await;
-        assert_eq!(problem(&ledger.node), "");
         archive_all(&ledger.node).await;
-        ledger.node.scrub_archive(period);
         let is_found = async || {
             problem(&ledger.node).contains("damage in 1 of its segments, first in segment 2")
         };
         eventually("it finds the damage", is_found).await;
     }
     assert!(summary.exists());
-    ledger.node.scrub_archive(Duration::from_millis(500));
     store.put(&name, good.into()).await.unwrap();
     eventually("the damage is gone", async || problem(&ledger.node).is_empty()).await;
 }
@@ -181,12 +179,13 @@ async fn scrub_reports_damage_until_it_is_gone_and_makes_missing_summaries() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scrub_reports_an_object_that_was_put_back_with_an_erased_value() {
     let store = store();
-    let ledger = evicted_ledger(&store).await;
+    let mut ledger = evicted_ledger(&store).await;
     let name = "log/0000000001/0000000000".into();
     let old = store.get(&name).await.unwrap().bytes().await.unwrap();
     erase(&ledger.node, "key/70").await;
     store.put(&name, old.into()).await.unwrap();
-    ledger.node.scrub_archive(Duration::from_millis(500));
+    ledger.options.archive_scrub_ms = 500;
+    ledger.restart().await;
     let problem =
         || ledger.node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
     eventually("it finds the value", async || {

@@ -1,6 +1,5 @@
 //! The methods of [`Node`](super::Node), by subject. Those in hidden blocks are for our own crates.
 
-mod archive;
 pub(super) mod embedding;
 mod erasures;
 mod members;

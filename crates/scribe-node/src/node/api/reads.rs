@@ -5,7 +5,6 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use tokio::sync::watch;
 
-use crate::node::reading::columns::KeepColumns;
 use crate::node::{At, Node, ReadError};
 use crate::store::{Applied, Entry, ScanRange, Version};
 
@@ -39,12 +38,6 @@ impl Node {
 
 #[doc(hidden)]
 impl Node {
-    /// Makes this node build the columns that speed up queries, until it stops. `setting` is that of `query_columns`, with `None`
-    /// for `auto`. Call it once. Until then, queries use no columns.
-    pub fn keep_query_columns(&self, setting: Option<bool>) {
-        self.start_in(|node| &node.inner.reading, KeepColumns::new(&self.inner.reading, setting));
-    }
-
     /// Follows the applied state.
     pub fn watch_applied(&self) -> watch::Receiver<Applied> {
         self.base().store.watch_applied()

@@ -18,8 +18,6 @@ const BUSY_WRITES: f64 = 1_000.0;
 const REST_FACTOR: u32 = 32;
 
 pub(crate) struct KeepColumns {
-    /// The setting `query_columns`; `None` for `auto`.
-    setting: Option<bool>,
     /// The version of the descriptions that the store knows of, and whether it describes any stream.
     descriptions: Option<(LeafIndex, bool)>,
     /// The time of the last step, and the tree size then.
@@ -30,13 +28,10 @@ pub(crate) struct KeepColumns {
 
 impl KeepColumns {
     /// Applies the setting at once.
-    pub(crate) fn new(reading: &Reading, setting: Option<bool>) -> KeepColumns {
+    pub(crate) fn new(reading: &Reading) -> KeepColumns {
         let options = &reading.base.options;
-        let bucket = options
-            .archive
-            .as_ref()
-            .map(|it| &it.bucket)
-            .or(options.follow.as_ref().map(|it| &it.bucket));
+        let setting = options.query_columns;
+        let bucket = options.bucket();
         // Those who encrypt their archive expect an evicted value to be readable nowhere else.
         let keeps_evicted = setting.unwrap_or(bucket.is_none_or(|bucket| bucket.keys().is_none()));
         reading
@@ -45,7 +40,6 @@ impl KeepColumns {
             .set_column_policy(ColumnPolicy { is_enabled: setting != Some(false), keeps_evicted });
         let now = Instant::now();
         KeepColumns {
-            setting,
             descriptions: None,
             last_step: (now, reading.base.applied_size().get()),
             rested_at: now,
@@ -96,8 +90,8 @@ impl Duty<Reading> for KeepColumns {
             .saturating_add(base.store.log().segment_bytes_max())
             .saturating_mul(2);
         // Reading the archive costs money, so the operator must have asked for it.
-        let reads_archive =
-            self.setting == Some(true) || self.descriptions.is_some_and(|(_, has_any)| has_any);
+        let reads_archive = base.options.query_columns == Some(true)
+            || self.descriptions.is_some_and(|(_, has_any)| has_any);
         let next = base.slowly(move |store| {
             store.tidy_columns(free_min)?;
             Ok(store.next_for_columns(reads_archive, free_min))

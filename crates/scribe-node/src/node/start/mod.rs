@@ -46,6 +46,8 @@ use crate::consensus::{
     ConsensusError, ConsensusNode, NodeId, PeerAddress, Transport, others_can_lead,
 };
 use crate::keys::{Keys, LastSigned};
+use crate::node::archiving::scrub::ScrubArchive;
+use crate::node::reading::columns::KeepColumns;
 use crate::publisher::Publisher;
 use crate::publisher::archive_rule::ArchiveRule;
 use crate::publisher::sorting::Sorting;
@@ -320,6 +322,11 @@ impl Node {
         let node = Self { inner };
         node.start_duty(background::WatchSpace);
         node.start_duty(background::Purge::default());
+        if !node.base().options.importing {
+            // Before any eviction, which asks whether a segment keeps its columns.
+            let columns = KeepColumns::new(&node.inner.reading);
+            node.start_in(|node| &node.inner.reading, columns);
+        }
         if let Some(archive) = &archive {
             node.start_in(|node| &node.inner.archiving, upload::NoteWaits(Arc::clone(archive)));
             node.start_in(
@@ -406,6 +413,10 @@ impl Node {
             node.start_in(|node| &node.inner.erasing, finish::FinishErasures);
             node.start_in(|node| &node.inner.packing, packing::PackRuns);
             node.start_in(|node| &node.inner.erasing, retain::Retain::default());
+            let period = Duration::from_millis(node.base().options.archive_scrub_ms);
+            if !period.is_zero() && node.inner.archiving.evicted().is_some() {
+                node.start_in(|node| &node.inner.archiving, ScrubArchive::new(period));
+            }
         }
         Ok(node)
     }

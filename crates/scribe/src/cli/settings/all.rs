@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use scribe_client::witness::WitnessAddress;
 
@@ -17,8 +16,7 @@ const MIB: u64 = limits::MIB as u64;
 const GIB: u64 = 1 << 30;
 const HOUR_MS: u64 = 3_600_000;
 
-/// A row has the members of a [`Setting`], then the field of [`Config`] and the method of [`Values`] that reads it. Released
-/// programs build a `Config` field by field, so a new setting has no field, but a method.
+/// A row has the members of a [`Setting`], then the field of [`Config`] and the method of [`Values`] that reads it.
 macro_rules! settings {
     ($(
         $name:literal, $kind:expr, $default:literal, $(tuning = $tuning:ident,)? $help:literal,
@@ -54,8 +52,6 @@ macro_rules! settings {
 
         impl Config {
             pub(super) fn read(mut values: Values) -> Result<Self, ConfigError> {
-                values.archive_scrub_ms()?;
-                values.flag_or_auto("query_columns")?;
                 Ok(Self {
                     $($($field: values.$read($name)?,)?)*
                     test_segments: None,
@@ -186,7 +182,8 @@ settings! {
         /// Whether the archive's pieces are packed; `None`: unless they are encrypted.
         archive_pack: Option<bool> = flag_or_auto;
     "archive_scrub", Kind::Duration(0, 3_650 * 24 * HOUR_MS), "0s",
-        "read and check the whole archive once per this period, such as 90d; 0s disables the check",;
+        "read and check the whole archive once per this period, such as 90d; 0s disables the check",
+        archive_scrub_ms: u64 = archive_scrub_ms;
     "pack_files", Kind::Text, "auto",
         "compress older files on the local disk (requires format level 6): true, false, or auto, which skips segments \
          that could not be repaired from an archive or another node",
@@ -194,7 +191,9 @@ settings! {
         pack_files: Option<bool> = flag_or_auto;
     "query_columns", Kind::Text, "auto",
         "keep columns of sealed segments, which make queries much faster: true, false, or auto, which drops those of \
-         evicted segments if the archive is encrypted",;
+         evicted segments if the archive is encrypted",
+        /// `None` for `auto`.
+        query_columns: Option<bool> = flag_or_auto;
     "disk_reserve", Kind::Bytes(0, u64::MAX), "256MiB",
         "reject writes with status 507 while free disk space is below this amount; reads are not affected",
         disk_reserve_bytes: u64 = number;
@@ -221,20 +220,4 @@ settings! {
         "format of log messages: text, or json for one object per line",
         /// Whether each line of the log is a JSON object.
         log_json: bool = is_json;
-}
-
-impl Config {
-    /// From the setting `query_columns`; `None` for `auto`.
-    pub fn query_columns(&self) -> Option<bool> {
-        let values = Values { settings: SETTINGS, resolved: self.resolved.clone() };
-        let is_set = values.resolved.iter().any(|one| one.name == "query_columns");
-        is_set.then(|| values.flag_or_auto("query_columns").ok().flatten()).flatten()
-    }
-
-    /// From the setting `archive_scrub`; zero if it is off.
-    pub fn archive_scrub(&self) -> Duration {
-        let mut values = Values { settings: SETTINGS, resolved: self.resolved.clone() };
-        let is_set = values.resolved.iter().any(|one| one.name == "archive_scrub");
-        Duration::from_millis(if is_set { values.archive_scrub_ms().unwrap_or(0) } else { 0 })
-    }
 }

@@ -90,10 +90,10 @@ impl Values {
         bytes.map(Some).map_err(|rule| self.invalid(name, format!("{rule}, or `all`")))
     }
 
-    pub(super) fn archive_scrub_ms(&mut self) -> Result<u64, ConfigError> {
-        let period_ms = self.number("archive_scrub")?;
+    pub(super) fn archive_scrub_ms(&mut self, name: &'static str) -> Result<u64, ConfigError> {
+        let period_ms = self.number(name)?;
         if period_ms > 0 && self.text("archive").is_empty() {
-            return Err(self.invalid("archive_scrub", "it needs `archive` as well"));
+            return Err(self.invalid(name, "it needs `archive` as well"));
         }
         Ok(period_ms)
     }

@@ -48,6 +48,8 @@ pub(crate) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
         erase_bytes_per_second: config.erase_bytes_per_second,
         erase_interval_ms: config.erase_interval_ms,
         pack_files: config.pack_files,
+        query_columns: config.query_columns,
+        archive_scrub_ms: config.archive_scrub_ms,
         peer_timeouts: PeerTimeouts {
             connect_ms: config.peer_connect_ms,
             request_ms: config.peer_request_ms,
