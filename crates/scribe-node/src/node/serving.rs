@@ -58,6 +58,10 @@ impl Handler for Service {
         self.consensus.admit(sender)
     }
 
+    fn check_release(&self, sender: NodeId) -> BoxFuture<'static, Result<(), String>> {
+        self.consensus.check_release(sender)
+    }
+
     fn closed(&self, sender: NodeId) {
         self.consensus.closed(sender);
     }

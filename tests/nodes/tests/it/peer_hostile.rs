@@ -4,12 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
+use prost::Message as _;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
+use scribe_node::cluster::files::ClusterFiles;
+use scribe_node::cluster::messages::{StatusAnswer, kind};
+use scribe_node::cluster::peer::CallError;
 use scribe_node::cluster::peer::{
     ClusterCa, ConnectionPool, Lane, NodeKey, RefusalCode, Security, TlsIdentity, Wait, remote_code,
 };
+use scribe_node::consensus::PeerAddress;
 use scribe_store::limits;
 use scribe_store::world::{Clock, SystemEntropy, World};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -19,6 +24,7 @@ use crate::peer_support::{
     CLUSTER, ECHO, LENGTH, Link, Node, Proxy, REMOVED, WHO, YEAR, ca, call, certificate, code,
     eventually, identity, options, plain, tls,
 };
+use crate::test_cluster::TestCluster;
 
 const HELLO: u16 = 5;
 const REFUSAL: u16 = 6;
@@ -112,7 +118,7 @@ async fn wrong_hello_is_refused_with_the_reason() {
     let cases = [
         (Hello { magic: *b"postgres", ..GOOD }, RefusalCode::WrongMagic),
         (Hello { protocols: (0, 0), ..GOOD }, RefusalCode::Protocol),
-        (Hello { protocols: (2, 9), ..GOOD }, RefusalCode::Protocol),
+        (Hello { protocols: (3, 9), ..GOOD }, RefusalCode::Protocol),
         (Hello { cluster: [8; 16], ..GOOD }, RefusalCode::WrongCluster),
         (Hello { target: 9, ..GOOD }, RefusalCode::WrongTarget),
         (Hello { lane: 77, ..GOOD }, RefusalCode::NotAllowed),
@@ -449,4 +455,67 @@ async fn certificates_are_replaced_while_calls_go_on() {
     assert!(ours.reload(&own_chain, &key, next.certificate_pem()).is_err());
     assert!(ours.reload(&own_chain, &key, ca.certificate_pem()).is_err());
     call(&pool, 1, &node.address, Lane::Forward, ECHO, b"").await.unwrap();
+}
+
+/// Listens as node `id` of a release with protocol 1, and answers each request with a status.
+async fn release_at(cluster: [u8; 16], id: u64, version: &'static str) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let status = StatusAnswer { version: version.to_owned(), ..StatusAnswer::default() };
+    let serve = move |mut io: TcpStream, status: Vec<u8>| async move {
+        let (_, hello) = read_frame(&mut io).await?;
+        let target = u64::from_be_bytes(hello[28..36].try_into().unwrap());
+        io.write_all(&Hello { cluster, sender: id, target, ..GOOD }.frame()).await.ok()?;
+        let mut header = [0; 16];
+        while io.read_exact(&mut header).await.is_ok() {
+            let mut response = frame(1, header[5], 1, &status);
+            response[8..16].copy_from_slice(&header[8..]);
+            io.write_all(&response).await.ok()?;
+        }
+        Some(())
+    };
+    tokio::spawn(async move {
+        while let Ok((io, _)) = listener.accept().await {
+            tokio::spawn(serve(io, status.encode_to_vec()));
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn no_call_reaches_a_release_before_0_1_5() {
+    let pool = ConnectionPool::new(options(2, Security::Plain));
+    for (version, is_supported) in
+        [("0.1.0", false), ("0.1.4", false), ("", false), ("0.1.5", true)]
+    {
+        let (address, wait) =
+            (release_at(CLUSTER, 1, version).await, Wait::Deadline(Duration::from_secs(60)));
+        match pool.call(1, &address, Lane::Forward, kind::FORWARD, Vec::new(), wait).await {
+            Err(CallError::Refused { code: RefusalCode::Protocol, text }) if !is_supported => {
+                assert!(text.contains("upgrade every member to 0.1.5 first"), "{text}");
+            }
+            other => assert!(is_supported && other.is_ok(), "{version}: {other:?}"),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_accepts_no_connection_from_a_release_before_0_1_5() {
+    let mut cluster = TestCluster::with(3, |options| options.raft_plaintext = true).await;
+    cluster.make_leader(1).await;
+    cluster.stop(2).await;
+    let hello = Hello {
+        cluster: ClusterFiles::load(&cluster.key_dir(1)).unwrap().unwrap().cluster_id,
+        ..GOOD
+    };
+    for (version, role) in [("0.1.4", REFUSAL), ("0.1.5", HELLO)] {
+        let raft_addr = release_at(hello.cluster, 2, version).await;
+        cluster
+            .node(1)
+            .consensus()
+            .register_peer(2, PeerAddress { raft_addr, ..Default::default() });
+        let mut io = TcpStream::connect(cluster.raft_addr(1)).await.unwrap();
+        io.write_all(&hello.frame()).await.unwrap();
+        assert_eq!(read_frame(&mut io).await.unwrap().0, role, "{version}");
+    }
 }

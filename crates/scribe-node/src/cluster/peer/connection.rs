@@ -93,6 +93,7 @@ pub(crate) struct Connection {
     next_id: AtomicU64,
     opened: Instant,
     silent_max_ms: u64,
+    protocol: u8,
 }
 
 impl Drop for Connection {
@@ -127,7 +128,7 @@ impl Connection {
             .map_err(|why| CallError::unreachable(format!("{}: {why}", dial.address)))?;
         socket::prepare(&stream, dial.timeouts.progress());
         let activity = Arc::new(Activity::new(Arc::clone(totals)));
-        let (reader, writer) =
+        let (reader, writer, protocol) =
             timeout(dial.timeouts.handshake(), handshake(stream, dial, Arc::clone(&activity)))
                 .await
                 .map_err(|_| {
@@ -135,12 +136,13 @@ impl Connection {
                     let address = &dial.address;
                     CallError::unreachable(format!("{address} did not shake hands within {ms} ms"))
                 })??;
-        Ok(Self::start(reader, writer, activity, &dial.timeouts, open))
+        Ok(Self::start(reader, writer, protocol, activity, &dial.timeouts, open))
     }
 
     fn start(
         reader: FrameReader<Receiving>,
         writer: Sending,
+        protocol: u8,
         activity: Arc<Activity>,
         timeouts: &PeerTimeouts,
         open: Arc<AtomicU64>,
@@ -177,7 +179,12 @@ impl Connection {
             next_id: AtomicU64::new(1),
             opened: Instant::now(),
             silent_max_ms: timeouts.connect_ms,
+            protocol,
         }
+    }
+
+    pub fn has_first_protocol(&self) -> bool {
+        self.protocol == 1
     }
 
     pub fn stands(&self) -> bool {
@@ -435,7 +442,7 @@ async fn handshake(
     stream: TcpStream,
     dial: &Dial,
     activity: Arc<Activity>,
-) -> Result<(FrameReader<Receiving>, Sending), CallError> {
+) -> Result<(FrameReader<Receiving>, Sending, u8), CallError> {
     let (receiving, mut sending, certified): (Receiving, Sending, Option<PeerName>) =
         match &dial.tls {
             None => {
@@ -490,7 +497,7 @@ async fn handshake(
             if let Some(((floors, target), floor)) = exchange.zip(answer.floor) {
                 floors.check(target, floor).map_err(|(code, text)| refused(code, text))?;
             }
-            Ok((reader, sending))
+            Ok((reader, sending, answer.protocol_max))
         }
         Role::Refusal => {
             let body = reader.body(&header, ERROR_BODY_MAX, || ()).await.map_err(broken_frame)?;

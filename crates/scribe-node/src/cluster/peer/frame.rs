@@ -21,9 +21,11 @@ use super::PeerTimeouts;
 use super::hello::HELLO_PROTOCOL;
 
 /// The protocol of this version. A change that an older node cannot read raises it.
-pub const PROTOCOL: u8 = 1;
-/// The oldest protocol that this version still speaks.
+pub const PROTOCOL: u8 = 2;
+/// The oldest protocol that this version still speaks. [`super::release`] admits only the last release that has it.
 pub const PROTOCOL_MIN: u8 = 1;
+/// The protocol byte of each frame after the hellos. Protocols 1 and 2 have the same frames.
+const FRAME_PROTOCOL: u8 = 1;
 
 pub(crate) const HEADER_LENGTH: usize = 16;
 /// Bytes of the header that the length field includes.
@@ -73,7 +75,7 @@ pub(crate) struct Header {
 
 impl Header {
     pub fn new(role: Role, kind: u8, request_id: u64, body_length: usize) -> Header {
-        Header { body_length, protocol: PROTOCOL, kind, role, request_id }
+        Header { body_length, protocol: FRAME_PROTOCOL, kind, role, request_id }
     }
 
     /// Appends the 16 bytes. Bodies are far shorter than 4 GiB.
@@ -100,7 +102,7 @@ impl Header {
         };
         let expected = match role {
             Role::Hello | Role::Refusal => protocol == HELLO_PROTOCOL,
-            _ => (PROTOCOL_MIN..=PROTOCOL).contains(&protocol),
+            _ => protocol == FRAME_PROTOCOL,
         };
         if !expected {
             return Err(FrameError::Malformed("another protocol than agreed on"));

@@ -116,6 +116,11 @@ pub(crate) async fn greet(
         }
     };
     let protocol = hello.protocol_max.min(PROTOCOL);
+    if let (1, Some(sender)) = (protocol, sender)
+        && let Err(text) = shared.handler.check_release(sender).await
+    {
+        return Err(Refused { code: RefusalCode::Protocol, text, io: Some((reader, sending)) });
+    }
     let answer = Hello {
         protocol_min: protocol,
         protocol_max: protocol,

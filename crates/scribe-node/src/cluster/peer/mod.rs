@@ -25,6 +25,7 @@ mod join;
 mod outbox;
 mod pool;
 pub mod registry;
+mod release;
 mod server;
 mod session;
 mod slot;
@@ -41,7 +42,6 @@ use crate::ledger::system::NodeId;
 use crate::limits;
 
 pub use self::certificates::{ClusterCa, NodeKey, PkiError};
-pub use self::frame::{PROTOCOL, PROTOCOL_MIN};
 pub(crate) use self::hello::{Floor, FloorExchange};
 pub use self::join::{join_call, join_call_plain};
 pub(crate) use self::pool::LONG_FORWARD_LENGTH;
@@ -347,6 +347,11 @@ pub struct RemoteError {
 pub trait Handler: Send + Sync + 'static {
     /// Whether this node may connect. Called in the handshake, after certificate and hello were checked.
     fn admit(&self, sender: NodeId) -> Result<(), (RefusalCode, String)>;
+
+    /// Whether an admitted node whose hello has protocol 1 runs a supported release. Only a call to it can tell.
+    fn check_release(&self, _sender: NodeId) -> BoxFuture<'static, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
 
     /// Answers one request. On the replication lane, a connection's requests are answered one after another; on all
     /// other lanes, side by side.

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use crate::world::task::spawn;
 use parking_lot::Mutex;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::connection::{Connection, Dial, Patience};
 use super::frame::Totals;
-use super::{CallError, Lane};
+use super::{CallError, Lane, RefusalCode, release};
 
 #[derive(Debug)]
 enum State {
@@ -123,14 +123,19 @@ impl Slot {
         drop(inner);
         let (slot, target, dial) = (Arc::clone(self), Arc::clone(target), dial());
         spawn(async move {
-            let made = Connection::dial(&dial, &target.totals, Arc::clone(&target.open)).await;
-            slot.settle(made, &target, &dial);
+            let made = async {
+                let open = Arc::clone(&target.open);
+                let connection = Arc::new(Connection::dial(&dial, &target.totals, open).await?);
+                release::check(&connection, &dial).await?;
+                Ok(connection)
+            };
+            slot.settle(made.await, &target, &dial);
             drop(done);
         });
         Ok(Step::Wait(attempt))
     }
 
-    fn settle(&self, made: Result<Connection, CallError>, target: &Target, dial: &Dial) {
+    fn settle(&self, made: Result<Arc<Connection>, CallError>, target: &Target, dial: &Dial) {
         let mut inner = self.inner.lock();
         if matches!(inner.state, State::Gone) {
             return;
@@ -138,11 +143,16 @@ impl Slot {
         inner.state = match made {
             Ok(connection) => {
                 target.opened();
-                State::Open(Arc::new(connection))
+                State::Open(connection)
             }
             Err(error) => {
                 inner.failures += 1;
                 let until = Instant::now() + dial.timeouts.backoff(inner.failures);
+                if let CallError::Refused { code: RefusalCode::Protocol, text } = &error
+                    && !target.is_incompatible.swap(true, Relaxed)
+                {
+                    tracing::error!(node = dial.target, "{text}");
+                }
                 tracing::debug!(address = self.address, lane = ?dial.lane, %error, "cannot connect to a peer");
                 State::Pausing(until, error)
             }
@@ -180,10 +190,13 @@ pub(crate) struct Target {
     pub(crate) calls: AtomicU64,
     pub(crate) failures: AtomicU64,
     pub(crate) last_rtt_us: AtomicU64,
+    /// Whether the log says that its version does not fit. Every lane and every retry would repeat that.
+    is_incompatible: AtomicBool,
 }
 
 impl Target {
     pub fn opened(&self) {
         self.opened.fetch_add(1, Relaxed);
+        self.is_incompatible.store(false, Relaxed);
     }
 }

@@ -1,12 +1,19 @@
 //! A [`ConsensusNode`] as the handler of a peer server: it answers Raft's messages, and refuses all others.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 
 use super::judge::AnswerError;
-use crate::cluster::messages::code;
-use crate::cluster::peer::{Handler, Lane, RefusalCode, RemoteError, Request, Response};
+use crate::cluster::messages::{code, kind};
+use crate::cluster::peer::{
+    CallError, Handler, Lane, RefusalCode, RemoteError, Request, Response, Wait,
+};
 use crate::consensus::{ConsensusNode, NodeId};
 use crate::limits;
+
+/// Well within the time that the sender allows for its handshake.
+const CALL_BACK: Wait = Wait::Deadline(Duration::from_secs(1));
 
 impl Handler for ConsensusNode {
     fn admit(&self, sender: NodeId) -> Result<(), (RefusalCode, String)> {
@@ -17,6 +24,17 @@ impl Handler for ConsensusNode {
             return Ok(());
         }
         Err((RefusalCode::Removed, no_member(sender)))
+    }
+
+    fn check_release(&self, sender: NodeId) -> BoxFuture<'static, Result<(), String>> {
+        let node = self.clone();
+        Box::pin(async move {
+            match node.call(sender, Lane::Control, kind::STATUS, Vec::new(), CALL_BACK).await {
+                Err(CallError::Refused { code: RefusalCode::Protocol, text }) => Err(text),
+                // A link may fail in one direction. This node's own calls are checked when they connect.
+                _ => Ok(()),
+            }
+        })
     }
 
     fn closed(&self, sender: NodeId) {
