@@ -66,10 +66,8 @@ pub const REPLICATION_BYTES_MAX: usize = 4 * MIB;
 pub const PEER_CONTROL_LENGTH_MAX: usize = MIB;
 /// The list of sealed segments offered as a snapshot: some hundred bytes for each segment.
 pub const SNAPSHOT_OFFER_LENGTH_MAX: usize = 96 * MIB;
-/// Segments in one snapshot offer: 12 TiB of frames. Only a member of an earlier release gets the whole list in one.
+/// Segments in one snapshot offer: 12 TiB of frames. Nodes send only the last page of a longer list.
 pub const SNAPSHOT_SEGMENTS_MAX: usize = 200_000;
-/// From so many sealed segments on, a node warns that it nears [`SNAPSHOT_SEGMENTS_MAX`].
-pub const SEGMENTS_WARNED: usize = SNAPSHOT_SEGMENTS_MAX / 2;
 /// Entries in one append to a peer.
 pub const APPEND_FRAMES_MAX: usize = 4_096;
 /// New nodes that one member admits at once: each costs a disk access and a log entry.

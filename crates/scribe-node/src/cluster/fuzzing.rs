@@ -149,7 +149,6 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let note = CheckpointMessage { note: "example.com\n5\nAAAA\n\n".to_owned() };
     add("checkpoint", 3, note.encode_to_vec());
     let status = StatusAnswer {
-        system_kind_max: 7,
         level_max: 0,
         archive_place: None,
         archive_first: false,

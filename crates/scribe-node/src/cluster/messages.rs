@@ -4,9 +4,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use scribe_proof::leaf::SystemKind;
 
-use crate::ledger::level::FormatLevel;
 use crate::limits;
 
 /// Keys of the ledger in one message: the first one, and those beside it.
@@ -142,7 +140,7 @@ pub struct ArchiveMessage {
     /// In the leader's answer: the archive lacks objects, so no segment may be evicted.
     #[prost(bool, tag = "3")]
     pub gap: bool,
-    /// The first 8 bytes of the SHA-256 of the sender's setting `archive`; 0 without one. Older versions do not send it.
+    /// The first 8 bytes of the SHA-256 of the sender's setting `archive`; 0 without one.
     #[prost(fixed64, optional, tag = "4")]
     pub place: Option<u64>,
     /// The sender's setting `archive_first`.
@@ -198,16 +196,13 @@ pub struct StatusAnswer {
     /// Whether it is a learner that asks to become a voter.
     #[prost(bool, tag = "14")]
     pub wants_vote: bool,
-    /// Its wall clock, in milliseconds since 1970. Older versions do not send it.
+    /// Its wall clock, in milliseconds since 1970.
     #[prost(uint64, optional, tag = "15")]
     pub clock_ms: Option<u64>,
-    /// Says "level 2" to versions that have no format levels.
-    #[prost(uint32, tag = "16")]
-    pub system_kind_max: u32,
-    /// The highest format level that it knows. Read it with [`StatusAnswer::level_known`].
+    /// The highest format level that it knows. Tag 16 is retired.
     #[prost(uint32, tag = "17")]
     pub level_max: u32,
-    /// Its setting `archive`, as in [`ArchiveMessage::place`]. Older versions do not send it.
+    /// Its setting `archive`, as in [`ArchiveMessage::place`].
     #[prost(fixed64, optional, tag = "18")]
     pub archive_place: Option<u64>,
     /// Its setting `archive_first`.
@@ -231,25 +226,25 @@ pub struct StatusAnswer {
     /// Whether its disk has less free space than the reserve.
     #[prost(bool, tag = "25")]
     pub disk_full: bool,
-    /// What makes it a worse leader: a bit for each fault. `None` up to 0.1.1.
+    /// What makes it a worse leader: a bit for each fault.
     #[prost(uint32, optional, tag = "26")]
     pub faults: Option<u32>,
-    /// Bytes of the log that it has applied. Older versions do not send it.
+    /// Bytes of the log that it has applied.
     #[prost(uint64, optional, tag = "27")]
     pub applied_bytes: Option<u64>,
-    /// From the leader: why retention has stopped; empty if it has not. Older versions do not send it.
+    /// From the leader: why retention has stopped; empty if it has not.
     #[prost(string, optional, tag = "28")]
     pub retention_problem: Option<String>,
-    /// Why it cannot take writes, if so. Older versions do not send it.
+    /// Why it cannot take writes, if so.
     #[prost(string, optional, tag = "29")]
     pub cannot_commit: Option<String>,
-    /// Why it cannot sign, if so. Older versions do not send it.
+    /// Why it cannot sign, if so.
     #[prost(string, optional, tag = "30")]
     pub cannot_sign: Option<String>,
     /// Whether it has reached the archive's store for some seconds, while the leader does not.
     #[prost(bool, tag = "31")]
     pub reaches_archive: bool,
-    /// Whether it can serve reads and watches. `None` from a version without the assessment.
+    /// Whether it can serve reads and watches.
     #[prost(bool, optional, tag = "32")]
     pub can_serve: Option<bool>,
     /// Whether its archive goes on. `None` without an archive.
@@ -262,17 +257,6 @@ pub struct StatusAnswer {
 pub(crate) struct LinksAnswer {
     #[prost(fixed64, repeated, tag = "1")]
     pub(crate) unreachable: Vec<u64>,
-}
-
-impl StatusAnswer {
-    /// The highest format level that the node knows, also if its version has no format levels.
-    pub fn level_known(&self) -> FormatLevel {
-        match self.level_max {
-            0 if self.system_kind_max >= SystemKind::Access as u32 => FormatLevel::BASE,
-            0 => FormatLevel::FIRST,
-            level => FormatLevel::new(level),
-        }
-    }
 }
 
 /// A change for the leader to make.
@@ -373,7 +357,7 @@ pub struct JoinRequest {
     /// Certificate request for its key, PEM.
     #[prost(string, tag = "4")]
     pub certificate_request: String,
-    /// The highest format level that it knows; 0 from versions without format levels.
+    /// The highest format level that it knows.
     #[prost(uint32, tag = "5")]
     pub level_max: u32,
 }
@@ -403,7 +387,7 @@ pub struct JoinAnswer {
     /// Further keys that sign for the ledger, each as in its file.
     #[prost(string, repeated, tag = "7")]
     pub more_ledger_keys: Vec<String>,
-    /// The member's `last-signed`: the new node signs nothing that contradicts it. Older versions do not send it.
+    /// The member's `last-signed`: the new node signs nothing that contradicts it.
     #[prost(string, tag = "8")]
     pub recorded: String,
 }

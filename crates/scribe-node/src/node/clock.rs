@@ -104,23 +104,18 @@ async fn ask_voters(clock: &Clock) -> Option<(i64, bool)> {
     let asked = voters.iter().filter(|id| **id != own).map(|id| async move {
         let answer = clock.members.ask_status(*id).await.ok()?;
         // Read when the answer is here: its delay makes the ledger's clock late, never early.
-        Some(answer.clock_ms.map(|time_ms| offset(time_ms, world.steady_ms())))
+        Some(offset(answer.clock_ms?, world.steady_ms()))
     });
     let mut asked: FuturesUnordered<_> = asked.collect();
     let mut offsets = Vec::new();
-    let mut counted = voters.len();
+    let counted = voters.len();
     if voters.contains(&own) {
         offsets.push(offset(world.now_ms(), world.steady_ms()));
     }
     // The first time, a majority that agrees is enough: a leader must not wait for a voter that is off.
     let hurry = base.time.now_ms().is_none();
     while let Some(answer) = asked.next().await {
-        match answer {
-            Some(Some(offset_ms)) => offsets.push(offset_ms),
-            // An older version reports no time.
-            Some(None) => counted -= 1,
-            None => {}
-        }
+        offsets.extend(answer);
         if hurry && is_firm(&offsets, counted) {
             break;
         }

@@ -51,9 +51,7 @@ impl Faults {
     fn in_status(status: &StatusAnswer, own: Faults) -> Faults {
         // A stuck leader keeps its followers from catching up, so their readiness says nothing against them.
         let is_stuck = own.and_if(true, Fault::CannotCommit) == own;
-        // Up to 0.1.1, a member does not say which fault it has.
-        let guess = Faults(0).and_if(status.not_ready.is_some(), Fault::KeysWithheld);
-        (status.faults.map_or(guess, Faults))
+        Faults(status.faults())
             .and_if(status.not_ready.is_some() && !is_stuck || status.disk_full, Fault::NotReady)
             .and_if(status.leaving, Fault::MustNotLead)
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use scribe_proof::leaf::SystemKind;
 
 use super::health::{Ability, Assessment, Facts, assess};
 use super::{FormatLevel, Node};
@@ -54,7 +53,6 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
             .last_applied
             .map_or(Some(0), |index| node.base().store.log().length_through(index)),
         wants_vote: node.inner.members.wants_vote(),
-        system_kind_max: SystemKind::Access as u32,
         level_max: FormatLevel::KNOWN.get(),
         archive_place: Some(node.inner.archiving.archive_settings().place),
         archive_first: node.inner.archiving.archive_settings().first,

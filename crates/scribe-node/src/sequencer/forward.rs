@@ -7,7 +7,7 @@
 //! since. An expired write is sent again only if its client still waits.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -85,8 +85,6 @@ pub struct Forwarder {
 struct Link {
     consensus: ConsensusNode,
     clock: LeaderClock,
-    /// Whether the last response came from a version that ignores [`ForwardRequest::more`]. It only saves bytes.
-    is_older: AtomicBool,
     /// Each [`CheckpointWish`] holds a reference.
     wishes: Arc<()>,
     path: Mutex<PathToLeader>,
@@ -112,13 +110,8 @@ impl Forwarder {
     pub fn start(consensus: ConsensusNode) -> Self {
         let (sender, mut receiver) = mpsc::channel::<Item>(limits::FORWARD_WAITING_MAX);
         let clock = LeaderClock { started: Instant::now(), offset_ms: AtomicU64::new(0) };
-        let link = Arc::new(Link {
-            consensus,
-            clock,
-            is_older: AtomicBool::new(false),
-            wishes: Arc::default(),
-            path: Mutex::default(),
-        });
+        let link =
+            Arc::new(Link { consensus, clock, wishes: Arc::default(), path: Mutex::default() });
         let caller = Arc::clone(&link);
         spawn(async move {
             let room = Arc::new(Semaphore::new(limits::FORWARDS_IN_FLIGHT_MAX));
@@ -280,11 +273,8 @@ impl Link {
         order: Order,
         lifetime_ms: u64,
     ) -> Result<ForwardRequest, AppendError> {
-        // An older leader does not stop at a refused part, so it gets one part at a time.
-        let for_older = if order == Order::Parts { 1 } else { limits::FRAME_OPERATIONS_MAX };
-        let most = if self.is_older.load(Ordering::Relaxed) { for_older } else { JOBS_MAX };
-        let (mut jobs, mut bytes) = (Vec::with_capacity(batch.len().min(most)), 0);
-        for item in batch.iter().take(most) {
+        let (mut jobs, mut bytes) = (Vec::with_capacity(batch.len().min(JOBS_MAX)), 0);
+        for item in batch.iter().take(JOBS_MAX) {
             match item.attempt.to_message() {
                 Ok(message) if bytes < MESSAGE_BYTES => jobs.push(message),
                 Err(error) if jobs.is_empty() => return Err(error),
@@ -293,7 +283,7 @@ impl Link {
             bytes += item.attempt.job.byte_length();
         }
         Ok(ForwardRequest {
-            more: jobs.split_off(for_older.min(jobs.len())),
+            more: jobs.split_off(limits::FRAME_OPERATIONS_MAX.min(jobs.len())),
             jobs,
             sent_ms: self.clock.now_ms(),
             lifetime_ms,
@@ -302,9 +292,9 @@ impl Link {
         })
     }
 
-    /// The outcomes of the first jobs. The leader has not begun the others, and none if the message has expired.
+    /// The outcomes of the jobs; none if the message has expired, and the leader has not begun them.
     async fn call(&self, leader: NodeId, request: ForwardRequest) -> Vec<UnitOutcome> {
-        let (first, all) = (request.jobs.len(), request.jobs.len() + request.more.len());
+        let all = request.jobs.len() + request.more.len();
         let body: Bytes = request.encode_to_vec().into();
         drop(request);
         let length = body.len();
@@ -316,14 +306,11 @@ impl Link {
             () = self.consensus.superseded(leader, grace) => Err(CallError::TimedOut),
         };
         self.note_answer(leader, length, &answer);
-        let hear = |answer: &ForwardAnswer| {
-            self.clock.hear(answer.steady_ms);
-            self.is_older.store(answer.steady_ms == 0, Ordering::Relaxed);
-        };
+        let hear = |answer: &ForwardAnswer| self.clock.hear(answer.steady_ms);
         let failed = match answer {
             Ok(body) => match ForwardAnswer::read(body, all).inspect(hear) {
                 Ok(answer) if answer.expired => return Vec::new(),
-                Ok(answer) if [first, all].contains(&answer.outcomes.len()) => {
+                Ok(answer) if answer.outcomes.len() == all => {
                     return answer.outcomes.into_iter().map(OutcomeMessage::outcome).collect();
                 }
                 _ => AppendError::UnknownOutcome,

@@ -138,10 +138,10 @@ pub struct ForwardRequest {
     /// When the message was sent, by the sender's estimate of the leader's steady clock.
     #[prost(uint64, tag = "2")]
     pub sent_ms: u64,
-    /// How long after that the leader may begin the jobs. 0, as from older versions: at any time.
+    /// How long after that the leader may begin the jobs. 0: at any time.
     #[prost(uint64, tag = "3")]
     pub lifetime_ms: u64,
-    /// The jobs after `jobs`. Older versions do not see them, and send no outcomes for them.
+    /// The jobs after `jobs`.
     #[prost(message, repeated, tag = "4")]
     pub more: Vec<JobMessage>,
     /// Which failures stop the later jobs.
@@ -217,7 +217,7 @@ pub struct ForwardAnswer {
     /// One for each job.
     #[prost(message, repeated, tag = "1")]
     pub outcomes: Vec<OutcomeMessage>,
-    /// The leader's steady clock. Older versions do not send it.
+    /// The leader's steady clock.
     #[prost(uint64, tag = "2")]
     pub steady_ms: u64,
     /// The request has expired: no job was begun, and there are no outcomes.

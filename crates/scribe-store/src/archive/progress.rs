@@ -64,8 +64,6 @@ pub struct Archive {
     pub lacking: Mutex<BTreeSet<u32>>,
     /// Rung when one of them is on the disk again.
     pub fetched: Notify,
-    /// Rung while the leader cannot read its own log for the archive.
-    pub unreadable: Notify,
     /// Why the leader cannot list the archive.
     pub list_problem: Mutex<Option<String>>,
     /// Why the leader cannot upload tiles or checkpoint.
@@ -92,7 +90,6 @@ impl Archive {
             gap: Mutex::default(),
             lacking: Mutex::default(),
             fetched: Notify::new(),
-            unreadable: Notify::new(),
             list_problem: Mutex::default(),
             public_problem: Mutex::default(),
             listed: Mutex::default(),

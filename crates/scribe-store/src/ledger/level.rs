@@ -3,7 +3,7 @@
 //! A ledger stays at its level until it uses a [`Feature`] that needs a higher one. A program refuses everything above
 //! [`FormatLevel::KNOWN`], and says that it needs a newer version.
 //!
-//! To add a format: raise `KNOWN` by one, name a `Feature` of that level, and call `Node::require_level` before the
+//! To add a format: raise `KNOWN` by one, name a `Feature` of that level, and call `Members::require_level` before the
 //! feature stores or sends anything.
 
 use std::fmt;
@@ -115,11 +115,6 @@ pub struct Feature<'a> {
 }
 
 impl<'a> Feature<'a> {
-    /// Access entries: who may do what.
-    pub const ACCESS: Feature<'static> = Feature::new("a change of access", FormatLevel::BASE);
-    /// State entries, which proved answers rest on.
-    pub const STATES: Feature<'static> = Feature::new("a proved answer", FormatLevel::BASE);
-
     /// The archive's place and `archive_first`, as facts of the ledger.
     pub const ARCHIVE_FACTS: Feature<'static> =
         Feature::new("the record of the archive", FormatLevel::RECORDED);

@@ -31,11 +31,7 @@ use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually, free_address};
 use crate::test_ledger::{TestLedger, append_all, options, put, start_again, wait_until};
 
-/// No feature of the product needs a recorded level yet.
 const TRIAL: Feature<'static> = Feature::new("the trial feature", FormatLevel::RECORDED);
-/// `system_kind_max` in the status of each release.
-const E80232D: u32 = 0;
-const E116450: u32 = 7;
 
 fn magic(data_dir: &Path) -> String {
     String::from_utf8_lossy(&fs::read(data_dir.join("MANIFEST")).unwrap()[..8]).into_owned()
@@ -49,17 +45,17 @@ async fn seal(node: &Node, name: &str) {
     wait_until(|| node.sealed_segments() >= sealed + 2).await;
 }
 
-/// Reports its status as a released version does, and takes no part in Raft.
-struct ReleasedStatus(u32);
+/// Reports its status as a version that knows only level 2, and takes no part in Raft.
+struct OlderStatus;
 
-impl Handler for ReleasedStatus {
+impl Handler for OlderStatus {
     fn admit(&self, _: NodeId) -> Result<(), (RefusalCode, String)> {
         Ok(())
     }
 
     fn handle(&self, request: Request) -> BoxFuture<'static, Result<Response, RemoteError>> {
         let version = "0.1.0".to_owned();
-        let status = StatusAnswer { version, system_kind_max: self.0, ..StatusAnswer::default() };
+        let status = StatusAnswer { version, level_max: 2, ..StatusAnswer::default() };
         let answer = match request.kind {
             kind::STATUS => Ok(Response { parts: parts(&status) }),
             _ => Err(RemoteError { code: 2, text: "not now".to_owned() }),
@@ -73,7 +69,7 @@ impl Handler for ReleasedStatus {
 }
 
 /// Stops a member, and answers in its place until node `asking` hears that.
-async fn stand_in(cluster: &mut TestCluster, id: u64, asking: u64, release: u32) -> Server {
+async fn stand_in(cluster: &mut TestCluster, id: u64, asking: u64) -> Server {
     cluster.stop(id).await;
     let files = ClusterFiles::load(&cluster.key_dir(id)).unwrap().unwrap();
     let options = PeerOptions {
@@ -84,7 +80,7 @@ async fn stand_in(cluster: &mut TestCluster, id: u64, asking: u64, release: u32)
         forward_connections: 1,
     };
     let listener = tokio::net::TcpListener::bind(cluster.raft_addr(id)).await.unwrap();
-    let server = Server::start(listener, options, Arc::new(ReleasedStatus(release))).await.unwrap();
+    let server = Server::start(listener, options, Arc::new(OlderStatus)).await.unwrap();
     all_answer(cluster.node(asking)).await;
     server
 }
@@ -119,7 +115,7 @@ async fn level_rises_only_when_every_member_knows_it() {
     cluster.make_leader(1).await;
     seal(cluster.node(1), "before").await;
 
-    let old = stand_in(&mut cluster, 3, 2, E116450).await;
+    let old = stand_in(&mut cluster, 3, 2).await;
     assert_eq!(
         refusal_for_a_version(cluster.node(2)).await,
         "the trial feature needs format level 3 on every member, but node 3 runs version 0.1.0, which knows up to 2: \
@@ -173,7 +169,7 @@ async fn older_node_cannot_join_and_a_current_one_learns_the_level_from_segments
         raft_addr: address.raft_addr.clone(),
         http_addr: address.http_addr.clone(),
         certificate_request: NodeKey::generate().unwrap().request_pem().unwrap(),
-        level_max: 0,
+        level_max: 2,
     };
     let (body, timeouts) = (released.encode_to_vec().into(), PeerTimeouts::default());
     let asked = join_call(&token.addresses[0], token.ca_fingerprint, kind::JOIN, body, &timeouts);
@@ -192,31 +188,10 @@ async fn older_node_cannot_join_and_a_current_one_learns_the_level_from_segments
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_state_entry_is_written_while_a_member_would_index_it() {
-    let mut cluster = TestCluster::new(3).await;
-    cluster.make_leader(1).await;
-    let size = cluster.node(1).append(put("key", "value")).await.unwrap().tree_size;
-    let answer =
-        async |node: &Node| node.rooms().proofs.answer(Question::latest(b"key"), None, size).await;
-
-    let old = stand_in(&mut cluster, 3, 1, E80232D).await;
-    let refused = answer(cluster.node(1)).await.unwrap_err().to_string();
-    assert!(!refused.is_empty());
-    assert_eq!(cluster.node(1).base().applied_size(), size, "{refused}");
-    old.shutdown().await;
-
-    let upgraded = stand_in(&mut cluster, 3, 1, E116450).await;
-    upgraded.shutdown().await;
-    // A member that is only down does not stop answers.
-    eventually("an answer is proved", async || answer(cluster.node(1)).await.is_ok()).await;
-    assert_eq!(magic(&cluster.data_dir(1)), "SCRMANI1");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn older_member_blocks_the_first_issuer_by_name() {
     let mut cluster = TestCluster::new(3).await;
     cluster.make_leader(1).await;
-    let old = stand_in(&mut cluster, 3, 1, E116450).await;
+    let old = stand_in(&mut cluster, 3, 1).await;
     let issuer = serde_json::json!([crate::access_support::app(&serde_json::json!({}))]);
     eventually("the refusal names the member", async || {
         let refused = crate::access_support::try_apply(
@@ -303,74 +278,4 @@ async fn level_survives_restart_rebuild_archive_and_export() {
     let until = scribe_node::node::restore::Until::END;
     scribe_node::node::restore::restore(&restored, bucket, until, |_, _| {}).await.unwrap();
     assert_eq!(magic(&restored.data_dir), "SCRMANI3");
-}
-
-/// The command of a member that is a process of some version.
-fn serve(program: &Path, options: &NodeOptions) -> Command {
-    let mut serve = scribe_rig::command(program);
-    serve.args(["serve", "--member", "--raft-addr", &options.raft_addr]);
-    serve.args(["--http-addr", &lasting_address()]);
-    serve.arg("--data-dir").arg(&options.data_dir).arg("--key-dir").arg(&options.key_dir);
-    serve
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of release e116450 in SCRIBE_RELEASE_BIN: `just releases` runs it"]
-async fn released_binary_holds_the_level_back_and_then_refuses_the_ledger() {
-    let released = PathBuf::from(std::env::var_os("SCRIBE_RELEASE_BIN").unwrap());
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = TestCluster::with(3, |options| {
-        options.segment_bytes_max = limits::SEGMENT_BYTES_MAX;
-        options.segment_leaves_max = limits::SEGMENT_LEAVES_MAX;
-    })
-    .await;
-    cluster.make_leader(1).await;
-    cluster.stop_and_release(3).await;
-    let third = cluster.options(3).clone();
-
-    let mut member = scribe_rig::Server::new(folder.path().join("said"));
-    member.start(&mut serve(&released, &third)).unwrap();
-    println!("with the release as node 3: {}", refusal_for_a_version(cluster.node(2)).await);
-    assert_eq!(magic(&third.data_dir), "SCRMANI1");
-    member.stop().unwrap();
-
-    member.start(&mut serve(&binary(), &third)).unwrap();
-    raise(cluster.node(2)).await;
-    wait_until(|| magic(&third.data_dir) == "SCRMANI3").await;
-    println!("after its upgrade: format level {}", cluster.node(2).base().format_level());
-    member.stop().unwrap();
-
-    let refuses = |what: &str, command: &mut Command| {
-        let (code, _, said) = outcome(command.current_dir(folder.path()).stdin(Stdio::null()));
-        let error = said.lines().skip_while(|line| !line.starts_with("error:"));
-        println!("the release, {what}: exit {code}\n{}", error.collect::<Vec<_>>().join("\n"));
-        assert!(code == 1 || code == 2, "{what}: {said}");
-        said
-    };
-    let before = (contents(&third.data_dir), contents(&third.key_dir));
-    let said = refuses("on the directory", serve(&released, &third).arg("--stop-with-stdin"));
-    assert!(said.contains("has format 3"), "{said}");
-    assert_eq!((contents(&third.data_dir), contents(&third.key_dir)), before);
-
-    let token =
-        cluster.node(1).rooms().members.join_token(Duration::from_secs(600)).unwrap().to_string();
-    let joining = cluster.options_for(folder.path().join("joining"), &free_address());
-    let mut serve = serve(&released, &joining);
-    serve.arg("--stop-with-stdin");
-    assert!(refuses("joining", serve.args(["--join", &token])).contains("needs a newer version"));
-
-    let alone = tempfile::tempdir().unwrap();
-    let (archive_url, archive) = folder_archive(alone.path());
-    let ledger = TestLedger::start_with(|options| options.archive = archive).await;
-    // A new ledger with an archive raises its level by itself.
-    wait_until(|| ledger.node.base().format_level() > FormatLevel::BASE).await;
-    let size = ledger.put("key", "value").await.tree_size;
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
-    let server = TestServer::over(&ledger.node).await;
-    let url = format!("http://{}", server.addr);
-    ok(&mut command(folder.path(), &["export", "--out", "export", "--server", &url]));
-    let import = ["import", "export", "--data-dir", "imported", "--key-dir", "imported-keys"];
-    refuses("on the export", Command::new(&released).args(import));
-    let restore = ["restore", &archive_url, "--data-dir", "restored", "--key-dir", "restored-keys"];
-    refuses("on the archive", Command::new(&released).args(restore));
 }

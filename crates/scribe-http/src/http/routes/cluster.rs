@@ -33,8 +33,8 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     let (statuses, dependable) = app.node.rooms().members.dependable_members().await;
     let links = app.node.rooms().members.links(&statuses).await;
     let formats = statuses.iter().filter_map(|status| {
-        let known = status.status.as_ref().ok()?.level_known();
-        Some(MemberFormat::new(status.member.node_id, known.get()))
+        let known = status.status.as_ref().ok()?.level_max;
+        Some(MemberFormat::new(status.member.node_id, known))
     });
     let formats = formats.collect();
     let of_archive = app.node.rooms().archiving.archive_warnings(&statuses);

@@ -36,7 +36,7 @@ use super::pipeline::{Outcome, Pipeline, Reply, WaitingReads};
 use super::state_machine::SnapshotManifest;
 use super::type_config::TypeConfig;
 use crate::cluster::address::PeerAddress;
-use crate::cluster::messages::{MalformedMessage, code};
+use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{CallError, ConnectionPool, Lane, PeerTimeouts, RefusalCode, Wait};
 use crate::consensus::addresses::Addresses;
 use crate::consensus::peers::judge;
@@ -242,32 +242,19 @@ impl Network {
             .map_err(|error| Failure::Call(self.factory.transport.note_removal(error)))
     }
 
-    /// Offers the last page of a list of segments. The peer asks for the earlier pages that it needs. A member of an earlier
-    /// release does not know that message, and gets the whole list.
+    /// Offers the last page of a list of segments. The peer asks for the earlier pages that it needs.
     async fn offer_snapshot(
         &self,
         vote: &VoteOf<TypeConfig>,
         segments: &[SealedSegment],
     ) -> Result<Bytes, Failure> {
         let transport = &self.factory.transport;
-        let offer = |kind, segments| {
-            let parts = messages::encode_snapshot_offer(vote, &transport.own_raft_addr, segments);
-            // Meanwhile the peer fetches segments and reports progress.
-            self.call(Lane::Bulk, kind, parts, transport.progress())
-        };
-        let last_page =
-            &segments[segments.len().saturating_sub(messages::SNAPSHOT_PAGE_SEGMENTS)..];
-        if last_page.len() < segments.len() {
-            match offer(kind::SNAPSHOT_END, last_page).await {
-                // A new member knows no sender yet, and refuses an unknown message for that reason.
-                Err(Failure::Call(CallError::Remote {
-                    code: code::MALFORMED | code::REFUSED,
-                    ..
-                })) => {}
-                answer => return answer,
-            }
-        }
-        offer(kind::SNAPSHOT, segments).await
+        let earlier = segments.len().saturating_sub(messages::SNAPSHOT_PAGE_SEGMENTS);
+        let kind = if earlier > 0 { kind::SNAPSHOT_END } else { kind::SNAPSHOT };
+        let last_page = &segments[earlier..];
+        let parts = messages::encode_snapshot_offer(vote, &transport.own_raft_addr, last_page);
+        // Meanwhile the peer fetches segments and reports progress.
+        self.call(Lane::Bulk, kind, parts, transport.progress()).await
     }
 
     /// Checks the vote in an answer. A bad one makes the whole answer malformed.

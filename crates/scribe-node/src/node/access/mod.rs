@@ -149,18 +149,13 @@ impl Access {
             );
         }
         records.extend(closing.map(record_of).transpose().map_err(invalid)?);
-        let needed = if has_sign_in {
+        if has_sign_in {
             // The leader checks them again. But a level never falls, so a mistake must not raise it.
             if if_epoch == rules.epoch().get() {
                 check_changes(&rules, records.iter().map(|body| &body[..]))
                     .map_err(invalid_change)?;
             }
-            Some(Feature::SIGN_IN)
-        } else {
-            (rules.epoch() == TreeSize::EMPTY).then_some(Feature::ACCESS)
-        };
-        if let Some(feature) = needed {
-            let known = self.members.require_level(feature).await;
+            let known = self.members.require_level(Feature::SIGN_IN).await;
             known.map_err(|error| AccessError::OldMember(error.to_string()))?;
         }
         let if_epoch = TreeSize::new(if_epoch);

@@ -32,7 +32,6 @@ impl Duty<Archiving> for KeepFacts {
     }
 
     async fn step(&mut self, archiving: &Archiving) -> Step {
-        archiving.notice_older_members().await;
         archiving.keep_archive_facts().await;
         // A node that catches up passes facts of the past.
         let differs = archiving.differs_from_facts().filter(|_| archiving.members.is_ready());
@@ -68,10 +67,10 @@ fn due(
     (is_new && may_move && all(&|voter| voter.place == own.place)).then_some(first)
 }
 
-/// `None` if the member does not answer, or is too old to say.
+/// `None` if the member does not answer.
 fn settings_of(member: &MemberStatus) -> Option<Settings> {
     let said = member.status.as_ref().ok()?;
-    Some(Settings { place: said.archive_place?, first: said.archive_first })
+    Some(Settings { place: said.archive_place(), first: said.archive_first })
 }
 
 /// The settings of all voters that answer. Fails if they differ.
@@ -144,20 +143,6 @@ impl Archiving {
                 AdminAnswer::default()
             }
             _ => AdminAnswer::unavailable("leadership moved meanwhile".to_owned()),
-        }
-    }
-
-    /// In a new ledger: notes a member that is too old for the facts. Its later upgrade must not raise the level.
-    async fn notice_older_members(&self) {
-        let began_ledger = &self.state.began_ledger;
-        let may_raise = self.state.archive.is_some() && !self.base.format_level().is_recorded();
-        if !may_raise || !began_ledger.load(Ordering::Relaxed) {
-            return;
-        }
-        let mut answers =
-            self.members.cluster_status().await.into_iter().flat_map(|member| member.status);
-        if answers.any(|said| said.level_known() < Feature::ARCHIVE_FACTS.level) {
-            began_ledger.store(false, Ordering::Relaxed);
         }
     }
 

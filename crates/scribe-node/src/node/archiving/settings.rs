@@ -18,13 +18,13 @@ use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{Leadership, NodeId};
 use crate::limits;
 
-/// A term, and the settings that each member has told last in it. An older member tells only that it has an archive.
-pub(super) type Told = Mutex<(u64, BTreeMap<NodeId, Option<Settings>>)>;
+/// A term, and the settings that each member has told last in it.
+pub(super) type Told = Mutex<(u64, BTreeMap<NodeId, Settings>)>;
 
 /// Whether a leader must leave leadership to a voter with an archive and these settings, which `alike` of all `voters`
 /// have. A leader without an archive does not wait for a majority: it cannot tell a member that is away from one like itself.
-fn must_hand_over(own: Settings, theirs: Option<Settings>, alike: usize, voters: usize) -> bool {
-    own == Settings::NONE || theirs.is_some_and(|theirs| theirs != own && alike > voters / 2)
+fn must_hand_over(own: Settings, theirs: Settings, alike: usize, voters: usize) -> bool {
+    own == Settings::NONE || theirs != own && alike > voters / 2
 }
 
 impl Archiving {
@@ -46,7 +46,7 @@ impl Archiving {
         if !matches!(*self.base.leadership.borrow(), Leadership::Leading { .. }) {
             return Err("this node does not keep the archive now".to_owned());
         }
-        let theirs = request.place.map(|place| Settings { place, first: request.first });
+        let theirs = Settings { place: request.place(), first: request.first };
         self.told().insert(sender, theirs);
         let own = self.settings_in_force();
         let mut answer = ArchiveMessage {
@@ -66,7 +66,7 @@ impl Archiving {
     }
 
     /// What members have told this node in the current term.
-    fn told(&self) -> MappedMutexGuard<'_, BTreeMap<NodeId, Option<Settings>>> {
+    fn told(&self) -> MappedMutexGuard<'_, BTreeMap<NodeId, Settings>> {
         let term = self.base.consensus.health_check().current_term;
         MutexGuard::map(self.state.told_settings.lock(), |(told_in, told)| {
             if std::mem::replace(told_in, term) != term {
@@ -81,7 +81,7 @@ impl Archiving {
         let (voters, own) = (self.base.consensus.voters(), self.archive_settings());
         let mut told = self.told();
         told.retain(|id, _| voters.contains(id));
-        let goes_before = |theirs: &Option<Settings>| {
+        let goes_before = |theirs: &Settings| {
             let alike = told.values().filter(|other| *other == theirs).count();
             must_hand_over(own, *theirs, alike, voters.len())
         };
@@ -101,11 +101,9 @@ impl Archiving {
         if let Some(facts) = self.archive_facts() {
             return said.archive_place != Some(Settings::recorded(&facts).place);
         }
-        let theirs = said.archive_place.map(|place| Settings { place, first: said.archive_first });
+        let theirs = Settings { place: said.archive_place(), first: said.archive_first };
         match self.voters_with_the_archive() {
-            none if none.is_empty() => {
-                theirs.is_some_and(|theirs| theirs != self.archive_settings())
-            }
+            none if none.is_empty() => theirs != self.archive_settings(),
             better => !better.contains(&id),
         }
     }
@@ -131,7 +129,7 @@ impl Archiving {
             self.base.consensus.call(leader, Lane::Control, kind::ARCHIVE, parts(&request), wait);
         let mut held = archive.size();
         if let Ok(Ok(answer)) = answer.await.map(ArchiveMessage::decode) {
-            let (place, size) = (answer.place.unwrap_or(own.place), TreeSize::new(answer.size));
+            let (place, size) = (answer.place(), TreeSize::new(answer.size));
             if place == own.place {
                 archive.reached(size);
             }
@@ -158,12 +156,10 @@ mod tests {
     fn leader_with_an_archive_yields_only_to_a_majority() {
         let (one, other) =
             (Settings { place: 1, first: false }, Settings { place: 2, first: false });
-        assert!(must_hand_over(Settings::NONE, Some(one), 1, 3));
-        assert!(must_hand_over(Settings::NONE, None, 0, 3), "an older version");
-        assert!(!must_hand_over(one, None, 0, 3));
-        assert!(!must_hand_over(one, Some(one), 2, 3));
-        assert!(!must_hand_over(one, Some(other), 1, 3));
-        assert!(must_hand_over(one, Some(other), 2, 3));
-        assert!(must_hand_over(one, Some(Settings { first: true, ..one }), 2, 3));
+        assert!(must_hand_over(Settings::NONE, one, 1, 3));
+        assert!(!must_hand_over(one, one, 2, 3));
+        assert!(!must_hand_over(one, other, 1, 3));
+        assert!(must_hand_over(one, other, 2, 3));
+        assert!(must_hand_over(one, Settings { first: true, ..one }, 2, 3));
     }
 }

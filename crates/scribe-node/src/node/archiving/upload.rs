@@ -93,8 +93,6 @@ async fn note_unreadable(archive: &Archive, store: &Store, unreadable: &Mutex<Un
     }
     let (mut unreadable, archived) = (unreadable.lock(), archive.size());
     *unreadable = Unreadable { failures: unreadable.failures_at(archived) + 1, archived };
-    // Released programs may wait for this signal.
-    archive.unreadable.notify_waiters();
     true
 }
 
@@ -413,8 +411,7 @@ async fn follow(
         match answer.await.map(ArchiveMessage::decode) {
             Ok(Ok(answer)) => {
                 probes.is_asked.store(answer.unreached, Ordering::Relaxed);
-                // An older leader does not name its place.
-                if answer.place.is_none_or(|place| place == own.place) {
+                if answer.place() == own.place {
                     archive.reached(TreeSize::new(answer.size));
                 }
                 // A leader that says 0 has just started, and has not listed the archive yet.
@@ -422,10 +419,10 @@ async fn follow(
                     let gap = "the leader has found that objects are lost: its log names them";
                     archive.set_gap(answer.gap.then(|| gap.to_owned()));
                 }
-                let theirs = answer.place.map(|place| Settings { place, first: answer.first });
+                let theirs = Settings { place: answer.place(), first: answer.first };
                 if answer.taken {
                     archive.taken_from_leader();
-                } else if theirs.is_some_and(|theirs| differs(theirs, own, facts.is_some())) {
+                } else if differs(theirs, own, facts.is_some()) {
                     archive.differs_from_leader(format!(
                         "node {leader} leads, and has other archive settings than this node"
                     ));

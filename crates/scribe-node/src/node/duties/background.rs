@@ -165,19 +165,13 @@ pub(crate) fn start_scrubber(
 
 /// Moves the purge watermark: followers get all but the newest sealed segments as files, not as log entries. The core
 /// may delay a purge while it sends those entries, so its own watermark is compared each time.
-#[derive(Default)]
-pub(crate) struct Purge {
-    warned: usize,
-}
+pub(crate) struct Purge;
 
 impl Duty<Node> for Purge {
     const NAME: &'static str = "purge";
 
     async fn step(&mut self, node: &Node) -> Step {
         let (log, consensus) = (node.base().store.log(), &node.base().consensus);
-        if let Some(warning) = size_warning(log.sealed_records().len(), &mut self.warned) {
-            tracing::warn!(hint = "upgrade each member; see docs/cost.md", "{warning}");
-        }
         if let Some(due) = log.purge_due()
             && consensus.metrics().purged.map(|id| id.index) < Some(due.index.0)
             && consensus.purge_log(due.index).await.is_err()
@@ -189,26 +183,9 @@ impl Duty<Node> for Purge {
     }
 }
 
-/// A warning for each percent that a ledger nears the longest list of an older member. `warned` is the percent of the last one.
-fn size_warning(segments: usize, warned: &mut usize) -> Option<String> {
-    let most = limits::SNAPSHOT_SEGMENTS_MAX;
-    let percent = segments * 100 / most;
-    (segments >= limits::SEGMENTS_WARNED && std::mem::replace(warned, percent) < percent).then(
-        || format!("the ledger has {segments} segments; with more than {most}, no node of 0.1.2 or older can join"),
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn warning_comes_at_half_of_the_largest_size_and_at_each_further_percent() {
-        let mut warned = 0;
-        let sizes = [99_999, 100_000, 101_999, 102_000];
-        let warns = sizes.map(|segments| size_warning(segments, &mut warned).is_some());
-        assert_eq!(warns, [false, true, false, true]);
-    }
 
     #[test]
     fn disk_is_stalled_only_if_a_write_waits_and_none_finishes() {

@@ -69,8 +69,7 @@ impl Erasing {
             nodes.push(match member.status {
                 Ok(said) => {
                     if leader == Some(id) {
-                        // An earlier release does not say where its archive is.
-                        archive = match said.archive_place.is_none() || has_archive(&said) {
+                        archive = match has_archive(&said) {
                             true => {
                                 holder(id, true, said.archive_erased, said.archive_erase_problem)
                             }

@@ -137,7 +137,7 @@ impl Members {
         level_max: u32,
     ) -> Result<NodeId, ConsensusError> {
         check_address(&address).map_err(|error| ConsensusError::Refused(error.to_string()))?;
-        let _changing = self.state.gate.changing.lock().await;
+        let _changing = self.state.changing_level.lock().await;
         let node_id = self.base.consensus.allocate_node_id().await?;
         // Only now: each frame that raises the level and was proposed before is applied.
         self.expect_may_join(level_max)?;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::caught_up::CATCH_UP_TIMEOUT;
 use super::{MemberStatus, Members};
-use crate::cluster::messages::{LinksAnswer, StatusAnswer, code, kind};
+use crate::cluster::messages::{LinksAnswer, StatusAnswer, kind};
 use crate::cluster::peer::{CallError, Lane, Wait};
 use crate::consensus::NodeId;
 
@@ -90,8 +90,7 @@ impl Members {
             self.disk_problem().await
         } else {
             match consensus.call(id, Lane::Control, kind::DISK, Vec::new(), wait).await {
-                // Up to 0.1.1, a member does not know the question.
-                Ok(_) | Err(CallError::Remote { code: code::MALFORMED, .. }) => None,
+                Ok(_) => None,
                 Err(CallError::Remote { text, .. }) => Some(text),
                 Err(error) => Some(format!("it does not say whether its disk works: {error}")),
             }
@@ -104,12 +103,8 @@ impl Members {
     async fn ask_links(&self, id: NodeId) -> Option<Vec<NodeId>> {
         // The member first waits for each silent voter.
         let wait = Wait::Deadline(2 * CATCH_UP_TIMEOUT);
-        match self.base.consensus.call(id, Lane::Control, kind::LINKS, Vec::new(), wait).await {
-            Ok(body) => Some(LinksAnswer::decode(body).ok()?.unreachable),
-            // Up to 0.1.1, a member does not know the question. The other end of each link is asked, too.
-            Err(CallError::Remote { code: code::MALFORMED, .. }) => Some(Vec::new()),
-            Err(_) => None,
-        }
+        let body = self.base.consensus.call(id, Lane::Control, kind::LINKS, Vec::new(), wait);
+        Some(LinksAnswer::decode(body.await.ok()?).ok()?.unreachable)
     }
 }
 

@@ -2,39 +2,14 @@
 //!
 //! The leader raises the level with a frame in the log. It admits no node meanwhile, and afterwards none that knows less.
 
-use std::collections::BTreeMap;
-
-use futures::future::join_all;
-use parking_lot::Mutex;
-
 use super::{AdminError, Members};
 use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin};
 use crate::consensus::{ConsensusError, Leadership, NodeId, Proposal, ProposalResult};
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::limits;
-use crate::sequencer::error::AppendError;
 
 const UPGRADE_HINT: &str =
     "`scribe cluster status` shows each version; docs/upgrading.md has the steps";
-
-/// What a node keeps for the gate.
-#[derive(Debug, Default)]
-pub(super) struct Gate {
-    /// Held by the leader while it raises the level or admits a node.
-    pub(super) changing: tokio::sync::Mutex<()>,
-    /// The highest level of each member, as it said last. `None`: it was asked, and has never answered.
-    heard: Mutex<BTreeMap<NodeId, Option<FormatLevel>>>,
-    /// The last leader that said that it knows streams, and its term.
-    streams_leader: Mutex<Option<(NodeId, u64)>>,
-}
-
-impl Gate {
-    pub(super) fn hear(&self, id: NodeId, status: Option<&StatusAnswer>) {
-        let mut heard = self.heard.lock();
-        let last = heard.entry(id).or_default();
-        *last = status.map(StatusAnswer::level_known).or(*last);
-    }
-}
 
 impl Members {
     /// Raises the ledger's format level for an operator. With `dry_run`, only checks that each member knows it.
@@ -57,12 +32,7 @@ impl Members {
     /// # Errors
     /// A member does not know the feature's level or does not answer, or there is no leader.
     pub async fn require_level(&self, feature: Feature<'_>) -> Result<(), AdminError> {
-        if self.base.format_level().is_recorded() && self.base.format_level() >= feature.level {
-            return Ok(());
-        }
-        // Here and on the leader: an older leader does not know the request, and cannot say what is missing.
-        self.expect_all_know(feature).await?;
-        if !feature.level.is_recorded() {
+        if self.base.format_level() >= feature.level {
             return Ok(());
         }
         let request = AdminRequest {
@@ -79,7 +49,7 @@ impl Members {
     /// As leader, raises the ledger's level.
     pub(crate) async fn raise_here(&self, request: &AdminRequest) -> AdminAnswer {
         let feature = Feature::new(&request.feature, FormatLevel::new(request.level));
-        let _changing = self.state.gate.changing.lock().await;
+        let _changing = self.state.changing_level.lock().await;
         // Before the members are asked: the leader of a later term may admit others.
         let Leadership::Leading { term } = *self.base.leadership.borrow() else {
             return AdminAnswer::unavailable("this node does not lead".to_owned());
@@ -128,65 +98,9 @@ impl Members {
         refuse(feature, obstacles.collect())
     }
 
-    /// As [`Node::require_level`] for a feature of an unrecorded level that must work while a minority is down. So only
-    /// a member that has said that it knows less stands in the way.
-    pub(crate) async fn expect_none_too_old(&self, feature: Feature<'_>) -> Result<(), AdminError> {
-        let heard = self.state.gate.heard.lock().clone();
-        let heard = |id: NodeId| heard.get(&id).copied();
-        let was_old = |id: NodeId| heard(id).flatten().is_some_and(|level| level < feature.level);
-        let own = self.base.consensus.node_id();
-        let others = self
-            .base
-            .consensus
-            .members()
-            .into_iter()
-            .map(|member| member.node_id)
-            .filter(|id| *id != own);
-        let asked = others.filter(|id| heard(*id).is_none() || was_old(*id)).map(async |id| {
-            match self.ask_status(id).await {
-                Ok(said) => too_old(id, &said, feature),
-                Err(_) => {
-                    was_old(id).then(|| format!("node {id} is down, and was too old: upgrade it"))
-                }
-            }
-        });
-        refuse(feature, join_all(asked).await.into_iter().flatten().collect())
-    }
-
-    /// Refuses a stream's part under a leader of version 0.1.0, which would take a retry for another request.
-    pub(crate) async fn expect_leader_knows_streams(
-        &self,
-        leader: NodeId,
-    ) -> Result<(), AppendError> {
-        // Streams came with the same release as recorded levels.
-        if self.base.format_level().is_recorded() {
-            return Ok(());
-        }
-        // Asked again in each term: the member may have gone back to its old version.
-        let (gate, current) =
-            (&self.state.gate, Some((leader, self.base.consensus.health_check().current_term)));
-        let heard = gate.heard.lock().get(&leader).copied().flatten();
-        if heard.is_some_and(FormatLevel::is_recorded) && *gate.streams_leader.lock() == current {
-            return Ok(());
-        }
-        let said = self.ask_status(leader).await.map_err(|error| {
-            AppendError::Unavailable(format!("leader {leader} was not reached: {error}"))
-        })?;
-        if !said.level_known().is_recorded() {
-            let rule = format!(
-                "streams need a leader of version 0.1.1 or later, found {} on node {leader}",
-                said.version
-            );
-            return Err(AppendError::Invalid { rule, hint: Some(UPGRADE_HINT.to_owned()) });
-        }
-        *gate.streams_leader.lock() = current;
-        Ok(())
-    }
-
-    /// Refuses a new node that does not know the ledger's level. `level_max` is 0 if the node does not say.
+    /// Refuses a new node that does not know the ledger's level.
     pub(crate) fn expect_may_join(&self, level_max: u32) -> Result<(), ConsensusError> {
-        let (level, known) =
-            (self.base.format_level(), FormatLevel::new(level_max).max(FormatLevel::BASE));
+        let (level, known) = (self.base.format_level(), FormatLevel::new(level_max));
         if known >= level {
             return Ok(());
         }
@@ -199,7 +113,7 @@ impl Members {
 }
 
 fn too_old(id: NodeId, said: &StatusAnswer, feature: Feature<'_>) -> Option<String> {
-    let (known, version) = (said.level_known(), &said.version);
+    let (known, version) = (FormatLevel::new(said.level_max), &said.version);
     (known < feature.level)
         .then(|| format!("node {id} runs version {version}, which knows up to {known}: upgrade it"))
 }

@@ -102,7 +102,8 @@ struct State {
     /// Makes this node a member of a cluster; `None` on a node that runs alone.
     files: Option<ClusterFiles>,
     tls: Option<Arc<TlsIdentity>>,
-    gate: level::Gate,
+    /// Held by the leader while it raises the level or admits a node.
+    changing_level: tokio::sync::Mutex<()>,
     /// When the last test write began, and how long it took. Its thread holds the lock, so a disk that hangs costs one thread.
     probed: Arc<tokio::sync::Mutex<Option<(Instant, Duration)>>>,
 }
@@ -114,7 +115,8 @@ impl Members {
         files: Option<ClusterFiles>,
         tls: Option<Arc<TlsIdentity>>,
     ) -> Self {
-        let state = State { own, files, tls, gate: level::Gate::default(), probed: Arc::default() };
+        let state =
+            State { own, files, tls, changing_level: Default::default(), probed: Arc::default() };
         Self { base, state: Arc::new(state) }
     }
 
@@ -184,14 +186,13 @@ impl Members {
             Err(error) => Err(error.to_string()),
         };
         // A rolled-back member cannot know of its loss, so this node reports it. A member that resyncs sets `leaving`.
-        if let Ok(said @ StatusAnswer { can_serve: Some(_), .. }) = &mut status
+        if let Ok(said) = &mut status
             && let Some(floor) =
                 floor.filter(|floor| !said.leaving && said.last_log_index < Some(floor.index.0))
         {
             said.cannot_commit = Some(format!("it {}", lost_entry(floor.index.0)));
             said.not_ready.clone_from(&said.cannot_commit);
         }
-        self.state.gate.hear(id, status.as_ref().ok());
         status
     }
 

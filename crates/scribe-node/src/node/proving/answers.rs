@@ -19,7 +19,7 @@ use crate::consensus::Leadership;
 use crate::limits;
 use crate::node::base::outcome;
 use crate::node::error::unavailable;
-use crate::node::{Feature, PublishError, Published, ReadError};
+use crate::node::{PublishError, Published, ReadError};
 use crate::publisher::announced;
 use crate::publisher::sorting::Subject;
 use crate::publisher::state_entries::{state_in, subject_of};
@@ -398,10 +398,6 @@ impl Proofs {
             tokio::time::sleep(pause).await;
         }
         self.base.sorting().subject(subject.id()).await?;
-        self.members
-            .expect_none_too_old(Feature::STATES)
-            .await
-            .map_err(|error| error.to_string())?;
         let began = Instant::now();
         let _making = self.state.state_in_work.begin(began);
         let state = self.base.publisher.agree_on(subject).await?;

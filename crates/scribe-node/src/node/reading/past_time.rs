@@ -7,8 +7,8 @@ use tokio::time::{sleep, timeout};
 
 use super::Reading;
 use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
+use crate::node::ReadError;
 use crate::node::base::REQUEST_TIMEOUT;
-use crate::node::{AdminError, ReadError};
 use crate::sequencer::time_marks::AHEAD_MAX_MS;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -81,33 +81,12 @@ impl Reading {
         loop {
             leadership.borrow_and_update();
             let request = AdminRequest { action: admin::MARK_TIME, time_ms, ..Default::default() };
-            let asked = async {
-                match self.members.ask_leader(request).await {
-                    // Only a leader that does not know the request refuses it.
-                    Err(AdminError::Refused { .. }) => self.wait_for_older_leader(time_ms).await,
-                    other => other.ok().map(drop),
-                }
-            };
             tokio::select! {
-                marked = asked => if marked.is_some() { return },
+                marked = self.members.ask_leader(request) => if marked.is_ok() { return },
                 Ok(()) = leadership.changed() => {}
             }
             sleep(RETRY_PAUSE).await;
         }
-    }
-
-    /// A leader of 0.1.1 or before makes no marks. So this node lets the time pass, and then waits for that leader's whole log.
-    async fn wait_for_older_leader(&self, time_ms: u64) -> Option<()> {
-        sleep(self.until_past_on_all_clocks(time_ms)).await;
-        let last = self
-            .members
-            .ask_status(self.base.consensus.health_check().current_leader?)
-            .await
-            .ok()?
-            .last_log_index;
-        let mut applied = self.base.store.watch_applied();
-        let reached = applied.wait_for(|applied| applied.last_log_id.map(|id| id.index.0) >= last);
-        reached.await.ok().map(drop)
     }
 
     /// As the leader of `term`, commits a mark after `time_ms`.

@@ -321,7 +321,7 @@ impl Node {
         });
         let node = Self { inner };
         node.start_duty(background::WatchSpace);
-        node.start_duty(background::Purge::default());
+        node.start_duty(background::Purge);
         if !node.base().options.importing {
             // Before any eviction, which asks whether a segment keeps its columns.
             let columns = KeepColumns::new(&node.inner.reading);

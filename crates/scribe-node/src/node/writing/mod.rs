@@ -20,7 +20,6 @@ use tokio::time::Instant;
 
 use super::base::duty::{Duty, Step, Wake};
 use super::base::{Base, REQUEST_TIMEOUT, outcome};
-use super::members::Members;
 use super::proving::Proofs;
 use super::{Appended, ImportedEntry, Transaction, TransactionAppended, Write};
 use crate::consensus::{Leadership, NodeId};
@@ -45,7 +44,6 @@ const READS_IN_FLIGHT: usize = 16;
 #[derive(Debug, Clone)]
 pub struct Writing {
     base: Arc<Base>,
-    members: Members,
     proofs: Proofs,
     state: Arc<State>,
 }
@@ -76,10 +74,10 @@ impl Duty<Writing> for ProbeLeader {
 }
 
 impl Writing {
-    pub(crate) fn new(base: Arc<Base>, members: Members, proofs: Proofs) -> Self {
+    pub(crate) fn new(base: Arc<Base>, proofs: Proofs) -> Self {
         let forwarder = Forwarder::start(base.consensus.clone());
         let state = State { forwarder, begun: AtomicBool::new(false) };
-        Self { base, members, proofs, state: Arc::new(state) }
+        Self { base, proofs, state: Arc::new(state) }
     }
 
     pub(crate) async fn append_writes(
@@ -264,11 +262,6 @@ impl Writing {
         match leadership {
             Leadership::Leading { .. } => self.append_here(jobs, order, deadline).await,
             Leadership::Waiting { leader: Some(leader) } => {
-                if order == Order::Parts
-                    && let Err(error) = self.members.expect_leader_knows_streams(leader).await
-                {
-                    return vec![Err(error); count];
-                }
                 let forwarded = self.state.forwarder.append_all(leader, jobs, order);
                 tokio::time::timeout_at(deadline, forwarded).await.unwrap_or_else(|_| {
                     self.state.forwarder.note_no_answer(leader);

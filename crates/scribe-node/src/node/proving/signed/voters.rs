@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::scan::{ScanBudget, Setback, VOTER_WAIT};
-use crate::cluster::messages::{ResultAnswer, ResultRequest, code, kind, parts};
+use crate::cluster::messages::{ResultAnswer, ResultRequest, kind, parts};
 use crate::cluster::peer::{CallError, Lane, Wait};
 use crate::consensus::NodeId;
 use crate::node::error::unavailable;
@@ -98,9 +98,6 @@ impl Proofs {
                         "it finds another result".to_owned()
                     }
                 },
-                Err(CallError::Remote { code: code::MALFORMED, .. }) => {
-                    "its version signs no results, so upgrade it".to_owned()
-                }
                 // Only the message tells that an earlier release does not know the question's rules.
                 Err(error) if error.to_string().contains("needs a newer version") => {
                     "it cannot evaluate this query, so upgrade it to a newer version".to_owned()
