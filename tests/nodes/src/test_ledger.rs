@@ -67,6 +67,11 @@ pub fn options(directory: &Path) -> NodeOptions {
     }
 }
 
+/// Begins the ledger as releases up to 0.1.5 did.
+pub fn from_level_2(options: &mut NodeOptions) {
+    options.first_level = scribe_store::ledger::level::FormatLevel::BASE;
+}
+
 impl TestLedger {
     pub async fn start() -> Self {
         Self::start_with(|_| {}).await

@@ -12,6 +12,7 @@ use scribe_node::cluster::peer::{JoinToken, PeerTimeouts};
 use scribe_node::consensus::{ConsensusOptions, PeerAddress};
 use scribe_node::node::Node;
 use scribe_node::node::options::NodeOptions;
+use scribe_store::ledger::level::FormatLevel;
 use scribe_store::store::view::index::IndexKind;
 use scribe_store::store::view::index::memory::MemoryIndex;
 use scribe_store::world::descriptors::Descriptors;
@@ -189,6 +190,11 @@ impl Machine {
             // The operator promotes these. The others become voters by themselves.
             stay_learner: id.is_multiple_of(2),
             publish_interval_ms: options.publish_interval_ms,
+            // Ledgers of earlier releases go on in their formats, and `packing.rs` raises some of them.
+            first_level: match Chance::new(options.seed, "first level").percent(50) {
+                true if store.is_none() => FormatLevel::BASE,
+                _ => FormatLevel::NEW_LEDGER,
+            },
             segment_bytes_max: options.segment_bytes_max,
             segment_leaves_max: options.segment_leaves_max,
             disk_reserve_bytes: 64 * 1_024,

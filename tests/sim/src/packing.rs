@@ -20,7 +20,7 @@ use crate::http;
 /// The disk operations of a packed copy, from its creation to the last sync of a directory, and one more.
 pub const COPY_OPERATIONS: u64 = 9;
 
-/// Raises the level in two of three seeds, in the first half of the faults. A ledger with an archive mostly has it.
+/// Raises the level in two of three seeds, in the first half of the faults. Most ledgers begin above it.
 pub async fn raise_level(clients: Arc<Clients>) {
     let mut chance = Chance::new(clients.options.seed, "level");
     if chance.percent(33) {

@@ -11,6 +11,7 @@ use crate::archive::progress::ArchiveOptions;
 use crate::cluster::files::FilesError;
 use crate::cluster::peer::PeerTimeouts;
 use crate::consensus::{ConsensusError, ConsensusOptions, NodeId};
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 use crate::sequencer::error::AppendError;
 use crate::store::error::StoreError;
@@ -56,6 +57,9 @@ pub struct NodeOptions {
     /// For tests: a ledger that this start creates has small segments, on every node and for ever.
     #[doc(hidden)]
     pub test_segments: Option<TestSegments>,
+    /// For tests of the older formats: the level of a ledger that this start creates.
+    #[doc(hidden)]
+    pub first_level: FormatLevel,
     /// The ledger's archive in an object store, if it has one. The same on every node.
     pub archive: Option<ArchiveOptions>,
     /// The archive that this node follows, without a vote and without the ledger's keys.
@@ -110,6 +114,7 @@ impl Default for NodeOptions {
             segment_bytes_max: limits::SEGMENT_BYTES_MAX,
             segment_leaves_max: limits::SEGMENT_LEAVES_MAX,
             test_segments: None,
+            first_level: FormatLevel::NEW_LEDGER,
             archive: None,
             follow: None,
             disk_reserve_bytes: limits::DISK_RESERVE_BYTES,

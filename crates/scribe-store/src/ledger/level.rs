@@ -30,6 +30,8 @@ impl FormatLevel {
     pub const PACKING: Self = Self(6);
     /// Adds sign-in entries: issuers of JWTs, and identities.
     pub const SIGN_IN: Self = Self(7);
+    /// The level of a new ledger. Every release that may be a member must know it, because no member is asked.
+    pub const NEW_LEDGER: Self = Self::SIGN_IN;
     /// The highest level that this program knows.
     pub const KNOWN: Self = Self::SIGN_IN;
 
@@ -129,9 +131,6 @@ impl<'a> Feature<'a> {
     /// An archive whose log is encrypted.
     pub const ARCHIVE_ENCRYPTION: Feature<'static> =
         Feature::new("an encrypted archive", FormatLevel::ERASURE);
-
-    /// An erasure clears only the shared idempotency keys of its own streams, and sweeps clear the rest.
-    pub const SWEEPS: Feature<'static> = Feature::new("a sweep", FormatLevel::SWEEPS);
 
     /// Sign-in entries.
     pub const SIGN_IN: Feature<'static> = Feature::new("an issuer of JWTs", FormatLevel::SIGN_IN);

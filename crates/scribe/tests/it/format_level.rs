@@ -29,7 +29,9 @@ use crate::files::contents;
 use crate::processes::{binary, command, lasting_address, ok, outcome};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually, free_address};
-use crate::test_ledger::{TestLedger, append_all, options, put, start_again, wait_until};
+use crate::test_ledger::{
+    TestLedger, append_all, from_level_2, options, put, start_again, wait_until,
+};
 
 const TRIAL: Feature<'static> = Feature::new("the trial feature", FormatLevel::RECORDED);
 
@@ -111,7 +113,7 @@ async fn raise(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn level_rises_only_when_every_member_knows_it() {
-    let mut cluster = TestCluster::new(3).await;
+    let mut cluster = TestCluster::with(3, from_level_2).await;
     cluster.make_leader(1).await;
     seal(cluster.node(1), "before").await;
 
@@ -157,7 +159,7 @@ async fn level_rises_only_when_every_member_knows_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn older_node_cannot_join_and_a_current_one_learns_the_level_from_segments() {
-    let mut cluster = TestCluster::new(1).await;
+    let mut cluster = TestCluster::with(1, from_level_2).await;
     raise(cluster.node(1)).await;
     for round in 0..4 {
         seal(cluster.node(1), &format!("after-{round}")).await;
@@ -189,7 +191,7 @@ async fn older_node_cannot_join_and_a_current_one_learns_the_level_from_segments
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn older_member_blocks_the_first_issuer_by_name() {
-    let mut cluster = TestCluster::new(3).await;
+    let mut cluster = TestCluster::with(3, from_level_2).await;
     cluster.make_leader(1).await;
     let old = stand_in(&mut cluster, 3, 1).await;
     let issuer = serde_json::json!([crate::access_support::app(&serde_json::json!({}))]);
@@ -227,8 +229,7 @@ fn folder_archive(folder: &Path) -> (String, Option<ArchiveOptions>) {
 async fn level_survives_restart_rebuild_archive_and_export() {
     let folder = tempfile::tempdir().unwrap();
     let (archive_url, archive) = folder_archive(folder.path());
-    // Not from its first start: a new ledger would record its archive, and raise its level for that.
-    let mut ledger = TestLedger::start().await;
+    let mut ledger = TestLedger::start_with(from_level_2).await;
     ledger.options.archive = archive;
     ledger.restart().await;
     let home = ledger.directory.path().to_owned();
@@ -278,4 +279,17 @@ async fn level_survives_restart_rebuild_archive_and_export() {
     let until = scribe_node::node::restore::Until::END;
     scribe_node::node::restore::restore(&restored, bucket, until, |_, _| {}).await.unwrap();
     assert_eq!(magic(&restored.data_dir), "SCRMANI3");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_ledger_begins_at_level_7_and_an_older_one_keeps_its_level() {
+    let (new, cluster) = (TestLedger::start().await, TestCluster::new(3).await);
+    cluster.same_everywhere().await;
+    for node in [&new.node, cluster.node(1), cluster.node(2), cluster.node(3)] {
+        assert_eq!(node.base().format_level().get(), 7);
+    }
+    let mut older = TestLedger::start_with(from_level_2).await;
+    older.options.first_level = NodeOptions::default().first_level;
+    older.restart().await;
+    assert_eq!(older.node.base().format_level(), FormatLevel::BASE);
 }

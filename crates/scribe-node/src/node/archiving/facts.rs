@@ -5,7 +5,6 @@
 //! level of an older ledger.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Archiving;
@@ -154,8 +153,7 @@ impl Archiving {
         }
         let own = self.archive_settings();
         let recorded = self.archive_facts().as_deref().map(Settings::recorded);
-        let may_record = self.base.format_level().is_recorded()
-            || self.state.began_ledger.load(Ordering::Relaxed);
+        let may_record = self.base.format_level().is_recorded();
         let is_settled = match recorded {
             Some(recorded) => own.place == recorded.place && (recorded.first || !own.first),
             None => own == Settings::NONE || !may_record,
@@ -171,14 +169,8 @@ impl Archiving {
             &voters().map(settings_of).collect::<Vec<_>>(),
             self.state.was_restored,
         ) {
-            // A new ledger has no older program to go back to. If a member knows less, it starts lower.
-            if recorded.is_none() && self.state.began_ledger.load(Ordering::Relaxed) {
-                let _ = self.members.require_level(Feature::SWEEPS).await;
-            }
             // After a failure, the next round is the next attempt.
-            if self.members.require_level(Feature::ARCHIVE_FACTS).await.is_ok() {
-                self.propose_facts(first).await;
-            }
+            self.propose_facts(first).await;
         }
     }
 

@@ -14,7 +14,6 @@ mod table;
 pub(super) mod upload;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 use scribe_proof::index::TreeSize;
@@ -41,8 +40,8 @@ struct State {
     remote: Option<Arc<Remote>>,
     /// The archive settings that other members have told this node while it led.
     told_settings: settings::Told,
-    /// Whether this process began the ledger, and no member is too old for the archive's facts.
-    began_ledger: AtomicBool,
+    /// Whether this process began the ledger.
+    began_ledger: bool,
     /// Whether this is the first start after a restore.
     was_restored: bool,
     /// The key of the newest objects, if this node lacked it when it last led.
@@ -70,7 +69,7 @@ impl Archiving {
             archive,
             remote,
             told_settings: Mutex::default(),
-            began_ledger: AtomicBool::new(began_ledger),
+            began_ledger,
             was_restored,
             needed_key: Mutex::default(),
             unreadable: Arc::default(),

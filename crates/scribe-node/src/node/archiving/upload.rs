@@ -137,8 +137,8 @@ impl Duty<Archiving> for Upload {
                 };
                 let _ = store.watch_applied().wait_for(is_recorded).await;
             }
-            if archiving.state.began_ledger.load(Ordering::Relaxed) {
-                // A new ledger raises its format level when it records its archive, unless the settings differ.
+            if archiving.state.began_ledger {
+                // A new archive names the level, which precedes the first entry. Its place is recorded, unless the settings differ.
                 let mut applied = store.watch_applied();
                 let _ = applied.wait_for(|applied| applied.tree_size > TreeSize::EMPTY).await;
                 let recorded = applied.wait_for(|applied| applied.archive.is_some());

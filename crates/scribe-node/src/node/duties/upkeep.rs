@@ -93,6 +93,7 @@ pub(crate) async fn lead(node: &Node) -> Result<(), StartError> {
     while !node.is_alone() && inner.base.store.index_is_incomplete() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+    inner.members.begin_at_first_level().await?;
     let first_entries = FirstEntries {
         store: &inner.base.store,
         sequencer: &inner.base.sequencer,

@@ -2,6 +2,8 @@
 //!
 //! The leader raises the level with a frame in the log. It admits no node meanwhile, and afterwards none that knows less.
 
+use scribe_proof::index::TreeSize;
+
 use super::{AdminError, Members};
 use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin};
 use crate::consensus::{ConsensusError, Leadership, NodeId, Proposal, ProposalResult};
@@ -44,6 +46,21 @@ impl Members {
         self.ask_leader(request).await?;
         // The caller goes on at once, and this node may not have applied the frame yet.
         self.base.barrier().await.map(drop).map_err(AdminError::unavailable)
+    }
+
+    /// As leader, gives a ledger without entries its first level. An import brings the level of its export.
+    pub(crate) async fn begin_at_first_level(&self) -> Result<(), ConsensusError> {
+        let (base, level) = (&self.base, self.base.options.first_level);
+        let is_new = base.applied_size() == TreeSize::EMPTY && !base.options.importing;
+        if !is_new || base.format_level() >= level {
+            return Ok(());
+        }
+        // Crash after this: the ledger still has no entries, and the next leader writes them.
+        match base.consensus.client_write(Proposal::Level(level)).await {
+            ProposalResult::Applied(_) => Ok(()),
+            ProposalResult::Refused { leader } => Err(ConsensusError::NotLeader { leader }),
+            ProposalResult::Unknown(reason) => Err(ConsensusError::Unavailable(reason)),
+        }
     }
 
     /// As leader, raises the ledger's level.
