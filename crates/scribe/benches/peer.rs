@@ -70,7 +70,7 @@ async fn main() -> Outcome<()> {
         };
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
-        let server = Server::start(listener, options(&files(1)?, tls)?, Arc::new(Echo)).await?;
+        let server = Server::start(listener, options(&files(1)?, tls)?, Arc::new(Echo), None)?;
         let pool = ConnectionPool::new(options(&files(2)?, tls)?);
         for (what, callers) in [("stands", 1), ("stands", 64), ("new", 1)] {
             let before = server.stats().accepted;

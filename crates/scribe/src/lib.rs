@@ -91,13 +91,15 @@ pub mod consensus {
     pub use scribe_node::cluster::peer::ConnectionPool;
     #[doc(inline)]
     pub use scribe_node::consensus::{
-        AppliedOutcome, ConsensusError, ConsensusOptions, Network, NetworkFactory, NodeId,
-        PeerAddress, Proposal, ProposalResult,
+        AppliedOutcome, ConsensusError, ConsensusMetrics, ConsensusOptions, MembershipConfig,
+        Network, NetworkFactory, NodeId, PeerAddress, Proposal, ProposalResult,
     };
 }
 
 /// The frames that a [`ConsensusNode`] orders.
 pub mod ledger {
+    #[doc(inline)]
+    pub use scribe_proof::leaf::{Leaf, commitment};
     #[doc(inline)]
     pub use scribe_store::ledger::EntriesFrame;
 

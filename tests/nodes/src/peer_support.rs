@@ -165,7 +165,7 @@ impl Node {
         let answers = Arc::new(Answers::default());
         let listener = TcpListener::bind(address).await.unwrap();
         let handler = Arc::new(Answering(Arc::clone(&answers)));
-        let server = Server::start(listener, options, handler).await.unwrap();
+        let server = Server::start(listener, options, handler, None).unwrap();
         let address = server.local_address().to_string();
         Node { server, answers, address }
     }

@@ -63,7 +63,7 @@ async fn put_behind_relay(cluster: &TestCluster, id: u64, round_trip: Duration, 
     });
     let relay = PeerAddress { raft_addr, http_addr: "127.0.0.1:1".to_owned() };
     for other in cluster.all_but(id) {
-        cluster.node(other).consensus().learn_address(id, relay.clone());
+        cluster.node(other).consensus().register_peer(id, relay.clone());
     }
 }
 
@@ -268,7 +268,7 @@ async fn follower_whose_writes_do_not_reach_the_leader_is_not_ready_until_they_w
     follower.append(put("before", "v")).await.unwrap();
     let lead_to = |raft_addr: String| {
         let address = PeerAddress { raft_addr, http_addr: "127.0.0.1:1".to_owned() };
-        follower.consensus().learn_address(leader, address);
+        follower.consensus().register_peer(leader, address);
     };
     let closing = TcpListener::bind("127.0.0.1:0").await.unwrap();
     lead_to(closing.local_addr().unwrap().to_string());

@@ -48,7 +48,7 @@ async fn status_shows_a_broken_link_between_two_followers() {
     let cluster = TestCluster::new(3).await;
     cluster.make_leader(1).await;
     let nowhere = PeerAddress { raft_addr: free_address(), http_addr: free_address() };
-    cluster.node(2).consensus().learn_address(3, nowhere);
+    cluster.node(2).consensus().register_peer(3, nowhere);
     cluster.node(2).consensus().close_peer(3);
     expect_not_ready(&cluster, 2, "cannot reach node 3").await;
 }

@@ -66,7 +66,7 @@ async fn follower_that_loses_a_response_does_not_bring_an_erased_write_back() {
     let leader = cluster.node(leader_id);
     let follower = cluster.node(cluster.follower().await);
     let (relay, lose_responses) = lossy_relay(cluster.raft_addr(leader_id)).await;
-    follower.consensus().learn_address(leader_id, relay);
+    follower.consensus().register_peer(leader_id, relay);
     follower.consensus().close_peer(leader_id);
     let server = TestServer::over(follower).await;
     let post = async |path| server.send("POST", path, &[], Some(b"event\n")).await.status;

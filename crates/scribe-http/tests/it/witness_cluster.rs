@@ -538,7 +538,7 @@ async fn follower_that_missed_a_cosignature_gets_it_without_a_write() {
         let http_addr = "127.0.0.1:1".to_owned();
         leader
             .consensus()
-            .learn_address(id, scribe_node::consensus::PeerAddress { raft_addr, http_addr });
+            .register_peer(id, scribe_node::consensus::PeerAddress { raft_addr, http_addr });
         leader.consensus().close_peer(id);
     };
     link("127.0.0.1:1".to_owned());

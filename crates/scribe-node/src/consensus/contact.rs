@@ -89,7 +89,7 @@ impl ConsensusNode {
     /// # Errors
     /// Which side has been silent, and for how long.
     pub fn in_touch(&self) -> Result<(), String> {
-        let metrics = self.metrics();
+        let metrics = self.core_metrics();
         let heard = self.contact.heard.lock().elapsed();
         let (who, silence) = match metrics.state {
             ServerState::Leader if self.voters().len() < 2 => return Ok(()),

@@ -44,7 +44,7 @@ impl ConsensusNode {
     pub(crate) async fn watch_leader(&self, delay: Duration) -> Duration {
         self.probe_leader().await;
         self.set_fallback_timer();
-        let (metrics, now) = (self.metrics(), Instant::now());
+        let (metrics, now) = (self.core_metrics(), Instant::now());
         let (stands_at, messages, timeout) = {
             let mut timer = self.elections.timer();
             match metrics.state {
@@ -73,7 +73,7 @@ impl ConsensusNode {
                 timer.messages() == messages && timer.stands_at(Duration::ZERO) <= now,
             )
         };
-        if is_granted && is_still_lost && may_stand() && self.metrics().current_term < term {
+        if is_granted && is_still_lost && may_stand() && self.core_metrics().current_term < term {
             self.elections.timer().stand(term, now);
             // A core that has stopped says so through `fatal`.
             let _ = self.raft.trigger().elect(false).await;

@@ -103,12 +103,12 @@ impl ConsensusNode {
 
     /// All voters, of both configurations during a change.
     pub fn voters(&self) -> BTreeSet<NodeId> {
-        self.metrics().membership_config.voter_ids().collect()
+        self.core_metrics().membership_config.voter_ids().collect()
     }
 
     /// Every member but this node.
     pub fn other_members(&self) -> Vec<NodeId> {
-        let metrics = self.metrics();
+        let metrics = self.core_metrics();
         metrics
             .membership_config
             .nodes()
@@ -123,7 +123,7 @@ impl ConsensusNode {
         if self.departed.contains(id) {
             return false;
         }
-        let metrics = self.metrics();
+        let metrics = self.core_metrics();
         !is_confirmed_leader(&metrics)
             || metrics.membership_config.get_node(&id).is_some()
             // A removal that is not committed may still be lost.
@@ -132,7 +132,7 @@ impl ConsensusNode {
 
     /// Whether `id` is a member, as far as this node knows. Without a membership, every node is.
     pub fn knows(&self, id: NodeId) -> bool {
-        let metrics = self.metrics();
+        let metrics = self.core_metrics();
         let membership = &metrics.membership_config;
         membership.nodes().next().is_none()
             || membership.get_node(&id).is_some()
@@ -141,7 +141,7 @@ impl ConsensusNode {
 
     /// Every member, with what this node knows of it.
     pub fn members(&self) -> Vec<Member> {
-        let metrics = self.metrics();
+        let metrics = self.core_metrics();
         // During a change: the voters after it.
         let voters: BTreeSet<NodeId> = metrics
             .membership_config
@@ -198,7 +198,7 @@ impl ConsensusNode {
     pub fn check_may_vote(&self, id: NodeId) -> Result<(), ConsensusError> {
         let members = self.members();
         let member = find(&members, id)?;
-        let committed = self.metrics().local_committed.map(|id| LogIndex(id.index));
+        let committed = self.core_metrics().local_committed.map(|id| LogIndex(id.index));
         expect_caught_up(id, member.voter || member.matched >= committed)
     }
 
@@ -328,7 +328,7 @@ impl ConsensusNode {
 
     /// The members as they are now. A change based on them fails if the membership has changed since.
     fn judged(&self) -> Judged {
-        let metrics = self.metrics();
+        let metrics = self.core_metrics();
         let membership = &metrics.membership_config;
         let joint = membership.membership().get_joint_config().len() > 1;
         Judged {

@@ -13,6 +13,7 @@ mod elections;
 #[doc(hidden)]
 pub mod fuzzing;
 mod members;
+mod metrics;
 pub mod peers;
 pub mod raft;
 pub mod remembered;
@@ -62,9 +63,12 @@ use contact::Contact;
 use departures::Departed;
 use election_timer::Elections;
 pub use members::Member;
+pub use metrics::{ConsensusMetrics, MembershipConfig};
+use scribe_proof::index::{LeafIndex, TreeSize};
 
-use crate::store::Store;
+use crate::cluster::peer::Server;
 use crate::store::segment::frame::{LogId, LogIndex};
+use crate::store::{Entry, Store};
 use crate::world::task::spawn;
 
 /// The log target of openraft.
@@ -218,6 +222,8 @@ pub struct ConsensusNode {
     votes_withheld: Arc<AtomicU64>,
     acknowledged: Acknowledged,
     reads: WaitingReads,
+    /// `None` inside a `Node`, which owns the server and the store.
+    own_server: Arc<Mutex<Option<Server>>>,
 }
 
 impl std::fmt::Debug for ConsensusNode {
@@ -230,8 +236,170 @@ impl std::fmt::Debug for ConsensusNode {
 }
 
 impl ConsensusNode {
+    /// Reaches a peer at this address until the replicated address changes. Adds no member, and is lost at a restart.
+    pub fn register_peer(&self, id: NodeId, address: PeerAddress) {
+        self.addresses.believe(id, address);
+    }
+
+    /// The state of the Raft core, as this node sees it. May be stale.
+    pub fn metrics(&self) -> ConsensusMetrics {
+        ConsensusMetrics::of(&self.core_metrics())
+    }
+
+    /// Proposes in this node's current term, and waits until the proposal is applied.
+    pub async fn client_write(&self, proposal: Proposal) -> ProposalResult {
+        self.propose(proposal, self.core_metrics().current_term).await.result().await
+    }
+
+    /// This node's address for its peers, with the port that the system chose.
+    pub fn raft_addr(&self) -> &str {
+        &self.transport.own_raft_addr
+    }
+
+    /// The number of entries that this node has applied.
+    pub fn applied_size(&self) -> TreeSize {
+        self.store.applied_size()
+    }
+
+    /// An entry that this node has applied. Call [`Self::read_barrier`] first to see every committed one.
+    ///
+    /// # Errors
+    /// The entry cannot be read.
+    pub async fn entry(&self, index: LeafIndex) -> io::Result<Option<Entry>> {
+        let store = self.store.clone();
+        crate::world::blocking::io(move || store.entry(index)).await
+    }
+
+    /// Gives a new group its first membership. Succeeds again with the same members.
+    pub async fn initialize(
+        &self,
+        members: BTreeMap<NodeId, PeerAddress>,
+    ) -> Result<(), ConsensusError> {
+        match self.raft.initialize(members.clone()).await {
+            Ok(()) => Ok(()),
+            Err(RaftError::APIError(InitializeError::NotAllowed(not_allowed))) => {
+                let metrics = self.raft.metrics().borrow_watched().clone();
+                let same = metrics.membership_config.voter_ids().collect::<BTreeSet<_>>()
+                    == members.keys().copied().collect::<BTreeSet<_>>();
+                if same { Ok(()) } else { Err(ConsensusError::Refused(not_allowed.to_string())) }
+            }
+            Err(RaftError::APIError(error)) => Err(ConsensusError::Refused(error.to_string())),
+            Err(RaftError::Fatal(fatal)) => Err(stopped(fatal)),
+        }
+    }
+
+    /// Adds a node that receives the log without voting. Returns when the change is committed.
+    pub async fn add_learner(
+        &self,
+        id: NodeId,
+        address: PeerAddress,
+    ) -> Result<(), ConsensusError> {
+        let change = ChangeMembers::AddNodes(BTreeMap::from([(id, address)]));
+        self.propose_change(change, true, None).await
+    }
+
+    /// Makes exactly `voters` the voters. With `retain`, former voters stay as learners.
+    pub async fn change_membership(
+        &self,
+        voters: BTreeSet<NodeId>,
+        retain: bool,
+    ) -> Result<(), ConsensusError> {
+        if voters.is_empty() {
+            return Err(ConsensusError::Refused(
+                "a ledger needs at least one voter, found none".to_owned(),
+            ));
+        }
+        self.propose_change(ChangeMembers::ReplaceAllVoters(voters), retain, None).await
+    }
+
+    /// The address of a peer: the one this node was told since the peer moved, else the replicated one.
+    pub fn peer_address(&self, id: NodeId) -> Option<PeerAddress> {
+        self.addresses.get(id)
+    }
+
+    /// Whether this node believes it leads. May be stale: never decide a write or a read by it.
+    pub fn is_leader(&self) -> bool {
+        self.raft.is_leader() && self.standing().aside().is_none()
+    }
+
+    /// The leader, as far as this node knows. May be stale.
+    pub async fn current_leader(&self) -> Option<NodeId> {
+        self.raft.current_leader().await
+    }
+
+    /// The state of this node, as it sees itself.
+    pub fn health_check(&self) -> HealthStatus {
+        let mut metrics = self.core_metrics();
+        if self.standing().aside().is_some() && metrics.state != ServerState::Shutdown {
+            // The Raft core of a sole voter still believes that it leads.
+            (metrics.state, metrics.current_leader) = (ServerState::Learner, None);
+        }
+        HealthStatus {
+            node_id: self.node_id,
+            is_leader: metrics.state == ServerState::Leader,
+            current_leader: metrics.current_leader,
+            state: match metrics.state {
+                ServerState::Leader => "leader",
+                ServerState::Follower => "follower",
+                ServerState::Candidate => "candidate",
+                ServerState::Learner => "learner",
+                ServerState::Shutdown => "shutdown",
+            },
+            last_log_index: metrics.last_log_index.map(LogIndex),
+            last_applied: metrics.last_applied.map(|id| LogIndex(id.index)),
+            current_term: metrics.current_term,
+            fatal: metrics.running_state.err().map(|fatal| fatal.to_string()),
+        }
+    }
+
+    /// Waits until everything committed before the call is applied here, so that a read after it is linearizable. A
+    /// follower asks the leader for the log index. One call serves all readers that were waiting when it began.
+    pub async fn read_barrier(&self) -> Result<(), ConsensusError> {
+        self.wait_read(self.committed_now().await?).await
+    }
+
+    /// Waits until this node leads and has applied an entry of its own term.
+    pub async fn wait_leading(&self, timeout: Duration) -> Result<u64, ConsensusError> {
+        let mut leadership = self.leadership();
+        let waited = tokio::time::timeout(timeout, async {
+            loop {
+                match *leadership.borrow_and_update() {
+                    Leadership::Leading { term } => return Ok(term),
+                    Leadership::Stopped => {
+                        let reason = self.health_check().fatal.unwrap_or_default();
+                        return Err(ConsensusError::Stopped(reason));
+                    }
+                    Leadership::Waiting { .. } => {}
+                }
+                if leadership.changed().await.is_err() {
+                    return Err(ConsensusError::Stopped("consensus has stopped".to_owned()));
+                }
+            }
+        })
+        .await;
+        waited.unwrap_or(Err(ConsensusError::NoQuorum))
+    }
+
+    /// Stops the Raft core. A node that was started by itself also closes its port and its data directory.
+    pub async fn shutdown(&self) -> io::Result<()> {
+        // In a task of its own: if the caller dropped openraft's shutdown half way, later calls to the core would panic.
+        let raft = self.raft.clone();
+        let stopped = spawn(async move { raft.shutdown().await }).await;
+        if let Some(server) = self.own_server.lock().await.take() {
+            server.shutdown().await;
+            let store = self.store.clone();
+            crate::world::blocking::run(move || store.shutdown())
+                .await
+                .map_err(io::Error::other)?;
+        }
+        stopped.map_err(io::Error::other)?.map_err(|error| io::Error::other(error.to_string()))
+    }
+}
+
+#[doc(hidden)]
+impl ConsensusNode {
     /// Starts the Raft core over an open store.
-    pub async fn start(
+    pub(crate) async fn over_store(
         node_id: NodeId,
         store: Store,
         options: ConsensusOptions,
@@ -316,163 +484,29 @@ impl ConsensusNode {
             votes_withheld: Arc::default(),
             acknowledged,
             reads,
+            own_server: Arc::default(),
         };
         // The only voter need not wait for another leader's lease.
-        let voters: Vec<NodeId> = node.metrics().membership_config.voter_ids().collect();
+        let voters: Vec<NodeId> = node.core_metrics().membership_config.voter_ids().collect();
         if voters == [node_id] && !restoring {
             node.raft.trigger().elect(false).await.map_err(stopped)?;
         }
         Ok(node)
     }
 
-    /// Gives a new group its first membership. Succeeds again with the same members.
-    pub async fn initialize(
-        &self,
-        members: BTreeMap<NodeId, PeerAddress>,
-    ) -> Result<(), ConsensusError> {
-        match self.raft.initialize(members.clone()).await {
-            Ok(()) => Ok(()),
-            Err(RaftError::APIError(InitializeError::NotAllowed(not_allowed))) => {
-                let metrics = self.raft.metrics().borrow_watched().clone();
-                let same = metrics.membership_config.voter_ids().collect::<BTreeSet<_>>()
-                    == members.keys().copied().collect::<BTreeSet<_>>();
-                if same { Ok(()) } else { Err(ConsensusError::Refused(not_allowed.to_string())) }
-            }
-            Err(RaftError::APIError(error)) => Err(ConsensusError::Refused(error.to_string())),
-            Err(RaftError::Fatal(fatal)) => Err(stopped(fatal)),
-        }
-    }
-
-    /// Adds a node that receives the log without voting. Returns when the change is committed.
-    pub async fn add_learner(
-        &self,
-        id: NodeId,
-        address: PeerAddress,
-    ) -> Result<(), ConsensusError> {
-        let change = ChangeMembers::AddNodes(BTreeMap::from([(id, address)]));
-        self.propose_change(change, true, None).await
-    }
-
-    /// Makes exactly `voters` the voters. With `retain`, former voters stay as learners.
-    pub async fn change_membership(
-        &self,
-        voters: BTreeSet<NodeId>,
-        retain: bool,
-    ) -> Result<(), ConsensusError> {
-        if voters.is_empty() {
-            return Err(ConsensusError::Refused(
-                "a ledger needs at least one voter, found none".to_owned(),
-            ));
-        }
-        self.propose_change(ChangeMembers::ReplaceAllVoters(voters), retain, None).await
-    }
-
-    /// Another name of [`Self::learn_address`].
-    pub fn register_peer(&self, id: NodeId, address: PeerAddress) {
-        self.learn_address(id, address);
-    }
-
-    /// The address of a peer: the one this node was told since the peer moved, else the replicated one.
-    pub fn peer_address(&self, id: NodeId) -> Option<PeerAddress> {
-        self.addresses.get(id)
-    }
-
-    /// Whether this node believes it leads. May be stale: never decide a write or a read by it.
-    pub fn is_leader(&self) -> bool {
-        self.raft.is_leader() && self.standing().aside().is_none()
-    }
-
-    /// The leader, as far as this node knows. May be stale.
-    pub async fn current_leader(&self) -> Option<NodeId> {
-        self.raft.current_leader().await
-    }
-
-    /// The state of this node, as it sees itself.
-    pub fn health_check(&self) -> HealthStatus {
-        let mut metrics = self.metrics();
-        if self.standing().aside().is_some() && metrics.state != ServerState::Shutdown {
-            // The Raft core of a sole voter still believes that it leads.
-            (metrics.state, metrics.current_leader) = (ServerState::Learner, None);
-        }
-        HealthStatus {
-            node_id: self.node_id,
-            is_leader: metrics.state == ServerState::Leader,
-            current_leader: metrics.current_leader,
-            state: match metrics.state {
-                ServerState::Leader => "leader",
-                ServerState::Follower => "follower",
-                ServerState::Candidate => "candidate",
-                ServerState::Learner => "learner",
-                ServerState::Shutdown => "shutdown",
-            },
-            last_log_index: metrics.last_log_index.map(LogIndex),
-            last_applied: metrics.last_applied.map(|id| LogIndex(id.index)),
-            current_term: metrics.current_term,
-            fatal: metrics.running_state.err().map(|fatal| fatal.to_string()),
-        }
-    }
-
-    /// A copy of the Raft core's metrics. Never hold the watched value across an await.
-    pub fn metrics(&self) -> RaftMetrics<TypeConfig> {
+    /// A copy of the Raft core's metrics.
+    pub(crate) fn core_metrics(&self) -> RaftMetrics<TypeConfig> {
         self.raft.metrics().borrow_watched().clone()
     }
 
-    /// Proposes, in the core's current term, and waits until the proposal is applied.
-    pub async fn client_write(&self, proposal: Proposal) -> ProposalResult {
-        match self.raft.client_write(proposal).await {
-            Ok(response) => ProposalResult::Applied(response.data),
-            Err(RaftError::APIError(error)) => result_of_error(error),
-            Err(RaftError::Fatal(fatal)) => ProposalResult::Unknown(fatal.to_string()),
-        }
+    /// Makes [`Self::shutdown`] stop this server, and close the store.
+    pub(crate) async fn own(&self, server: Server) {
+        *self.own_server.lock().await = Some(server);
     }
 
-    /// Waits until everything committed before the call is applied here, so that a read after it is linearizable. A
-    /// follower asks the leader for the log index. One call serves all readers that were waiting when it began.
-    pub async fn read_barrier(&self) -> Result<(), ConsensusError> {
-        self.wait_read(self.committed_now().await?).await
-    }
-
-    /// Waits until this node leads and has applied an entry of its own term.
-    pub async fn wait_leading(&self, timeout: Duration) -> Result<u64, ConsensusError> {
-        let mut leadership = self.leadership();
-        let waited = tokio::time::timeout(timeout, async {
-            loop {
-                match *leadership.borrow_and_update() {
-                    Leadership::Leading { term } => return Ok(term),
-                    Leadership::Stopped => {
-                        let reason = self.health_check().fatal.unwrap_or_default();
-                        return Err(ConsensusError::Stopped(reason));
-                    }
-                    Leadership::Waiting { .. } => {}
-                }
-                if leadership.changed().await.is_err() {
-                    return Err(ConsensusError::Stopped("consensus has stopped".to_owned()));
-                }
-            }
-        })
-        .await;
-        waited.unwrap_or(Err(ConsensusError::NoQuorum))
-    }
-
-    /// Stops the Raft core. The caller closes the store afterwards.
-    pub async fn shutdown(&self) -> io::Result<()> {
-        // In a task of its own: if the caller dropped openraft's shutdown half way, later calls to the core would panic.
-        let raft = self.raft.clone();
-        let stopped = spawn(async move { raft.shutdown().await }).await;
-        stopped.map_err(io::Error::other)?.map_err(|error| io::Error::other(error.to_string()))
-    }
-}
-
-#[doc(hidden)]
-impl ConsensusNode {
     /// Whether this group has a membership.
     pub async fn is_initialized(&self) -> Result<bool, ConsensusError> {
         self.raft.is_initialized().await.map_err(stopped)
-    }
-
-    /// Reaches a peer at this address until the replicated address changes. Adds no member, and is lost at a restart.
-    pub fn learn_address(&self, id: NodeId, address: PeerAddress) {
-        self.addresses.believe(id, address);
     }
 
     /// Forgets every address that this node was told: the replicated ones count again.
@@ -595,14 +629,14 @@ impl ConsensusNode {
                 "node {to} cannot hand leadership to itself"
             )));
         }
-        let voters: Vec<NodeId> = self.metrics().membership_config.voter_ids().collect();
+        let voters: Vec<NodeId> = self.core_metrics().membership_config.voter_ids().collect();
         if !voters.contains(&to) {
             return Err(ConsensusError::Refused(format!(
                 "only a voter can lead, and node {to} is not one; voters are {voters:?}"
             )));
         }
         // First: the other node's call for an election may come before this function returns.
-        self.hand_over.note(self.metrics().current_term, to);
+        self.hand_over.note(self.core_metrics().current_term, to);
         self.raft.trigger().transfer_leader(to).await.map_err(stopped)
     }
 

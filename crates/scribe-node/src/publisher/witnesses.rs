@@ -122,7 +122,7 @@ impl Outside {
             *awaited = None;
             return true;
         }
-        let (term, since) = (consensus.metrics().current_term, Instant::now());
+        let (term, since) = (consensus.core_metrics().current_term, Instant::now());
         awaited.take_if(|before| (before.cosigned, before.term) != (cosigned, term));
         awaited.get_or_insert(Awaited { cosigned, term, since }).since.elapsed() < AWAY_AFTER
     }

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,14 +18,11 @@ use scribe_node::cluster::peer::{
 use scribe_node::consensus::{NodeId, PeerAddress};
 use scribe_node::node::options::NodeOptions;
 use scribe_node::node::{Feature, FormatLevel, Node};
-use scribe_proof::Question;
 use scribe_store::archive::Bucket;
 use scribe_store::archive::progress::ArchiveOptions;
-use scribe_store::limits;
 use scribe_store::world::World;
 
-use crate::files::contents;
-use crate::processes::{binary, command, lasting_address, ok, outcome};
+use crate::processes::{command, ok, outcome};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually, free_address};
 use crate::test_ledger::{
@@ -82,7 +78,7 @@ async fn stand_in(cluster: &mut TestCluster, id: u64, asking: u64) -> Server {
         forward_connections: 1,
     };
     let listener = tokio::net::TcpListener::bind(cluster.raft_addr(id)).await.unwrap();
-    let server = Server::start(listener, options, Arc::new(OlderStatus)).await.unwrap();
+    let server = Server::start(listener, options, Arc::new(OlderStatus), None).unwrap();
     all_answer(cluster.node(asking)).await;
     server
 }

@@ -47,7 +47,6 @@ mod cli_ways_back;
 mod cluster_network;
 mod cluster_process;
 mod cluster_segments;
-mod consensus_alone;
 mod embedded;
 mod equivocation;
 mod erasure_lasting;

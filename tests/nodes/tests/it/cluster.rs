@@ -214,7 +214,7 @@ async fn restarted_node_catches_up_by_identical_segments() {
     }
     eventually("the missing entries are sealed and purged", async || {
         let purged = cluster.node(through).consensus().metrics().purged;
-        purged.is_some_and(|id| id.index > lacks_from.0)
+        purged.is_some_and(|index| index > lacks_from.0)
     })
     .await;
     cluster.start(away).await;
@@ -519,8 +519,8 @@ async fn leader_without_a_majority_does_not_block_an_election() {
         |id: u64| PeerAddress { raft_addr: format!("127.0.0.1:{id}"), http_addr: String::new() };
     for cut in &others[1..3] {
         let (one, other) = (cluster.node(leader), cluster.node(*cut));
-        one.consensus().learn_address(*cut, nowhere(*cut));
-        other.consensus().learn_address(leader, nowhere(leader));
+        one.consensus().register_peer(*cut, nowhere(*cut));
+        other.consensus().register_peer(leader, nowhere(leader));
     }
     eventually("the majority takes a write", async || {
         let written = cluster.node(others[1]).append(put("key", "value")).await;

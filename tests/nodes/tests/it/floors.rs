@@ -78,7 +78,7 @@ async fn older_copy_gets_no_snapshot() {
     let follower = roll_back_a_follower(&mut cluster).await;
     let leader = cluster.node(cluster.leader().await);
     let term_start = leader.health().last_log_index.unwrap().0;
-    while leader.consensus().metrics().purged.is_none_or(|purged| purged.index <= term_start) {
+    while leader.consensus().metrics().purged.is_none_or(|purged| purged <= term_start) {
         leader.append(put("large", &"v".repeat(15_000))).await.unwrap();
     }
     assert_is_not_refilled(&mut cluster, follower).await;

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe_node::node::options::NodeOptions;
@@ -66,10 +65,7 @@ async fn list_of_many_segments_comes_in_pages() {
         }
         archive_all(leader).await;
         let due = leader.store().log().purge_due().map(|id| id.index.0);
-        eventually("it has purged", async || {
-            leader.consensus().metrics().purged.map(|id| id.index) >= due
-        })
-        .await;
+        eventually("it has purged", async || leader.consensus().metrics().purged >= due).await;
     };
     grow_to(cluster.node(1), 10).await;
     let lagging = cluster.join_with(1, small).await;

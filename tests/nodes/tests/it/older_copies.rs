@@ -156,7 +156,7 @@ async fn meet_a_divergent_leader(meeting: Meeting) {
     // The copy's hello would show the divergence. Nothing is expected of the member that only lags.
     cluster.make_leader(lagging).await;
     let leader = cluster.node(lagging).clone();
-    let is_purged = || leader.consensus().metrics().purged.is_some_and(|last| last.index > 60);
+    let is_purged = || leader.consensus().metrics().purged.is_some_and(|last| last > 60);
     while meeting == Meeting::Snapshot && !is_purged() {
         leader.append(put("large", &"v".repeat(15_000))).await.unwrap();
     }

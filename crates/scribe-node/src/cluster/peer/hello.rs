@@ -37,7 +37,7 @@ pub(crate) struct Hello {
 
 /// A committed frame that the receiver of a hello has had, as far as the sender knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Floor {
+pub struct Floor {
     pub id: LogId,
     /// Absent if the sender has sealed the frame.
     pub chain: Option<u32>,
@@ -58,7 +58,7 @@ impl Floor {
 }
 
 /// Supplies the floor for each hello that this node sends, and checks the floor in each hello that it receives.
-pub(crate) trait FloorExchange: std::fmt::Debug + Send + Sync {
+pub trait FloorExchange: std::fmt::Debug + Send + Sync {
     fn floor_for(&self, peer: NodeId) -> Option<Floor>;
 
     /// # Errors

@@ -32,17 +32,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts to accept connections.
-    pub async fn start(
-        listener: TcpListener,
-        options: PeerOptions,
-        handler: Arc<dyn Handler>,
-    ) -> io::Result<Server> {
-        Self::start_with_floors(listener, options, handler, None)
-    }
-
-    /// As [`Self::start`]. Each connection of a known node exchanges floors in its hellos.
-    pub(crate) fn start_with_floors(
+    /// Starts to accept connections. With `floors`, each connection of a known node exchanges floors in its hellos.
+    pub fn start(
         listener: TcpListener,
         options: PeerOptions,
         handler: Arc<dyn Handler>,

@@ -58,7 +58,7 @@ impl ConsensusNode {
         body: Bytes,
         progress: &ProgressHandle,
     ) -> Result<Vec<Bytes>, AnswerError> {
-        let judge = Judge { sender, own: self.node_id, term: self.metrics().current_term };
+        let judge = Judge { sender, own: self.node_id, term: self.core_metrics().current_term };
         if matches!(kind, kind::VOTE | kind::PRE_VOTE | kind::TRANSFER)
             && let Some(reason) = self.restoring()
         {

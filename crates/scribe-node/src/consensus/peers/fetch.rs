@@ -105,7 +105,7 @@ impl ConsensusNode {
     ) -> Result<Vec<Bytes>, AnswerError> {
         let sender = judge.sender;
         let (vote, address, segments) = messages::decode_snapshot_offer(body)?;
-        let (metrics, term) = (self.metrics(), vote.leader_id.term);
+        let (metrics, term) = (self.core_metrics(), vote.leader_id.term);
         judge.leader(&vote)?;
         self.expect_same_history(sender, term, segments.iter().map(|segment| segment.last_log_id))?;
         judge.snapshot(&vote, &segments, metrics.local_committed)?;
@@ -160,7 +160,7 @@ impl ConsensusNode {
                 continue;
             }
             // More may have been committed during the fetch, and openraft stops the node for a snapshot older than that.
-            judge.snapshot(&vote, list, self.metrics().local_committed)?;
+            judge.snapshot(&vote, list, self.core_metrics().local_committed)?;
             ticking(progress, self.commit_own_entries(vote, list)).await?;
             let manifest = SnapshotManifest { segments: Arc::new(list.to_vec()) };
             let snapshot =

@@ -84,7 +84,7 @@ impl ConsensusNode {
     /// The sources in order: members, the leader last because it has the most to do, then the damaged file. Each node
     /// begins with another member.
     fn sources(&self) -> Vec<Source> {
-        let leader = self.metrics().current_leader;
+        let leader = self.core_metrics().current_leader;
         let mut peers = self.other_members();
         peers.sort_unstable_by_key(|id| (Some(*id) == leader, *id < self.node_id, *id));
         let peers = peers.into_iter().map(Source::Peer);

@@ -58,7 +58,7 @@ impl ConsensusNode {
         tracing::warn!("resync started: this node does not vote until it is done");
         let mut leadership = self.leadership();
         while !self.resync.is_reached() {
-            let leader = self.metrics().current_leader;
+            let leader = self.core_metrics().current_leader;
             if let Some(leader) = leader.filter(|id| *id != self.node_id)
                 && let Err(error) = self.ask_to_resync(leader).await
             {
@@ -97,7 +97,7 @@ impl ConsensusNode {
         let body = call.await.map_err(|error| error.to_string())?;
         let answer = RestoreAnswer::decode(body).map_err(|error| error.to_string())?;
         // The goal of another term would be out of reach, or too low. An elected leader's log has at least one entry.
-        let term = self.metrics().current_term;
+        let term = self.core_metrics().current_term;
         if answer.end == 0 || answer.term != term {
             return Err(format!(
                 "expected a leader of term {term} with log entries, found {} entries in term {}",
@@ -110,14 +110,14 @@ impl ConsensusNode {
 
     /// Answers with the end of this leader's log, and forgets what the node acknowledged, to send it all again.
     pub(crate) async fn answer_resync(&self, sender: NodeId) -> Result<RestoreAnswer, AnswerError> {
-        let before = self.metrics();
+        let before = self.core_metrics();
         if before.state != ServerState::Leader {
             return Err(failed("this node does not lead"));
         }
         self.acknowledged.forget(sender);
         // The log has an entry before any node is sent it.
         let end = self.store.log().last().map_or(0, |last| last.index.0 + 1);
-        let after = self.metrics();
+        let after = self.core_metrics();
         if after.state != ServerState::Leader || after.current_term != before.current_term {
             return Err(failed("leadership has just changed"));
         }

@@ -60,7 +60,7 @@ fn transport() -> Transport {
 async fn serve(node_id: NodeId, handler: impl Handler) -> (Server, PeerAddress) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let raft_addr = listener.local_addr().unwrap().to_string();
-    let server = Server::start(listener, peer_options(node_id), Arc::new(handler)).await.unwrap();
+    let server = Server::start(listener, peer_options(node_id), Arc::new(handler), None).unwrap();
     (server, PeerAddress { raft_addr, http_addr: String::new() })
 }
 
@@ -71,7 +71,7 @@ async fn start(store: &Store, transport: Transport) -> ConsensusNode {
         election_timeout_max_ms: 1_200_000,
         ..ConsensusOptions::default()
     };
-    ConsensusNode::start(1, store.clone(), options, transport).await.unwrap()
+    ConsensusNode::over_store(1, store.clone(), options, transport).await.unwrap()
 }
 
 /// Gives a new store a committed membership: node 1 and these peers vote.

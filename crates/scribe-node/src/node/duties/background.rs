@@ -114,7 +114,7 @@ impl Duty<Node> for WatchReplication {
 
     async fn step(&mut self, node: &Node) -> Step {
         let consensus = &node.base().consensus;
-        let (metrics, peers) = (consensus.metrics(), consensus.peer_stats());
+        let (metrics, peers) = (consensus.core_metrics(), consensus.peer_stats());
         let [committed, applied] =
             [metrics.local_committed, metrics.last_applied].map(|id| id.map_or(0, |id| id.index));
         let (waits, mark) = if consensus.is_leader() {
@@ -173,7 +173,7 @@ impl Duty<Node> for Purge {
     async fn step(&mut self, node: &Node) -> Step {
         let (log, consensus) = (node.base().store.log(), &node.base().consensus);
         if let Some(due) = log.purge_due()
-            && consensus.metrics().purged.map(|id| id.index) < Some(due.index.0)
+            && consensus.core_metrics().purged.map(|id| id.index) < Some(due.index.0)
             && consensus.purge_log(due.index).await.is_err()
         {
             // The Raft core has stopped.

@@ -90,10 +90,10 @@ impl Members {
                 "node {id} still answers at its old address: a copy of its directories is not a new node"
             ));
         }
-        consensus.learn_address(id, address.clone());
+        consensus.register_peer(id, address.clone());
         if sender != id && self.ask_status(id).await.is_err() {
             if let Some(known) = known {
-                consensus.learn_address(id, known);
+                consensus.register_peer(id, known);
             }
             return Err(format!("node {id} is not responding at {}", address.raft_addr));
         }

@@ -4,6 +4,7 @@
 //! first leader may need a majority ([`super::duties::upkeep`]).
 
 pub(super) mod beginning;
+mod consensus_alone;
 pub(super) mod opening;
 pub(super) mod restriction;
 
@@ -147,7 +148,8 @@ impl Node {
         let pool = port.as_ref().map(|port| ConnectionPool::new(port.options.clone()));
         let transport = Transport::new(pool, options.raft_addr.clone());
         let consensus =
-            ConsensusNode::start(opened.node_id, store.clone(), options.consensus, transport).await;
+            ConsensusNode::over_store(opened.node_id, store.clone(), options.consensus, transport)
+                .await;
         let consensus = match consensus {
             Ok(consensus) => consensus,
             Err(error) => {
@@ -283,7 +285,7 @@ impl Node {
                 was_restored,
             );
             let proofs = Proofs::new(base(), members.clone(), reading.clone());
-            let writing = Writing::new(base(), members.clone(), proofs.clone());
+            let writing = Writing::new(base(), proofs.clone());
             let packing = Packing::new(base(), archiving.clone());
             Inner {
                 access: Access::new(base(), members.clone(), writing.clone(), archiving.clone()),
@@ -357,7 +359,7 @@ impl Node {
         if let Some(port) = port {
             let service = Arc::new(Service::new(&node));
             let floors = node.base().consensus.floor_exchange();
-            let server = Server::start_with_floors(port.listener, port.options, service, floors)
+            let server = Server::start(port.listener, port.options, service, floors)
                 .map_err(|error| listen_error(&node.base().options.raft_addr, &error))?;
             *node.inner.raft_server.lock() = Some(server);
             node.believe_told_addresses().await?;
@@ -429,13 +431,13 @@ impl Node {
         let begun = consensus.is_initialized().await?;
         if let (false, Some(files)) = (begun, self.inner.members.files()) {
             for (id, address) in &files.members {
-                consensus.learn_address(*id, address.clone());
+                consensus.register_peer(*id, address.clone());
             }
         }
         for (id, raft_addr) in options.peers.iter().filter(|(id, _)| **id != own) {
             let known = consensus.peer_address(*id).unwrap_or_default();
             let raft_addr = raft_addr.clone();
-            consensus.learn_address(*id, PeerAddress { raft_addr, ..known });
+            consensus.register_peer(*id, PeerAddress { raft_addr, ..known });
         }
         Ok(())
     }

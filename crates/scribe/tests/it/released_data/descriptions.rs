@@ -45,8 +45,8 @@ pub async fn columns(commit: &str) {
     assert_eq!((count_with("SCRCOL1\n"), count_with("kept-in-a-column")), (2, 1));
     let released = written();
 
-    let ledger = Opened::compared(home, &options(home), 5).await;
-    ledger.node.keep_query_columns(None);
+    let options = scribe::NodeOptions { query_columns: None, ..options(home) };
+    let ledger = Opened::compared(home, &options, 5).await;
     eventually("the node has the columns of both segments", async || {
         ledger.server.get("/metrics").await.text().contains("\nscribe_column_segments 2\n")
     })
