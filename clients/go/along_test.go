@@ -11,13 +11,13 @@ import (
 	"testing"
 )
 
-func TestOneRequest(t *testing.T) { // [PROOF-10] also when the pin moves; a released node is asked for receipt and consistency proof
+func TestOneRequest(t *testing.T) { // [PROOF-10] also when the pin moves; a node that sends no proof is asked for receipt and consistency proof
 	node, ctx := startNode(t), context.Background()
 	other := connect(t, node)
-	for isReleased, expected := range map[bool]int32{false: 1, true: 3} {
+	for omitsProof, expected := range map[bool]int32{false: 1, true: 3} {
 		var requests atomic.Int32
 		ledger := must(Connect(forge(t, node.urls[0], func(request *http.Request) {
-			if requests.Add(1); isReleased {
+			if requests.Add(1); omitsProof {
 				request.Header.Del("Scribe-Prove")
 			}
 		}, func(*http.Response) {}), VKey(node.vkey)))(t)

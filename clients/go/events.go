@@ -16,7 +16,7 @@ import (
 // and [IdempotencyKey].
 //
 // With an error it returns the events that were verified before. If one was refused, [Refused] has its position as
-// Operation. No later one is appended, unless the node is of version 0.1.1 or older.
+// Operation. No later one is appended.
 func (l *Ledger) Append(ctx context.Context, key string, events []any, options ...WriteOption) ([]*Entry, error) {
 	shared := newWrite(&Write{Key: key, isEvent: true}, options)
 	if err := shared.check(); err != nil {

@@ -94,9 +94,9 @@ func TestForgingNode(t *testing.T) {
 		"a changed size":        {keep, inAnswer("/v1/receipts", `\n`+strconv.FormatUint(newest.TreeSize, 10)+`\n`, `\n99\n`), "inclusion"},
 		"a changed origin":      {keep, inAnswer("/v1/receipts", `\n\n`, `\n\nx`), "signature"},
 	} {
-		// As a released node, which sends no proof with the value.
-		released := func(request *http.Request) { request.Header.Del("Scribe-Prove"); forged.request(request) }
-		ledger := must(Connect(forge(t, node.urls[0], released, forged.answer), VKey(node.vkey)))(t)
+		// As a node that sends no proof with the value.
+		withoutProof := func(request *http.Request) { request.Header.Del("Scribe-Prove"); forged.request(request) }
+		ledger := must(Connect(forge(t, node.urls[0], withoutProof, forged.answer), VKey(node.vkey)))(t)
 		_, err := ledger.Get(ctx, "a")
 		if found := stepOf(t, err); found != forged.step {
 			t.Errorf("%s: expected step %s, found %v", name, forged.step, err)

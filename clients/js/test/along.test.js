@@ -14,7 +14,7 @@ async function start(t, proves) {
 }
 
 for (const [proves, requests] of [[true, 1], [false, 3]]) {
-  test(`[PROOF-10] ${proves ? 'one request, also when the pin moves' : 'a released node is asked for receipt and consistency proof'}`, async (t) => {
+  test(`[PROOF-10] ${proves ? 'one request, also when the pin moves' : 'a node that sends no proof is asked for receipt and consistency proof'}`, async (t) => {
     const [fake, ledger] = await start(t, proves);
     for (const [call, text] of [[() => ledger.put('b', '2'), '2'], [() => ledger.get('a'), '1'], [() => ledger.delete('b'), '']]) {
       fake.append(toBytes('other'), toBytes('moves the checkpoint'));

@@ -25,7 +25,7 @@ function consistency(old, hashes, whole = true) {
 export class FakeLedger {
   entries = [];
   requests = [];
-  /** Whether it knows `Scribe-Prove`. Released nodes do not. */
+  /** Whether it sends the proof that `Scribe-Prove` asks for. */
   proves = false;
   /** Changes an answer `{status, headers, body}`, or takes the connection over if it returns null. */
   lie = (answer) => answer;

@@ -28,7 +28,7 @@ def proxy(node: Node) -> Iterator[Liar]:
 
 @pytest.mark.parametrize(("dropped", "requests"), [((), 1), (("scribe-prove",), 3)])
 def test_requests(node: Node, connect: Any, proxy: Liar, dropped: tuple[str, ...], requests: int) -> None:
-    """[PROOF-10] one request, also when the pin moves; receipt and consistency proof are fetched from a released node"""
+    """[PROOF-10] one request, also when the pin moves; a node that sends no proof is asked for receipt and consistency proof"""
     asked: list[str] = []
     proxy.dropped = dropped
     proxy.request = lambda path, body: asked.append(path) or body

@@ -21,8 +21,8 @@ from scribe_ledger.verify import Trust
 
 # One more than a part has.
 COUNT = 1_001
-BOUNDS: dict[str, Any] = {"time": '"at"', "from_time": "2026-03-01", "until": "2026-04-01", "from_index": 1, "appended_since": "1h"}
-BOUNDS |= {"at": 500, "limit": 2, "oldest_first": True}
+BOUNDS: dict[str, Any] = {"time": '"at"', "from_time": "2026-03-01", "until": "2026-04-01", "from_index": 1}
+BOUNDS |= {"appended_since": "1h", "at": 500, "limit": 2, "oldest_first": True}
 
 
 def fill(url: str, vkey: str) -> None:

@@ -28,7 +28,7 @@ class Liar(ThreadingHTTPServer):
         self.node_port, self.url = int(node.url.rpartition(":")[2]), f"http://127.0.0.1:{self.server_port}"
         self.path: Callable[[str], str] = lambda path: path
         self.dropped: tuple[str, ...] = ("scribe-prove",)
-        """Headers that the node does not get: it answers as a released one. `test_along.py` has the other lies."""
+        """Headers that the node does not get: it sends no proof along. `test_along.py` has the other lies."""
         self.invented: dict[str, bytes] = {}
         self.request: Forge = lambda path, body: body
         self.answer: Forge = lambda path, body: body

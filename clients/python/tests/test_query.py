@@ -108,7 +108,8 @@ def test_results(node: Node, liar: Liar, connect: Any, written: Any, tmp_path: P
     summary = results.summary
     assert (summary.erased, summary.lost, summary.unreadable, summary.untimed, summary.zoneless) == (1, 1, 1, 1, 1)
     assert (summary.events, summary.fields, summary.until) == (5, (("user", 4, 0), ("at", 4, 0)), MARCH["until"])
-    assert [result.erasure.ground for result in ledger.query("log/a", from_index=at[6], at=written[8].index)] == ["lost", "request"]
+    erased = ledger.query("log/a", from_index=at[6], at=written[8].index)
+    assert [result.erasure.ground for result in erased] == ["lost", "request"]
 
 
 def test_mistakes(ledger: Any, written: Any) -> None:

@@ -22,7 +22,6 @@ from .errors import (
     NeedsNewerVersion,
     NotForgotten,
     OutcomeUnknown,
-    Refused,
     ScribeError,
     UnexpectedAnswer,
     Unreachable,
