@@ -36,6 +36,7 @@ function parse(text) {
 function judge(receipt, logs) {
   verifyTLogInclusion({
     canonicalizedBody: receipt.leaf,
+    logId: { keyId: logs[0]?.logID },
     inclusionProof: {
       logIndex: receipt.index,
       hashes: receipt.hashes,
