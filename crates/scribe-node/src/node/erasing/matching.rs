@@ -12,8 +12,8 @@ use super::strictness::{FilterRefusal, Spellings, matched_by_empty_string};
 
 /// The indexes of each key.
 pub(super) type Found = BTreeMap<Vec<u8>, Vec<u64>>;
-/// By index: the key and the reason of each put that could match, and still has its value.
-pub(super) type Undecided = BTreeMap<u64, (Vec<u8>, &'static str)>;
+/// By index: the key of each put that could match, and still has its value.
+pub(super) type Undecided = BTreeMap<u64, Vec<u8>>;
 
 /// The scan has listed an entry that the filter does not match when it is evaluated again.
 #[derive(Debug, thiserror::Error)]
@@ -103,8 +103,8 @@ impl FilterJudge {
         let Content::Value(value, metadata) = version.content else { return Ok(()) };
         match (self.judge.judge(version).outcome, is_undecided) {
             (Outcome::Result, false) => self.add(version, &[index]),
-            (Outcome::Undecided(reason), true) => {
-                self.undecided.insert(index, (version.key.to_vec(), reason.name()));
+            (Outcome::Undecided(_), true) => {
+                self.undecided.insert(index, version.key.to_vec());
             }
             _ => return Err(JudgedDifferently(index)),
         }
@@ -150,7 +150,7 @@ impl FilterJudge {
     pub(super) fn leave_undecided(&mut self, key: &[u8], indexes: &[u64]) {
         for index in indexes {
             if !self.takes_any(key, &[*index]) {
-                self.undecided.insert(*index, (key.to_vec(), "unreadable"));
+                self.undecided.insert(*index, key.to_vec());
             }
         }
     }

@@ -290,7 +290,7 @@ impl Erasing {
             let Matches { found, undecided, .. } = matches;
             let stays = |key: &[u8]| !selection.ranges.iter().any(|keys| keys.has(key));
             all.undecided.extend(
-                undecided.into_iter().filter(|(_, (key, _))| stays(key)).map(|(index, _)| index),
+                undecided.into_iter().filter(|(_, key)| stays(key)).map(|(index, _)| index),
             );
             all = self.read_store(move |_| Ok(all.with(found))).await?;
         }
