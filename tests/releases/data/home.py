@@ -44,6 +44,11 @@ class Home:
     def keep(self, name: str, *arguments: str) -> None:
         (self.path / name).write_text(self.run(*arguments))
 
+    def erase_matches(self, key: str, terms: str, *flags: str) -> None:
+        self.keep("matches", "query", key, terms)
+        self.run("erase", key, "--indexes-from", "matches", "--yes", *flags)
+        (self.path / "matches").unlink()
+
     def serving(self, *settings: str, stop: signal.Signals = signal.SIGTERM, variables: Mapping[str, str] = {}) -> Process:
         settings += ("--http-addr", self.address)
         return launch_node(self.binary, self.path, *settings, log=os.devnull, end=stop, variables=variables)

@@ -29,7 +29,7 @@ def keyed(home: Home) -> None:
         for number, (first, end) in enumerate(((0, 20), (10, 30))):
             write(f"overlapping/{number}.csv", table(first, end))
             send("overlapping")
-        home.run("erase", "audit/overlapping", "--filter", "user=u25", "--yes", "--wait", "5m")
+        home.erase_matches("audit/overlapping", "user=u25", "--wait", "5m")
 
         write("adopted/0.csv", table(0, 20))
         send("adopted", "--csv")

@@ -196,22 +196,13 @@ fn rerun_may_miss_a_field_but_not_inside_a_not_and_an_unreadable_version_stays()
 
 #[test]
 fn period_costs_a_range_and_deletes_no_stream() {
-    for (command, count) in [("forget T-1 --in s", 2), ("erase s", 1)] {
-        let node = Served::start();
-        append(
-            &node,
-            "s",
-            (0..200)
-                .map(|n| json!({"n": n, "at": if n < 198 { "2019-05-01" } else { "2026-05-01" }})),
-        );
-        run(
-            &node,
-            0,
-            &format!("{command} --filter @kind:put --time at --until 2020-01-01 --yes --wait 2m"),
-        );
-        assert_eq!((numbers(&node, &["s"]), entries(&node, "done").len()), (vec![199, 198], count));
-        says(&node, 0, "get s", "199");
-    }
+    let node = Served::start();
+    let at = |n| if n < 198 { "2019-05-01" } else { "2026-05-01" };
+    append(&node, "s", (0..200).map(|n| json!({"n": n, "at": at(n)})));
+    let period = "--filter @kind:put --time at --until 2020-01-01";
+    run(&node, 0, &format!("forget T-1 --in s {period} --yes --wait 2m"));
+    assert_eq!((numbers(&node, &["s"]), entries(&node, "done").len()), (vec![199, 198], 2));
+    says(&node, 0, "get s", "199");
 }
 
 #[test]

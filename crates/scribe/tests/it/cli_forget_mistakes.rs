@@ -72,10 +72,7 @@ fn period_accepts_months_and_warns_of_minutes() {
     let node = Served::start();
     let days_ago = |days: i64| jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24 * days);
     append(&node, "s", [600, 500].map(|n| json!({"n": n, "at": days_ago(n).to_string()})));
-    for command in ["forget T --in s", "erase s"] {
-        let line = format!("{command} --filter @kind:put --time at --until 18m");
-        says(&node, 0, &line, "18m means minutes");
-    }
+    says(&node, 0, "forget T --in s --filter @kind:put --time at --until 18m", "18m means minutes");
     let said = run(&node, 0, "forget T --in s --filter @kind:put --time at --until 18mo --yes");
     assert!(!said.contains("less than a day"), "{said}");
     assert_eq!(numbers(&node, &["s"]), [500]);

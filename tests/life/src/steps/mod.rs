@@ -64,7 +64,7 @@ pub static STEPS: &[Step] = &[
     step("erase-key", 4, &[], &[AllLost, Release], erasure::key),
     step("erase-version", 4, &[], &[AllLost, Release], erasure::version),
     step("erase-prefix", 6, &[], &[AllLost, Release], erasure::by_prefix),
-    step("erase-found", 6, &[Indexed], &[AllLost], erasure::found),
+    step("erase-found", 6, &[Indexed], &[AllLost, Release], erasure::found),
     step("erase-too-early", 6, &[Mixed], &[], erasure::too_early),
     step("hold", 2, &[], &[AllLost, Release], erasure::hold),
     step("erase-again", 1, &[], &[AllLost, Release], erasure::again),
