@@ -49,8 +49,13 @@ def description(document: Any) -> Iterator[str]:
                 for media_type, content in body.get("content", {}).items():
                     yield f"{route} {part} {media_type}"
                     yield from schema(f"{route} {part} {media_type}", content.get("schema"))
-    for name, shape in document["components"]["schemas"].items():
+    shapes = document["components"]["schemas"]
+    for name, shape in shapes.items():
         yield from schema(name, shape)
+        # A type also has the fields of those that it embeds, so moving a field between them removes nothing.
+        for part in shape.get("allOf", []):
+            if "$ref" in part:
+                yield from schema(name, shapes[part["$ref"].split("/")[-1]])
 
 
 def fields(name: str, value: object) -> Iterator[str]:
