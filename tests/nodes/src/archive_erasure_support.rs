@@ -9,7 +9,7 @@ use scribe_node::node::{ErasureOrder, Node, Order, Writer};
 use scribe_proof::erasure::{Ground, Keys};
 use scribe_proof::index::LeafIndex;
 use scribe_store::archive::Bucket;
-use scribe_store::archive::check::{ErasedValues, check_with_erasures};
+use scribe_store::archive::check::{ErasedValues, check};
 use scribe_store::archive::cursor::Place;
 use scribe_store::archive::fetch::FetchError;
 
@@ -68,7 +68,7 @@ pub async fn erase(node: &Node, key: &str) -> LeafIndex {
 
 pub async fn checked(bucket: &Bucket) -> Result<ErasedValues, FetchError> {
     let owner = bucket.owner().await?.unwrap();
-    Ok(check_with_erasures(bucket, &owner, Vec::new(), |_, _| {}).await?.1)
+    Ok(check(bucket, &owner, Vec::new(), |_, _| {}).await?.1)
 }
 
 pub async fn start_copy(options: &mut NodeOptions, bucket: &Bucket) -> Node {

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use scribe_node::node::Node;
+use scribe_node::node::restore as restoring;
 use scribe_store::archive::Bucket;
+use scribe_store::archive::check as checking;
 use scribe_store::archive::progress::ArchiveOptions;
 use scribe_store::world::World;
 
@@ -65,4 +67,24 @@ pub fn segments_in(data_dir: &Path) -> usize {
 
 pub fn facts(node: &Node) -> Option<(String, bool)> {
     node.rooms().archiving.archive_facts().map(|facts| (facts.url.clone(), facts.first))
+}
+
+/// Restores without a new archive, and without knowing what was signed.
+pub async fn restore(
+    options: &NodeOptions,
+    bucket: &Bucket,
+    until: restoring::Until,
+    progress: impl FnMut(u64, u64),
+) -> Result<restoring::Restored, restoring::RestoreError> {
+    let signed = scribe_proof::TreeSize::EMPTY;
+    Ok(restoring::restore(options, bucket, None, until, signed, progress).await?.0)
+}
+
+/// Checks an archive against its own checkpoint alone.
+pub async fn check(
+    bucket: &Bucket,
+    owner: &scribe_store::archive::bucket::Owner,
+    progress: impl FnMut(u64, u64),
+) -> Result<checking::CheckedArchive, scribe_store::archive::fetch::FetchError> {
+    Ok(checking::check(bucket, owner, Vec::new(), progress).await?.0)
 }

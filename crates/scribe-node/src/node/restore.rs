@@ -74,7 +74,10 @@ pub struct Restored {
 }
 
 /// Restores a ledger into the data directory of `options`. An interrupted restore goes on where it stopped. `progress` gets
-/// the bytes done and the bytes in all.
+/// the bytes done and the bytes in all. Also says which erasures and holds the first start will append.
+///
+/// The ledger is known to have signed `signed` entries: if fewer are restored, only new keys may sign. The sealed segments are
+/// copied to `new_archive`, where the ledger is to go on under new keys.
 ///
 /// No key signs for the directory before [`trust_checkpoint`](super::repair::trust_checkpoint) or
 /// [`new_keys`](super::repair::new_keys) has succeeded.
@@ -82,29 +85,6 @@ pub struct Restored {
 /// # Errors
 /// See [`RestoreError`]. The archive and the key directory are never changed.
 pub async fn restore(
-    options: &NodeOptions,
-    bucket: &Bucket,
-    until: Until,
-    progress: impl FnMut(u64, u64),
-) -> Result<Restored, RestoreError> {
-    restore_at_least(options, bucket, None, until, TreeSize::EMPTY, progress).await
-}
-
-/// As [`restore`], for a ledger that is known to have signed `signed` entries. If fewer are restored, only new keys may sign.
-/// The sealed segments are copied to `new_archive`, where the ledger is to go on under new keys.
-pub async fn restore_at_least(
-    options: &NodeOptions,
-    bucket: &Bucket,
-    new_archive: Option<&Bucket>,
-    until: Until,
-    signed: TreeSize,
-    progress: impl FnMut(u64, u64),
-) -> Result<Restored, RestoreError> {
-    Ok(restore_with_erasures(options, bucket, new_archive, until, signed, progress).await?.0)
-}
-
-/// As [`restore_at_least`], and says which erasures and holds the first start will append.
-pub async fn restore_with_erasures(
     options: &NodeOptions,
     bucket: &Bucket,
     new_archive: Option<&Bucket>,

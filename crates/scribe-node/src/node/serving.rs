@@ -118,7 +118,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
                 let hash = node
                     .base()
                     .publisher
-                    .state_hash_of(request.subject, size)
+                    .state_hash(request.subject, size)
                     .await
                     .map_err(unavailable)?;
                 let root = Bytes::copy_from_slice(hash.as_bytes());

@@ -64,10 +64,6 @@ impl Publisher {
     ///
     /// # Errors
     /// Why there is no majority: a large ledger takes a while to be sorted for the first time.
-    pub async fn agree_on_state(&self) -> Result<State, String> {
-        Ok(self.agree_on(&self.sorting().keys).await?.sorted.state)
-    }
-
     pub(crate) async fn agree_on(&self, subject: &Subject) -> Result<Computed, String> {
         let shared = &self.shared;
         let covered = shared.store.applied().tree_size;
@@ -121,15 +117,7 @@ impl Publisher {
     ///
     /// # Errors
     /// Entries are missing here, or cannot be sorted.
-    pub async fn state_hash(&self, covered: TreeSize) -> Result<Hash, String> {
-        self.state_hash_of(self.sorting().keys.id(), covered).await
-    }
-
-    pub(crate) async fn state_hash_of(
-        &self,
-        subject: u64,
-        covered: TreeSize,
-    ) -> Result<Hash, String> {
+    pub(crate) async fn state_hash(&self, subject: u64, covered: TreeSize) -> Result<Hash, String> {
         self.shared.wait_applied(covered).await?;
         let subject = self.sorting().subject(subject).await?;
         // The leader makes no other state while it waits.
@@ -142,14 +130,7 @@ impl Publisher {
     ///
     /// # Errors
     /// The entry was not written, or not published in time, or a larger tree head came first.
-    pub async fn publish_state(
-        &self,
-        write: impl Future<Output = Result<TreeSize, String>>,
-    ) -> Result<Arc<Published>, String> {
-        self.publish_state_of(&self.sorting().keys, write).await
-    }
-
-    pub(crate) async fn publish_state_of(
+    pub(crate) async fn publish_state(
         &self,
         subject: &Subject,
         write: impl Future<Output = Result<TreeSize, String>>,
@@ -168,11 +149,7 @@ impl Publisher {
     ///
     /// # Errors
     /// The leader's reason, or why this node does not show its checkpoint.
-    pub async fn fetch_state(&self, leader: NodeId, size: TreeSize) -> Result<(), String> {
-        self.fetch_state_of(&self.sorting().keys, leader, size).await
-    }
-
-    pub(crate) async fn fetch_state_of(
+    pub(crate) async fn fetch_state(
         &self,
         subject: &Subject,
         leader: NodeId,

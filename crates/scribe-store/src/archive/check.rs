@@ -33,30 +33,12 @@ impl CheckedArchive {
 
 /// Reads all pieces, and compares checksums, the chain of frames, each segment's hash, and the root hash behind each
 /// segment and of the archive's checkpoint. After an erasure it reads them again: each value must open its commitment, or
-/// be erased. `progress` gets the bytes done and the bytes in all.
+/// be erased. `heads` are further checkpoints to compare, each with its name. `progress` gets the bytes done and the bytes
+/// in all. Also says which erased values are gone.
 ///
 /// # Errors
 /// The first object that is missing or damaged; the store does not answer.
 pub async fn check(
-    bucket: &Bucket,
-    owner: &Owner,
-    progress: impl FnMut(u64, u64) + Send + 'static,
-) -> Result<CheckedArchive, FetchError> {
-    check_against(bucket, owner, Vec::new(), progress).await
-}
-
-/// As [`check`], and compares the entries with further checkpoints, each with its name.
-pub async fn check_against(
-    bucket: &Bucket,
-    owner: &Owner,
-    heads: Vec<(String, Checkpoint)>,
-    progress: impl FnMut(u64, u64) + Send + 'static,
-) -> Result<CheckedArchive, FetchError> {
-    Ok(check_with_erasures(bucket, owner, heads, progress).await?.0)
-}
-
-/// As [`check_against`], and says which erased values are gone.
-pub async fn check_with_erasures(
     bucket: &Bucket,
     owner: &Owner,
     heads: Vec<(String, Checkpoint)>,

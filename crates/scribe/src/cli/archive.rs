@@ -15,7 +15,7 @@ use super::output::{Failure, Output, ProgressUnit, long_progress, say, show_in};
 use crate::archive::Bucket;
 use crate::archive::ahead::ReadAhead;
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
-use crate::archive::check::{ErasedValues, check_with_erasures};
+use crate::archive::check::{ErasedValues, check};
 use crate::archive::fetch::{FetchError, Pieces};
 use crate::archive::keyring::show_ids;
 use crate::cli::settings::Config;
@@ -318,7 +318,7 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
         return output.print(text, &Checked { url, ..Checked::default() });
     };
     let bar = long_progress(0, ProgressUnit::Bytes);
-    let checked = check_with_erasures(bucket, &owner, demands.checkpoints, show_in(&bar)).await;
+    let checked = check(bucket, &owner, demands.checkpoints, show_in(&bar)).await;
     bar.finish_and_clear();
     let (checked, values) = match checked {
         Ok(checked) => checked,

@@ -19,9 +19,7 @@ use super::settings::Config;
 use crate::archive::Bucket;
 use crate::archive::cursor::LOG_PREFIX;
 use crate::node::repair::{TrustError, Trusted, trust_checkpoint};
-use crate::node::restore::{
-    Carried, LATER_FILE, RestoreError, Restored, Until, restore_with_erasures,
-};
+use crate::node::restore::{Carried, LATER_FILE, RestoreError, Restored, Until, restore};
 use crate::store::lock::DirLock;
 use crate::world::disk::real::RealDisk;
 use crate::world::{World, blocking};
@@ -221,18 +219,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let pieces_before = bucket.places(LOG_PREFIX, None).await?.len();
     let bar = long_progress(0, ProgressUnit::Bytes);
     let mut kept_bytes = None;
-    let restored = restore_with_erasures(
-        &options,
-        &bucket,
-        new_archive.as_ref(),
-        until,
-        known.largest,
-        |done, total| {
+    let restored =
+        restore(&options, &bucket, new_archive.as_ref(), until, known.largest, |done, total| {
             kept_bytes.get_or_insert(done);
             bar.set_length(total);
             bar.set_position(done);
-        },
-    );
+        });
     let restored = restored.await;
     bar.finish_and_clear();
     let (restored, carried) = restored?;

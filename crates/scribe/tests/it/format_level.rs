@@ -273,7 +273,7 @@ async fn level_survives_restart_rebuild_archive_and_export() {
         NodeOptions { archive: ledger.options.archive.clone(), ..options(&home.join("r")) };
     let bucket = &restored.archive.as_ref().unwrap().bucket;
     let until = scribe_node::node::restore::Until::END;
-    scribe_node::node::restore::restore(&restored, bucket, until, |_, _| {}).await.unwrap();
+    scribe_nodes::archive_support::restore(&restored, bucket, until, |_, _| {}).await.unwrap();
     assert_eq!(magic(&restored.data_dir), "SCRMANI3");
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use object_store::{ObjectStore, ObjectStoreExt as _};
-use scribe_node::node::restore::{RestoreError, Until, restore};
+use scribe_node::node::restore::{RestoreError, Until};
 use scribe_node::node::{Feature, Node};
 use scribe_store::archive::Bucket;
 use scribe_store::archive::keyring::{ArchiveKey, KeyId, Keyring};
@@ -14,7 +14,7 @@ use scribe_store::world::World;
 use crate::archive_erasure_support::{
     NEIGHBOUR, SECRET, archive_all, checked, erase, has, holds, pieces,
 };
-use crate::archive_support::{archive, fill, store};
+use crate::archive_support::{archive, fill, restore, store};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, put};
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe_node::node::options::{FollowOptions, NodeOptions};
 use scribe_node::node::repair::{Repair, Trusted, new_keys, repair, trust_checkpoint};
-use scribe_node::node::restore::{Carried, LATER_FILE, Until, follow, restore_with_erasures};
+use scribe_node::node::restore::{Carried, LATER_FILE, Until, follow, restore};
 use scribe_node::node::{ErasureOrder, Node, Order, ReadError, Write, Writer};
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -90,8 +90,7 @@ impl Erased {
     async fn restore_at(&self, size: TreeSize, home: &tempfile::TempDir) -> (NodeOptions, Carried) {
         let new = NodeOptions { archive: archive(&store()), ..options(home.path()) };
         let (until, to) = (Until { size, ..Until::END }, &new.archive.as_ref().unwrap().bucket);
-        let restore =
-            |to| restore_with_erasures(&new, &self.bucket, to, until, TreeSize::EMPTY, |_, _| {});
+        let restore = |to| restore(&new, &self.bucket, to, until, TreeSize::EMPTY, |_, _| {});
         // The second run fetches no sealed segment again, and must know their marks all the same.
         restore(None).await.unwrap();
         let (restored, carried) = restore(Some(to)).await.unwrap();
@@ -210,8 +209,7 @@ async fn restore_to_the_end_keeps_an_erasure_that_is_uploaded_meanwhile() {
         }
     };
     let new = NodeOptions { archive: archive(&erased.store), ..options(home.path()) };
-    let restore =
-        restore_with_erasures(&new, &erased.bucket, None, Until::END, TreeSize::EMPTY, upload);
+    let restore = restore(&new, &erased.bucket, None, Until::END, TreeSize::EMPTY, upload);
     let (restored, carried) = restore.await.unwrap();
     assert_eq!((restored.size, restored.cut), (erased.size_before, false));
     assert_eq!((carried.erasures, carried.lost), (1, Vec::new()));
@@ -244,8 +242,7 @@ async fn restore_to_a_point_stops_retention_that_was_changed_later() {
 
     let new = NodeOptions { archive: archive(&store()), ..options(home.path()) };
     let (bucket, to) = (Bucket::in_store(old), &new.archive.as_ref().unwrap().bucket);
-    let restored =
-        restore_with_erasures(&new, &bucket, Some(to), until, TreeSize::EMPTY, |_, _| {});
+    let restored = restore(&new, &bucket, Some(to), until, TreeSize::EMPTY, |_, _| {});
     let carried = restored.await.unwrap().1;
     assert_eq!((carried.holds, carried.not_repeated.len()), (2, 2));
     new_keys(&new).unwrap();
@@ -278,9 +275,7 @@ async fn restore_to_a_point_deletes_the_keys_that_later_erasures_have_deleted() 
 
     let new = NodeOptions { archive: archive(&store()), ..options(home.path()) };
     let (bucket, to) = (Bucket::in_store(old), &new.archive.as_ref().unwrap().bucket);
-    restore_with_erasures(&new, &bucket, Some(to), until, TreeSize::EMPTY, |_, _| {})
-        .await
-        .unwrap();
+    restore(&new, &bucket, Some(to), until, TreeSize::EMPTY, |_, _| {}).await.unwrap();
     new_keys(&new).unwrap();
     let node = start_again(&new).await;
     assert!(node.get("person").await.unwrap().is_none());

@@ -7,16 +7,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use object_store::ObjectStoreExt as _;
 use scribe_node::node::options::{FollowOptions, NodeOptions};
 use scribe_node::node::repair::{Repair, Trusted, new_keys, repair, trust_checkpoint};
-use scribe_node::node::restore::{Until, follow, restore};
+use scribe_node::node::restore::{Until, follow};
 use scribe_node::node::{Change, Node};
 use scribe_proof::index::LeafIndex;
 use scribe_store::archive::Bucket;
-use scribe_store::archive::check::check;
 use scribe_store::archive::progress::ArchiveOptions;
 use scribe_store::world::World;
 use tempfile::TempDir;
 
-use crate::archive_support::{archive, archived, fill, store};
+use crate::archive_support::{archive, archived, check, fill, restore, store};
 use crate::files::{copy_dir, files, flip, segment_files};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, publish, put, start_again};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe_node::node::Node;
 use scribe_node::node::options::FollowOptions;
-use scribe_node::node::restore::{Until, follow, restore_with_erasures};
+use scribe_node::node::restore::{Until, follow, restore};
 use scribe_proof::index::TreeSize;
 use scribe_store::archive::cursor::Place;
 use scribe_store::archive::progress::ArchiveOptions;
@@ -99,7 +99,7 @@ async fn archive_with_undeleted_objects_is_continued_copied_restored_and_erased(
     for until in [Until::END, Until { size: TreeSize::new(20), ..Until::END }] {
         let home = tempfile::tempdir().unwrap();
         let new = options(home.path());
-        let restore = restore_with_erasures(&new, bucket, None, until, TreeSize::EMPTY, |_, _| {});
+        let restore = restore(&new, bucket, None, until, TreeSize::EMPTY, |_, _| {});
         let (restored, carried) = restore.await.unwrap();
         assert!(restored.size >= size.min(until.size) && carried.unread.is_empty(), "{carried:?}");
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use object_store::ObjectStore;
-use scribe_node::node::restore::{Until, restore_with_erasures};
+use scribe_node::node::restore::{Until, restore};
 use scribe_proof::TreeSize;
 use scribe_store::archive::progress::ArchiveOptions;
 use scribe_store::archive::{Bucket, copy};
@@ -72,8 +72,7 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
         let (home, third) = (tempfile::tempdir().unwrap(), store());
         let (options, bucket) = (options(home.path()), Bucket::in_store(Arc::clone(&third)));
         let until = Until { size, ..Until::END };
-        let restored =
-            restore_with_erasures(&options, &to, Some(&bucket), until, TreeSize::EMPTY, |_, _| {});
+        let restored = restore(&options, &to, Some(&bucket), until, TreeSize::EMPTY, |_, _| {});
         assert_eq!(restored.await.unwrap().0.root, ledger.node.base().root_at(size).unwrap());
         let (stored, plain) = bytes(&third).await;
         let says_6 =

@@ -6,7 +6,7 @@ use object_store::ObjectStoreExt as _;
 use scribe_node::cluster::files::create_for_one;
 use scribe_node::node::options::NodeOptions;
 use scribe_node::node::repair::{Trusted, expect_own_keys, new_keys, trust_checkpoint};
-use scribe_node::node::restore::{RESTORED_FILE, RestoreError, Until, restore};
+use scribe_node::node::restore::{RESTORED_FILE, RestoreError, Until};
 use scribe_node::node::{ImportedEntry, Node};
 use scribe_proof::index::TreeSize;
 use scribe_proof::{Leaf, LeafKind, SigningKey, SystemKind};
@@ -17,7 +17,7 @@ use scribe_store::world::World;
 use scribe_store::world::disk::real::RealDisk;
 
 use crate::archive::restored;
-use crate::archive_support::{archive, archived, store};
+use crate::archive_support::{archive, archived, restore, store};
 use crate::files::copy_dir;
 use crate::test_cluster::{eventually, free_address};
 use crate::test_ledger::{TestLedger, options, publish, put, start_again};

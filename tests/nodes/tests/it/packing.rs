@@ -5,9 +5,9 @@ use std::path::Path;
 
 use object_store::ObjectStoreExt as _;
 use scribe_node::node::Node;
-use scribe_node::node::restore::{RestoreError, Until, restore};
+use scribe_node::node::restore::{RestoreError, Until};
 
-use crate::archive_support::{archive, store};
+use crate::archive_support::{archive, restore, store};
 use crate::erasure_support::{erase, files_with, read_plain, wait_done};
 use crate::files::{flip, segment_files};
 use crate::packing_support::{

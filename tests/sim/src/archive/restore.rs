@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use scribe_node::node::repair::{TrustError, Trusted, trust_checkpoint};
-use scribe_node::node::restore::{RestoreError, Restored, Until, restore_with_erasures};
+use scribe_node::node::restore::{RestoreError, Restored, Until, restore};
 use scribe_node::node::{Node, NodeOptions, Published, Writer};
 use scribe_oracle::{NodeId, NodeState};
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -162,8 +162,7 @@ impl Restorer {
             let failed = self.store.counted("store_requests_failed");
             self.fetching.store(true, Relaxed);
             let restored =
-                restore_with_erasures(&options, &bucket, None, until, TreeSize::EMPTY, |_, _| {})
-                    .await;
+                restore(&options, &bucket, None, until, TreeSize::EMPTY, |_, _| {}).await;
             self.fetching.store(false, Relaxed);
             let is_whole = was_whole && damages == self.damages();
             let answered = failed == self.store.counted("store_requests_failed");

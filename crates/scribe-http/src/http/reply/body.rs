@@ -110,9 +110,6 @@ impl Body for ReplyBody {
     }
 }
 
-/// A share of a [`Budget`](crate::node::base::budget::Budget), returned when dropped; `None` for short data, which is free.
-pub type Share = Option<OwnedSemaphorePermit>;
-
 /// Bytes of an answer; their share returns to the budget with the last of them.
 struct Held {
     bytes: Bytes,

@@ -222,10 +222,8 @@ impl CallError {
     }
 }
 
-/// Error codes of the server itself. Handlers use codes below [`remote_code::RESERVED`].
+/// Error codes of the server itself. Handlers use codes below 0xff00.
 pub mod remote_code {
-    /// The first reserved code.
-    pub const RESERVED: u16 = 0xff00;
     /// The handler panicked. The request may have been carried out in part.
     pub const PANICKED: u16 = 0xff00;
     /// The body is longer than its kind allows. Nothing was done, and the connection closes.

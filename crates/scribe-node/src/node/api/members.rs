@@ -55,12 +55,4 @@ impl Node {
     ) -> Result<AccessChanged, AccessError> {
         self.inner.access.change_access(request, Vec::new(), uid).await
     }
-
-    /// All changes of the access rules, newest first.
-    ///
-    /// # Errors
-    /// An entry cannot be read.
-    pub async fn access_log(&self) -> Result<Vec<AccessLogEntry>, ReadError> {
-        self.inner.access.access_log().await
-    }
 }

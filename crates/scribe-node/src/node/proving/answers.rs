@@ -280,7 +280,7 @@ impl Proofs {
                                 self.make_state(subject, size).await.map(drop)
                             }
                             Leadership::Waiting { leader: Some(leader) } => {
-                                self.base.publisher.fetch_state_of(subject, leader, size).await
+                                self.base.publisher.fetch_state(subject, leader, size).await
                             }
                             _ => Err("there is no leader".to_owned()),
                         }
@@ -404,7 +404,7 @@ impl Proofs {
         let (sorted, mut written) = (began.elapsed(), Duration::ZERO);
         pace.count(began, began + sorted);
         let write = self.write_state(subject, state.body).inspect(|_| written = began.elapsed());
-        let published = self.base.publisher.publish_state_of(subject, write).await?;
+        let published = self.base.publisher.publish_state(subject, write).await?;
         tracing::debug!(?pause, ?sorted, ?written, published = ?began.elapsed(), size = %published.size, "made a state");
         Ok(published)
     }
@@ -467,9 +467,13 @@ mod tests {
         };
         node.base().publish(put().await).await.unwrap();
         let publisher = &node.base().publisher;
-        publisher.publish_state(async { Err("leadership moved".to_owned()) }).await.unwrap_err();
+        let keys = &node.base().sorting().keys;
+        publisher
+            .publish_state(keys, async { Err("leadership moved".to_owned()) })
+            .await
+            .unwrap_err();
 
-        let state = publisher.agree_on_state().await.unwrap();
+        let state = publisher.agree_on(keys).await.unwrap().sorted.state;
         let behind_state = node
             .inner
             .proofs

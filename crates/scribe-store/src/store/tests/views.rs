@@ -247,7 +247,10 @@ fn directory(model: &Model, frames: usize) -> tempfile::TempDir {
     settle(&store);
     store.shutdown();
     // Waits until the index is closed: only then can it be copied.
-    drop(FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap());
+    drop(
+        FjallIndex::open(&dir.path().join("index"), IndexOptions::default(), Default::default())
+            .unwrap(),
+    );
     dir
 }
 
@@ -256,7 +259,12 @@ fn a_deleted_index_is_rebuilt_and_equal() {
     let model = Model::of(&some_ops(100));
     let dir = directory(&model, 100);
     let segments = {
-        let index = FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+        let index = FjallIndex::open(
+            &dir.path().join("index"),
+            IndexOptions::default(),
+            Default::default(),
+        )
+        .unwrap();
         index.segments().unwrap()
     };
     FjallIndex::remove(&dir.path().join("index")).unwrap();
@@ -279,7 +287,9 @@ fn an_index_that_lost_its_idempotency_keys_is_rebuilt() {
     let model = Model::of(&some_ops(100));
     let dir = directory(&model, 100);
     let path = dir.path().join("index");
-    FjallIndex::open(&path, IndexOptions::default()).unwrap().forget_remembered();
+    FjallIndex::open(&path, IndexOptions::default(), Default::default())
+        .unwrap()
+        .forget_remembered();
     let (store, report) = open(Arc::new(RealDisk), dir.path(), IndexKind::Fjall);
     let why = report.index_deleted.unwrap();
     assert!(why.contains("idempotency keys"), "{why}");
@@ -429,7 +439,7 @@ fn an_index_of_another_history_is_rebuilt() {
         sealed
     };
     let index = old.path().join("index");
-    drop(FjallIndex::open(&index, IndexOptions::default()).unwrap());
+    drop(FjallIndex::open(&index, IndexOptions::default(), Default::default()).unwrap());
     FjallIndex::remove(&index).unwrap();
     copy_dir(&new.path().join("index"), &index);
     let (store, report) = open(Arc::new(RealDisk), old.path(), IndexKind::Fjall);

@@ -212,7 +212,7 @@ pub(crate) fn open_index(
                 disk_reserve_bytes: options.disk_reserve_bytes,
                 trouble: trouble.clone(),
             };
-            let open = || FjallIndex::open_with(&path, index_options.clone(), packing.clone());
+            let open = || FjallIndex::open(&path, index_options.clone(), packing.clone());
             let index = match open() {
                 Ok(index) => index,
                 Err(error) => {

@@ -183,7 +183,7 @@ impl IndexCopy {
         let original = fs::canonicalize(&original).map_err(failed)?;
         copy_database(&original, &copy.directory).map_err(failed)?;
         // With a node's cache: in a smaller one, the lookup of each idempotency key reads a table's whole filter again.
-        match FjallIndex::open(&copy.directory, IndexOptions::default()) {
+        match FjallIndex::open(&copy.directory, IndexOptions::default(), Default::default()) {
             Ok(index) => copy.index = Some(index),
             Err(error) if is_full(&error) => return Err(scratch.failed(&error)),
             Err(error) => return Err(Self::finding(error.to_string()).into()),

@@ -93,11 +93,7 @@ impl FjallIndex {
     /// Opens or creates the index in `directory`.
     ///
     /// If this fails, the caller deletes the index with [`FjallIndex::remove`] and fills a new one.
-    pub fn open(directory: &Path, options: IndexOptions) -> io::Result<Self> {
-        Self::open_with(directory, options, IndexPacking::new(false))
-    }
-
-    pub(crate) fn open_with(
+    pub fn open(
         directory: &Path,
         options: IndexOptions,
         packing: IndexPacking,

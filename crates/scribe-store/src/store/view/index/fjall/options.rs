@@ -44,8 +44,8 @@ impl IndexOptions {
 }
 
 /// Whether a new index compresses its versions. Earlier releases cannot open such an index. Clone = another handle.
-#[derive(Debug, Clone)]
-pub(crate) struct IndexPacking {
+#[derive(Debug, Clone, Default)]
+pub struct IndexPacking {
     is_wanted: bool,
     has_level: Arc<AtomicBool>,
 }

@@ -3,7 +3,9 @@ use super::*;
 #[test]
 fn answers_like_the_model() {
     let dir = tempfile::tempdir().unwrap();
-    let index = FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+    let index =
+        FjallIndex::open(&dir.path().join("index"), IndexOptions::default(), Default::default())
+            .unwrap();
     crate::store::view::index::tests::check_like_model(&index);
 }
 
@@ -11,10 +13,10 @@ fn answers_like_the_model() {
 fn garbage_in_the_directory_is_an_error_not_a_panic() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("index");
-    drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
+    drop(FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap());
     // The second open waits until the first instance has closed.
-    FjallIndex::open(&path, IndexOptions::default()).unwrap().close();
-    drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
+    FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap().close();
+    drop(FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap());
     let mut files = vec![path.clone()];
     while let Some(file) = files.pop() {
         if file.is_dir() {
@@ -23,16 +25,16 @@ fn garbage_in_the_directory_is_an_error_not_a_panic() {
             std::fs::write(&file, b"not a database").unwrap();
         }
     }
-    assert!(FjallIndex::open(&path, IndexOptions::default()).is_err());
+    assert!(FjallIndex::open(&path, IndexOptions::default(), Default::default()).is_err());
     FjallIndex::remove(&path).unwrap();
-    FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap();
 }
 
 #[test]
 fn any_flipped_bit_of_a_list_of_tables_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("index");
-    drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
+    drop(FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap());
     for keyspace in ["0", "1", "2"] {
         let keyspace = path.join("keyspaces").join(keyspace);
         let current = keyspace.join("current");
@@ -49,10 +51,10 @@ fn any_flipped_bit_of_a_list_of_tables_is_an_error() {
         }
     }
     assert!(check_lengths(&path).unwrap());
-    let open = FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    let open = FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap();
     assert!(!check_lengths(&path).unwrap(), "another instance has it open");
     drop(open);
-    FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap();
 }
 
 /// The tables of a closed index, one of each keyspace.
@@ -65,8 +67,8 @@ fn one_table_of_each_keyspace(path: &Path) -> [PathBuf; 3] {
 
 /// An index with one segment, which no later open changes.
 fn closed_index(path: &Path) -> Vec<IndexedSegment> {
-    ingest(&FjallIndex::open(path, IndexOptions::default()).unwrap(), 0);
-    FjallIndex::open(path, IndexOptions::default()).unwrap().segments().unwrap()
+    ingest(&FjallIndex::open(path, IndexOptions::default(), Default::default()).unwrap(), 0);
+    FjallIndex::open(path, IndexOptions::default(), Default::default()).unwrap().segments().unwrap()
 }
 
 #[test]
@@ -74,7 +76,7 @@ fn any_flipped_bit_of_a_tables_count_of_sections_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("index");
     let segments = closed_index(&path);
-    let open = || FjallIndex::open(&path, IndexOptions::default());
+    let open = || FjallIndex::open(&path, IndexOptions::default(), Default::default());
     for table in one_table_of_each_keyspace(&path) {
         let good = fs::read(&table).unwrap();
         let count = good.windows(4).rposition(|bytes| bytes == b"TOC!").unwrap() + 4;
@@ -111,7 +113,7 @@ fn table_that_a_crash_left_unfinished_is_no_damage() {
             fs::write(table.with_file_name(number.to_string()), bytes).unwrap();
         }
     }
-    let index = FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    let index = FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap();
     assert_eq!(index.segments().unwrap(), segments);
 }
 
@@ -161,7 +163,10 @@ fn ingest_keys(index: &FjallIndex, number: u32) {
 #[test]
 fn new_tables_wait_for_more_until_they_are_many_or_often_searched() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+    let open = || {
+        FjallIndex::open(&dir.path().join("index"), IndexOptions::default(), Default::default())
+            .unwrap()
+    };
     // A drop waits for the merge.
     let new_tables_after = |numbers: std::ops::Range<u32>, searches| {
         numbers.for_each(|number| ingest_keys(&open(), number));
@@ -182,7 +187,9 @@ fn new_tables_wait_for_more_until_they_are_many_or_often_searched() {
 fn index_opens_whole_after_many_batches_without_room_for_a_merge() {
     let dir = tempfile::tempdir().unwrap();
     let options = IndexOptions { disk_reserve_bytes: u64::MAX, ..IndexOptions::default() };
-    let open = || FjallIndex::open(&dir.path().join("index"), options.clone()).unwrap();
+    let open = || {
+        FjallIndex::open(&dir.path().join("index"), options.clone(), Default::default()).unwrap()
+    };
     let index = open();
     (0..260).for_each(|number| ingest(&index, number));
     drop(index);
@@ -192,7 +199,10 @@ fn index_opens_whole_after_many_batches_without_room_for_a_merge() {
 #[test]
 fn replaced_tables_leave_the_disk_without_a_later_merge() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+    let open = || {
+        FjallIndex::open(&dir.path().join("index"), IndexOptions::default(), Default::default())
+            .unwrap()
+    };
     (0..16).for_each(|number| ingest_keys(&open(), number));
     let (index, started) = (open(), Instant::now());
     ingest_keys(&index, 16);
@@ -206,7 +216,10 @@ fn replaced_tables_leave_the_disk_without_a_later_merge() {
 #[test]
 fn no_key_is_missed_before_during_or_after_the_filter_is_read() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+    let open = || {
+        FjallIndex::open(&dir.path().join("index"), IndexOptions::default(), Default::default())
+            .unwrap()
+    };
     let found = |index: &FjallIndex, numbers: std::ops::Range<u32>| {
         numbers.filter(|number| index.may_have(&key(*number))).count()
     };
@@ -230,7 +243,10 @@ fn no_key_is_missed_before_during_or_after_the_filter_is_read() {
 #[test]
 fn filter_has_the_idempotency_keys_from_before_and_after_a_start() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+    let open = || {
+        FjallIndex::open(&dir.path().join("index"), IndexOptions::default(), Default::default())
+            .unwrap()
+    };
     let hashes =
         |number: u32| (0..1_000).map(move |at| (u128::from(number) * 1_000 + at).to_be_bytes());
     let ingest = |index: &FjallIndex, number: u32| {
@@ -266,12 +282,12 @@ fn tables_are_merged_after_a_failure_and_spare_the_reserve() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("index");
     let without_room = IndexOptions { disk_reserve_bytes: u64::MAX, ..IndexOptions::default() };
-    let index = FjallIndex::open(&path, without_room).unwrap();
+    let index = FjallIndex::open(&path, without_room, Default::default()).unwrap();
     (0..20).for_each(|number| ingest(&index, number));
     assert_eq!(tables(&index), 20);
     drop(index);
 
-    let index = FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    let index = FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap();
     let failed = index.handle().unwrap().merger.failed.clone();
     failed.store(true, Ordering::Release);
     let mut number = 20;
@@ -287,7 +303,9 @@ fn tables_are_merged_after_a_failure_and_spare_the_reserve() {
 #[test]
 fn one_keyspace_without_the_other_is_damage() {
     let dir = tempfile::tempdir().unwrap();
-    let index = FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+    let index =
+        FjallIndex::open(&dir.path().join("index"), IndexOptions::default(), Default::default())
+            .unwrap();
     let segment = IndexedSegment {
         number: 0,
         end_size: TreeSize::new(1),
@@ -328,12 +346,12 @@ fn open_finishes_an_interrupted_deletion() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("index");
     let left = dir.path().join("index.deleting");
-    drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
+    drop(FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap());
     std::fs::create_dir_all(left.join("versions")).unwrap();
     FjallIndex::remove(&path).unwrap();
     assert!(!path.exists() && !left.exists());
     std::fs::create_dir_all(left.join("versions")).unwrap();
-    let index = FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    let index = FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap();
     assert!(path.exists() && !left.exists());
     index.clear().unwrap();
     assert!(path.exists() && !left.exists());
@@ -347,14 +365,15 @@ fn only_versions_are_compressed_and_only_if_wanted_at_the_level() {
     let fill = |is_wanted, levels: [FormatLevel; 2]| {
         let (dir, packing) = (tempfile::tempdir().unwrap(), IndexPacking::new(is_wanted));
         let path = dir.path().join("index");
-        let index = FjallIndex::open_with(&path, IndexOptions::default(), packing.clone()).unwrap();
+        let index = FjallIndex::open(&path, IndexOptions::default(), packing.clone()).unwrap();
         for (number, level) in (0..).zip(levels) {
             packing.reached(level);
             ingest_keys(&index, number);
         }
         drop(index);
         // As the audit opens it.
-        let (index, mut records) = (FjallIndex::open(&path, IndexOptions::default()).unwrap(), 0);
+        let (index, mut records) =
+            (FjallIndex::open(&path, IndexOptions::default(), Default::default()).unwrap(), 0);
         index.visit_records(&mut |_, _| records += 1).unwrap();
         assert_eq!((records, index.segments().unwrap().len()), (2_000, 2));
         let open = index.handle().unwrap();
