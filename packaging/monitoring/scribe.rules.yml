@@ -251,5 +251,5 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The ledger has far more segments than have been tested.
-          description: "{{ $labels.job }} has {{ $value }} segments. With more than 200,000, no node of 0.1.2 or older can join."
+          description: "{{ $labels.job }} has {{ $value }} segments. No ledger with more than 100,000 has been tested."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeledgernearsitslimit
