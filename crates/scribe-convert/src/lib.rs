@@ -5,6 +5,7 @@
 //!
 //! This is an inner part of the crate `scribe-ledger`, and its interface may change with any release.
 
+#![warn(unreachable_pub)]
 #![warn(missing_docs, clippy::unwrap_used)]
 
 mod conversion;

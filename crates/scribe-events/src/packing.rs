@@ -74,7 +74,7 @@ pub fn foreign(body: &[u8]) -> Option<&'static str> {
     }
 }
 
-pub fn is_tar(body: &[u8]) -> bool {
+pub(crate) fn is_tar(body: &[u8]) -> bool {
     matches!(body.get(256..262), Some(b"\0ustar"))
 }
 

@@ -5,6 +5,7 @@
 //! This is an inner part of the crate `scribe-ledger`. Depend on that crate: only its paths are promised.
 
 #![warn(missing_docs)]
+#![warn(unreachable_pub)]
 #![warn(clippy::unwrap_used)]
 
 pub mod http;

@@ -31,15 +31,15 @@ pub const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;
 pub const CLOCK_LEAP_MAX_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 
 /// Principals of a ledger. Every node keeps their rights in memory, and a change copies them.
-pub const PRINCIPALS_MAX: usize = 10_000;
+pub(crate) const PRINCIPALS_MAX: usize = 10_000;
 /// Length of a principal's name.
-pub const PRINCIPAL_NAME_LENGTH_MAX: usize = 64;
+pub(crate) const PRINCIPAL_NAME_LENGTH_MAX: usize = 64;
 /// Names in one right: each request compares its key with all of them.
-pub const RIGHT_NAMES_MAX: usize = 32;
+pub(crate) const RIGHT_NAMES_MAX: usize = 32;
 /// Tokens of one principal: enough to rotate them one after the other.
-pub const PRINCIPAL_TOKENS_MAX: usize = 8;
+pub(crate) const PRINCIPAL_TOKENS_MAX: usize = 8;
 /// Body of an access entry: a leaf has at most 16,384 bytes.
-pub const ACCESS_RECORD_LENGTH_MAX: usize = 16_000;
+pub(crate) const ACCESS_RECORD_LENGTH_MAX: usize = 16_000;
 /// Changes of access in one request: each is an entry, and all go into one frame.
 pub const ACCESS_CHANGES_MAX: usize = 512;
 /// Body of a change of access: all its records, and what JSON adds.
@@ -113,9 +113,6 @@ pub const JOIN_LENGTH_MAX: usize = 16 * 1_024;
 pub const FORWARD_LENGTH_MAX: usize = 48 * MIB;
 /// `host:port` of a node.
 pub const ADDRESS_LENGTH_MAX: usize = 255 + 6;
-/// Has no effect. It stays for programs that name it.
-#[doc(hidden)]
-pub const PROMOTE_LAG_MAX: u64 = 256;
 /// Voters a new cluster can begin with: with more, each write waits for more disks.
 pub const BOOTSTRAP_MEMBERS_MAX: usize = 9;
 
@@ -125,35 +122,35 @@ pub const SEGMENT_BYTES_MAX: u64 = 64 * MIB as u64;
 /// … or this many leaves, whichever comes first: 1,024 full level-0 tiles, and a bound on the open index.
 pub const SEGMENT_LEAVES_MAX: u64 = 262_144;
 /// Full segments that are not sealed yet; with more, apply waits for the sealer. Bounds memory and restart time.
-pub const SEGMENTS_UNSEALED_MAX: usize = 2;
+pub(crate) const SEGMENTS_UNSEALED_MAX: usize = 2;
 /// Segment files kept open at once: enough that reads of the newest 32 GiB open none.
-pub const SEGMENT_FILES_OPEN_MAX: usize = 512;
+pub(crate) const SEGMENT_FILES_OPEN_MAX: usize = 512;
 /// Newest sealed segments that are also served as log entries: a follower within them catches up without files.
 pub const SEGMENTS_KEPT_AS_LOG: usize = 2;
 /// Bytes of an incoming segment after which they are synced, so that its last sync is short.
-pub const FETCH_SYNC_BYTES: u64 = 8 * MIB as u64;
+pub(crate) const FETCH_SYNC_BYTES: u64 = 8 * MIB as u64;
 /// Bytes that recovery checks at most to find a whole frame behind a torn frame: a fraction of a second.
-pub const TORN_SEARCH_BYTES_MAX: usize = 256 * MIB;
+pub(crate) const TORN_SEARCH_BYTES_MAX: usize = 256 * MIB;
 /// Free disk space that replacing a damaged segment leaves: the log's next segment needs it.
-pub const REPAIR_RESERVE_BYTES: u64 = 64 * MIB as u64;
+pub(crate) const REPAIR_RESERVE_BYTES: u64 = 64 * MIB as u64;
 /// Bytes of appends that one sync covers.
-pub const SYNC_GROUP_BYTES_MAX: usize = 4 * MIB;
+pub(crate) const SYNC_GROUP_BYTES_MAX: usize = 4 * MIB;
 /// Most bytes of frames in memory for apply, replication and reads of new entries, unless they are not on disk yet.
-pub const FRAME_CACHE_BYTES: usize = 48 * MIB;
+pub(crate) const FRAME_CACHE_BYTES: usize = 48 * MIB;
 /// Entries kept in memory for reads.
 pub const ENTRY_CACHE_BYTES: u64 = 48 * MIB as u64;
 /// Tiles and entry bundles kept in memory: those of about 250,000 entries.
-pub const TILE_CACHE_BYTES: u64 = 32 * MIB as u64;
+pub(crate) const TILE_CACHE_BYTES: u64 = 32 * MIB as u64;
 /// Tiles kept in memory with the hashes between their levels, for receipts: those of about a million entries.
-pub const PROOF_CACHE_BYTES: u64 = 64 * MIB as u64;
+pub(crate) const PROOF_CACHE_BYTES: u64 = 64 * MIB as u64;
 /// Threads that read tiles from disk. More would only wait for each other, and each keeps memory of its own.
 pub const TILE_READERS_MAX: usize = 8;
 /// Table files the key index keeps open.
-pub const INDEX_FILES_OPEN_MAX: usize = 256;
+pub(crate) const INDEX_FILES_OPEN_MAX: usize = 256;
 /// Disk space that merging tables of the key index needs, nearly always: about ten tables of 64 MiB.
-pub const INDEX_MERGE_BYTES_MAX: u64 = 1_024 * MIB as u64;
+pub(crate) const INDEX_MERGE_BYTES_MAX: u64 = 1_024 * MIB as u64;
 /// Most memory for the filter of all keys. Once it is full, more and more new keys cost a search.
-pub const KEY_FILTER_BYTES_MAX: usize = 256 * MIB;
+pub(crate) const KEY_FILTER_BYTES_MAX: usize = 256 * MIB;
 /// Memory for the block cache of the key index.
 pub const INDEX_CACHE_BYTES: u64 = 64 * MIB as u64;
 
@@ -206,7 +203,7 @@ pub const HTTP_WRITE_STALL_MS: u64 = 30_000;
 /// How long requests in progress may take to finish when the node stops.
 pub const HTTP_DRAIN_TIMEOUT_MS: u64 = 10_000;
 /// Client connections at once, if there are enough file descriptors; more wait in the listen backlog.
-pub const HTTP_CONNECTIONS_MAX: usize = 8_192;
+pub(crate) const HTTP_CONNECTIONS_MAX: usize = 8_192;
 /// All request bodies over 64 KiB that are received or handled at once.
 pub const HTTP_BODIES_BYTES_MAX: usize = 128 * MIB;
 /// All writes over 64 KiB handed to the sequencer at once. This and [`BULK_ROOM_FRAMES`] together are less than the
@@ -221,7 +218,7 @@ pub const HTTP_WRITE_STALL_WANTED_MS: u64 = 3_000;
 /// Least speed of a large request body while other requests wait for memory.
 pub const HTTP_BODY_WANTED_BYTES_PER_SECOND: usize = 128 * 1_024;
 /// Entries read from disk at once for clients. Each may have the longest value, before memory is reserved for its answer.
-pub const ENTRY_READERS_MAX: usize = 8;
+pub(crate) const ENTRY_READERS_MAX: usize = 8;
 /// Requests that read several values at once: each holds up to [`PAGE_BYTES_MAX`] and the JSON of it.
 pub const PAGE_READERS_MAX: usize = 8;
 /// Values in one answer to `POST /v1/keys:get`.
@@ -244,7 +241,7 @@ pub const PEER_REQUESTS_IN_FLIGHT_MAX: usize = 1_024;
 /// Unanswered request bytes on one connection; further requests stay in the socket. A longer body is handled alone.
 pub const PEER_REQUEST_BYTES_MAX: usize = 64 * MIB;
 /// Connections from other nodes at once, all senders together.
-pub const PEER_CONNECTIONS_MAX: usize = 512;
+pub(crate) const PEER_CONNECTIONS_MAX: usize = 512;
 /// Connections from one node at once: two full sets, since its restart may go unnoticed. One more closes the oldest.
 pub const PEER_CONNECTIONS_PER_SENDER_MAX: usize = 16;
 /// Connections at once from nodes without a certificate.
@@ -287,40 +284,40 @@ pub const LOG_TAIL_BYTES: usize = 256 * 1_024;
 /// take more memory, and lose more when a slow connection breaks.
 pub const ARCHIVE_PIECE_LENGTH: u64 = 16 * MIB as u64;
 /// Bytes of a piece that are copied or compared at once. The log holds a lock of the writers while it finds them.
-pub const ARCHIVE_STEP_LENGTH: usize = 128 * 1_024;
+pub(crate) const ARCHIVE_STEP_LENGTH: usize = 128 * 1_024;
 /// Longest object read from an archive: one frame of the longest parts, and a footer behind it.
-pub const ARCHIVE_OBJECT_LENGTH_MAX: u64 = 128 * MIB as u64;
+pub(crate) const ARCHIVE_OBJECT_LENGTH_MAX: u64 = 128 * MIB as u64;
 /// How long the object store may take to accept a connection …
-pub const ARCHIVE_CONNECT_MS: u64 = 10_000;
+pub(crate) const ARCHIVE_CONNECT_MS: u64 = 10_000;
 /// … to begin an answer before the request is repeated, unless its last answer was as late …
 pub const ARCHIVE_SILENCE_MS: u64 = 14_000;
 /// … to send the next bytes of an answer …
-pub const ARCHIVE_PROGRESS_MS: u64 = 30_000;
+pub(crate) const ARCHIVE_PROGRESS_MS: u64 = 30_000;
 /// … and to answer a request without a body. With a body, it also has the time that …
-pub const ARCHIVE_REQUEST_MS: u64 = 30_000;
+pub(crate) const ARCHIVE_REQUEST_MS: u64 = 30_000;
 /// … a connection of this speed needs.
-pub const ARCHIVE_BYTES_PER_SECOND_MIN: u64 = 64 * 1_024;
+pub(crate) const ARCHIVE_BYTES_PER_SECOND_MIN: u64 = 64 * 1_024;
 /// A request is repeated this often after 5xx, 429 or a broken connection. If the store refuses one request in five, one
 /// request in 50 million fails for good. The pauses add up to about five seconds, …
-pub const ARCHIVE_RETRIES_MAX: usize = 10;
+pub(crate) const ARCHIVE_RETRIES_MAX: usize = 10;
 /// … because this is the longest one.
-pub const ARCHIVE_RETRY_PAUSE_MAX_MS: u64 = 1_000;
+pub(crate) const ARCHIVE_RETRY_PAUSE_MAX_MS: u64 = 1_000;
 /// No attempt begins later than this after the first one. The signature is still valid then.
-pub const ARCHIVE_RETRY_MS: u64 = 40_000;
+pub(crate) const ARCHIVE_RETRY_MS: u64 = 40_000;
 /// How long a node that stops waits for the archive to take its last entries.
 pub const ARCHIVE_STOP_WAIT_MS: u64 = 5_000;
 /// How long `?wait=archived` waits: clients give up after 12 s.
 pub const ARCHIVE_WAIT_MS: u64 = 9_000;
 /// Bytes of the archive's URL, which each footer repeats. Linux allows no longer path.
-pub const ARCHIVE_URL_LENGTH_MAX: usize = 4_096;
+pub(crate) const ARCHIVE_URL_LENGTH_MAX: usize = 4_096;
 /// An evicted segment that is read this often …
-pub const EVICTED_READS_MAX: u32 = 16;
+pub(crate) const EVICTED_READS_MAX: u32 = 16;
 /// … within this time is fetched whole: the local disk is a cache of the archive.
-pub const EVICTED_READS_MS: u64 = 10 * 60 * 1_000;
+pub(crate) const EVICTED_READS_MS: u64 = 10 * 60 * 1_000;
 /// Pieces that a command reads ahead, in bytes …
-pub const ARCHIVE_READ_AHEAD_BYTES: u64 = 64 * MIB as u64;
+pub(crate) const ARCHIVE_READ_AHEAD_BYTES: u64 = 64 * MIB as u64;
 /// … and in number: a quiet ledger has many small ones.
-pub const ARCHIVE_READ_AHEAD_MAX: u64 = 64;
+pub(crate) const ARCHIVE_READ_AHEAD_MAX: u64 = 64;
 /// Requests to the archive that one reader has under way. Each takes a connection.
 pub(crate) const ARCHIVE_REQUESTS_AT_ONCE: usize = 16;
 
@@ -329,24 +326,19 @@ pub const STATE_WAIT_MS: u64 = 8_000;
 /// Leaves sorted at once. More are merged afterwards.
 pub const SORTED_AT_ONCE: u64 = if SIMULATED { 100 } else { 1 << 17 };
 /// With long keys, fewer leaves are sorted at once: about so many bytes of records.
-pub const SORTED_AT_ONCE_BYTES: usize = 4 * MIB;
+pub(crate) const SORTED_AT_ONCE_BYTES: usize = 4 * MIB;
 /// Bytes of records in a sorted run that stays in memory. Its hashes take up to five times as much.
-pub const RUN_IN_MEMORY_BYTES: u64 = if SIMULATED { 700 } else { MIB as u64 / 2 };
+pub(crate) const RUN_IN_MEMORY_BYTES: u64 = if SIMULATED { 700 } else { MIB as u64 / 2 };
 /// Records of the smallest sorted run that is synced. A restart sorts the leaves of smaller runs again.
-pub const RUN_DURABLE_MIN: u64 = if SIMULATED { 64 } else { 1 << 18 };
+pub(crate) const RUN_DURABLE_MIN: u64 = if SIMULATED { 64 } else { 1 << 18 };
 /// Records of the smallest sorted run that is merged before it is due: a power of eight. Smaller ones take a tenth of
 /// a second.
 pub const RUN_AHEAD_MIN: u64 = if SIMULATED { 1 << 12 } else { 1 << 18 };
 /// Sorted runs merged at once: each is an open file.
-pub const RUNS_MERGED_MAX: usize = if SIMULATED { 4 } else { 64 };
+pub(crate) const RUNS_MERGED_MAX: usize = if SIMULATED { 4 } else { 64 };
 /// Ledgers in the simulated world are short, and must have files of sorted runs, too.
 const SIMULATED: bool = cfg!(feature = "simulation");
 
-/// Not used: an audit sorts on disk, and compares the versions of any number of keys. Released programs may name it.
-pub const AUDIT_KEYS_MAX: usize = 1 << 24;
-
-/// Not used: an audit sorts on disk, and computes every state. Released programs may name it.
-pub const AUDIT_SORTED_BYTES_MAX: usize = 1 << 30;
 /// Sorted entries that a monitor keeps, about 35 bytes each and 12 more that this does not count. With more, it computes
 /// states again only in part.
 pub const MONITOR_SORTED_BYTES_MAX: usize = 64 * MIB;
@@ -360,10 +352,10 @@ pub const DISK_STALL_MS: u64 = 5_000;
 pub const DISK_RESERVE_BYTES: u64 = 256 * MIB as u64;
 
 /// All caches of a node.
-pub const CACHES_BYTES_MAX: usize = FRAME_CACHE_BYTES
+pub(crate) const CACHES_BYTES_MAX: usize = FRAME_CACHE_BYTES
     + (ENTRY_CACHE_BYTES + TILE_CACHE_BYTES + PROOF_CACHE_BYTES + INDEX_CACHE_BYTES) as usize;
 /// All memory that clients can make a node use. `docs/operating.md` adds [`CACHES_BYTES_MAX`] to it.
-pub const CLIENTS_BYTES_MAX: usize = HTTP_BODIES_BYTES_MAX
+pub(crate) const CLIENTS_BYTES_MAX: usize = HTTP_BODIES_BYTES_MAX
     + HTTP_ANSWERS_BYTES_MAX
     + ENTRY_READERS_MAX * VALUE_LENGTH_DEFAULT_MAX
     // Measured: an event of the longest value, its connection, and what the allocator keeps.

@@ -38,6 +38,7 @@
 //! `docs/library.md` is the guide.
 
 #![warn(missing_docs)]
+#![warn(unreachable_pub)]
 #![warn(clippy::unwrap_used)]
 
 mod cli;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use scribe_node::node::Node;
+use scribe_node::node::NodeOptions;
 use scribe_node::node::restore as restoring;
 use scribe_store::archive::Bucket;
 use scribe_store::archive::check as checking;

@@ -6,7 +6,7 @@ use scribe_proof::{Leaf, Receipt, SignedCheckpoint, inclusion, leaf_hash};
 /// An erase entry that is in the tree of a checkpoint. The caller must check its signatures.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Later {
+pub(crate) struct Later {
     /// What it erases.
     pub erasure: Erasure,
     /// The checkpoint of its receipt.
@@ -18,7 +18,7 @@ impl Later {
     ///
     /// # Errors
     /// The proof is wrong, or the entry erases nothing.
-    pub fn of(receipt: &Receipt) -> Result<Later, String> {
+    pub(crate) fn of(receipt: &Receipt) -> Result<Later, String> {
         let Receipt { leaf, index, proof, checkpoint_note, .. } = receipt;
         let wrong =
             |error: &dyn std::fmt::Display| format!("the receipt of erasure {index}: {error}");

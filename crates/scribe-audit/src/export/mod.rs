@@ -2,7 +2,7 @@
 
 pub(crate) mod announced;
 pub mod checked;
-pub mod erasures;
+pub(crate) mod erasures;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;

@@ -11,16 +11,16 @@
 //! recording.rs a read that must be recorded before its response leaves
 //! ```
 
-pub mod app;
+pub(crate) mod app;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod log_limit;
 pub mod options;
-pub mod patience;
+pub(crate) mod patience;
 mod rates;
 mod recording;
-pub mod reply;
-pub mod request;
+pub(crate) mod reply;
+pub(crate) mod request;
 pub mod routes;
 pub mod server;
 

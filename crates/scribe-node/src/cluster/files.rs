@@ -31,7 +31,7 @@ use crate::limits;
 use crate::world::{Clock, World};
 
 /// Names the cluster, this node and the first members.
-pub const CLUSTER_FILE: &str = "cluster.toml";
+pub(crate) const CLUSTER_FILE: &str = "cluster.toml";
 const CA_CERTIFICATE_FILE: &str = "cluster-ca.pem";
 const CA_KEY_FILE: &str = "cluster-ca.key";
 /// Certificate chain of the node.
@@ -313,7 +313,7 @@ impl ClusterFiles {
     ///
     /// # Errors
     /// Missing files.
-    pub fn ca_texts(&self) -> Result<(String, String), FilesError> {
+    pub(crate) fn ca_texts(&self) -> Result<(String, String), FilesError> {
         Ok((self.text(CA_CERTIFICATE_FILE)?, self.text(CA_KEY_FILE)?))
     }
 
@@ -359,14 +359,14 @@ impl ClusterFiles {
     ///
     /// # Errors
     /// A damaged record, or the operating system refused.
-    pub fn signed_here(&self) -> Result<Option<LastSigned>, KeyError> {
+    pub(crate) fn signed_here(&self) -> Result<Option<LastSigned>, KeyError> {
         let joined_at = keys::read_private(&self.dir.join(JOINED_AT_FILE), FILE_LENGTH_MAX)?;
         let last = LastSigned::load(&self.dir)?;
         Ok(last.filter(|last| joined_at.is_none_or(|joined_at| last.to_text() != joined_at)))
     }
 
     /// Whether this node ever had a data directory.
-    pub fn has_started(&self) -> bool {
+    pub(crate) fn has_started(&self) -> bool {
         self.dir.join(STARTED_FILE).exists()
     }
 
@@ -387,7 +387,7 @@ impl ClusterFiles {
 ///
 /// # Errors
 /// The operating system refused.
-pub fn set_member_files_aside(dir: &Path) -> Result<Option<PathBuf>, KeyError> {
+pub(crate) fn set_member_files_aside(dir: &Path) -> Result<Option<PathBuf>, KeyError> {
     // The first file says whose directory it is. Crash here: the others are of no use, and in no way.
     let names = [
         CLUSTER_FILE,

@@ -15,19 +15,19 @@ pub mod kind {
     /// Writes for the leader.
     pub const FORWARD: u8 = 0x20;
     /// A tree head to recompute and cosign.
-    pub const COSIGN: u8 = 0x21;
+    pub(crate) const COSIGN: u8 = 0x21;
     /// Asks the leader for a checkpoint that covers a tree size.
-    pub const PUBLISH: u8 = 0x22;
+    pub(crate) const PUBLISH: u8 = 0x22;
     /// A new checkpoint, from the leader.
     pub const CHECKPOINT: u8 = 0x23;
     /// Asks a node for its status.
     pub const STATUS: u8 = 0x24;
     /// A change of membership or leadership, for the leader.
-    pub const ADMIN: u8 = 0x25;
+    pub(crate) const ADMIN: u8 = 0x25;
     /// Signing keys of the ledger: to keep, or asked for.
-    pub const LEDGER_KEYS: u8 = 0x26;
+    pub(crate) const LEDGER_KEYS: u8 = 0x26;
     /// Asks the leader how far the archive is.
-    pub const ARCHIVE: u8 = 0x27;
+    pub(crate) const ARCHIVE: u8 = 0x27;
     /// Asks a node which voters it cannot reach.
     pub(crate) const LINKS: u8 = 0x28;
     /// Asks a node to prove that its disk finishes a write.
@@ -43,12 +43,12 @@ pub mod code {
     /// The message cannot be understood.
     pub const MALFORMED: u16 = 1;
     /// Not possible now.
-    pub const UNAVAILABLE: u16 = 2;
+    pub(crate) const UNAVAILABLE: u16 = 2;
     /// Not allowed. The text says why.
     pub const REFUSED: u16 = 3;
 
     /// Whether an error with this code says that nothing was done.
-    pub fn nothing_was_done(code: u16) -> bool {
+    pub(crate) fn nothing_was_done(code: u16) -> bool {
         matches!(code, MALFORMED | UNAVAILABLE | REFUSED)
     }
 }
@@ -443,34 +443,34 @@ pub fn parts(message: &impl Message) -> Vec<Bytes> {
 /// Changes that the leader can make, and their outcomes. The numbers never change.
 pub mod admin {
     /// Make a learner a voter.
-    pub const PROMOTE: u32 = 1;
+    pub(crate) const PROMOTE: u32 = 1;
     /// Remove a member.
-    pub const REMOVE: u32 = 2;
+    pub(crate) const REMOVE: u32 = 2;
     /// Put a learner in the place of a voter.
-    pub const REPLACE: u32 = 3;
+    pub(crate) const REPLACE: u32 = 3;
     /// Hand leadership over.
-    pub const TRANSFER: u32 = 4;
+    pub(crate) const TRANSFER: u32 = 4;
     /// The sender's own address has changed.
-    pub const SET_ADDRESS: u32 = 5;
+    pub(crate) const SET_ADDRESS: u32 = 5;
     /// Give a new node an id and make it a learner.
-    pub const ADMIT: u32 = 6;
+    pub(crate) const ADMIT: u32 = 6;
     /// Replace the ledger's key.
-    pub const ROTATE_KEY: u32 = 7;
+    pub(crate) const ROTATE_KEY: u32 = 7;
     /// Raise the ledger's format level.
-    pub const RAISE_LEVEL: u32 = 8;
+    pub(crate) const RAISE_LEVEL: u32 = 8;
     /// Record the voters' archive settings as facts of the ledger.
-    pub const RECORD_ARCHIVE: u32 = 9;
+    pub(crate) const RECORD_ARCHIVE: u32 = 9;
     /// Add or drop a field index.
-    pub const DECLARE_INDEX: u32 = 10;
+    pub(crate) const DECLARE_INDEX: u32 = 10;
     /// Commit a time mark.
     pub(crate) const MARK_TIME: u32 = 11;
 
     /// Outcome: done.
-    pub const DONE: u32 = 0;
+    pub(crate) const DONE: u32 = 0;
     /// Outcome: the change breaks a rule.
     pub const REFUSED: u32 = 1;
     /// Outcome: not possible now, or not on this node.
-    pub const UNAVAILABLE: u32 = 2;
+    pub(crate) const UNAVAILABLE: u32 = 2;
 
     /// The name of a change in logs.
     pub fn name(action: u32) -> &'static str {

@@ -28,7 +28,7 @@ use scribe_proof::hash::{Hash, sha256};
 use crate::world::World;
 
 /// File with the book.
-pub const TOKENS_FILE: &str = "join-tokens";
+pub(crate) const TOKENS_FILE: &str = "join-tokens";
 const LOCK_FILE: &str = "join-tokens.lock";
 const PREFIX: &str = "scribe-join-v1.";
 const MAGIC: &str = "scribe-ledger/join-tokens/v1";

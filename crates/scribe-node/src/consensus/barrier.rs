@@ -16,13 +16,13 @@ type Waiter = oneshot::Sender<Result<(), ConsensusError>>;
 
 /// A handle to the barrier task.
 #[derive(Debug, Clone)]
-pub struct ReadBarrier {
+pub(crate) struct ReadBarrier {
     sender: mpsc::UnboundedSender<Waiter>,
 }
 
 impl ReadBarrier {
     /// Starts the task, which ends when every handle is dropped. Request limits bound the number of waiting readers.
-    pub fn start(consensus: ConsensusNode) -> Self {
+    pub(crate) fn start(consensus: ConsensusNode) -> Self {
         let (sender, mut receiver) = mpsc::unbounded_channel::<Waiter>();
         spawn(async move {
             let mut waiters = Vec::new();
@@ -60,7 +60,7 @@ impl ReadBarrier {
     }
 
     /// Waits until everything committed before this call is applied on this node.
-    pub async fn wait(&self) -> Result<(), ConsensusError> {
+    pub(crate) async fn wait(&self) -> Result<(), ConsensusError> {
         let (sender, receiver) = oneshot::channel();
         let stopped = || ConsensusError::Stopped("the node is shutting down".to_owned());
         self.sender.send(sender).map_err(|_| stopped())?;

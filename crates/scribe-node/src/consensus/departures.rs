@@ -32,7 +32,7 @@ impl ConsensusNode {
     }
 
     /// Calls `left` for each node that is removed from now on, which may not connect again.
-    pub async fn follow_departures(&self, left: impl Fn(NodeId)) {
+    pub(crate) async fn follow_departures(&self, left: impl Fn(NodeId)) {
         let mut server = self.raft.server_metrics();
         let mut known = BTreeSet::new();
         loop {

@@ -107,7 +107,7 @@ impl ConsensusNode {
     }
 
     /// Every member but this node.
-    pub fn other_members(&self) -> Vec<NodeId> {
+    pub(crate) fn other_members(&self) -> Vec<NodeId> {
         let metrics = self.core_metrics();
         metrics
             .membership_config
@@ -119,7 +119,7 @@ impl ConsensusNode {
 
     /// Whether `id` may connect. This node refuses an id that it saw leave. Only a leader that a majority has just
     /// confirmed refuses an unknown id: a follower may lag, and a leader that was cut off may have been replaced.
-    pub fn may_connect(&self, id: NodeId) -> bool {
+    pub(crate) fn may_connect(&self, id: NodeId) -> bool {
         if self.departed.contains(id) {
             return false;
         }
@@ -180,7 +180,7 @@ impl ConsensusNode {
     }
 
     /// A new node id: the log index of a committed blank entry, which is never used twice.
-    pub async fn allocate_node_id(&self) -> Result<NodeId, ConsensusError> {
+    pub(crate) async fn allocate_node_id(&self) -> Result<NodeId, ConsensusError> {
         loop {
             let written = self.raft.write_blank().await.map_err(write_error)?;
             let id = written.log_id.index;
@@ -189,17 +189,6 @@ impl ConsensusNode {
                 return Ok(id);
             }
         }
-    }
-
-    /// Checks that a member votes, or has all that is committed at this moment.
-    ///
-    /// # Errors
-    /// The node is not a member, or it lags.
-    pub fn check_may_vote(&self, id: NodeId) -> Result<(), ConsensusError> {
-        let members = self.members();
-        let member = find(&members, id)?;
-        let committed = self.core_metrics().local_committed.map(|id| LogIndex(id.index));
-        expect_caught_up(id, member.voter || member.matched >= committed)
     }
 
     /// Makes learners voters in one change. `answering` are the nodes that have caught up. With `by_itself`, no operator
@@ -302,7 +291,7 @@ impl ConsensusNode {
     ///
     /// # Errors
     /// The node is not a member, or a change is under way: a node that is being removed must not be listed again.
-    pub async fn set_address(
+    pub(crate) async fn set_address(
         &self,
         id: NodeId,
         address: PeerAddress,
@@ -316,7 +305,7 @@ impl ConsensusNode {
     }
 
     /// Finishes a joint change that a lost leader left half done.
-    pub async fn finish_change(&self) -> Result<(), ConsensusError> {
+    pub(crate) async fn finish_change(&self) -> Result<(), ConsensusError> {
         let judged = self.judged();
         if !judged.joint {
             return Ok(());

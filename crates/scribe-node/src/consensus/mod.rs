@@ -4,7 +4,7 @@
 //! entries: the sequencer makes the frames, [`crate::ledger`] decides what they do.
 
 mod addresses;
-pub mod barrier;
+pub(crate) mod barrier;
 mod contact;
 mod departures;
 mod election_timer;
@@ -15,8 +15,8 @@ pub mod fuzzing;
 mod members;
 mod metrics;
 pub mod peers;
-pub mod raft;
-pub mod remembered;
+pub(crate) mod raft;
+pub(crate) mod remembered;
 #[cfg(feature = "simulation")]
 mod simulated;
 pub(crate) mod standing;
@@ -505,7 +505,7 @@ impl ConsensusNode {
     }
 
     /// Whether this group has a membership.
-    pub async fn is_initialized(&self) -> Result<bool, ConsensusError> {
+    pub(crate) async fn is_initialized(&self) -> Result<bool, ConsensusError> {
         self.raft.is_initialized().await.map_err(stopped)
     }
 
@@ -515,7 +515,7 @@ impl ConsensusNode {
     }
 
     /// Addresses that this node was told and that are not replicated yet.
-    pub fn unreplicated_addresses(&self) -> BTreeMap<NodeId, PeerAddress> {
+    pub(crate) fn unreplicated_addresses(&self) -> BTreeMap<NodeId, PeerAddress> {
         self.addresses.unreplicated()
     }
 
@@ -544,7 +544,7 @@ impl ConsensusNode {
 
     /// Sets whether this node stands for election when it hears no leader. A node that resyncs never does: call it again
     /// now and then.
-    pub fn stand_for_election(&self, stands: bool) {
+    pub(crate) fn stand_for_election(&self, stands: bool) {
         self.elections.set_may_stand(stands);
         self.set_fallback_timer();
     }
@@ -558,7 +558,7 @@ impl ConsensusNode {
 
     /// Queues a proposal that only the leader of `term` may append. Returns at once. Calls made one after another
     /// enter the log in that order, or not at all.
-    pub async fn propose(&self, proposal: Proposal, term: u64) -> PendingProposal {
+    pub(crate) async fn propose(&self, proposal: Proposal, term: u64) -> PendingProposal {
         if let Some(reason) = self.standing().halted() {
             return PendingProposal { receiver: None, failed: Some(reason) };
         }
@@ -583,7 +583,7 @@ impl ConsensusNode {
 
     /// As [`Self::read_barrier`], but fails unless this node itself led `term` throughout. Then what it decided from
     /// its own applied state before the call was true.
-    pub async fn leader_barrier(&self, term: u64) -> Result<(), ConsensusError> {
+    pub(crate) async fn leader_barrier(&self, term: u64) -> Result<(), ConsensusError> {
         let read = self.read_index().await?;
         if read.term != term {
             return Err(ConsensusError::NotLeader { leader: None });
@@ -642,7 +642,7 @@ impl ConsensusNode {
 
     /// Tells the Raft core that followers get log entries up to `index` as sealed segments only. Deletes nothing. The
     /// core purges only what a snapshot covers, so this makes one first.
-    pub async fn purge_log(&self, index: LogIndex) -> Result<(), ConsensusError> {
+    pub(crate) async fn purge_log(&self, index: LogIndex) -> Result<(), ConsensusError> {
         self.raft.trigger().snapshot().await.map_err(stopped)?;
         self.raft.trigger().purge_log(index.0).await.map_err(stopped)
     }
@@ -654,7 +654,7 @@ impl ConsensusNode {
     }
 
     /// Follows whether this node leads.
-    pub fn leadership(&self) -> watch::Receiver<Leadership> {
+    pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
     }
 

@@ -9,7 +9,7 @@ pub mod api;
 pub(crate) mod archiving;
 pub mod base;
 mod clock;
-pub mod duties;
+pub(crate) mod duties;
 pub mod erasing;
 pub mod error;
 mod health;
@@ -27,8 +27,8 @@ mod serving;
 #[cfg(feature = "simulation")]
 mod simulated;
 mod start;
-pub mod stats;
-pub mod status;
+pub(crate) mod stats;
+pub(crate) mod status;
 pub mod survivor;
 pub mod writing;
 
@@ -180,12 +180,12 @@ impl Node {
     }
 
     /// Counters of the sequencer.
-    pub fn sequencer_stats(&self) -> &SequencerStats {
+    pub(crate) fn sequencer_stats(&self) -> &SequencerStats {
         self.base().sequencer.stats()
     }
 
     /// Bytes of writes that are admitted and not answered.
-    pub fn admitted_bytes(&self) -> usize {
+    pub(crate) fn admitted_bytes(&self) -> usize {
         self.base().sequencer.admitted_bytes()
     }
 

@@ -182,14 +182,9 @@ impl Node {
     }
 
     /// Milliseconds from the ledger's time to a later time of the newest entry. Not 0 if a clock was wrong once.
-    pub fn entries_ahead_ms(&self) -> u64 {
+    pub(crate) fn entries_ahead_ms(&self) -> u64 {
         let newest_ms = self.base().store.applied().last_timestamp_ms;
         newest_ms.saturating_sub(self.ledger_time_ms())
-    }
-
-    /// Why writes are refused until the operator has checked this machine's clock, if so.
-    pub fn unsure_of_time(&self) -> Option<Arc<str>> {
-        self.base().time.unsure()
     }
 
     /// The ledger's time. Before a majority has answered: this machine's time.

@@ -17,13 +17,13 @@ use crate::store::Store;
 use crate::store::system_entries::key_entries;
 
 /// The newest announced cosigning key of each node.
-pub fn node_keys(store: &Store, origin: &str) -> io::Result<BTreeMap<NodeId, VerifierKey>> {
+pub(crate) fn node_keys(store: &Store, origin: &str) -> io::Result<BTreeMap<NodeId, VerifierKey>> {
     let announced = announcements(store, origin)?;
     Ok(announced.into_iter().map(|(id, (key, _))| (id, key)).collect())
 }
 
 /// The newest announced cosigning key of each node, with the leaf index of the entry that announces it.
-pub fn announcements(
+pub(crate) fn announcements(
     store: &Store,
     origin: &str,
 ) -> io::Result<BTreeMap<NodeId, (VerifierKey, LeafIndex)>> {
@@ -44,7 +44,7 @@ pub fn announcements(
 
 /// The ledger's keys since it was begun, or restored under another key; `None` if no entry names one yet. Invalid
 /// rotations are skipped.
-pub fn ledger_keys(store: &Store, origin: &str) -> io::Result<Option<LedgerKeys>> {
+pub(crate) fn ledger_keys(store: &Store, origin: &str) -> io::Result<Option<LedgerKeys>> {
     let mut begin = None;
     let mut rotations = Vec::new();
     key_entries(store, |entry| {

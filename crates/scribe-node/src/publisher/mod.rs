@@ -16,7 +16,7 @@
 //! - A node never shows a smaller checkpoint than before, not even after a restart: the tree head is recorded first.
 
 mod agree;
-pub mod announced;
+pub(crate) mod announced;
 pub(crate) mod archive_rule;
 pub mod error;
 mod late;
@@ -26,7 +26,7 @@ pub(crate) mod record_file;
 pub(crate) mod shown;
 mod signers;
 pub(crate) mod sorting;
-pub mod state_entries;
+pub(crate) mod state_entries;
 mod task;
 mod witnesses;
 
@@ -330,7 +330,7 @@ impl Publisher {
     }
 
     /// Whether this node could publish as the leader. The error says what is missing.
-    pub fn can_sign(&self) -> Result<(), String> {
+    pub(crate) fn can_sign(&self) -> Result<(), String> {
         self.shared.can_sign().map_err(str::to_owned)
     }
 

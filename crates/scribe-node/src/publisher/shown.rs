@@ -97,7 +97,11 @@ pub(super) struct Witnessed {
 
 impl Witnessed {
     /// Keeps a checkpoint with `count` outside cosignatures, unless a larger one with as many is kept.
-    pub fn keep(&self, mut published: Published, count: impl Fn(&SignedCheckpoint) -> usize) {
+    pub(crate) fn keep(
+        &self,
+        mut published: Published,
+        count: impl Fn(&SignedCheckpoint) -> usize,
+    ) {
         let mut kept = self.by_count.lock();
         if let Some(other) = kept.values().find(|other| other.size == published.size)
             && let Some(note) = merged(&published.note, &other.note)
@@ -115,7 +119,7 @@ impl Witnessed {
     }
 
     /// Keeps the checkpoint of a state. Returns it with all signatures that have come so far.
-    pub fn keep_state(&self, mut published: Published) -> Published {
+    pub(crate) fn keep_state(&self, mut published: Published) -> Published {
         let mut states = self.states.lock();
         for other in self.of_size(published.size).iter().chain(states.get(&published.size)) {
             if let Some(note) = merged(&published.note, &other.note) {
@@ -129,17 +133,17 @@ impl Witnessed {
         published
     }
 
-    pub fn state(&self, size: TreeSize) -> Option<Arc<Published>> {
+    pub(crate) fn state(&self, size: TreeSize) -> Option<Arc<Published>> {
         self.states.lock().get(&size).cloned()
     }
 
-    pub fn of_size(&self, size: TreeSize) -> Option<Arc<Published>> {
+    pub(crate) fn of_size(&self, size: TreeSize) -> Option<Arc<Published>> {
         let kept = self.by_count.lock();
         kept.values().find(|kept| kept.size == size).cloned()
     }
 
     /// The kept checkpoint with the most outside cosignatures that covers `size` leaves.
-    pub fn covering(&self, size: TreeSize) -> Option<Arc<Published>> {
+    pub(crate) fn covering(&self, size: TreeSize) -> Option<Arc<Published>> {
         let kept = self.by_count.lock();
         let mut most_first = kept.values().rev();
         most_first.find(|kept| kept.size >= size).cloned()

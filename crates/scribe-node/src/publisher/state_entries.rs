@@ -168,7 +168,7 @@ impl Publisher {
     }
 
     /// The newest published checkpoint whose last entry may be a state entry.
-    pub fn newest_state(&self) -> Option<Arc<Published>> {
+    pub(crate) fn newest_state(&self) -> Option<Arc<Published>> {
         self.newest_state_of(&self.sorting().keys)
     }
 
@@ -309,7 +309,7 @@ pub(crate) fn subject_of<'a>(
 }
 
 /// The state in a leaf, if it is a state entry.
-pub fn state_in(
+pub(crate) fn state_in(
     leaf: &[u8],
     index: LeafIndex,
 ) -> Option<Result<State, scribe_proof::order::StateError>> {

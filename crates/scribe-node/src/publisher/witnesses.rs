@@ -81,7 +81,7 @@ enum NotNow {
 impl Outside {
     /// # Errors
     /// The HTTP client cannot be made.
-    pub fn new(address: WitnessAddress) -> Result<Outside, scribe_client::Error> {
+    pub(crate) fn new(address: WitnessAddress) -> Result<Outside, scribe_client::Error> {
         let timeout = Duration::from_millis(limits::WITNESS_TIMEOUT_MS);
         Ok(Outside {
             client: Witness::new(address)?.timeout(timeout),
@@ -90,16 +90,16 @@ impl Outside {
         })
     }
 
-    pub fn key(&self) -> &VerifierKey {
+    pub(crate) fn key(&self) -> &VerifierKey {
         &self.client.address().key
     }
 
-    pub fn stats(&self) -> &OutsideStats {
+    pub(crate) fn stats(&self) -> &OutsideStats {
         &self.stats
     }
 
     /// Notes a cosignature of this witness on a shown checkpoint.
-    pub fn saw(&self, size: TreeSize, timestamp_s: u64) {
+    pub(crate) fn saw(&self, size: TreeSize, timestamp_s: u64) {
         let before = self.stats.cosigned_size.fetch_max(size.get(), Ordering::AcqRel);
         if before <= size.get() {
             self.stats.cosigned_at_s.fetch_max(timestamp_s, Ordering::Relaxed);

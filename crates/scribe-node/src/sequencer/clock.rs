@@ -15,7 +15,7 @@ const LASTING_MS: u64 = 10 * 60 * 1_000;
 
 /// Ledger time: steady time plus an offset. Pure: the caller reads the clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LedgerClock {
+pub(crate) struct LedgerClock {
     offset_ms: i64,
     /// Another offset that was heard, and the steady time when it was heard first.
     other: Option<(i64, u64)>,
@@ -23,18 +23,18 @@ pub struct LedgerClock {
 
 impl LedgerClock {
     /// A clock that shows `time_ms` now.
-    pub fn begin(time_ms: u64, steady_ms: u64) -> Self {
+    pub(crate) fn begin(time_ms: u64, steady_ms: u64) -> Self {
         Self { offset_ms: offset(time_ms, steady_ms), other: None }
     }
 
     /// The ledger's time.
-    pub fn now_ms(&self, steady_ms: u64) -> u64 {
+    pub(crate) fn now_ms(&self, steady_ms: u64) -> u64 {
         steady_ms.saturating_add_signed(self.offset_ms)
     }
 
     /// Corrects the clock by a time that was heard. A small difference applies at once, a larger one once it has
     /// lasted, and never more than [`limits::CLOCK_LEAP_MAX_MS`] ahead.
-    pub fn hear(&mut self, time_ms: u64, steady_ms: u64) {
+    pub(crate) fn hear(&mut self, time_ms: u64, steady_ms: u64) {
         let heard = offset(time_ms, steady_ms);
         let first_ms = match self.other {
             Some((other, first_ms)) if other.abs_diff(heard) <= SMALL_MS => first_ms,
@@ -51,7 +51,7 @@ impl LedgerClock {
 }
 
 /// `time_ms` minus `steady_ms`.
-pub fn offset(time_ms: u64, steady_ms: u64) -> i64 {
+pub(crate) fn offset(time_ms: u64, steady_ms: u64) -> i64 {
     i64::try_from(time_ms).unwrap_or(i64::MAX) - i64::try_from(steady_ms).unwrap_or(i64::MAX)
 }
 
@@ -101,7 +101,7 @@ impl LedgerTime {
     }
 
     /// Corrects the clock, or sets it if it has no time yet.
-    pub fn hear(&self, time_ms: u64, steady_ms: u64) {
+    pub(crate) fn hear(&self, time_ms: u64, steady_ms: u64) {
         self.state.send_modify(|state| match state {
             State::Runs(clock) => clock.hear(time_ms, steady_ms),
             _ => *state = State::Runs(LedgerClock::begin(time_ms, steady_ms)),

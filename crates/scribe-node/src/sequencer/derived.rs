@@ -9,14 +9,14 @@ use crate::codec::Hex;
 use crate::ledger::filter::{DERIVED, SHARED, is_derived};
 
 /// Ends a key that is derived from the values of other writes, too. It is not hashed: a retry may make other parts.
-pub const SHARED_KEY_END: &str = " \0shared";
+pub(crate) const SHARED_KEY_END: &str = " \0shared";
 
 /// The last bytes of the fingerprint of a write with a derived key.
 pub(super) type Tag = [u8; 4];
 pub(super) const TAG_OFFSET: usize = 12;
 
 /// The key of the part of a stream's request that begins at `position`. `piece_length` is given if an event is split.
-pub fn stream_part(
+pub(crate) fn stream_part(
     request: &[u8; 32],
     piece_length: Option<usize>,
     position: usize,

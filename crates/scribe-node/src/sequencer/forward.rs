@@ -76,7 +76,7 @@ impl Item {
 
 /// The queue of the forwarding task. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Forwarder {
+pub(crate) struct Forwarder {
     sender: mpsc::Sender<Item>,
     link: Arc<Link>,
 }
@@ -107,7 +107,7 @@ pub(crate) struct CheckpointWish {
 
 impl Forwarder {
     /// Starts the task; it ends when every handle is dropped.
-    pub fn start(consensus: ConsensusNode) -> Self {
+    pub(crate) fn start(consensus: ConsensusNode) -> Self {
         let (sender, mut receiver) = mpsc::channel::<Item>(limits::FORWARD_WAITING_MAX);
         let clock = LeaderClock { started: Instant::now(), offset_ms: AtomicU64::new(0) };
         let link =

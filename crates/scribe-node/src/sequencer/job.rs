@@ -59,7 +59,7 @@ pub enum Job {
 
 impl Job {
     /// Whether the ledger recognizes a repetition of this job.
-    pub fn has_idempotency_key(&self) -> bool {
+    pub(crate) fn has_idempotency_key(&self) -> bool {
         match self {
             Self::Write(write) => write.idempotency_key.is_some(),
             Self::Transaction(transaction) | Self::StreamPart { transaction, .. } => {

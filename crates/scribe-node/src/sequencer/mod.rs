@@ -22,14 +22,14 @@
 //!   for sealing.
 
 mod building;
-pub mod clock;
-pub mod current_rules;
+pub(crate) mod clock;
+pub(crate) mod current_rules;
 #[doc(hidden)]
 pub mod derived;
 mod draft;
 mod erasure;
 pub mod error;
-pub mod forward;
+pub(crate) mod forward;
 pub mod job;
 pub(crate) mod order;
 mod overlay;
@@ -60,8 +60,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 pub use crate::ledger::opening::ImportedEntry;
-#[doc(hidden)]
-pub use derived::SHARED_KEY_END;
 pub use room::DiskRoom;
 pub(crate) use submission::UnitAppended;
 pub use submission::{
@@ -171,7 +169,7 @@ impl Sequencer {
     }
 
     /// Bytes admitted and not yet answered.
-    pub fn admitted_bytes(&self) -> usize {
+    pub(crate) fn admitted_bytes(&self) -> usize {
         self.admitted_bytes.load(Ordering::Acquire)
     }
 

@@ -18,7 +18,7 @@ impl DiskRoom {
     }
 
     /// Notes how much is free.
-    pub fn set_free(&self, bytes: u64) {
+    pub(crate) fn set_free(&self, bytes: u64) {
         self.free_bytes.store(bytes, Ordering::Relaxed);
     }
 

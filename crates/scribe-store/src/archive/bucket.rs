@@ -3,7 +3,7 @@
 mod encrypted;
 mod environment;
 mod folder;
-pub mod listing;
+pub(crate) mod listing;
 mod owner;
 mod packed;
 mod ranges;
@@ -379,7 +379,10 @@ impl Bucket {
     ///
     /// # Errors
     /// As [`Bucket::read`].
-    pub async fn read_to_rewrite(&self, name: &str) -> Result<Option<Rewritable>, BucketError> {
+    pub(crate) async fn read_to_rewrite(
+        &self,
+        name: &str,
+    ) -> Result<Option<Rewritable>, BucketError> {
         let Some((stored, meta)) = self.get_with_meta(name, None).await? else { return Ok(None) };
         let (bytes, key_id, is_packed) = self.decoded(name, stored).await?;
         self.note_read(name, &meta, bytes.len());

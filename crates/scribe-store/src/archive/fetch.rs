@@ -148,7 +148,7 @@ impl Pieces {
     }
 
     /// The length of the piece that begins at a place.
-    pub fn length_at(&self, place: Place) -> Option<u64> {
+    pub(crate) fn length_at(&self, place: Place) -> Option<u64> {
         Some(self.parts[self.parts.binary_search_by_key(&place, |part| part.place).ok()?].length)
     }
 

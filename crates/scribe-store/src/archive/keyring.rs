@@ -68,7 +68,7 @@ impl ArchiveKey {
     ///
     /// # Errors
     /// The rule that is broken. It never quotes the file.
-    pub fn parse_all(text: &str) -> Result<Vec<Self>, String> {
+    pub(crate) fn parse_all(text: &str) -> Result<Vec<Self>, String> {
         let mut keys: Vec<Self> = Vec::new();
         for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim))
         {

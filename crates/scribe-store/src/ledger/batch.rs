@@ -328,7 +328,8 @@ impl PrivateRecord {
     }
 
     /// Borrows it.
-    pub fn as_opening(&self) -> Opening<'_> {
+    #[cfg(test)]
+    fn as_opening(&self) -> Opening<'_> {
         Opening { salt: &self.salt, metadata: &self.metadata, value: &self.value }
     }
 }

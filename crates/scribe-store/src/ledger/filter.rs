@@ -50,7 +50,7 @@ pub(crate) struct FullFilter<'a> {
 
 /// Whether an erasure also removes the hash of a write's idempotency key. The hash lets a retry find its outcome, but
 /// it also confirms a guess if the key is made from the value.
-pub fn forgets_key(fingerprint: &[u8; 16], written_ms: u64, erased_ms: u64) -> bool {
+pub(crate) fn forgets_key(fingerprint: &[u8; 16], written_ms: u64, erased_ms: u64) -> bool {
     is_derived(fingerprint) || erased_ms.saturating_sub(written_ms) > IDEMPOTENCY_WINDOW_MS
 }
 
@@ -58,11 +58,6 @@ impl Filter<'_> {
     /// The new private part of a frame whose leaves the tree took from `first` on; `None` if nothing changes.
     pub fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
         self.full().entries(batch, first)
-    }
-
-    /// The same for a void frame.
-    pub fn void(&self, batch: &Batch) -> Option<Bytes> {
-        self.full().void(batch)
     }
 
     /// The same for a frame of refusals.

@@ -25,14 +25,14 @@
 pub mod check;
 pub mod damage;
 pub(crate) mod directory;
-pub mod erasing;
+pub(crate) mod erasing;
 pub mod error;
 pub mod fields;
 pub mod floors;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
-pub mod incoming;
+pub(crate) mod incoming;
 mod key_start;
 pub mod log;
 pub mod order;

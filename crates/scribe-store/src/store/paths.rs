@@ -8,7 +8,7 @@ use super::segment::frame::LogIndex;
 pub const LOG_DIR: &str = "log";
 
 /// Directory, within the data directory, of segments fetched from another node that do not count yet.
-pub const INCOMING_DIR: &str = "incoming";
+pub(crate) const INCOMING_DIR: &str = "incoming";
 
 /// Mark in the data directory: this node resyncs and does not vote. An empty mark counts, too.
 pub const RESTORING_NAME: &str = "restoring";
@@ -30,12 +30,12 @@ pub fn file_path(log_dir: &Path, first: LogIndex) -> PathBuf {
 }
 
 /// Path of the footer that an evicted segment leaves.
-pub fn evicted_path(log_dir: &Path, first: LogIndex) -> PathBuf {
+pub(crate) fn evicted_path(log_dir: &Path, first: LogIndex) -> PathBuf {
     log_dir.join(format!("{:016x}{EVICTED_ENDING}", first.0))
 }
 
 /// Directory, within the data directory, with the system entries of evicted segments.
-pub const SYSTEM_DIR: &str = "system";
+pub(crate) const SYSTEM_DIR: &str = "system";
 
 /// Directory, within the data directory, with the sorted runs of field indexes.
 pub const FIELDS_DIR: &str = "fields";

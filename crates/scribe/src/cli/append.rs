@@ -58,7 +58,7 @@ Example: read overlapping exports whose rows are identified by the id column
 
 To send events directly from a log shipper, see docs/shippers.md."
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
     /// Files to read; omit or use `-` for stdin. With --source, also directories and glob patterns (oldest file first)
@@ -185,7 +185,7 @@ impl Arguments {
 
 /// # Errors
 /// Input that is cut off or no text, a missing right, a ledger that takes no events for `--retry-for`, a gap.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = arguments.key.bytes()?;
     let format = arguments.format()?;
     match arguments.source.clone() {

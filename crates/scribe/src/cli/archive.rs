@@ -29,7 +29,7 @@ use crate::world::World;
 #[command(disable_help_subcommand = true)]
 #[command(after_help = "Example: check whether all entries are archived
   $ scribe archive status")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
 }
@@ -176,7 +176,7 @@ fn named_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {
 
 /// # Errors
 /// The archive does not go on or is damaged (exit 3); the store or the node does not answer.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Status { client } => status(&client).await,
         Verb::Record { client } => {

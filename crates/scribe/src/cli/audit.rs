@@ -57,7 +57,7 @@ Example: check that an evidence file is complete, without trusting the nodes
 
 Example: check exported tiles, and write the result as JSON
   $ scribe audit ./tiles --policy policy.txt --report audit.json")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// URL of a node (http:// or https://), data directory, or tile directory [default: SCRIBE_SERVER]
     #[arg(value_name = "URL|DIR", env = "SCRIBE_SERVER", hide_env = true)]
     what: String,
@@ -107,7 +107,7 @@ struct Shown<'a, T> {
 
 /// # Errors
 /// A failed check (exit 3), nothing to audit, or a directory in use (exit 1).
-pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     (arguments.vkey, arguments.policy) = or_variables(&arguments.vkey, &arguments.policy);
     let options = AuditOptions {
         policy: trusted_policy(arguments.vkey.as_deref(), arguments.policy.as_deref())?,

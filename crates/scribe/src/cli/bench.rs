@@ -38,7 +38,7 @@ const CONNECTIONS_MAX: usize = 10_000;
   $ scribe bench --operation put --connections 256 --seconds 5
   $ scribe bench --operation put --connections 256 --seconds 5 --hello
   $ scribe bench --operation fdatasync --seconds 5")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     client: ClientArgs,
     /// Operation to measure
@@ -118,7 +118,7 @@ struct Latency {
 
 /// # Errors
 /// Arguments out of range, an unreachable server, or a run without a successful operation.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.client.output();
     let value_bytes = units::parse_bytes(&arguments.value_bytes).map_err(|rule| {
         Failure::user(format!("invalid --value-bytes `{}`: {rule}", arguments.value_bytes))

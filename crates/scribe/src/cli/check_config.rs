@@ -12,7 +12,7 @@ use super::output::{Failure, Output, say};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe check-config --config /etc/scribe.toml --value-length-max 16MiB")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     settings: SettingArgs,
     #[command(flatten)]
@@ -28,7 +28,7 @@ struct Line<'a> {
 
 /// # Errors
 /// The settings are wrong.
-pub fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.settings.load()?;
     config.check_exposure()?;
     super::logging::check_log_filter(&config.log)?;

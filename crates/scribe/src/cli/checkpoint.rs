@@ -26,7 +26,7 @@ const SIGNING_POLL: Duration = Duration::from_millis(50);
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: verify today's checkpoint with a trusted key, and save it
   $ scribe checkpoint --vkey ledger.vkey > checkpoint-$(date +%F).txt")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Before printing the checkpoint, verify it with this public key, given as text or as a file
     #[arg(long, value_name = "VKEY", conflicts_with = "policy")]
     vkey: Option<String>,
@@ -63,7 +63,7 @@ struct Shown {
 
 /// # Errors
 /// No checkpoint yet, or an invalid one (exit 3).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
     if arguments.print != What::Checkpoint {

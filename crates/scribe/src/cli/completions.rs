@@ -11,14 +11,14 @@ use super::output::{Failure, print_raw};
 
 Example: for all fish sessions
   $ scribe completions fish > ~/.config/fish/completions/scribe.fish")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// The shell
     shell: clap_complete::Shell,
 }
 
 /// # Errors
 /// Stdout cannot be written.
-pub fn run(arguments: &Arguments, mut command: clap::Command) -> Result<(), Failure> {
+pub(crate) fn run(arguments: &Arguments, mut command: clap::Command) -> Result<(), Failure> {
     // Into memory first: the library panics on a closed pipe.
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut command, "scribe", &mut script);

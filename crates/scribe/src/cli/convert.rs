@@ -24,7 +24,7 @@ const _: () = assert!(scribe_convert::VALUE_LENGTH_MAX == crate::limits::VALUE_L
   $ scribe convert csv orders.csv --key 'orders/{Number}' --time Date > orders.bulk
   $ scribe import orders.bulk --dry-run
   $ scribe import orders.bulk")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     format: Format,
     /// Prefix to add to each key, such as legacy/
@@ -204,7 +204,7 @@ struct FieldArgs {
 
 /// # Errors
 /// A record that breaks a rule (exit 1), a hash that does not match (exit 3).
-pub fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut conversion = Conversion::new(arguments.prefix.unwrap_or_default(), arguments.source)?;
     let into = &mut conversion;
     match arguments.format {

@@ -14,7 +14,7 @@ use super::output::Failure;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe delete config/limits --if-index 41")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
     /// Delete only if the key's newest version has this index
@@ -33,7 +33,7 @@ pub struct Arguments {
 
 /// # Errors
 /// A condition that does not hold, a node that cannot be reached.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = arguments.key.bytes()?;
     let client = arguments.client.connect()?;
     let mut delete = client.delete(&key).wait(arguments.wait.wait());

@@ -33,7 +33,7 @@ const USER: &str = "u-1042";
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe demo")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Address to listen on [default: 127.0.0.1:8001, or a free port if that one is in use]
     #[arg(long, value_name = "ADDRESS")]
     http_addr: Option<SocketAddr>,
@@ -55,7 +55,7 @@ struct Started {
 
 /// # Errors
 /// The address is taken, or the temporary directory cannot be written.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let stop = stop_signal()?;
     let listener = listen(arguments.http_addr).await?;
     let directory = tempfile::TempDir::with_prefix("scribe-demo-")

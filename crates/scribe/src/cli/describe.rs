@@ -55,7 +55,7 @@ Example: keys that hold no events
   $ scribe describe sources/ --ignore")]
 #[command(group(clap::ArgGroup::new("change").args(["time", "ignore", "remove"])))]
 #[command(group(clap::ArgGroup::new("details").multiple(true).requires("time").conflicts_with_all(["ignore", "remove"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// A stream or other key, or a prefix ending in / for all keys under it
     #[arg(value_name = "STREAM")]
     stream: OsString,
@@ -127,7 +127,7 @@ impl Arguments {
 
 /// # Errors
 /// The caller is not an operator, or a field, format or zone does not fit the events (exit 1).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let keys = String::from_utf8(read_key(&arguments.stream)?)
         .map_err(|_| Failure::user("the stream's name is not valid UTF-8"))?;
     let new = arguments.description(&keys)?;

@@ -34,7 +34,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 Example: a node that does not start
   $ journalctl -u scribe | sudo scribe diagnose --config /etc/scribe/scribe.toml --log-file -")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// New file for the report, or - for stdout [default: scribe-diagnosis-TIME.txt]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -54,7 +54,7 @@ pub struct Arguments {
 
 /// # Errors
 /// The report cannot be written. A part that cannot be had is a warning.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let now = jiff::Timestamp::now();
     let mut report = Report(format!("# Scribe Ledger: diagnosis of {now:.0}\n"));
     report.add("Machine", machine());

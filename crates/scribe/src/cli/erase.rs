@@ -41,7 +41,7 @@ Example: erase every version that has a field which should not have been stored
   $ scribe query shop/users/ 'password:*' > versions.txt
   $ scribe erase --prefix shop/users/ --indexes-from versions.txt --ground mistake --yes")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["key", "prefix", "again"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     range: RangeArgs,
     /// Only the version of KEY with this index, as shown by `scribe history`
@@ -109,7 +109,7 @@ impl Arguments {
 
 /// # Errors
 /// No right, a hold, a bad range or a bad list (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let keys = match arguments.again {
         Some(_) => None,
         None => Some(expect_start(arguments.range.keys()?)?),

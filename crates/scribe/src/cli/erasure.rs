@@ -38,7 +38,7 @@ const USUAL_DELAY_MAX_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 Example: require a three-day delay and a second person for each erasure
   $ scribe erasure guard --delay 72h --second-author"
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
 }
@@ -129,7 +129,7 @@ enum Verb {
 
 /// # Errors
 /// No right or no such entry (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::List { out, node } => {
             let client = node.connect()?;

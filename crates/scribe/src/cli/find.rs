@@ -40,7 +40,7 @@ use crate::limits::PAGE_LIMIT_MAX;
 
 Example: find the cars that a person currently owns, and verify that none is missing
   $ scribe find registrations/ owners.primary=17 --vkey ledger.vkey")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// The prefix of the index
     #[arg(value_name = "PREFIX")]
     prefix: String,
@@ -89,7 +89,7 @@ struct Listed<'a> {
 
 /// # Errors
 /// No index (exit 1), a node that cannot be reached, or a proof that fails (exit 3).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let search =
         search_of(&arguments.prefix, &arguments.condition, arguments.from, arguments.until)?;
     let client = arguments.client.connect()?;

@@ -51,7 +51,7 @@ Example: erase all events in a stream from before 2020
   $ scribe forget old-logs --in logs/app --filter @kind:put --time at --until 2020-01-01"
 )]
 #[command(group(clap::ArgGroup::new("places").required(true).multiple(true).args(["key", "prefix", "within", "who"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// ID of the erasure order, such as a ticket number: up to 64 characters (A-Z a-z 0-9 - _ .). It is stored
     /// permanently, so do not include a person's name
     #[arg(value_name = "REFERENCE")]
@@ -159,7 +159,7 @@ impl Arguments {
 
 /// # Errors
 /// A refusal, or values stay that no hold keeps (exit 1). The order waits (exit 2).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if !arguments.who.is_empty() {
         return Err(
             who::rejection(&arguments.node.connect()?, &arguments.within, &arguments.who).await

@@ -39,7 +39,7 @@ use super::settings::units::parse_bytes;
 Example: send to Splunk; the headers file contains `Authorization: Splunk TOKEN`
   $ scribe forward audit/ https://splunk.example.com:8088/services/collector/event --format hec \\
       --state splunk.json --headers-file splunk.headers")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// A single key, a prefix ending in / for all keys under it, or '' for all keys
     prefix: String,
     /// URL to post the events to
@@ -98,7 +98,7 @@ enum ReceiverFormat {
 
 /// # Errors
 /// A wrong argument or a refusal (exit 1), an outage that outlasts `--retry-for`, or another history (exit 3).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let is_hec = arguments.format == ReceiverFormat::Hec;
     let headers =
         arguments.headers_file.as_deref().map(|path| read_text(path, SMALL_FILE_LENGTH_MAX));

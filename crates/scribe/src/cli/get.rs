@@ -26,7 +26,7 @@ use super::output::{Failure, print_raw, say, shell_word, show_key, show_time};
 
 Example: read and verify the latest value
   $ scribe get config/limits --vkey ledger.vkey --pin ledger.pin")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
     /// Read the version with this index, as shown by `scribe history`
@@ -85,7 +85,7 @@ impl Got {
 
 /// # Errors
 /// A key without that version (exit 1), a node that cannot be reached.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = arguments.key.bytes()?;
     let client = arguments.client.connect()?;
     let (value, got) = match arguments.proof.verifying(&client)? {

@@ -36,7 +36,7 @@ const MORE: &str = "there are older versions: --all lists them";
 
 Example: list all versions and verify that none is missing
   $ scribe history config/limits --all --vkey ledger.vkey --pin ledger.pin")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
     /// Show each version's value in an additional column
@@ -145,7 +145,7 @@ impl Printer<'_> {
 
 /// # Errors
 /// A key that never had a version, a node that cannot be reached.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = Printer {
         output: arguments.client.output(),

@@ -20,7 +20,7 @@ use super::output::{Failure, say};
   $ scribe hold add --prefix customers/1042/ --reference case-88
   $ scribe hold add --prefix invoices/ --younger-than 10y"
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
 }
@@ -60,7 +60,7 @@ enum Verb {
 
 /// # Errors
 /// The caller is no operator (exit 1), or only a request was written (exit 2).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Add { younger_than: Some(0), .. } => {
             Err(Failure::user("--younger-than must be above 0").hint("leave it out to hold all"))

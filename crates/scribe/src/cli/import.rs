@@ -73,7 +73,7 @@ Example: restore from an export, and reapply later erasures and holds
 Example: import the keys of Consul
   $ consul kv export | scribe convert consul - | scribe import -")]
 #[command(mut_group("verified", |flags| flags.conflicts_with_all(["data_dir", "dry_run"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// File to read; `-` is stdin
     file: PathBuf,
     /// Format of the lines
@@ -151,7 +151,7 @@ fn parse_reading(name: &str) -> Result<Reading, scribe_convert::Error> {
 
 /// # Errors
 /// Lines that are refused (exit 1), a root hash that does not match (exit 3), a node that cannot be reached.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(name) = &arguments.idempotency_key
         && (name.len() > IDEMPOTENCY_KEY_LENGTH_MAX
             || !name.bytes().all(|byte| byte.is_ascii_graphic()))

@@ -20,7 +20,7 @@ use super::output::{Failure, say, shell_word, show_key};
 #[command(after_help = "Example: who did what, and when
   $ scribe index add audit/k8s user.username --time stageTimestamp
   $ scribe find audit/k8s user.username=u-1042 --all --from 2026-03-01 --until 2026-04-01")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
 }
@@ -93,7 +93,7 @@ fn print(node: &OperatorArgs, index: &IndexView) -> Result<(), Failure> {
 
 /// # Errors
 /// The caller is no operator, the index breaks a rule (exit 1), or the node cannot build it.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Add { name, time, no_wait, node } => {
             add(&name, time.as_deref(), no_wait, &node).await

@@ -20,7 +20,7 @@ use crate::observers::witness::{self, WITNESS_KEY_FILE};
   $ mkdir -m 700 scribe-keys
   $ scribe keygen --origin example.com/ledger --out scribe-keys/ledger.key
   $ scribe serve")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Name of the ledger or witness, such as example.com/ledger [default: scribe.invalid/ and part of the key's hash]
     #[arg(long, value_name = "NAME")]
     origin: Option<String>,
@@ -42,7 +42,7 @@ struct Made {
 
 /// # Errors
 /// An invalid name, or a file that exists already.
-pub fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = match (&arguments.origin, arguments.cosigner) {
         (Some(name), true) => keys::new_key(name, KeyType::Cosignature)?,
         (origin, _) => keys::new_ledger_key(origin.as_deref())?,

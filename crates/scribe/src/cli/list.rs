@@ -28,7 +28,7 @@ const MORE: &str = "there are more keys: --all lists them";
 
 Example: verify that the list is complete
   $ scribe list config/ --all --vkey ledger.vkey --pin ledger.pin")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// List only keys that start with this prefix [default: all keys]
     #[arg(value_name = "PREFIX", conflicts_with = "prefix")]
     beginning: Option<OsString>,
@@ -58,7 +58,7 @@ pub struct Arguments {
 
 /// # Errors
 /// A node that cannot be reached or that refuses the range.
-pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     arguments.prefix = arguments.prefix.or(arguments.beginning.take());
     let client = arguments.client.connect()?;
     let output = arguments.client.output();

@@ -11,7 +11,7 @@ use super::output::{Failure, say};
 #[command(after_help = "Example:
   $ scribe man ~/.local/share/man/man1
   $ man scribe-serve")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Directory for the pages; created if missing
     #[arg(value_name = "DIR")]
     directory: PathBuf,
@@ -19,7 +19,10 @@ pub struct Arguments {
 
 /// # Errors
 /// The directory cannot be written.
-pub fn run(Arguments { directory }: &Arguments, command: clap::Command) -> Result<(), Failure> {
+pub(crate) fn run(
+    Arguments { directory }: &Arguments,
+    command: clap::Command,
+) -> Result<(), Failure> {
     std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(command, directory))
         .map_err(|error| Failure::file("write into", directory, &error))?;

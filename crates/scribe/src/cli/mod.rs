@@ -6,7 +6,7 @@
 mod access;
 mod append;
 mod archive;
-pub mod args;
+pub(crate) mod args;
 mod audit;
 mod bench;
 mod check_config;
@@ -49,7 +49,7 @@ mod repair;
 mod restore;
 mod retention;
 mod serve;
-pub mod settings;
+pub(crate) mod settings;
 mod terminal;
 mod top;
 mod transaction;

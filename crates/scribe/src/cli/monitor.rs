@@ -34,7 +34,7 @@ const EXEC_TIMEOUT: Duration = Duration::from_secs(30);
 
 Example: a single round, for a timer
   $ scribe monitor http://127.0.0.1:8001 --vkey ledger.vkey --state ledger.checkpoint --once")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// URLs of the ledger's nodes, or of static copies
     #[arg(value_name = "URL", required = true)]
     urls: Vec<String>,
@@ -74,7 +74,7 @@ pub struct Arguments {
 
 /// # Errors
 /// An alert with --once, a fork (exit 3), or a state file that cannot be read or written.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = Output::new(arguments.output.output);
     let policy = trusted_policy(arguments.vkey.as_deref(), arguments.policy.as_deref())?;
     if policy.is_none() {

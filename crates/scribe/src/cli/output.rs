@@ -9,7 +9,7 @@ use scribe_client::wire::Kind;
 use scribe_proof::readable;
 
 pub(super) use scribe_convert::shell_word;
-pub use scribe_proof::readable::show_key;
+pub(crate) use scribe_proof::readable::show_key;
 use serde::Serialize;
 
 use super::log_lines;
@@ -37,7 +37,7 @@ pub(crate) fn is_generated_origin(origin: &str) -> bool {
     origin.strip_prefix("scribe.invalid/").is_some_and(is_hash)
 }
 
-pub const NO_NODE_HINT: &str =
+pub(crate) const NO_NODE_HINT: &str =
     "is it running? `scribe` starts one; --server or SCRIBE_SERVER names another";
 
 const CERTIFICATE_HINT: &str = "--cacert FILE or SCRIBE_CACERT names the CA certificate to trust; the node's certificate \
@@ -47,7 +47,7 @@ const SELF_SIGNED_HINT: &str = "the node shows the certificate of a CA, as `open
                                 --cacert, or give the node a certificate with basicConstraints=CA:FALSE";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
-pub enum Format {
+pub(crate) enum Format {
     /// Human-readable text.
     #[default]
     Text,
@@ -58,7 +58,7 @@ pub enum Format {
 /// How a command failed. The numbers are the exit codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Exit {
+pub(crate) enum Exit {
     /// The reader closed stdout, as in `scribe list | head`. This is no failure.
     Pipe = 0,
     /// The request, a setting or a file is wrong. A retry fails again.
@@ -71,7 +71,7 @@ pub enum Exit {
 
 /// Why a command failed: a message, next steps and an exit code.
 #[derive(Debug)]
-pub struct Failure {
+pub(crate) struct Failure {
     pub exit: Exit,
     /// The rule, the value found, the value allowed.
     pub message: String,
@@ -83,11 +83,11 @@ impl Failure {
         Failure { exit, message: message.to_string(), hints: Vec::new() }
     }
 
-    pub fn user(message: impl Display) -> Failure {
+    pub(crate) fn user(message: impl Display) -> Failure {
         Failure::new(Exit::User, message)
     }
 
-    pub fn unexpected(message: impl Display) -> Failure {
+    pub(crate) fn unexpected(message: impl Display) -> Failure {
         Failure::new(Exit::Unexpected, message)
     }
 
@@ -96,7 +96,7 @@ impl Failure {
         move |error| Failure::unexpected(format_args!("{what}: {error}"))
     }
 
-    pub fn verification(message: impl Display) -> Failure {
+    pub(crate) fn verification(message: impl Display) -> Failure {
         Failure::new(Exit::Verification, message)
     }
 
@@ -106,7 +106,7 @@ impl Failure {
     }
 
     /// Something of a later format. Nothing is known about it, so the exit code is not that of a forgery.
-    pub fn needs_newer(what: impl Display) -> Failure {
+    pub(crate) fn needs_newer(what: impl Display) -> Failure {
         Failure::unexpected(what).hint(scribe_store::ledger::level::NEWER_HINT)
     }
 
@@ -120,7 +120,7 @@ impl Failure {
     }
 
     #[must_use]
-    pub fn hint(mut self, hint: impl Into<String>) -> Failure {
+    pub(crate) fn hint(mut self, hint: impl Into<String>) -> Failure {
         self.hints.push(hint.into());
         self
     }
@@ -131,7 +131,7 @@ impl Failure {
     }
 
     /// A file error. A missing or forbidden file is the user's mistake.
-    pub fn file(what: &str, path: &std::path::Path, error: &io::Error) -> Failure {
+    pub(crate) fn file(what: &str, path: &std::path::Path, error: &io::Error) -> Failure {
         Failure::io(format!("cannot {what} `{}`: {error}", path.display()), error)
     }
 
@@ -163,7 +163,7 @@ impl Failure {
         Failure { exit: Exit::Unexpected, message: format!("{done}: {}", self.message), ..self }
     }
 
-    pub fn report(&self) {
+    pub(crate) fn report(&self) {
         if self.exit == Exit::Pipe {
             return;
         }
@@ -317,16 +317,16 @@ fn transport_hint(error: &TransportError) -> Option<String> {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct Output {
+pub(crate) struct Output {
     format: Format,
 }
 
 impl Output {
-    pub fn new(format: Format) -> Output {
+    pub(crate) fn new(format: Format) -> Output {
         Output { format }
     }
 
-    pub fn is_json(self) -> bool {
+    pub(crate) fn is_json(self) -> bool {
         self.format == Format::Json
     }
 
@@ -334,7 +334,7 @@ impl Output {
     ///
     /// # Errors
     /// Stdout cannot be written.
-    pub fn print(self, text: impl Display, json: &impl Serialize) -> Result<(), Failure> {
+    pub(crate) fn print(self, text: impl Display, json: &impl Serialize) -> Result<(), Failure> {
         self.print_line(&self.line_of(text, json)?)
     }
 
@@ -373,7 +373,7 @@ impl Output {
 ///
 /// # Errors
 /// Stdout cannot be written. If the reader closed it, the command ends without a message.
-pub fn print_raw(bytes: impl AsRef<[u8]>) -> Result<(), Failure> {
+pub(crate) fn print_raw(bytes: impl AsRef<[u8]>) -> Result<(), Failure> {
     terminal::write(bytes.as_ref()).map_err(stdout_failed)
 }
 
@@ -389,7 +389,7 @@ fn stdout_failed(error: io::Error) -> Failure {
     Failure::new(exit, format!("cannot write to stdout: {error}"))
 }
 
-pub fn say(message: impl Display) {
+pub(crate) fn say(message: impl Display) {
     // Text of a node must not control the terminal.
     log_lines::say(&readable::lines(&message.to_string()));
 }
@@ -402,7 +402,7 @@ pub(super) fn is_accepted(question: impl Display, mut answers: impl io::BufRead)
 }
 
 /// A progress bar on stderr, hidden unless stderr is a terminal, and cleared when it is dropped. A pipe has no `total`.
-pub fn progress(total: Option<u64>, unit: ProgressUnit) -> ProgressBar {
+pub(crate) fn progress(total: Option<u64>, unit: ProgressUnit) -> ProgressBar {
     let bar = match total {
         Some(total) => ProgressBar::new(total),
         None => ProgressBar::new_spinner(),
@@ -463,13 +463,13 @@ pub(super) fn show_in(bar: &ProgressBar) -> impl Fn(u64, u64) + use<> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ProgressUnit {
+pub(crate) enum ProgressUnit {
     Bytes,
     Entries,
     Objects,
 }
 
-pub fn show_kind(kind: Kind) -> &'static str {
+pub(crate) fn show_kind(kind: Kind) -> &'static str {
     match kind {
         Kind::Put => "put",
         Kind::Delete => "delete",
@@ -478,7 +478,7 @@ pub fn show_kind(kind: Kind) -> &'static str {
 }
 
 /// Milliseconds since 1970 as RFC 3339 in UTC, or as a plain number if they are out of range.
-pub fn show_time(timestamp_ms: u64) -> String {
+pub(crate) fn show_time(timestamp_ms: u64) -> String {
     i64::try_from(timestamp_ms)
         .ok()
         .and_then(|milliseconds| jiff::Timestamp::from_millisecond(milliseconds).ok())

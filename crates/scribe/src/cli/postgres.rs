@@ -34,7 +34,7 @@ const ROW_LENGTH_MIN: usize = 64 << 10;
   $ scribe postgres setup \"$DSN\" --name shop --table orders --table payments | psql \"$ADMIN\"
   $ scribe postgres follow \"$DSN\" --name shop
   $ scribe postgres compare \"$DSN\" --name shop")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
 }
@@ -284,7 +284,7 @@ fn tell(line: &str) {
 
 /// # Errors
 /// The database or the ledger refuses or is away; a comparison finds a difference (exit 3).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Setup(Setup { database, tables, schemas, exclude_tables, exclude_columns, who }) => {
             let mut options = SetupOptions::default();

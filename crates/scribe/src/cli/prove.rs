@@ -65,7 +65,7 @@ Example: receipts for every key under a prefix
   $ scribe list invoices/ --all | cut -f2 | scribe prove --keys-from - --out-dir receipts")]
 #[command(group(clap::ArgGroup::new("where").args(["out", "out_dir"])))]
 #[command(group(clap::ArgGroup::new("which").required(true).args(["keys", "keys_from", "prefix"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// The key, as plain text or as `scribe list` prints it; see --help for proving several keys
     #[arg(value_name = "KEY")]
     keys: Vec<OsString>,
@@ -146,7 +146,7 @@ impl Proved {
 
 /// # Errors
 /// No such key or version, no checkpoint in time, or a receipt for another entry (exit 3).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     // clap lets a required flag be absent if it conflicts with a given one.
     if arguments.condition.is_none()
         && (arguments.all || arguments.from.or(arguments.until).is_some())

@@ -27,7 +27,7 @@ use crate::limits;
 Example: write a value and verify the write
   $ scribe put door locked --vkey ledger.vkey --pin ledger.pin")]
 #[command(group(clap::ArgGroup::new("input").args(["value", "file"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
     /// The value, stored byte for byte; use `-` to read it from stdin
@@ -61,7 +61,7 @@ pub struct Arguments {
 
 /// # Errors
 /// A key or value out of bounds, a condition that does not hold, a node that cannot be reached.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = arguments.key.bytes()?;
     let value = match (arguments.value, arguments.file) {
         (Some(value), _) if value == "-" => read_value(std::io::stdin().lock(), Path::new("-"))?,

@@ -75,7 +75,7 @@ Example: count the errors of the last 24 hours
 
 Example: verify each event about a large export, and write them as CSV
   $ scribe query audit/ 'rows>10000' --csv exports.csv --column actor.id --vkey ledger.vkey")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Key or stream to search. If it ends in /, all keys that start with it are searched. Use '' to search the whole ledger
     #[arg(value_name = "PREFIX")]
     prefix: OsString,
@@ -223,7 +223,7 @@ impl Source {
 /// # Errors
 /// A wrong filter or no right (exit 1), a query that is stopped or a node that cannot be reached (exit 2), or a proof
 /// that fails (exit 3).
-pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     arguments.filter = arguments.filter.or(arguments.filter_flag.take());
     let request = arguments.request()?;
     if let Some(path) = &arguments.out {

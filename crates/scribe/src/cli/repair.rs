@@ -35,7 +35,7 @@ Example: after restoring a backup of 4000 entries, reapply later erasures, holds
   $ scribe repair --erasures erasures.jsonl --below 4000 --data-dir ./scribe-data")]
 #[command(group(clap::ArgGroup::new("action").required(true)
     .args(["check", "rebuild_index", "accept_loss", "trust_checkpoint", "new_keys", "erasures"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Check all frames, hashes and commitments, the tree and the index; report the first damage and exit with code 3
     #[arg(long)]
     check: bool,
@@ -78,7 +78,7 @@ struct Repaired {
 
 /// # Errors
 /// Damage that is left (exit 3), a directory in use, or damage that cannot be repaired.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.directory.load()?;
     start_logging(&config)?;
     let action = match (arguments.check, arguments.rebuild_index) {

@@ -45,7 +45,7 @@ Example: a monthly restore drill, which does not affect the live ledger
   $ rm -rf /tmp/drill
   $ scribe restore s3://my-bucket/ledger --data-dir /tmp/drill/data --key-dir /tmp/drill/keys
   $ scribe repair --check --data-dir /tmp/drill/data")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// The archive, such as s3://BUCKET/FOLDER
     url: String,
     #[command(flatten)]
@@ -181,7 +181,7 @@ fn until(at: Option<&At>) -> Result<Until, Failure> {
 
 /// # Errors
 /// No archive, a damaged one (exit 3), a directory in use, or a store that does not answer.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut config = match &arguments.new_archive {
         Some(url) => arguments.directory.load_with_archive(url)?,
         None => arguments.directory.load()?,

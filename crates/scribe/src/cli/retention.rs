@@ -31,7 +31,7 @@ use super::output::{Failure, say};
   $ scribe retention set logs/ --after 90d
   $ scribe retention set logs/ --after 90d --yes"
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
 }
@@ -90,7 +90,7 @@ enum Verb {
 
 /// # Errors
 /// The caller is no operator (exit 1), or only a request was written (exit 2).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Set { prefix, after, reference, yes, node } => {
             let keys = expect_start(Keys::prefix(&read_key(&prefix)?))?;

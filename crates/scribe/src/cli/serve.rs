@@ -48,7 +48,7 @@ Example: join a cluster, with the token that `scribe cluster token` printed
   $ scribe serve --join token --raft-addr 10.0.0.4:9001
 
 To create a cluster, see `scribe cluster --help`.")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     settings: SettingArgs,
     /// Run as a read replica of this archive, such as s3://BUCKET/FOLDER. A replica does not vote or hold the ledger's
@@ -69,7 +69,7 @@ pub struct Arguments {
 
 /// # Errors
 /// Wrong settings, a node that cannot start or join, or a node that failed.
-pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     if let Some(url) = &arguments.follow {
         // So `archive_keep` counts for a copy, too. It never writes there.
         arguments.settings.flags.insert("archive", url.clone());

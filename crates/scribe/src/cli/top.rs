@@ -32,7 +32,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 Example: entries per second, for a script
   $ scribe top --count 1 --output json | jq .appended_per_second")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Time between updates, at least 100ms
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "1s")]
     interval: Duration,
@@ -45,7 +45,7 @@ pub struct Arguments {
 
 /// # Errors
 /// The node refuses, or cannot be reached at first. Without `--count`, a node that goes away is shown and asked again.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (client, output) = (arguments.client.connect()?, arguments.client.output());
     // As the user named it: the client of a socket has a made-up URL.
     let server = without_tokens(&arguments.client.server);

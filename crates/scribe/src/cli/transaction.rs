@@ -35,7 +35,7 @@ Example: read a transaction from a file, and verify the result
       > change.json
   $ scribe transaction --file change.json --vkey ledger.vkey"
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     steps: Steps,
     /// Read the operations from this file; `-` is stdin
@@ -171,7 +171,7 @@ fn read_operations(path: &Path) -> Result<Vec<Operation>, Failure> {
 
 /// # Errors
 /// A condition that does not hold, a node that cannot be reached.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let operations = match &arguments.file {
         Some(path) => read_operations(path)?,
         None => arguments.steps.operations()?,

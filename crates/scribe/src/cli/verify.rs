@@ -98,7 +98,7 @@ Example: verify that no entry was rewritten between yesterday (size 1000) and to
 #[command(override_usage = "scribe verify [OPTIONS] [FILE]")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["receipt", "old"])))]
 #[command(group(clap::ArgGroup::new("question").multiple(true).args(["query", "who"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// The proof to verify
     #[arg(value_name = "FILE", conflicts_with_all = ["old", "new", "proof"])]
     receipt: Option<PathBuf>,
@@ -237,7 +237,7 @@ impl Arguments {
 
 /// # Errors
 /// Exit 3 if the verification fails, exit 1 if a file cannot be read.
-pub fn run(mut arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn run(mut arguments: Arguments) -> Result<(), Failure> {
     (arguments.vkey, arguments.policy) = or_variables(&arguments.vkey, &arguments.policy);
     let output = Output::new(arguments.output.output);
     let (vkey, policy) = (arguments.vkey.as_deref(), arguments.policy.as_deref());

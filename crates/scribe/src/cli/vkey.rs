@@ -12,14 +12,14 @@ use super::output::Failure;
   $ scribe vkey > ledger.vkey
   $ export SCRIBE_VKEY=$PWD/ledger.vkey
   $ scribe verify 7.proof")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     client: ClientArgs,
 }
 
 /// # Errors
 /// The node cannot be reached, or does not know the key yet.
-pub async fn run(Arguments { client }: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(Arguments { client }: Arguments) -> Result<(), Failure> {
     let ledger = client.connect()?.ledger().await?;
     let vkey = ledger.verifier_keys.first().ok_or_else(|| {
         Failure::unexpected("the node does not know the ledger's key yet")

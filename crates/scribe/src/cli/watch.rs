@@ -32,7 +32,7 @@ use super::output::{Failure, say, show_key, show_kind, show_time};
 
 Example: print every write so far and verify that none is missing
   $ scribe watch --until-now --vkey ledger.vkey --pin ledger.pin")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Key to watch. If it ends in /, all keys that start with it are watched [default: all keys]
     #[arg(value_name = "PREFIX", conflicts_with = "prefix")]
     name: Option<OsString>,
@@ -100,7 +100,7 @@ impl WatchedKeys {
 
 /// # Errors
 /// A node that cannot be reached at the start, or that ends the watch.
-pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
     let keys = WatchedKeys::of(&arguments)?;

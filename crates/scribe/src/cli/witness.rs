@@ -37,7 +37,7 @@ use crate::world::blocking;
 
 Example: the checkpoint that the witness cosigned last (ORIGIN is the log's name)
   $ curl \"http://witness.example:8101/$(printf %s ORIGIN | sha256sum | cut -c1-64)/checkpoint\"")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Public key of a log to witness, followed by the log's origin if that differs from the key's name; can be repeated
     #[arg(long = "log", value_name = "VKEY [ORIGIN]")]
     logs: Vec<String>,
@@ -90,7 +90,7 @@ struct Started<'a> {
 
 /// # Errors
 /// Wrong arguments, unusable directories, a lost state, or a disk that failed.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     start_logging_as(&arguments.log_filter, arguments.log_format == super::output::Format::Json)?;
     let stop = stop_signal()?;
     let hangup = hangup_signal()?;

@@ -108,7 +108,7 @@ impl Refused {
 /// # Errors
 /// [`Refused::UnknownOrigin`] if the checkpoint is of another log; [`Refused::NotSigned`] if no key of the log signed
 /// it, or the signature of one is invalid.
-pub fn signed_by(
+pub(crate) fn signed_by(
     log: &FollowedLog,
     checkpoint: &SignedCheckpoint,
 ) -> Result<Vec<Signature>, Refused> {
@@ -141,7 +141,7 @@ pub fn signed_by(
 ///
 /// # Errors
 /// Why it is not cosigned.
-pub fn decide(
+pub(crate) fn decide(
     last: Option<&Remembered>,
     request: &AddCheckpoint,
     now_s: u64,
@@ -172,7 +172,7 @@ pub fn decide(
 ///
 /// # Errors
 /// [`Refused::Malformed`].
-pub fn read(body: &[u8]) -> Result<AddCheckpoint, Refused> {
+pub(crate) fn read(body: &[u8]) -> Result<AddCheckpoint, Refused> {
     AddCheckpoint::parse(body).map_err(|error| Refused::Malformed(error.to_string()))
 }
 

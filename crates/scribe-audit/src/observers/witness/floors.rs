@@ -23,7 +23,7 @@ pub(crate) struct Floors(pub BTreeMap<String, TreeSize>);
 
 impl Floors {
     /// Reads the file. `None` if there is none: the key was restored without it.
-    pub fn load(key_dir: &Path) -> Result<Option<Floors>, String> {
+    pub(crate) fn load(key_dir: &Path) -> Result<Option<Floors>, String> {
         let path = key_dir.join(WITNESSED_FILE);
         let text =
             read_private(&path, limits::WITNESSED_LENGTH_MAX).map_err(|error| error.to_string())?;
@@ -39,7 +39,7 @@ impl Floors {
     }
 
     /// Writes the file. Durable when it returns.
-    pub fn store(&self, key_dir: &Path) -> Result<(), KeyError> {
+    pub(crate) fn store(&self, key_dir: &Path) -> Result<(), KeyError> {
         put_private(&key_dir.join(WITNESSED_FILE), self.to_text().as_bytes())
     }
 

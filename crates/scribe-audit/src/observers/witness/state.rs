@@ -56,7 +56,7 @@ pub(crate) struct PutError {
 
 impl StateDir {
     /// Makes the directory if it does not exist.
-    pub fn create(disk: Arc<dyn Disk>, dir: &Path) -> io::Result<StateDir> {
+    pub(crate) fn create(disk: Arc<dyn Disk>, dir: &Path) -> io::Result<StateDir> {
         if !disk.exists(dir)? {
             disk.create_dir_all(dir)?;
             if let Some(parent) = dir.parent().filter(|path| !path.as_os_str().is_empty()) {
@@ -68,12 +68,12 @@ impl StateDir {
         Ok(StateDir { disk, dir: dir.to_path_buf() })
     }
 
-    pub fn path(&self, log: &FollowedLog) -> PathBuf {
+    pub(crate) fn path(&self, log: &FollowedLog) -> PathBuf {
         self.dir.join(format!("{}.state", log.id()))
     }
 
     /// Reads the state of a log. Fails if the file cannot be read, or this witness did not write it.
-    pub fn load(&self, log: &FollowedLog, key: &VerifierKey) -> Result<State, String> {
+    pub(crate) fn load(&self, log: &FollowedLog, key: &VerifierKey) -> Result<State, String> {
         let path = self.path(log);
         let Some(text) = self
             .read(&path)
@@ -106,7 +106,7 @@ impl StateDir {
     /// Replaces the state of a log: a note with this witness's cosignature, or nothing cosigned yet. Durable when it
     /// returns. After an error the disk has the old or the new state. Both are safe: the cosignature has not left the
     /// process.
-    pub fn put(&self, log: &FollowedLog, note: Option<&str>) -> Result<(), PutError> {
+    pub(crate) fn put(&self, log: &FollowedLog, note: Option<&str>) -> Result<(), PutError> {
         let path = self.path(log);
         let temporary = path.with_extension("tmp");
         let failed = |harmless: bool, what: &str, error: io::Error| PutError {

@@ -6,7 +6,6 @@ use std::task::{Context, Poll};
 use axum::BoxError;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use tokio::sync::OwnedSemaphorePermit;
 
 use crate::http::patience::BusyGuard;
 use crate::node::base::budget::{Permits, Portion};
@@ -15,7 +14,7 @@ use crate::node::base::budget::{Permits, Portion};
 ///
 /// Bytes need no allocation of their own; the routes of keys and tiles always answer with them.
 #[derive(Debug)]
-pub struct ReplyBody {
+pub(crate) struct ReplyBody {
     content: Content,
     /// Moves to the bytes when they are sent.
     share: Portion,
@@ -37,17 +36,17 @@ impl ReplyBody {
     }
 
     /// No bytes.
-    pub fn empty() -> ReplyBody {
+    pub(crate) fn empty() -> ReplyBody {
         ReplyBody::full(Bytes::new())
     }
 
     /// These bytes.
-    pub fn full(bytes: impl Into<Bytes>) -> ReplyBody {
+    pub(crate) fn full(bytes: impl Into<Bytes>) -> ReplyBody {
         ReplyBody::new(Content::Full(bytes.into()))
     }
 
     /// A stream from the router.
-    pub fn streamed(body: axum::body::Body) -> ReplyBody {
+    pub(crate) fn streamed(body: axum::body::Body) -> ReplyBody {
         ReplyBody::new(Content::Streamed(body, None))
     }
 

@@ -34,11 +34,11 @@ use crate::publisher::error::PublishError;
 use crate::sequencer::error::{AppendError, Part};
 
 /// What a handler returns.
-pub type Reply = Result<Response<ReplyBody>, ApiError>;
+pub(crate) type Reply = Result<Response<ReplyBody>, ApiError>;
 
 /// A refused request.
 #[derive(Debug, Clone)]
-pub struct ApiError(Box<Inner>);
+pub(crate) struct ApiError(Box<Inner>);
 
 #[derive(Debug, Clone)]
 struct Inner {
@@ -58,7 +58,7 @@ fn to_json(problem: &Problem) -> Vec<u8> {
 
 impl ApiError {
     /// `detail` states the rule, the value found and the values allowed.
-    pub fn new(code: ErrorCode, detail: impl Into<String>) -> ApiError {
+    pub(crate) fn new(code: ErrorCode, detail: impl Into<String>) -> ApiError {
         ApiError(Box::new(Inner {
             code,
             problem: Problem::new(code, detail),
@@ -68,7 +68,7 @@ impl ApiError {
         }))
     }
 
-    pub fn code(&self) -> ErrorCode {
+    pub(crate) fn code(&self) -> ErrorCode {
         self.0.code
     }
 
@@ -76,37 +76,37 @@ impl ApiError {
         self.0.code == ErrorCode::Damaged
     }
 
-    pub fn into_problem(self) -> Problem {
+    pub(crate) fn into_problem(self) -> Problem {
         self.0.problem
     }
 
     /// Length of its texts in bytes.
-    pub fn text_length(&self) -> usize {
+    pub(crate) fn text_length(&self) -> usize {
         self.0.problem.detail.len() + self.0.problem.hint.as_ref().map_or(0, String::len)
     }
 
     /// Whether both look the same to a client.
-    pub fn says_the_same(&self, other: &ApiError) -> bool {
+    pub(crate) fn says_the_same(&self, other: &ApiError) -> bool {
         self.0.problem == other.0.problem
     }
 
     /// Adds the next step for the client.
     #[must_use]
-    pub fn hint(mut self, hint: impl Into<String>) -> ApiError {
+    pub(crate) fn hint(mut self, hint: impl Into<String>) -> ApiError {
         self.0.problem.hint = Some(hint.into());
         self
     }
 
     /// Names the key, if the request had several.
     #[must_use]
-    pub fn about_key(mut self, key: &[u8]) -> ApiError {
+    pub(crate) fn about_key(mut self, key: &[u8]) -> ApiError {
         (self.0.problem.key, self.0.problem.key_base64) = to_members(key);
         self
     }
 
     /// Names the operation, counted from 0.
     #[must_use]
-    pub fn about_operation(mut self, operation: usize) -> ApiError {
+    pub(crate) fn about_operation(mut self, operation: usize) -> ApiError {
         self.0.problem.operation = Some(operation as u64);
         self
     }
@@ -120,7 +120,7 @@ impl ApiError {
 
     /// Names the tree size that was read.
     #[must_use]
-    pub fn about_tree_size(mut self, size: TreeSize) -> ApiError {
+    pub(crate) fn about_tree_size(mut self, size: TreeSize) -> ApiError {
         self.0.problem.tree_size = Some(size.get());
         self
     }
@@ -138,7 +138,7 @@ impl ApiError {
 
     /// Notes that the request's body was not read to its end: the connection lets the client read the answer.
     #[must_use]
-    pub fn leaving_request_unread(mut self) -> ApiError {
+    pub(crate) fn leaving_request_unread(mut self) -> ApiError {
         self.0.request_unread = true;
         self
     }
@@ -189,21 +189,21 @@ impl ApiError {
     }
 
     /// A parameter, header or JSON member is out of range or malformed.
-    pub fn invalid_argument(detail: impl Into<String>) -> ApiError {
+    pub(crate) fn invalid_argument(detail: impl Into<String>) -> ApiError {
         ApiError::new(ErrorCode::InvalidArgument, detail)
     }
 
     /// The query or body cannot be parsed.
-    pub fn bad_request(detail: impl Into<String>) -> ApiError {
+    pub(crate) fn bad_request(detail: impl Into<String>) -> ApiError {
         ApiError::new(ErrorCode::BadRequest, detail)
     }
 
-    pub fn invalid_key(detail: impl Into<String>) -> ApiError {
+    pub(crate) fn invalid_key(detail: impl Into<String>) -> ApiError {
         ApiError::new(ErrorCode::InvalidKey, detail)
     }
 
     /// The key is empty or too long; `None` if it was too long to decode.
-    pub fn key_length(found: Option<usize>) -> ApiError {
+    pub(crate) fn key_length(found: Option<usize>) -> ApiError {
         let allowed = limits::KEY_LENGTH_MAX;
         match found {
             Some(0) => {
@@ -220,16 +220,16 @@ impl ApiError {
         }
     }
 
-    pub fn not_found(detail: impl Into<String>) -> ApiError {
+    pub(crate) fn not_found(detail: impl Into<String>) -> ApiError {
         ApiError::new(ErrorCode::NotFound, detail)
     }
 
-    pub fn no_such_path(detail: impl Into<String>) -> ApiError {
+    pub(crate) fn no_such_path(detail: impl Into<String>) -> ApiError {
         ApiError::new(ErrorCode::NoSuchPath, detail)
     }
 
     /// The key's newest version is a tombstone.
-    pub fn deleted(index: u64) -> ApiError {
+    pub(crate) fn deleted(index: u64) -> ApiError {
         let mut error = ApiError::new(
             ErrorCode::Deleted,
             format!("the key was deleted by the entry at index {index}"),
@@ -261,18 +261,18 @@ impl ApiError {
     }
 
     /// The index of the tombstone, if the key is deleted.
-    pub fn deleted_index(&self) -> Option<u64> {
+    pub(crate) fn deleted_index(&self) -> Option<u64> {
         (self.0.code == ErrorCode::Deleted).then_some(self.0.problem.current_index).flatten()
     }
 
     /// The request names an index, size or time beyond the ledger's end.
-    pub fn future(detail: impl Into<String>, size: TreeSize) -> ApiError {
+    pub(crate) fn future(detail: impl Into<String>, size: TreeSize) -> ApiError {
         ApiError::new(ErrorCode::Future, detail).about_tree_size(size)
     }
 
     /// The request names something beyond `size`, the newest that the node can learn of. Only a member knows that the
     /// ledger ends there. A copy for reading may be behind, and a shorter ledger would look like a fork.
-    pub fn beyond(node: &Node, detail: String, size: TreeSize) -> ApiError {
+    pub(crate) fn beyond(node: &Node, detail: String, size: TreeSize) -> ApiError {
         if !node.base().follows_archive() {
             return ApiError::future(detail, size);
         }
@@ -289,7 +289,7 @@ impl ApiError {
     }
 
     /// The entry in `Scribe-Min-Index` was not applied here in time.
-    pub fn not_applied(index: LeafIndex, size: TreeSize) -> ApiError {
+    pub(crate) fn not_applied(index: LeafIndex, size: TreeSize) -> ApiError {
         ApiError::new(
             ErrorCode::NotApplied,
             format!(
@@ -303,7 +303,7 @@ impl ApiError {
     }
 
     /// The node has no room for the request now.
-    pub fn overloaded(detail: impl Into<String>, retry_after_ms: u64) -> ApiError {
+    pub(crate) fn overloaded(detail: impl Into<String>, retry_after_ms: u64) -> ApiError {
         ApiError::new(ErrorCode::Overloaded, detail).retry_after(retry_after_ms)
     }
 
@@ -316,23 +316,23 @@ impl ApiError {
         ApiError::new(code, detail)
     }
 
-    pub fn value_too_large(found: Option<u64>, allowed: usize) -> ApiError {
+    pub(crate) fn value_too_large(found: Option<u64>, allowed: usize) -> ApiError {
         ApiError::too_long(ErrorCode::ValueTooLarge, "value", found, allowed)
     }
 
-    pub fn body_too_large(found: Option<u64>, allowed: usize) -> ApiError {
+    pub(crate) fn body_too_large(found: Option<u64>, allowed: usize) -> ApiError {
         ApiError::too_long(ErrorCode::BodyTooLarge, "body", found, allowed)
     }
 
-    pub fn body_broken() -> ApiError {
+    pub(crate) fn body_broken() -> ApiError {
         ApiError::bad_request("the request body ended early or its chunks are malformed")
     }
 
-    pub fn forbidden(detail: impl Into<String>) -> ApiError {
+    pub(crate) fn forbidden(detail: impl Into<String>) -> ApiError {
         ApiError::new(ErrorCode::Forbidden, detail)
     }
 
-    pub fn method_not_allowed(method: &http::Method, allow: &str) -> ApiError {
+    pub(crate) fn method_not_allowed(method: &http::Method, allow: &str) -> ApiError {
         let mut error = ApiError::new(
             ErrorCode::MethodNotAllowed,
             format!("{method} is not allowed here, allowed are {allow}"),
@@ -341,7 +341,7 @@ impl ApiError {
         error
     }
 
-    pub fn range_not_satisfiable(value_length: usize) -> ApiError {
+    pub(crate) fn range_not_satisfiable(value_length: usize) -> ApiError {
         let mut error = ApiError::new(
             ErrorCode::RangeNotSatisfiable,
             format!("the range lies outside the value of {value_length} bytes"),
@@ -351,7 +351,7 @@ impl ApiError {
     }
 
     /// A condition does not hold; `current_index` is the key's newest version, if it has one.
-    pub fn condition_failed(current_index: Option<u64>, deleted: bool) -> ApiError {
+    pub(crate) fn condition_failed(current_index: Option<u64>, deleted: bool) -> ApiError {
         let detail = match current_index {
             None => "the key has no version".to_owned(),
             Some(index) if deleted => {
@@ -365,20 +365,20 @@ impl ApiError {
     }
 
     /// No checkpoint in time; `index` is the entry, which is durable.
-    pub fn not_published(detail: impl Into<String>, index: Option<u64>) -> ApiError {
+    pub(crate) fn not_published(detail: impl Into<String>, index: Option<u64>) -> ApiError {
         let mut error = ApiError::new(ErrorCode::NotPublished, detail).retry_after(1_000);
         error.0.problem.current_index = index;
         error
     }
 
     /// The request needs an archive, and the ledger has none.
-    pub fn no_archive() -> ApiError {
+    pub(crate) fn no_archive() -> ApiError {
         ApiError::new(ErrorCode::NotSupported, ArchiveError::None.to_string())
             .hint("the node's setting `archive` names a place for one (docs/archive.md)")
     }
 
     /// A refused write; `several` if the request had more than one operation.
-    pub fn from_append(error: AppendError, several: bool) -> ApiError {
+    pub(crate) fn from_append(error: AppendError, several: bool) -> ApiError {
         match error {
             AppendError::Invalid { rule, hint } => {
                 ApiError::invalid_argument(rule).hint_if_any(hint)
@@ -431,7 +431,7 @@ impl ApiError {
     }
 
     /// The principal is over its own limit; others are served.
-    pub fn rate_limited(detail: impl Into<String>, retry_after_ms: u64) -> ApiError {
+    pub(crate) fn rate_limited(detail: impl Into<String>, retry_after_ms: u64) -> ApiError {
         ApiError::new(ErrorCode::RateLimited, detail).retry_after(retry_after_ms.max(1))
     }
 
@@ -445,7 +445,7 @@ impl ApiError {
     }
 
     /// This node cannot answer now; another one may.
-    pub fn unavailable(reason: impl Display) -> ApiError {
+    pub(crate) fn unavailable(reason: impl Display) -> ApiError {
         let reason = reason.to_string();
         let (reason, hint) = crate::codec::split_hint(&reason);
         let mut error =
@@ -465,7 +465,7 @@ impl ApiError {
         ApiError::new(ErrorCode::Internal, "the node failed to answer; its log says why")
     }
 
-    pub fn into_reply(self) -> Response<ReplyBody> {
+    pub(crate) fn into_reply(self) -> Response<ReplyBody> {
         let Inner { code, problem, choices, value_length, request_unread } = *self.0;
         let mut reply = Response::new(ReplyBody::full(to_json(&problem)));
         *reply.status_mut() =

@@ -1,6 +1,6 @@
 //! Replies: bodies, headers and errors.
 
-pub mod body;
+pub(crate) mod body;
 pub(crate) mod error;
 pub(crate) mod headers;
 pub(crate) mod progress;

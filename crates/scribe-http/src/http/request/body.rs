@@ -47,7 +47,7 @@ impl BodyCopy {
 
 /// A request body, with its share of the memory until it is dropped.
 #[derive(Debug)]
-pub struct ReadBody {
+pub(crate) struct ReadBody {
     pub bytes: Bytes,
     _share: Portion,
 }
@@ -189,7 +189,7 @@ impl Pace {
 ///
 /// # Errors
 /// The connection is lost, or the chunks are malformed.
-pub async fn next_data<B>(body: &mut B) -> Result<Option<Bytes>, ApiError>
+pub(crate) async fn next_data<B>(body: &mut B) -> Result<Option<Bytes>, ApiError>
 where
     B: Body<Data = Bytes> + Unpin,
 {

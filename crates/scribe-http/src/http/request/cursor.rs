@@ -17,7 +17,7 @@ use crate::limits;
 
 /// The next page of a listing of keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeysCursor {
+pub(crate) struct KeysCursor {
     pub size: TreeSize,
     /// The first key of the next page.
     pub start: Bytes,
@@ -25,7 +25,7 @@ pub struct KeysCursor {
 
 /// The next page of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HistoryCursor {
+pub(crate) struct HistoryCursor {
     /// The next page has the versions below this size.
     pub below: TreeSize,
 }
@@ -43,7 +43,7 @@ fn mark(prefix: &[u8]) -> Vec<u8> {
 
 impl KeysCursor {
     /// The cursor of a page that begins with the key `next`. No key lies between `from` and `next`.
-    pub fn before(size: TreeSize, prefix: &[u8], from: &[u8], next: Bytes) -> KeysCursor {
+    pub(crate) fn before(size: TreeSize, prefix: &[u8], from: &[u8], next: Bytes) -> KeysCursor {
         let marked = [from, &mark(prefix)].concat();
         let fits = marked[..] <= next[..] && marked.len() <= limits::KEY_LENGTH_MAX;
         KeysCursor { size, start: if fits { marked.into() } else { next } }
@@ -51,7 +51,7 @@ impl KeysCursor {
 
     /// # Errors
     /// The cursor is from a listing of another prefix.
-    pub fn check_prefix(&self, prefix: &[u8]) -> Result<(), ApiError> {
+    pub(crate) fn check_prefix(&self, prefix: &[u8]) -> Result<(), ApiError> {
         let last = self.start.last_chunk::<MARK_LENGTH>();
         let is_own = match last.filter(|last| last.starts_with(MARK)) {
             Some(found) => found[..] == mark(prefix),
@@ -60,13 +60,13 @@ impl KeysCursor {
         if is_own { Ok(()) } else { Err(refused()) }
     }
 
-    pub fn encode(&self) -> String {
+    pub(crate) fn encode(&self) -> String {
         encode(KEYS, self.size, &self.start)
     }
 
     /// # Errors
     /// Not a cursor of this listing.
-    pub fn parse(text: &str) -> Result<KeysCursor, ApiError> {
+    pub(crate) fn parse(text: &str) -> Result<KeysCursor, ApiError> {
         let (size, start) = parse(KEYS, text)?;
         // The position after the longest key has one byte more.
         if start.len() > limits::KEY_LENGTH_MAX + 1 {
@@ -77,13 +77,13 @@ impl KeysCursor {
 }
 
 impl HistoryCursor {
-    pub fn encode(self) -> String {
+    pub(crate) fn encode(self) -> String {
         encode(HISTORY, self.below, b"")
     }
 
     /// # Errors
     /// Not a cursor of this listing.
-    pub fn parse(text: &str) -> Result<HistoryCursor, ApiError> {
+    pub(crate) fn parse(text: &str) -> Result<HistoryCursor, ApiError> {
         match parse(HISTORY, text)? {
             (below, rest) if rest.is_empty() => Ok(HistoryCursor { below }),
             _ => Err(refused()),
@@ -112,7 +112,7 @@ fn parse(kind: u8, text: &str) -> Result<(TreeSize, Bytes), ApiError> {
     }
 }
 
-pub fn refused() -> ApiError {
+pub(crate) fn refused() -> ApiError {
     ApiError::invalid_argument("cursor is not from this listing")
         .hint("pass the `next` of a page unchanged, with the page's other parameters")
 }

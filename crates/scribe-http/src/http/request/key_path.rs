@@ -13,11 +13,11 @@ use bytes::Bytes;
 use crate::http::reply::error::ApiError;
 use crate::limits;
 
-pub const KEYS_PREFIX: &str = "/v1/keys/";
+pub(crate) const KEYS_PREFIX: &str = "/v1/keys/";
 
 /// What a path below [`KEYS_PREFIX`] asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeyResource {
+pub(crate) enum KeyResource {
     Value,
     History,
     Receipt,
@@ -25,7 +25,7 @@ pub enum KeyResource {
 
 /// The encoding of a key in a path or parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeyEncoding {
+pub(crate) enum KeyEncoding {
     Percent,
     /// base64url without padding.
     Base64Url,
@@ -35,7 +35,7 @@ pub enum KeyEncoding {
 ///
 /// # Errors
 /// An unencoded slash that begins no known suffix.
-pub fn split(rest: &str) -> Result<(&str, KeyResource), ApiError> {
+pub(crate) fn split(rest: &str) -> Result<(&str, KeyResource), ApiError> {
     let Some((key, suffix)) = rest.split_once('/') else {
         return Ok((rest, KeyResource::Value));
     };
@@ -51,7 +51,7 @@ pub fn split(rest: &str) -> Result<(&str, KeyResource), ApiError> {
 
 /// # Errors
 /// Not decodable, empty, or longer than [`limits::KEY_LENGTH_MAX`] bytes.
-pub fn decode(segment: &str, encoding: KeyEncoding) -> Result<Bytes, ApiError> {
+pub(crate) fn decode(segment: &str, encoding: KeyEncoding) -> Result<Bytes, ApiError> {
     // Percent-encoding makes a key at most three times as long.
     if segment.len() > limits::KEY_LENGTH_MAX * 3 {
         return Err(ApiError::key_length(None));
@@ -74,7 +74,7 @@ pub fn decode(segment: &str, encoding: KeyEncoding) -> Result<Bytes, ApiError> {
 ///
 /// # Errors
 /// Not base64url.
-pub fn decode_base64url(text: &[u8]) -> Result<Bytes, ApiError> {
+pub(crate) fn decode_base64url(text: &[u8]) -> Result<Bytes, ApiError> {
     let end = text.iter().rposition(|&byte| byte != b'=').map_or(0, |last| last + 1);
     URL_SAFE_NO_PAD
         .decode(&text[..end])
@@ -86,7 +86,7 @@ pub fn decode_base64url(text: &[u8]) -> Result<Bytes, ApiError> {
 ///
 /// # Errors
 /// Empty or too long.
-pub fn check_length(key: &[u8]) -> Result<(), ApiError> {
+pub(crate) fn check_length(key: &[u8]) -> Result<(), ApiError> {
     if key.is_empty() || key.len() > limits::KEY_LENGTH_MAX {
         return Err(ApiError::key_length(Some(key.len())));
     }

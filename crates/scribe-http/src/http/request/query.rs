@@ -16,11 +16,11 @@ use super::key_path::{self, KeyEncoding, percent_decode};
 use crate::http::reply::error::ApiError;
 use crate::http::reply::headers;
 use crate::limits;
-pub use crate::node::{At, Consistency};
+pub(crate) use crate::node::{At, Consistency};
 use crate::sequencer::Condition;
 
 #[derive(Debug)]
-pub struct Query<'a> {
+pub(crate) struct Query<'a> {
     pairs: Vec<(&'static str, Cow<'a, [u8]>)>,
 }
 
@@ -54,7 +54,10 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// An unknown or repeated parameter, or a malformed `%`.
-    pub fn parse(query: Option<&'a str>, known: &[&'static str]) -> Result<Query<'a>, ApiError> {
+    pub(crate) fn parse(
+        query: Option<&'a str>,
+        known: &[&'static str],
+    ) -> Result<Query<'a>, ApiError> {
         let mut pairs = Vec::new();
         let Some(query) = query else {
             return Ok(Query { pairs });
@@ -77,7 +80,7 @@ impl<'a> Query<'a> {
         Ok(Query { pairs })
     }
 
-    pub fn bytes(&self, name: &str) -> Option<&[u8]> {
+    pub(crate) fn bytes(&self, name: &str) -> Option<&[u8]> {
         self.pairs.iter().find(|(given, _)| *given == name).map(|(_, value)| value.as_ref())
     }
 
@@ -85,7 +88,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// Not UTF-8.
-    pub fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
+    pub(crate) fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
         self.bytes(name)
             .map(|value| {
                 std::str::from_utf8(value)
@@ -98,7 +101,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// Anything but decimal digits below 2^64.
-    pub fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
+    pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
         self.text(name)?.map(|text| parse_number(name, text)).transpose()
     }
 
@@ -127,7 +130,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// Any other text.
-    pub fn flag(&self, name: &str) -> Result<bool, ApiError> {
+    pub(crate) fn flag(&self, name: &str) -> Result<bool, ApiError> {
         self.choice(name, false, [("true", true), ("false", false)])
     }
 
@@ -155,7 +158,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// Any other text.
-    pub fn time(&self, name: &str) -> Result<Option<u64>, ApiError> {
+    pub(crate) fn time(&self, name: &str) -> Result<Option<u64>, ApiError> {
         self.text(name)?.map(|text| parse_time(name, "an RFC 3339 time", text)).transpose()
     }
 
@@ -163,7 +166,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// Not a number, or outside the range.
-    pub fn limit(&self) -> Result<usize, ApiError> {
+    pub(crate) fn limit(&self) -> Result<usize, ApiError> {
         match self.number("limit")? {
             None => Ok(limits::PAGE_LIMIT_DEFAULT),
             Some(limit) if (1..=limits::PAGE_LIMIT_MAX as u64).contains(&limit) => {
@@ -180,7 +183,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// An unknown encoding.
-    pub fn key_encoding(&self) -> Result<KeyEncoding, ApiError> {
+    pub(crate) fn key_encoding(&self) -> Result<KeyEncoding, ApiError> {
         let allowed = [("percent", KeyEncoding::Percent), ("base64url", KeyEncoding::Base64Url)];
         self.choice("key_encoding", KeyEncoding::Percent, allowed)
     }
@@ -189,7 +192,11 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// Malformed or too long.
-    pub fn key_part(&self, name: &str, encoding: KeyEncoding) -> Result<Option<Bytes>, ApiError> {
+    pub(crate) fn key_part(
+        &self,
+        name: &str,
+        encoding: KeyEncoding,
+    ) -> Result<Option<Bytes>, ApiError> {
         let Some(value) = self.bytes(name) else {
             return Ok(None);
         };
@@ -213,7 +220,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// An unknown value.
-    pub fn wait(&self) -> Result<Wait, ApiError> {
+    pub(crate) fn wait(&self) -> Result<Wait, ApiError> {
         let allowed = [
             ("appended", Wait::Appended),
             ("published", Wait::Published),
@@ -226,7 +233,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// An unknown value.
-    pub fn early_results(&self) -> Result<bool, ApiError> {
+    pub(crate) fn early_results(&self) -> Result<bool, ApiError> {
         self.choice("results", false, [("after", false), ("early", true)])
     }
 
@@ -234,7 +241,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// An unknown value.
-    pub fn consistency(&self) -> Result<Consistency, ApiError> {
+    pub(crate) fn consistency(&self) -> Result<Consistency, ApiError> {
         let allowed = [("linearizable", Consistency::Linearizable), ("stale", Consistency::Stale)];
         self.choice("consistency", Consistency::Linearizable, allowed)
     }
@@ -243,7 +250,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// Neither a tree size nor an RFC 3339 time.
-    pub fn at(&self) -> Result<Option<At>, ApiError> {
+    pub(crate) fn at(&self) -> Result<Option<At>, ApiError> {
         self.text("at")?.map(parse_at).transpose()
     }
 }
@@ -282,13 +289,13 @@ pub(crate) fn parse_number(name: &str, text: &str) -> Result<u64, ApiError> {
 ///
 /// # Errors
 /// Anything but decimal digits below 2^64.
-pub fn parse_index(text: &str) -> Result<LeafIndex, ApiError> {
+pub(crate) fn parse_index(text: &str) -> Result<LeafIndex, ApiError> {
     parse_number("index", text).map(LeafIndex::new)
 }
 
 /// What a write waits for before it is answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wait {
+pub(crate) enum Wait {
     /// Durable on a majority.
     Appended,
     /// Covered by a signed checkpoint.
@@ -301,7 +308,7 @@ pub enum Wait {
 ///
 /// # Errors
 /// Neither.
-pub fn parse_at(text: &str) -> Result<At, ApiError> {
+pub(crate) fn parse_at(text: &str) -> Result<At, ApiError> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return parse_number("at", text).map(|size| At::Size(TreeSize::new(size)));
     }
@@ -330,7 +337,7 @@ fn parse_time(name: &str, allowed: &str, text: &str) -> Result<u64, ApiError> {
 }
 
 /// Whether a read must see a certain entry.
-pub fn has_min_index(fields: &HeaderMap) -> bool {
+pub(crate) fn has_min_index(fields: &HeaderMap) -> bool {
     fields.contains_key(headers::SCRIBE_MIN_INDEX)
 }
 
@@ -346,7 +353,7 @@ pub(crate) fn min_index(fields: &HeaderMap) -> Result<Option<LeafIndex>, ApiErro
 
 /// The headers of a write.
 #[derive(Debug)]
-pub struct WriteHeaders {
+pub(crate) struct WriteHeaders {
     pub condition: Condition,
     pub idempotency_key: Option<String>,
     pub metadata: Metadata,
@@ -355,7 +362,7 @@ pub struct WriteHeaders {
 impl WriteHeaders {
     /// # Errors
     /// A repeated header, a malformed condition or idempotency key, metadata over its limits, or a Content-Encoding.
-    pub fn parse(fields: &HeaderMap) -> Result<WriteHeaders, ApiError> {
+    pub(crate) fn parse(fields: &HeaderMap) -> Result<WriteHeaders, ApiError> {
         let mut content_type = None;
         let mut if_match = None;
         let mut if_none_match = None;
@@ -456,7 +463,7 @@ fn metadata_text(name: &HeaderName, value: &HeaderValue) -> Result<String, ApiEr
 ///
 /// # Errors
 /// There is a Content-Encoding.
-pub fn refuse_encoding(fields: &HeaderMap) -> Result<(), ApiError> {
+pub(crate) fn refuse_encoding(fields: &HeaderMap) -> Result<(), ApiError> {
     fields.get(CONTENT_ENCODING).map_or(Ok(()), |value| Err(unsupported_encoding(value)))
 }
 
@@ -473,7 +480,7 @@ fn unsupported_encoding(value: &HeaderValue) -> ApiError {
 ///
 /// # Errors
 /// Repeated or malformed.
-pub fn idempotency_key(fields: &HeaderMap) -> Result<Option<String>, ApiError> {
+pub(crate) fn idempotency_key(fields: &HeaderMap) -> Result<Option<String>, ApiError> {
     let mut given = fields.get_all(HEADER_IDEMPOTENCY_KEY).iter();
     let first = given.next();
     if given.next().is_some() {
@@ -496,7 +503,7 @@ fn parse_idempotency_key(value: &HeaderValue) -> Result<String, ApiError> {
 
 /// # Errors
 /// Empty or too long.
-pub fn check_idempotency_key(text: &str) -> Result<(), ApiError> {
+pub(crate) fn check_idempotency_key(text: &str) -> Result<(), ApiError> {
     if text.is_empty() || text.len() > limits::IDEMPOTENCY_KEY_LENGTH_MAX {
         return Err(ApiError::invalid_argument(format!(
             "idempotency key is {} bytes long, allowed are 1 to {}",
@@ -511,7 +518,7 @@ pub fn check_idempotency_key(text: &str) -> Result<(), ApiError> {
 ///
 /// # Errors
 /// A weak tag, a list, `*`, or no leaf index.
-pub fn parse_if_match(value: &HeaderValue) -> Result<LeafIndex, ApiError> {
+pub(crate) fn parse_if_match(value: &HeaderValue) -> Result<LeafIndex, ApiError> {
     version_tag(value.as_bytes()).ok_or_else(|| {
         let bare = value.to_str().unwrap_or_default();
         if !bare.is_empty() && bare.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -538,7 +545,7 @@ fn parse_if_none_match_any(value: &HeaderValue) -> Result<Condition, ApiError> {
 }
 
 /// Whether a read's `If-None-Match` matches this index. Lists, weak tags and `*` count (RFC 9110, 13.1.2).
-pub fn none_match_names(fields: &HeaderMap, index: LeafIndex) -> bool {
+pub(crate) fn none_match_names(fields: &HeaderMap, index: LeafIndex) -> bool {
     none_match(fields, |tag| version_tag(tag) == Some(index))
 }
 

@@ -4,7 +4,7 @@ use http::HeaderValue;
 
 /// The part of a value that a client asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ByteRange {
+pub(crate) enum ByteRange {
     /// No range, several, or one in a form that a server must ignore.
     Whole,
     /// `start..end`, in bytes.
@@ -14,7 +14,7 @@ pub enum ByteRange {
 }
 
 /// Reads the header for a value of `length` bytes.
-pub fn parse(value: &HeaderValue, length: usize) -> ByteRange {
+pub(crate) fn parse(value: &HeaderValue, length: usize) -> ByteRange {
     let asked = value.to_str().ok().and_then(|text| {
         let (unit, range) = text.split_once('=')?;
         let (first, last) = range.trim().split_once('-')?;

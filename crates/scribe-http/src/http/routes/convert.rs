@@ -14,17 +14,17 @@ use crate::http::request::key_path;
 use crate::node::{Entry, Node, ReadError};
 use crate::sequencer::{Appended, Condition, Operation, TransactionAppended, WriteKind};
 
-pub fn hex(hash: &Hash) -> HexHash {
+pub(crate) fn hex(hash: &Hash) -> HexHash {
     HexHash(*hash.as_bytes())
 }
 
-pub fn hexes(hashes: &[Hash]) -> Vec<HexHash> {
+pub(crate) fn hexes(hashes: &[Hash]) -> Vec<HexHash> {
     hashes.iter().map(hex).collect()
 }
 
 /// How much of an entry is shown.
 #[derive(Debug, Clone, Copy)]
-pub struct View {
+pub(crate) struct View {
     /// With the exact bytes of leaf, salt and body.
     pub raw: bool,
     /// Longer values are left out.
@@ -32,13 +32,13 @@ pub struct View {
 }
 
 impl View {
-    pub const WHOLE: View = View { raw: false, value_length_max: usize::MAX };
+    pub(crate) const WHOLE: View = View { raw: false, value_length_max: usize::MAX };
 }
 
 /// An entry as JSON.
 ///
 /// An entry of an unknown kind is shown as a system entry, with only its hash and raw bytes.
-pub fn entry(entry: &Entry, view: View) -> EntryView {
+pub(crate) fn entry(entry: &Entry, view: View) -> EntryView {
     let raw = |bytes: &[u8]| view.raw.then(|| to_base64(bytes));
     let mut shown = EntryView::new(entry.index.get(), Kind::System, hex(&entry.leaf_hash()));
     shown.leaf_base64 = raw(&entry.leaf);
@@ -83,7 +83,7 @@ pub fn entry(entry: &Entry, view: View) -> EntryView {
 }
 
 /// As [`entry`], and says whether an erased value was lost.
-pub fn shown(node: &Node, found: &Entry, view: View) -> Result<EntryView, ReadError> {
+pub(crate) fn shown(node: &Node, found: &Entry, view: View) -> Result<EntryView, ReadError> {
     let mut shown = entry(found, view);
     shown.lost = is_lost(node, found)?;
     Ok(shown)
@@ -102,7 +102,7 @@ fn erased_by(entry: &Entry) -> Option<u64> {
 ///
 /// # Errors
 /// 500 `damaged`.
-pub fn check_value(entry: &Entry) -> Result<(), ApiError> {
+pub(crate) fn check_value(entry: &Entry) -> Result<(), ApiError> {
     if entry.private.is_none() {
         entry.clone().with_value().map_err(ReadError::from)?;
     }
@@ -110,7 +110,7 @@ pub fn check_value(entry: &Entry) -> Result<(), ApiError> {
 }
 
 /// An entry in its key's history.
-pub fn version(node: &Node, entry: &Entry) -> Result<Version, ReadError> {
+pub(crate) fn version(node: &Node, entry: &Entry) -> Result<Version, ReadError> {
     let leaf = Leaf::parse(&entry.leaf).ok();
     let content_type = entry.metadata().unwrap_or_default().content_type;
     let author = leaf.map(|leaf| leaf.author).filter(|author| !author.is_empty());
@@ -131,14 +131,14 @@ pub fn version(node: &Node, entry: &Entry) -> Result<Version, ReadError> {
 }
 
 /// Writes [`wire::Appended`] as JSON by hand, because every write pays for it.
-pub fn write_appended(out: &mut Vec<u8>, appended: &Appended) {
+pub(crate) fn write_appended(out: &mut Vec<u8>, appended: &Appended) {
     out.extend_from_slice(b"{");
     write_appended_members(out, appended);
     out.push(b'}');
 }
 
 /// The members of [`wire::Appended`] without braces, as in a result line of an upload.
-pub fn write_appended_members(out: &mut Vec<u8>, appended: &Appended) {
+pub(crate) fn write_appended_members(out: &mut Vec<u8>, appended: &Appended) {
     out.extend_from_slice(b"\"index\":");
     write_number(out, appended.index.get());
     out.extend_from_slice(b",\"timestamp_ms\":");
@@ -152,7 +152,7 @@ pub fn write_appended_members(out: &mut Vec<u8>, appended: &Appended) {
     }
 }
 
-pub fn write_number(out: &mut Vec<u8>, mut number: u64) {
+pub(crate) fn write_number(out: &mut Vec<u8>, mut number: u64) {
     let mut digits = [0_u8; 20];
     let mut at = digits.len();
     loop {
@@ -166,13 +166,13 @@ pub fn write_number(out: &mut Vec<u8>, mut number: u64) {
     out.extend_from_slice(&digits[at..]);
 }
 
-pub fn write_hex(out: &mut Vec<u8>, hash: &Hash) {
+pub(crate) fn write_hex(out: &mut Vec<u8>, hash: &Hash) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let pair = |byte: u8| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
     out.extend_from_slice(hash.as_bytes().map(pair).as_flattened());
 }
 
-pub fn transaction_response(appended: &TransactionAppended) -> wire::TransactionResponse {
+pub(crate) fn transaction_response(appended: &TransactionAppended) -> wire::TransactionResponse {
     wire::TransactionResponse {
         entries: appended
             .entries
@@ -192,7 +192,7 @@ pub fn transaction_response(appended: &TransactionAppended) -> wire::Transaction
 ///
 /// # Errors
 /// Key or value missing or not base64, metadata over its limits, or contradictory conditions.
-pub fn operation(operation: wire::Operation) -> Result<Operation, ApiError> {
+pub(crate) fn operation(operation: wire::Operation) -> Result<Operation, ApiError> {
     match operation {
         wire::Operation::Put(mut put) => {
             let key = key(put.key_bytes())?;

@@ -81,12 +81,12 @@ impl PeerName {
     }
 
     /// The name a client asks for in the TLS handshake.
-    pub fn dns(&self) -> String {
+    pub(crate) fn dns(&self) -> String {
         format!("n{}.{}.scribe.internal", self.node_id, Hex(&self.cluster_id))
     }
 
     /// Reads the name from a certificate (DER), without checking who signed it.
-    pub fn of_certificate(der: &[u8]) -> Result<PeerName, PkiError> {
+    pub(crate) fn of_certificate(der: &[u8]) -> Result<PeerName, PkiError> {
         let wrong =
             |text: &str| PkiError::Malformed { what: "node certificate", text: text.to_owned() };
         let (_, certificate) =

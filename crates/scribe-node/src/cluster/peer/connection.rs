@@ -54,7 +54,7 @@ pub(crate) enum Patience {
 
 impl Patience {
     /// Waits for something without progress to watch: only a deadline ends the wait.
-    pub async fn wait<F: Future>(self, future: F) -> Option<F::Output> {
+    pub(crate) async fn wait<F: Future>(self, future: F) -> Option<F::Output> {
         match self {
             Patience::Until(deadline) => tokio::time::timeout_at(deadline, future).await.ok(),
             Patience::Progress(_) => Some(future.await),
@@ -118,7 +118,7 @@ impl Drop for Entry<'_> {
 }
 
 impl Connection {
-    pub async fn dial(
+    pub(crate) async fn dial(
         dial: &Dial,
         totals: &Arc<Totals>,
         open: Arc<AtomicU64>,
@@ -183,29 +183,29 @@ impl Connection {
         }
     }
 
-    pub fn has_first_protocol(&self) -> bool {
+    pub(crate) fn has_first_protocol(&self) -> bool {
         self.protocol == 1
     }
 
-    pub fn stands(&self) -> bool {
+    pub(crate) fn stands(&self) -> bool {
         !self.shared.closed.is_cancelled() && !self.shared.retired.load(Relaxed)
     }
 
     /// Whether the other side ever answered, or kept the connection open for a while. Otherwise it counts as a
     /// failure, so that a node which accepts and hangs up is not called in a tight loop.
-    pub fn proved(&self, long_enough: Duration) -> bool {
+    pub(crate) fn proved(&self, long_enough: Duration) -> bool {
         self.shared.proved.load(Relaxed) || self.opened.elapsed() > long_enough
     }
 
-    pub fn reason(&self) -> String {
+    pub(crate) fn reason(&self) -> String {
         self.shared.ended.lock().clone()
     }
 
-    pub fn close(&self, reason: &str) {
+    pub(crate) fn close(&self, reason: &str) {
         self.shared.end(reason.to_owned());
     }
 
-    pub async fn call(&self, kind: u8, parts: Vec<Bytes>, patience: Patience) -> Answer {
+    pub(crate) async fn call(&self, kind: u8, parts: Vec<Bytes>, patience: Patience) -> Answer {
         let body_length = parts.iter().map(Bytes::len).sum::<usize>();
         if body_length > limits::PEER_BODY_LENGTH_MAX {
             return Err(CallError::unreachable(format!(

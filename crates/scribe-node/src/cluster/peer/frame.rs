@@ -21,9 +21,9 @@ use super::PeerTimeouts;
 use super::hello::HELLO_PROTOCOL;
 
 /// The protocol of this version. A change that an older node cannot read raises it.
-pub const PROTOCOL: u8 = 2;
+pub(crate) const PROTOCOL: u8 = 2;
 /// The oldest protocol that this version still speaks. [`super::release`] admits only the last release that has it.
-pub const PROTOCOL_MIN: u8 = 1;
+pub(crate) const PROTOCOL_MIN: u8 = 1;
 /// The protocol byte of each frame after the hellos. Protocols 1 and 2 have the same frames.
 const FRAME_PROTOCOL: u8 = 1;
 
@@ -74,12 +74,12 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    pub fn new(role: Role, kind: u8, request_id: u64, body_length: usize) -> Header {
+    pub(crate) fn new(role: Role, kind: u8, request_id: u64, body_length: usize) -> Header {
         Header { body_length, protocol: FRAME_PROTOCOL, kind, role, request_id }
     }
 
     /// Appends the 16 bytes. Bodies are far shorter than 4 GiB.
-    pub fn put(&self, out: &mut BytesMut) {
+    pub(crate) fn put(&self, out: &mut BytesMut) {
         let length = u32::try_from(self.body_length + COUNTED_HEADER).unwrap_or(u32::MAX);
         out.put_u32(length);
         out.put_u8(self.protocol);
@@ -145,7 +145,7 @@ pub(crate) struct Totals {
 }
 
 impl Activity {
-    pub fn new(totals: Arc<Totals>) -> Activity {
+    pub(crate) fn new(totals: Arc<Totals>) -> Activity {
         Activity {
             started: Instant::now(),
             content_ms: AtomicU64::new(0),
@@ -155,40 +155,40 @@ impl Activity {
         }
     }
 
-    pub fn now_ms(&self) -> u64 {
+    pub(crate) fn now_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    pub fn received(&self, bytes: usize) {
+    pub(crate) fn received(&self, bytes: usize) {
         self.unanswered_ms.store(0, Relaxed);
         self.totals.received.fetch_add(bytes as u64, Relaxed);
     }
 
-    pub fn content(&self) {
+    pub(crate) fn content(&self) {
         self.content_ms.store(self.now_ms(), Relaxed);
     }
 
-    pub fn wrote(&self, bytes: usize) {
+    pub(crate) fn wrote(&self, bytes: usize) {
         self.written_ms.store(self.now_ms(), Relaxed);
         self.totals.sent.fetch_add(bytes as u64, Relaxed);
     }
 
-    pub fn asked(&self) {
+    pub(crate) fn asked(&self) {
         // Only the first request after the last received byte counts.
         let _ = self.unanswered_ms.compare_exchange(0, self.now_ms() + 1, Relaxed, Relaxed);
     }
 
     /// When the last bytes came in that were not a ping's.
-    pub fn content_ms(&self) -> u64 {
+    pub(crate) fn content_ms(&self) -> u64 {
         self.content_ms.load(Relaxed)
     }
 
-    pub fn written_ms(&self) -> u64 {
+    pub(crate) fn written_ms(&self) -> u64 {
         self.written_ms.load(Relaxed)
     }
 
     /// For how long requests have been out without a single byte coming back.
-    pub fn silent_for_ms(&self) -> u64 {
+    pub(crate) fn silent_for_ms(&self) -> u64 {
         match self.unanswered_ms.load(Relaxed) {
             0 => 0,
             since => (self.now_ms() + 1).saturating_sub(since),
@@ -207,7 +207,7 @@ pub(crate) struct FrameReader<R> {
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    pub fn new(io: R, activity: Arc<Activity>, timeouts: &PeerTimeouts) -> Self {
+    pub(crate) fn new(io: R, activity: Arc<Activity>, timeouts: &PeerTimeouts) -> Self {
         Self {
             io,
             buffer: BytesMut::new(),
@@ -233,7 +233,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Reads the next header. Cancel-safe: what has arrived stays in the buffer.
-    pub async fn header(&mut self) -> Result<Header, FrameError> {
+    pub(crate) async fn header(&mut self) -> Result<Header, FrameError> {
         while self.buffer.len() < HEADER_LENGTH {
             let started = !self.buffer.is_empty();
             let patience = if started { self.stall } else { self.idle };
@@ -253,7 +253,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Reads the body of the last header, at most `allowed` bytes. Calls `moved` after each read.
-    pub async fn body(
+    pub(crate) async fn body(
         &mut self,
         header: &Header,
         allowed: usize,
@@ -289,7 +289,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(body.freeze())
     }
 
-    pub async fn skip(&mut self, header: &Header, allowed: usize) -> Result<(), FrameError> {
+    pub(crate) async fn skip(&mut self, header: &Header, allowed: usize) -> Result<(), FrameError> {
         let mut left = header.body_length;
         if left > allowed {
             return Err(FrameError::TooLong { header: *header, allowed });
@@ -312,7 +312,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Discards bytes until the other side closes: closing earlier could reset the connection before it reads the
     /// last frame.
-    pub async fn linger(&mut self) {
+    pub(crate) async fn linger(&mut self) {
         let mut discarded = [0_u8; 4_096];
         while matches!(self.io.read(&mut discarded).await, Ok(count) if count > 0) {}
     }

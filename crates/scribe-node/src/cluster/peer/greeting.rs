@@ -37,11 +37,11 @@ pub(crate) struct Refused {
 }
 
 impl Refused {
-    pub fn silently(code: RefusalCode) -> Refused {
+    pub(crate) fn silently(code: RefusalCode) -> Refused {
         Refused { code, text: String::new(), io: None }
     }
 
-    pub async fn say_goodbye(self, closed: &CancellationToken) {
+    pub(crate) async fn say_goodbye(self, closed: &CancellationToken) {
         let Some((mut reader, mut writer)) = self.io else {
             return;
         };

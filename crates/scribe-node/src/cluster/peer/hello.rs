@@ -67,7 +67,7 @@ pub trait FloorExchange: std::fmt::Debug + Send + Sync {
 }
 
 impl Hello {
-    pub fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(HELLO_LENGTH + FLOOR_LENGTH);
         out.put_slice(&MAGIC);
         out.put_u8(self.protocol_min);
@@ -86,7 +86,7 @@ impl Hello {
         out.freeze()
     }
 
-    pub fn parse(mut body: &[u8]) -> Result<Hello, (RefusalCode, String)> {
+    pub(crate) fn parse(mut body: &[u8]) -> Result<Hello, (RefusalCode, String)> {
         if !body.starts_with(&MAGIC) {
             return Err((RefusalCode::WrongMagic, "this is not a scribe node's hello".to_owned()));
         }

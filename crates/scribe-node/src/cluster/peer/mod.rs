@@ -24,13 +24,13 @@ mod hello;
 mod join;
 mod outbox;
 mod pool;
-pub mod registry;
+pub(crate) mod registry;
 mod release;
 mod server;
 mod session;
 mod slot;
 mod socket;
-pub mod tls;
+pub(crate) mod tls;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -229,7 +229,7 @@ pub mod remote_code {
     /// The body is longer than its kind allows. Nothing was done, and the connection closes.
     pub const TOO_LONG: u16 = 0xff01;
     /// The answer is too long for a frame. The request was carried out.
-    pub const ANSWER_TOO_LONG: u16 = 0xff02;
+    pub(crate) const ANSWER_TOO_LONG: u16 = 0xff02;
 }
 
 /// Why a handshake was refused. The number is on the wire.

@@ -37,22 +37,22 @@ pub(crate) struct CallState {
 
 impl CallState {
     /// Cancels the call if none of it was sent. `true` means that none of it ever will be.
-    pub fn cancel(&self) -> bool {
+    pub(crate) fn cancel(&self) -> bool {
         match self.sending.compare_exchange(QUEUED, CANCELLED, Relaxed, Relaxed) {
             Ok(_) => true,
             Err(state) => state == CANCELLED,
         }
     }
 
-    pub fn written(&self) -> bool {
+    pub(crate) fn written(&self) -> bool {
         self.sending.load(Relaxed) == WRITTEN
     }
 
-    pub fn progressed(&self, now_ms: u64) {
+    pub(crate) fn progressed(&self, now_ms: u64) {
         self.progress_ms.store(now_ms, Relaxed);
     }
 
-    pub fn progress_ms(&self) -> u64 {
+    pub(crate) fn progress_ms(&self) -> u64 {
         self.progress_ms.load(Relaxed)
     }
 
@@ -71,7 +71,7 @@ pub(crate) struct Outgoing {
 }
 
 impl Outgoing {
-    pub fn bare(role: Role, request_id: u64) -> Outgoing {
+    pub(crate) fn bare(role: Role, request_id: u64) -> Outgoing {
         Outgoing {
             header: Header::new(role, 0, request_id, 0),
             parts: Vec::new(),
@@ -88,7 +88,7 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    pub fn new() -> (Outbox, mpsc::UnboundedReceiver<Outgoing>) {
+    pub(crate) fn new() -> (Outbox, mpsc::UnboundedReceiver<Outgoing>) {
         // The number of frames has no limit: frames with a body need room in bytes, the others are few.
         let (sender, receiver) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(limits::PEER_QUEUE_BYTES_MAX));
@@ -96,16 +96,16 @@ impl Outbox {
     }
 
     /// Waits until the queue has room for a body. A body longer than the queue waits until the queue is empty.
-    pub async fn room_for(&self, body_length: usize) -> Option<OwnedSemaphorePermit> {
+    pub(crate) async fn room_for(&self, body_length: usize) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.room).acquire_many_owned(share(body_length)).await.ok()
     }
 
-    pub fn try_room_for(&self, body_length: usize) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn try_room_for(&self, body_length: usize) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.room).try_acquire_many_owned(share(body_length)).ok()
     }
 
     /// Queues a frame. Does nothing once the connection is over, which the reader reports.
-    pub fn push(&self, frame: Outgoing) {
+    pub(crate) fn push(&self, frame: Outgoing) {
         let _ = self.sender.send(frame);
     }
 }

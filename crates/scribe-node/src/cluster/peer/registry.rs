@@ -102,7 +102,11 @@ impl Shared {
 
     /// Adds a connection whose client is known, or refuses it if there are too many in all. If its node has too many,
     /// the oldest of those is closed: the other end has most likely lost it.
-    pub fn admit(&self, id: u64, sender: Option<NodeId>) -> Result<(), (RefusalCode, String)> {
+    pub(crate) fn admit(
+        &self,
+        id: u64,
+        sender: Option<NodeId>,
+    ) -> Result<(), (RefusalCode, String)> {
         let mut registry = self.registry.lock();
         let Some(position) = registry.handshaking.iter().position(|(other, _)| *other == id) else {
             return Err((RefusalCode::Busy, "too many connections at once".to_owned()));

@@ -77,7 +77,7 @@ impl Server {
 
     /// Takes no more requests from a node, and closes its connections once the requests at work are answered: one may
     /// be the request to remove that node. [`Handler::admit`] must refuse the node before this is called.
-    pub fn let_go(&self, sender: NodeId) {
+    pub(crate) fn let_go(&self, sender: NodeId) {
         let registry = self.shared.registry.lock();
         for (other, ends) in registry.open.values() {
             if *other == Some(sender) {

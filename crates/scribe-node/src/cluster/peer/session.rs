@@ -97,7 +97,7 @@ pub(crate) enum Ended {
 
 impl Session {
     /// Serves until either side closes.
-    pub async fn serve(self) -> Ended {
+    pub(crate) async fn serve(self) -> Ended {
         let Session {
             mut reader,
             writer,

@@ -38,19 +38,19 @@ struct Inner {
 }
 
 impl Slot {
-    pub fn new(address: &str) -> Slot {
+    pub(crate) fn new(address: &str) -> Slot {
         Slot {
             address: address.to_owned(),
             inner: Mutex::new(Inner { state: State::Empty, failures: 0 }),
         }
     }
 
-    pub fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
     /// The connection, if it is open.
-    pub fn standing(&self) -> Option<Arc<Connection>> {
+    pub(crate) fn standing(&self) -> Option<Arc<Connection>> {
         match &self.inner.lock().state {
             State::Open(connection) if connection.stands() => Some(Arc::clone(connection)),
             _ => None,
@@ -58,7 +58,7 @@ impl Slot {
     }
 
     /// Returns the open connection. Without one, it begins to connect, unless the slot pauses.
-    pub fn open(
+    pub(crate) fn open(
         self: &Arc<Self>,
         target: &Arc<Target>,
         dial: &impl Fn() -> Dial,
@@ -70,7 +70,7 @@ impl Slot {
     }
 
     /// Returns the open connection, or waits for a new one. In a pause it fails at once.
-    pub async fn connection(
+    pub(crate) async fn connection(
         self: &Arc<Self>,
         target: &Arc<Target>,
         dial: impl Fn() -> Dial,
@@ -160,7 +160,7 @@ impl Slot {
     }
 
     /// Ends a pause: the node may be back.
-    pub fn retry_now(&self) {
+    pub(crate) fn retry_now(&self) {
         let mut inner = self.inner.lock();
         if matches!(inner.state, State::Pausing(..)) {
             inner.state = State::Empty;
@@ -168,7 +168,7 @@ impl Slot {
         }
     }
 
-    pub fn close(&self, reason: &str) {
+    pub(crate) fn close(&self, reason: &str) {
         let state = std::mem::replace(&mut self.inner.lock().state, State::Gone);
         if let State::Open(connection) = state {
             connection.close(reason);
@@ -195,7 +195,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    pub fn opened(&self) {
+    pub(crate) fn opened(&self) {
         self.opened.fetch_add(1, Relaxed);
         self.is_incompatible.store(false, Relaxed);
     }

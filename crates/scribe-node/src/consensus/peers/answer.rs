@@ -29,7 +29,7 @@ impl ConsensusNode {
     }
 
     /// Whether a node that is not a member gets an answer. Never for entries, or for what only a leader may say.
-    pub const fn is_for_non_members(kind: u8) -> bool {
+    pub(crate) const fn is_for_non_members(kind: u8) -> bool {
         Self::answers(kind)
             && !matches!(
                 kind,

@@ -17,7 +17,7 @@ impl ConsensusNode {
     ///
     /// # Errors
     /// The frames do not follow this node's log, or the Raft core has stopped.
-    pub async fn take_committed(&self, frames: &[Frame]) -> Result<(), ConsensusError> {
+    pub(crate) async fn take_committed(&self, frames: &[Frame]) -> Result<(), ConsensusError> {
         let last = self.store.log().last();
         let Some(newest) = frames.last().map(|frame| frame.log_id).or(last) else {
             return Ok(());

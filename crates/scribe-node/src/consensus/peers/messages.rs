@@ -23,21 +23,21 @@ use crate::store::segment::frame::{self, Frame, FrameKind, LogIndex};
 /// Kinds of Raft messages on the wire. The numbers never change.
 pub mod kind {
     /// Append entries, or a heartbeat.
-    pub const APPEND: u8 = 0x01;
+    pub(crate) const APPEND: u8 = 0x01;
     /// Ask for a vote.
     pub const VOTE: u8 = 0x02;
     /// Ask whether a vote would be given.
-    pub const PRE_VOTE: u8 = 0x03;
+    pub(crate) const PRE_VOTE: u8 = 0x03;
     /// Hand over leadership.
-    pub const TRANSFER: u8 = 0x04;
+    pub(crate) const TRANSFER: u8 = 0x04;
     /// Offer a snapshot: the list of sealed segments.
-    pub const SNAPSHOT: u8 = 0x05;
+    pub(crate) const SNAPSHOT: u8 = 0x05;
     /// Read bytes of a sealed segment.
     pub const SEGMENT: u8 = 0x06;
     /// Ask the leader for the log id that a linearizable read must wait for.
-    pub const READ_INDEX: u8 = 0x07;
+    pub(crate) const READ_INDEX: u8 = 0x07;
     /// Ask the leader how far this node must resync.
-    pub const RESTORE: u8 = 0x08;
+    pub(crate) const RESTORE: u8 = 0x08;
     /// Offer a snapshot by the last page of its list.
     pub(crate) const SNAPSHOT_END: u8 = 0x09;
     /// Read an earlier page of that list.

@@ -42,7 +42,7 @@ impl ConsensusNode {
     ///
     /// # Errors
     /// The answer of each source, if they do not have the segment together. Good frames are kept for the next attempt.
-    pub async fn repair_segment(
+    pub(crate) async fn repair_segment(
         &self,
         repair: Repair,
         mut fetched: impl FnMut(u64) + Send,

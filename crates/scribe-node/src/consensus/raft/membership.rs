@@ -20,7 +20,7 @@ const VERSION: u8 = 1;
 
 /// Why bytes are not a membership.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum MembershipError {
+pub(crate) enum MembershipError {
     /// Too few or too many bytes.
     #[error("a membership of {length} bytes does not hold its {what}")]
     Length {
@@ -57,14 +57,14 @@ pub enum MembershipError {
 }
 
 /// Encodes a membership.
-pub fn encode(membership: &Membership<NodeId, PeerAddress>) -> Bytes {
+pub(crate) fn encode(membership: &Membership<NodeId, PeerAddress>) -> Bytes {
     let mut out = BytesMut::new();
     encode_into(membership, &mut out);
     out.freeze()
 }
 
 /// Decodes a membership. Every byte must be used.
-pub fn decode(bytes: &[u8]) -> Result<Membership<NodeId, PeerAddress>, MembershipError> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<Membership<NodeId, PeerAddress>, MembershipError> {
     let mut reader = Reader { bytes, at: 0 };
     let version = reader.u8("version")?;
     if version != VERSION {
@@ -99,7 +99,9 @@ pub fn decode(bytes: &[u8]) -> Result<Membership<NodeId, PeerAddress>, Membershi
 }
 
 /// Encodes a membership with the log id of the frame that set it.
-pub fn encode_stored(stored: &StoredMembership<CommittedLeaderId, NodeId, PeerAddress>) -> Bytes {
+pub(crate) fn encode_stored(
+    stored: &StoredMembership<CommittedLeaderId, NodeId, PeerAddress>,
+) -> Bytes {
     let mut out = BytesMut::new();
     match stored.log_id() {
         Some(id) => {
@@ -114,7 +116,7 @@ pub fn encode_stored(stored: &StoredMembership<CommittedLeaderId, NodeId, PeerAd
 }
 
 /// Decodes what [`encode_stored`] wrote. No bytes mean no membership yet.
-pub fn decode_stored(
+pub(crate) fn decode_stored(
     bytes: &[u8],
 ) -> Result<StoredMembership<CommittedLeaderId, NodeId, PeerAddress>, MembershipError> {
     if bytes.is_empty() {

@@ -4,7 +4,7 @@ pub(crate) mod acknowledged;
 mod alone;
 pub(crate) mod chain;
 pub(crate) mod log_store;
-pub mod membership;
+pub(crate) mod membership;
 pub(crate) mod network;
 pub(crate) mod pipeline;
 pub(crate) mod state_machine;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use scribe_client::wire::{AccessChanged, AccessLogEntry, AccessRequest};
+use scribe_client::wire::{AccessChanged, AccessRequest};
 
 use crate::access::rules::Rules;
 use crate::cluster::peer::{Server, ServerStats};
 use crate::codec::hex;
 use crate::consensus::Member;
-use crate::node::{AccessError, Node, ReadError};
+use crate::node::{AccessError, Node};
 
 #[doc(hidden)]
 impl Node {
@@ -34,7 +34,7 @@ impl Node {
     }
 
     /// Counters of the connections from other nodes; `None` on a node that runs alone.
-    pub fn peer_server_stats(&self) -> Option<ServerStats> {
+    pub(crate) fn peer_server_stats(&self) -> Option<ServerStats> {
         self.inner.raft_server.lock().as_ref().map(Server::stats)
     }
 

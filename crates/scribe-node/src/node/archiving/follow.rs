@@ -206,7 +206,7 @@ impl Archiving {
     }
 
     /// How long ago a copy for reading last had all of its archive; `None` on other nodes.
-    pub fn follow_age(&self) -> Option<Duration> {
+    pub(crate) fn follow_age(&self) -> Option<Duration> {
         self.base.follows_archive().then(|| self.state.followed_at.lock().elapsed())
     }
 }

@@ -54,7 +54,7 @@ fn ids_of(member: &MemberStatus) -> Option<Vec<KeyId>> {
 
 impl Archiving {
     /// The ids of the keys that this node has for the archive, the newest first.
-    pub fn archive_key_ids(&self) -> Vec<KeyId> {
+    pub(crate) fn archive_key_ids(&self) -> Vec<KeyId> {
         self.base.options.bucket().and_then(Bucket::keys).map(Keyring::ids).unwrap_or_default()
     }
 

@@ -124,7 +124,7 @@ impl Erasing {
     }
 
     /// How long the oldest erasure that is not done has waited; zero if there is none.
-    pub fn erasure_pending(&self) -> Duration {
+    pub(crate) fn erasure_pending(&self) -> Duration {
         let since =
             self.base.with_erasures(|all| Some(all.oldest_pending()?.timestamp_ms)).ok().flatten();
         Duration::from_millis(
@@ -170,7 +170,7 @@ impl Erasing {
     }
 
     /// Counters of erasures.
-    pub fn erasure_stats(&self) -> &ErasureStats {
+    pub(crate) fn erasure_stats(&self) -> &ErasureStats {
         &self.state.stats
     }
 

@@ -75,7 +75,7 @@ impl LaterEntries {
 
     /// Names the keys of the rules of retention that the copy has ended since it was made. The list does not undo that.
     #[must_use]
-    pub fn without_rules_of(self, given_up: Vec<Keys>) -> Self {
+    pub(crate) fn without_rules_of(self, given_up: Vec<Keys>) -> Self {
         Self { given_up, ..self }
     }
 
@@ -223,7 +223,7 @@ fn changes(later: &Erasure, (index, rule): &Numbered) -> bool {
 }
 
 /// Whether the entry demands requests. A guard without delay and second author is none.
-pub fn is_guard(entry: &Erasure) -> bool {
+pub(crate) fn is_guard(entry: &Erasure) -> bool {
     matches!(entry.action, Action::Guard { delay_ms, second_author } if delay_ms > 0 || second_author)
 }
 

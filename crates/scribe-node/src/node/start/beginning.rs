@@ -50,7 +50,7 @@ pub(crate) fn refuse_unfinished_import(options: &NodeOptions) -> Result<(), Star
 }
 
 /// File with the ledger key that an operator chose. The next start writes the key into the ledger.
-pub const NEXT_KEY_FILE: &str = "NEXT-KEY";
+pub(crate) const NEXT_KEY_FILE: &str = "NEXT-KEY";
 
 /// Opens and locks the keys: two processes could sign two histories. Withholds keys that a restored directory does
 /// not allow, and a member's keys without a record.

@@ -63,7 +63,10 @@ impl Bucket {
     }
 
     /// As [`Bucket::pieces`]: those that begin after this place.
-    pub async fn pieces_after(&self, place: Place) -> Result<Vec<(Place, u64)>, BucketError> {
+    pub(crate) async fn pieces_after(
+        &self,
+        place: Place,
+    ) -> Result<Vec<(Place, u64)>, BucketError> {
         self.list(LOG_PREFIX, Some(place), limits::ARCHIVE_REQUESTS_AT_ONCE).await
     }
 

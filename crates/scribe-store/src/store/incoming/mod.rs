@@ -1,7 +1,7 @@
 //! Segments from other nodes, until they count.
 
-pub mod fetch;
+pub(crate) mod fetch;
 mod install;
-pub mod list;
-pub mod replace;
-pub mod resync;
+pub(crate) mod list;
+pub(crate) mod replace;
+pub(crate) mod resync;

@@ -14,7 +14,7 @@ use crate::world::disk::{DiskFile, Open};
 
 impl Log {
     /// Says where the frames of evicted segments are. Call it before anything reads them.
-    pub fn set_elsewhere(&self, elsewhere: Arc<dyn Elsewhere>) {
+    pub(crate) fn set_elsewhere(&self, elsewhere: Arc<dyn Elsewhere>) {
         self.inner.evicted.lock().elsewhere = Some(elsewhere);
     }
 

@@ -13,7 +13,7 @@ pub mod files;
 pub mod history;
 mod install;
 mod local_files;
-pub mod lost_end;
+pub(crate) mod lost_end;
 mod next_segment;
 mod open_files;
 pub mod options;
@@ -163,7 +163,7 @@ impl Log {
     ///
     /// # Errors
     /// As [`Log::open`].
-    pub fn open_or_restore(
+    pub(crate) fn open_or_restore(
         disk: Arc<dyn Disk>,
         dir: &Path,
         identity: LogIdentity,
@@ -422,7 +422,11 @@ impl Log {
     }
 
     /// As [`Log::read`], but from disk only; ends before the first frame that is not on disk yet.
-    pub fn read_from_disk(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Frame>> {
+    pub(crate) fn read_from_disk(
+        &self,
+        range: Range<u64>,
+        bytes_max: usize,
+    ) -> io::Result<Vec<Frame>> {
         self.inner.read(range, bytes_max, false)
     }
 
@@ -443,7 +447,7 @@ impl Log {
     }
 
     /// The frame at a position from [`Log::position`], with all its CRCs checked.
-    pub fn frame_at(&self, position: FramePosition) -> io::Result<Frame> {
+    pub(crate) fn frame_at(&self, position: FramePosition) -> io::Result<Frame> {
         let inner = &self.inner;
         {
             let state = inner.state.lock();
@@ -477,7 +481,7 @@ impl Log {
     }
 
     /// Bytes of a segment file, unchecked. Bytes that are not on disk yet come from memory.
-    pub fn read_raw(&self, segment: u32, offset: u32, length: u32) -> io::Result<Bytes> {
+    pub(crate) fn read_raw(&self, segment: u32, offset: u32, length: u32) -> io::Result<Bytes> {
         let inner = &self.inner;
         let end = u64::from(offset) + u64::from(length);
         let (mut at, mut parts) = (offset, Vec::new());
@@ -598,12 +602,16 @@ impl Log {
     ///
     /// # Errors
     /// [`io::ErrorKind::InvalidInput`] if the segment is not the next one, not full, or does not match `footer`.
-    pub fn seal_segment(&self, segment: u32, footer: FooterState) -> io::Result<SealedSegment> {
+    pub(crate) fn seal_segment(
+        &self,
+        segment: u32,
+        footer: FooterState,
+    ) -> io::Result<SealedSegment> {
         self.inner.seal_segment(segment, footer)
     }
 
     /// Appends a record to the MANIFEST and syncs it. Blocks.
-    pub fn manifest_append(&self, record: ManifestRecord) -> io::Result<()> {
+    pub(crate) fn manifest_append(&self, record: ManifestRecord) -> io::Result<()> {
         let inner = &self.inner;
         inner.queue.check()?;
         let mut manifest = inner.manifest.lock();
@@ -640,7 +648,7 @@ impl Log {
     }
 
     /// Stops the store because of an error outside the log, in tree files or index. Every later call fails with it.
-    pub fn poison(&self, error: &str) {
+    pub(crate) fn poison(&self, error: &str) {
         self.inner.poison(error);
     }
 

@@ -67,11 +67,6 @@ pub fn is_filtered(frame: &Frame) -> bool {
     }
 }
 
-/// The new private part of a frame behind `tree_size` leaves; `None` if the filter changes nothing.
-pub fn filter_frame(frame: &Frame, tree_size: TreeSize, filter: &Filter<'_>) -> Option<Bytes> {
-    filtered_frame(frame, tree_size, &filter.full())
-}
-
 pub(crate) fn filtered_frame(
     frame: &Frame,
     tree_size: TreeSize,

@@ -18,15 +18,15 @@ use crate::store::paths::file_name;
 /// Bytes of a segment header.
 pub const SEGMENT_HEADER_LENGTH: usize = 64;
 /// Newest segment format this release reads.
-pub const SEGMENT_FORMAT: u32 = 1;
+pub(crate) const SEGMENT_FORMAT: u32 = 1;
 /// Most bytes of a footer.
-pub const FOOTER_LENGTH_MAX: usize = 16 * MIB;
+pub(crate) const FOOTER_LENGTH_MAX: usize = 16 * MIB;
 /// Most bytes of an encoded membership in a footer.
-pub const MEMBERSHIP_LENGTH_MAX: usize = MIB;
+pub(crate) const MEMBERSHIP_LENGTH_MAX: usize = MIB;
 /// The sparse table gets a new entry after this many leaves …
-pub const SPARSE_LEAVES: u64 = 256;
+pub(crate) const SPARSE_LEAVES: u64 = 256;
 /// … or this many bytes, whichever comes first.
-pub const SPARSE_BYTES: u64 = 256 * 1_024;
+pub(crate) const SPARSE_BYTES: u64 = 256 * 1_024;
 
 const HEADER_MAGIC: &[u8; 8] = b"SCRSEG1\n";
 const FOOTER_MAGIC: &[u8; 8] = b"SCRFOOT1";
@@ -36,7 +36,7 @@ const FOOTER_FIXED: usize = 240;
 const LEVEL_LENGTH: usize = 8;
 const SPARSE_LENGTH: usize = 24;
 /// Bytes of the trailer, which ends the footer and has its length.
-pub const TRAILER_LENGTH: usize = 16;
+pub(crate) const TRAILER_LENGTH: usize = 16;
 
 /// Why bytes are not a segment header or footer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -270,7 +270,7 @@ impl SealedSegment {
     }
 
     /// Parses a whole footer, from its magic to the end of the trailer.
-    pub fn parse_footer(bytes: &[u8]) -> Result<Self, SegmentError> {
+    pub(crate) fn parse_footer(bytes: &[u8]) -> Result<Self, SegmentError> {
         let length = parse_trailer(bytes)?;
         if length != bytes.len() {
             return Err(damaged(format!("footer has {} bytes, declares {length}", bytes.len())));
@@ -384,7 +384,7 @@ fn level_in_magic(footer: &[u8]) -> Result<FormatLevel, SegmentError> {
 }
 
 /// Length of the footer that ends `bytes`, from its trailer.
-pub fn parse_trailer(bytes: &[u8]) -> Result<usize, SegmentError> {
+pub(crate) fn parse_trailer(bytes: &[u8]) -> Result<usize, SegmentError> {
     let Some(trailer) = bytes.last_chunk::<TRAILER_LENGTH>() else {
         return Err(damaged(format!("footer is {} bytes, too short", bytes.len())));
     };

@@ -18,9 +18,9 @@ use crate::store::damage::corrupt;
 /// Bytes of a frame header.
 pub const HEADER_LENGTH: usize = 64;
 /// Format version in each header.
-pub const FRAME_VERSION: u8 = 1;
+pub(crate) const FRAME_VERSION: u8 = 1;
 /// Most bytes one frame takes in a file.
-pub const FRAME_LENGTH_MAX: usize = HEADER_LENGTH + 2 * limits::FRAME_PART_LENGTH_MAX + 8;
+pub(crate) const FRAME_LENGTH_MAX: usize = HEADER_LENGTH + 2 * limits::FRAME_PART_LENGTH_MAX + 8;
 
 /// Log index: a place in the Raft log. Not a [`LeafIndex`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -381,7 +381,10 @@ pub fn parse(bytes: &Bytes) -> Result<ParsedFrame, FrameError> {
 }
 
 /// Checks the chain CRC of `header` against the bytes of header and public part.
-pub fn check_chain(header: &FrameHeader, header_and_public: &[u8]) -> Result<(), FrameError> {
+pub(crate) fn check_chain(
+    header: &FrameHeader,
+    header_and_public: &[u8],
+) -> Result<(), FrameError> {
     let fields = header_and_public.get(4..56).unwrap_or_default();
     let public = header_and_public.get(HEADER_LENGTH..).unwrap_or_default();
     let computed = crc32c::crc32c_append(crc32c::crc32c(fields), public);
@@ -398,7 +401,7 @@ pub fn private_crc(private: &[u8]) -> u32 {
 }
 
 /// Encodes a header. `previous_chain` is 0 for the first frame of the log. Returns the new chain CRC, too.
-pub fn encode_header(frame: &Frame, previous_chain: u32) -> ([u8; HEADER_LENGTH], u32) {
+pub(crate) fn encode_header(frame: &Frame, previous_chain: u32) -> ([u8; HEADER_LENGTH], u32) {
     encode_header_with(frame, previous_chain, private_crc(&frame.private))
 }
 

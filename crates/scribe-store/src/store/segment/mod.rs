@@ -2,7 +2,7 @@
 
 pub(crate) mod check;
 pub mod erased;
-pub mod footer;
+pub(crate) mod footer;
 pub mod format;
 pub mod frame;
 pub mod reader;

@@ -22,9 +22,9 @@ use crate::store::view::options::{OpenReport, StoreOptions};
 use crate::store::view::types::{Effects, Remembered};
 use crate::world::disk::Disk;
 
-pub const IDENTITY: LogIdentity = LogIdentity { cluster_id: [7; 16], node_id: 1 };
+pub(crate) const IDENTITY: LogIdentity = LogIdentity { cluster_id: [7; 16], node_id: 1 };
 
-pub fn options(index: IndexKind) -> StoreOptions {
+pub(crate) fn options(index: IndexKind) -> StoreOptions {
     StoreOptions {
         log: LogOptions {
             segment_bytes_max: 6_000,
@@ -37,12 +37,12 @@ pub fn options(index: IndexKind) -> StoreOptions {
     }
 }
 
-pub fn open(disk: Arc<dyn Disk>, dir: &Path, index: IndexKind) -> (Store, OpenReport) {
+pub(crate) fn open(disk: Arc<dyn Disk>, dir: &Path, index: IndexKind) -> (Store, OpenReport) {
     Store::open(disk, dir, IDENTITY, options(index)).expect("the store opens")
 }
 
 #[derive(Debug, Clone)]
-pub enum FrameOp {
+pub(crate) enum FrameOp {
     Entries(Vec<EntryOp>),
     Void(u8),
     /// Uses up an idempotency key that entries use, too.
@@ -53,7 +53,7 @@ pub enum FrameOp {
 }
 
 #[derive(Debug, Clone)]
-pub enum EntryOp {
+pub(crate) enum EntryOp {
     Put {
         key: u8,
         length: u16,
@@ -69,7 +69,7 @@ pub enum EntryOp {
     System,
 }
 
-pub fn frame_op() -> impl Strategy<Value = FrameOp> {
+pub(crate) fn frame_op() -> impl Strategy<Value = FrameOp> {
     prop_oneof![
         8 => proptest::collection::vec(entry_op(), 1..12).prop_map(FrameOp::Entries),
         1 => (1u8..6).prop_map(FrameOp::Void),
@@ -90,7 +90,7 @@ fn entry_op() -> impl Strategy<Value = EntryOp> {
 }
 
 /// A fixed mixture of frames.
-pub fn some_ops(count: usize) -> Vec<FrameOp> {
+pub(crate) fn some_ops(count: usize) -> Vec<FrameOp> {
     (0..count)
         .map(|i| match i % 9 {
             3 if i % 2 == 0 => FrameOp::Refusal(i as u8),
@@ -115,7 +115,7 @@ pub fn some_ops(count: usize) -> Vec<FrameOp> {
         .collect()
 }
 
-pub fn key_bytes(key: u8) -> Vec<u8> {
+pub(crate) fn key_bytes(key: u8) -> Vec<u8> {
     match key {
         0 => b"a".to_vec(),
         1 => b"a\0".to_vec(),
@@ -128,14 +128,14 @@ pub fn key_bytes(key: u8) -> Vec<u8> {
     }
 }
 
-pub fn key_hash(number: u8) -> [u8; 16] {
+pub(crate) fn key_hash(number: u8) -> [u8; 16] {
     // An erasure leaves zeros.
     [number + 1; 16]
 }
 
 /// The model of a ledger, with its frames.
 #[derive(Debug, Clone, Default)]
-pub struct Model {
+pub(crate) struct Model {
     pub frames: Vec<Frame>,
     pub leaves: Vec<(Bytes, Option<Bytes>, u64)>,
     pub keys: BTreeMap<Vec<u8>, Vec<(u64, LeafKind)>>,
@@ -150,14 +150,14 @@ pub struct Model {
 }
 
 impl Model {
-    pub fn of(ops: &[FrameOp]) -> Self {
+    pub(crate) fn of(ops: &[FrameOp]) -> Self {
         let mut model = Self::default();
         ops.iter().for_each(|op| model.push(op));
         model
     }
 
     /// The ledger after the first `count` frames.
-    pub fn prefix(&self, count: usize) -> Self {
+    pub(crate) fn prefix(&self, count: usize) -> Self {
         let mut model = Self::default();
         for frame in &self.frames[..count] {
             model.take(frame);
@@ -165,16 +165,16 @@ impl Model {
         model
     }
 
-    pub fn hashes(&self) -> Vec<Hash> {
+    pub(crate) fn hashes(&self) -> Vec<Hash> {
         self.leaves.iter().map(|(leaf, ..)| leaf_hash(leaf)).collect()
     }
 
-    pub fn root(&self, size: u64) -> Hash {
+    pub(crate) fn root(&self, size: u64) -> Hash {
         naive_root(&self.hashes()[..size as usize])
     }
 
     /// Makes and applies the next frame.
-    pub fn push(&mut self, op: &FrameOp) {
+    pub(crate) fn push(&mut self, op: &FrameOp) {
         let term = 2 + self.term_shift;
         let log_id = LogId::new(term, self.frames.len() as u64);
         let first_leaf = LeafIndex::new(self.leaves.len() as u64);
@@ -327,13 +327,13 @@ impl Model {
     }
 
     /// Compares everything that a store can answer with this ledger.
-    pub fn compare(&self, store: &Store) {
+    pub(crate) fn compare(&self, store: &Store) {
         self.compare_entries(store);
         self.compare_remembered(store);
     }
 
     /// Compares state, tree, versions and entries.
-    pub fn compare_entries(&self, store: &Store) {
+    pub(crate) fn compare_entries(&self, store: &Store) {
         let applied = store.applied();
         let size = self.leaves.len() as u64;
         assert_eq!(applied.tree_size.get(), size);
@@ -424,7 +424,7 @@ impl Model {
         }
     }
 
-    pub fn compare_remembered(&self, store: &Store) {
+    pub(crate) fn compare_remembered(&self, store: &Store) {
         for number in 0..6 {
             let expected = self.remembered.get(&key_hash(number)).copied();
             let found = store.idempotent(&key_hash(number)).unwrap();
@@ -496,7 +496,7 @@ fn batch_of(frame: &Frame) -> Batch {
     Batch::parse(frame.count as usize, public, private).unwrap()
 }
 
-pub fn effects_of(frame: &Frame, tree_size: TreeSize) -> Effects {
+pub(crate) fn effects_of(frame: &Frame, tree_size: TreeSize) -> Effects {
     match frame.kind {
         FrameKind::Blank => Effects::Nothing,
         FrameKind::Archive => Effects::Archive(None),
@@ -532,7 +532,7 @@ pub fn effects_of(frame: &Frame, tree_size: TreeSize) -> Effects {
 }
 
 /// RFC 6962, section 2.1, word for word.
-pub fn naive_root(hashes: &[Hash]) -> Hash {
+pub(crate) fn naive_root(hashes: &[Hash]) -> Hash {
     match hashes {
         [] => empty_root(),
         [one] => *one,
@@ -544,7 +544,7 @@ pub fn naive_root(hashes: &[Hash]) -> Hash {
 }
 
 /// Appends frames in groups of `group`, and waits until they are on disk.
-pub fn append(store: &Store, frames: &[Frame], group: usize) -> std::io::Result<()> {
+pub(crate) fn append(store: &Store, frames: &[Frame], group: usize) -> std::io::Result<()> {
     let (sender, done) = mpsc::channel();
     let mut groups = 0;
     for group in frames.chunks(group) {
@@ -559,7 +559,7 @@ pub fn append(store: &Store, frames: &[Frame], group: usize) -> std::io::Result<
 }
 
 /// Applies the frames behind the applied state.
-pub fn apply_rest(store: &Store, frames: &[Frame]) -> std::io::Result<()> {
+pub(crate) fn apply_rest(store: &Store, frames: &[Frame]) -> std::io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let next = store.applied().last_log_id.map_or(0, |id| id.index.0 + 1);
     for frame in frames.iter().filter(|frame| frame.log_id.index.0 >= next) {
@@ -572,18 +572,18 @@ pub fn apply_rest(store: &Store, frames: &[Frame]) -> std::io::Result<()> {
     Ok(())
 }
 
-pub fn feed(store: &Store, frames: &[Frame]) -> std::io::Result<()> {
+pub(crate) fn feed(store: &Store, frames: &[Frame]) -> std::io::Result<()> {
     append(store, frames, 3)?;
     apply_rest(store, frames)
 }
 
 /// Waits until all full segments are sealed, or the store has failed.
-pub fn settle(store: &Store) {
+pub(crate) fn settle(store: &Store) {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(store.all_sealed());
 }
 
-pub fn segment_path(store: &Store, dir: &Path, number: usize) -> PathBuf {
+pub(crate) fn segment_path(store: &Store, dir: &Path, number: usize) -> PathBuf {
     let sealed = store.log().sealed();
     let first = sealed[number].first_log_index;
     dir.join("log").join(crate::store::paths::file_name(first))

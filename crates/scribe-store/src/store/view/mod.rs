@@ -10,7 +10,7 @@ mod open;
 pub mod open_segment;
 pub mod options;
 pub(crate) mod reading;
-pub mod rebuild;
+pub(crate) mod rebuild;
 pub(crate) mod running_root;
 pub(crate) mod sealer;
 pub mod selecting;
@@ -162,7 +162,7 @@ impl Store {
     }
 
     /// The state after the last sealed segment, which a restart begins with.
-    pub fn sealed_applied(&self) -> Applied {
+    pub(crate) fn sealed_applied(&self) -> Applied {
         self.0.view.read().sealed.clone()
     }
 
@@ -195,11 +195,6 @@ impl Store {
         let mut waiting = self.0.waiting.subscribe();
         let idle = waiting.wait_for(|waiting| *waiting == 0 || self.poisoned().is_some());
         drop(idle.await);
-    }
-
-    /// Bytes the key index takes on disk.
-    pub fn index_disk_bytes(&self) -> u64 {
-        self.0.index.disk_bytes()
     }
 
     /// Stops sealing, for tools that read a log whose end may not be committed.

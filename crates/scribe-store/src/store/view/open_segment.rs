@@ -106,7 +106,7 @@ impl OpenSegment {
     }
 
     /// Number of versions for the watermark of the index: one per leaf, state entries included.
-    pub fn version_count(&self) -> u64 {
+    pub(crate) fn version_count(&self) -> u64 {
         u64::from(self.leaves)
     }
 
@@ -116,7 +116,7 @@ impl OpenSegment {
     }
 
     /// Begins a frame with leaves. The leaves follow with [`OpenSegment::push_leaf`].
-    pub fn push_frame(&mut self, position: FramePosition) {
+    pub(crate) fn push_frame(&mut self, position: FramePosition) {
         self.frames.push(FramePlace {
             first_leaf: self.leaves,
             offset: position.offset,
@@ -125,7 +125,7 @@ impl OpenSegment {
     }
 
     /// Adds the next leaf of the last frame: its version and timestamp, not its hashes.
-    pub fn push_leaf(&mut self, key: Option<&[u8]>, kind: LeafKind, timestamp_ms: u64) {
+    pub(crate) fn push_leaf(&mut self, key: Option<&[u8]>, kind: LeafKind, timestamp_ms: u64) {
         let version = OpenVersion {
             leaf: self.leaves,
             frame: self.frames.len().saturating_sub(1) as u32,
@@ -151,7 +151,7 @@ impl OpenSegment {
     }
 
     /// Appends hashes to a level. `start` must be the end of the level's hashes so far.
-    pub fn push_hashes(&mut self, level: u8, start: u64, hashes: &[Hash]) {
+    pub(crate) fn push_hashes(&mut self, level: u8, start: u64, hashes: &[Hash]) {
         let level = usize::from(level);
         while self.levels.len() <= level {
             self.levels.push(LevelRun::default());
@@ -173,14 +173,14 @@ impl OpenSegment {
     }
 
     /// Adds a write with its idempotency key.
-    pub fn push_remembered(&mut self, key_hash: [u8; 16], remembered: Remembered) {
+    pub(crate) fn push_remembered(&mut self, key_hash: [u8; 16], remembered: Remembered) {
         if key_hash != ZEROS {
             self.remembered.insert(key_hash, remembered);
         }
     }
 
     /// Adds the leaves of erasure entries.
-    pub fn push_erasures(&mut self, leaves: impl IntoIterator<Item = (LeafIndex, Bytes)>) {
+    pub(crate) fn push_erasures(&mut self, leaves: impl IntoIterator<Item = (LeafIndex, Bytes)>) {
         self.erasures.extend(leaves);
     }
 
@@ -231,7 +231,7 @@ impl OpenSegment {
     }
 
     /// All writes with idempotency keys, by ascending key hash, as the index needs them.
-    pub fn remembered_sorted(&self) -> impl Iterator<Item = ([u8; 16], Remembered)> + '_ {
+    pub(crate) fn remembered_sorted(&self) -> impl Iterator<Item = ([u8; 16], Remembered)> + '_ {
         self.remembered.iter().map(|(key_hash, value)| (*key_hash, *value))
     }
 

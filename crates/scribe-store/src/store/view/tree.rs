@@ -117,7 +117,7 @@ impl TreeFiles {
     ///
     /// # Errors
     /// When the disk refuses.
-    pub fn write_levels(&self, levels: &[LevelRun]) -> io::Result<()> {
+    pub(crate) fn write_levels(&self, levels: &[LevelRun]) -> io::Result<()> {
         levels.iter().enumerate().try_for_each(|(level, run)| self.write(level as u8, run))
     }
 
@@ -177,7 +177,7 @@ impl TreeFiles {
     ///
     /// # Errors
     /// When the disk refuses or the file is too short.
-    pub fn read_run(
+    pub(crate) fn read_run(
         &self,
         level: u8,
         start: u64,

@@ -236,7 +236,7 @@ impl Covered {
     }
 
     /// Whether it has a leaf of the range.
-    pub fn any_in(&self, leaves: Range<u64>) -> bool {
+    pub(crate) fn any_in(&self, leaves: Range<u64>) -> bool {
         self.within(leaves).next().is_some()
     }
 

@@ -98,7 +98,7 @@ impl Store {
     ///
     /// # Errors
     /// What the disk cannot read.
-    pub fn first_within(&self, window_ms: u64) -> io::Result<LeafIndex> {
+    pub(crate) fn first_within(&self, window_ms: u64) -> io::Result<LeafIndex> {
         let size = self.applied().tree_size.get();
         first_within(self, size, window_ms).map(LeafIndex::new)
     }

@@ -79,11 +79,11 @@ impl Open {
     /// An existing file, to read.
     pub const READ: Self = Self { read: true, write: false, create_new: false, create: false };
     /// An existing file, to read and write.
-    pub const READ_WRITE: Self = Self { write: true, ..Self::READ };
+    pub(crate) const READ_WRITE: Self = Self { write: true, ..Self::READ };
     /// A new file; an error if the file exists.
     pub const CREATE_NEW: Self = Self { create_new: true, ..Self::READ_WRITE };
     /// An existing or a new file.
-    pub const CREATE: Self = Self { create: true, ..Self::READ_WRITE };
+    pub(crate) const CREATE: Self = Self { create: true, ..Self::READ_WRITE };
 }
 
 /// A file system.
@@ -165,7 +165,7 @@ pub trait DiskFile: Send + Sync + Debug {
 }
 
 /// Reads until the buffer is full or the file ends; returns the number of bytes read.
-pub fn read_full_at<F: DiskFile + ?Sized>(
+pub(crate) fn read_full_at<F: DiskFile + ?Sized>(
     file: &F,
     buffer: &mut [u8],
     offset: u64,
@@ -184,7 +184,7 @@ pub fn read_full_at<F: DiskFile + ?Sized>(
 
 /// As [`read_full_at`], but reads on behind unreadable bytes: it fills them with bytes that fail every check, and
 /// adds their ranges to `gone`. It tries each page twice, because a device may fail once without losing data.
-pub fn read_around<F: DiskFile + ?Sized>(
+pub(crate) fn read_around<F: DiskFile + ?Sized>(
     file: &F,
     buffer: &mut [u8],
     offset: u64,

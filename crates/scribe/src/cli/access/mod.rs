@@ -49,7 +49,7 @@ use crate::world::World;
 Example: revoke the application's permissions
   $ scribe access revoke shop"
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
     /// Key directory of the node on this machine [default: ./scribe-keys]
@@ -166,7 +166,7 @@ impl From<Level> for Public {
 
 /// # Errors
 /// No node runs here, a rule is broken (exit 1), or there is no leader.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let of_server = super::args::key_dir_of_server().filter(|_| arguments.config.is_none());
     let key_dir = arguments.key_dir.or(of_server).map(|key_dir| ("key_dir", key_dir));
     let flags: Flags = key_dir.into_iter().collect();

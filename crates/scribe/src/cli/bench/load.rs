@@ -314,7 +314,7 @@ const LATENCY_MAX_US: u64 = 120_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Operation {
+pub(crate) enum Operation {
     /// Put a random key.
     Put,
     /// Get a random key.

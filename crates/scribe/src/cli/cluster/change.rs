@@ -4,7 +4,7 @@ use crate::cli::args::ClientArgs;
 use crate::cli::output::{Failure, Output, say};
 
 #[derive(Debug, clap::Subcommand)]
-pub enum Change {
+pub(crate) enum Change {
     /// Promote a learner to a voting node
     ///
     /// A new node is promoted automatically once it has caught up, unless it was started with --learner. A lagging node
@@ -63,7 +63,7 @@ pub enum Change {
 
 /// # Errors
 /// The cluster refuses (exit 1), or has no leader.
-pub async fn run(change: Change) -> Result<(), Failure> {
+pub(crate) async fn run(change: Change) -> Result<(), Failure> {
     match change {
         Change::Promote { id, client } => {
             client.connect()?.promote(id).await?;

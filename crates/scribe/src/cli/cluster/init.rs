@@ -41,7 +41,7 @@ use crate::world::disk::real::RealDisk;
 Example: turn a standalone node into a cluster
   $ scribe cluster init --data-dir ./scribe-data --key-dir ./scribe-keys
   $ scribe serve --raft-addr 10.0.0.1:9001")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Directory to create, with one subdirectory per node
     #[arg(long, value_name = "DIR", requires = "nodes", conflicts_with = "data_dir")]
     out: Option<PathBuf>,
@@ -67,7 +67,7 @@ struct Made<'a> {
 
 /// # Errors
 /// Nodes that cannot form a cluster, or directories of a member (exit 1).
-pub fn run(arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     match &arguments.out {
         Some(out) => seed(arguments, out),
         None => first_member(arguments),

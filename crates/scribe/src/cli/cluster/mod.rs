@@ -53,7 +53,7 @@ Example: replace node 2, which is permanently lost
 
 See docs/cluster.md, which also explains how to recover from the loss of a majority."
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
 }
@@ -73,7 +73,7 @@ enum Verb {
 
 /// # Errors
 /// Those of its verbs.
-pub async fn run(arguments: Arguments, program: clap::Command) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments, program: clap::Command) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Init(arguments) => init::run(&arguments),
         Verb::Up(arguments) => up::run(arguments, &program).await,

@@ -15,7 +15,7 @@ use crate::cli::output::{Failure, say};
 #[command(after_help = "Example: check, then raise
   $ scribe cluster raise-level 6
   $ scribe cluster raise-level 6 --yes")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// The new level; `scribe cluster status` shows the current one
     level: u32,
     /// Raise the level; without this option, the command only checks whether it can be raised
@@ -27,7 +27,7 @@ pub struct Arguments {
 
 /// # Errors
 /// A member does not know the level or does not answer (exit 1), or there is no leader.
-pub async fn run(Arguments { level, yes, client }: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(Arguments { level, yes, client }: Arguments) -> Result<(), Failure> {
     let (output, client) = (client.output(), client.connect()?);
     let format = client.raise_level(level, !yes).await?;
     output.print(format_args!("the ledger has format level {}", format.level), &format)?;

@@ -16,7 +16,7 @@ use crate::world::World;
 #[command(after_help = "Example: on the machine of the node
   $ scribe cluster renew --key-dir ./scribe-keys
   $ kill -HUP \"$(pidof scribe)\"")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Key directory of the node [default: ./scribe-keys]
     #[arg(long, value_name = "DIR")]
     key_dir: Option<String>,
@@ -27,7 +27,7 @@ pub struct Arguments {
 
 /// # Errors
 /// The directory is not a member's (exit 1), or files cannot be read or written.
-pub fn run(arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let flags = Flags::from_iter(arguments.key_dir.clone().map(|dir| ("key_dir", dir)));
     let key_dir = settings::load(&flags, arguments.config.as_deref())?.key_dir;
     let Some(files) = ClusterFiles::load(&key_dir)? else {

@@ -14,14 +14,14 @@ use crate::cli::output::{Failure, print_raw, say};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe cluster rotate-key > new-ledger.vkey")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     client: ClientArgs,
 }
 
 /// # Errors
 /// The cluster refuses (exit 1), or has no leader.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.client.output();
     let rotated = arguments.client.connect()?.rotate_ledger_key().await?;
     let unprinted = |failure: Failure| {

@@ -30,7 +30,7 @@ Example: restart this node, and wait until the next node can be restarted
 
 Example: print the id of the leader
   $ scribe cluster status --output json | jq .leader")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Print the state every second until you stop the command
     #[arg(long)]
     watch: bool,
@@ -43,7 +43,7 @@ pub struct Arguments {
 
 /// # Errors
 /// The node cannot be reached, no write is possible (exit 2), or members hold different ledgers (exit 3).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = match arguments.wait {
         // The port of a node that has just been started is not open yet.
         Some(_) => arguments.client.trust.client(&arguments.client.server)?,

@@ -16,7 +16,7 @@ use crate::cli::output::{Failure, print_raw, say, show_time};
   on the new machine, with the file copied there:
   $ scribe serve --join token --raft-addr 10.0.0.4:9001"
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// How long the token is valid, such as 10m; at least 1s
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_validity)]
     expires: Duration,
@@ -34,7 +34,7 @@ fn parse_validity(text: &str) -> Result<Duration, String> {
 
 /// # Errors
 /// The node runs alone (exit 1), or cannot be reached.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
     let token = client.cluster_token(arguments.expires).await?;

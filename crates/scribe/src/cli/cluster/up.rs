@@ -49,7 +49,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 Example: pass `scribe serve` settings to every node
   $ scribe cluster up --nodes 5 -- --publish-interval 100ms")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Number of nodes in a new cluster [default: 3]
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
@@ -89,7 +89,7 @@ fn config_of(program: &clap::Command, flags: &[String]) -> Result<Config, Failur
 
 /// # Errors
 /// Ports in use (exit 1), or nodes that end before the cluster is ready.
-pub async fn run(arguments: Arguments, program: &clap::Command) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments, program: &clap::Command) -> Result<(), Failure> {
     // First, so that a signal while nodes start is not lost.
     let stop = stop_signal()?;
     let members = prepare(&arguments)?;

@@ -44,7 +44,7 @@ use crate::node::options::NodeOptions;
 Example: a mirror that a cron job updates
   $ scribe export --tiles /srv/www/ledger --vkey \"$VKEY\"")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["out", "tiles"])))]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// File to write; `-` is stdout
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -77,7 +77,7 @@ pub struct Arguments {
 
 /// # Errors
 /// A node that cannot be reached, a file that cannot be written, or entries that do not hold (exit 3).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match (&arguments.tiles, &arguments.out) {
         (Some(directory), _) => tiles::run(&arguments, directory).await,
         (None, Some(file)) => lines::run(&arguments, file).await,

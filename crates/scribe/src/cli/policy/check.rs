@@ -15,7 +15,7 @@ use crate::cli::output::{Failure, show_time};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: find the nodes that have not cosigned
   $ scribe policy check ledger.policy")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Policy file
     #[arg(value_name = "POLICY")]
     policy: PathBuf,
@@ -50,7 +50,7 @@ struct CosignedBy {
 
 /// # Errors
 /// Exit 3 if the checkpoint does not satisfy the policy, exit 1 if a file cannot be read.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (_, policy) = read_policy(&arguments.policy)?;
     let signed = match &arguments.checkpoint {
         Some(path) => read_checkpoint(path)?.0,

@@ -23,7 +23,7 @@ use super::output::Failure;
   later, when nodes were added or the ledger's key was rotated:
   $ scribe policy update --policy ledger.policy --out ledger.policy --pin pinned.txt"
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     verb: Verb,
 }
@@ -37,7 +37,7 @@ enum Verb {
 
 /// # Errors
 /// Those of its verbs.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Show(arguments) => show::run(arguments).await,
         Verb::Check(arguments) => check::run(arguments).await,

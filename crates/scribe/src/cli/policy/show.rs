@@ -13,7 +13,7 @@ use crate::cli::output::{Failure, print_raw, say};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe policy show --server https://ledger.example > ledger.policy")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Also trust ledger keys that have been rotated out, in order to verify older files. Those files must still be
     /// cosigned by a majority of the current nodes. If a key was stolen, delete its line from the policy
     #[arg(long)]
@@ -24,7 +24,7 @@ pub struct Arguments {
 
 /// # Errors
 /// The node cannot be reached.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.client.output();
     let mut ledger = with_all_voters(&arguments.client.connect()?).await?;
     for note in ledger.rotations.iter().rev().filter(|_| arguments.former_keys) {

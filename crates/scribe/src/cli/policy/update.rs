@@ -35,7 +35,7 @@ const ANNOUNCED_MAX: usize = scribe_proof::policy::POLICY_MEMBERS_MAX;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe policy update --policy ledger.policy --out new.policy --pin pinned.txt --remove node-2")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// File with the policy that you currently trust
     #[arg(long, value_name = "FILE")]
     policy: PathBuf,
@@ -65,7 +65,7 @@ struct Updated<'a> {
 
 /// # Errors
 /// Exit 3 if a signature or proof fails, exit 1 if the policy cannot be updated or the user says no.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (old_text, old) = read_policy(&arguments.policy)?;
     let client = arguments.client.connect()?;
     let ledger = with_all_voters(&client).await?;

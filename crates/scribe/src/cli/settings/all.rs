@@ -23,7 +23,7 @@ macro_rules! settings {
         $($(#[$doc:meta])* $field:ident: $type:ty = $read:ident)?;
     )*) => {
         /// All settings, in the order of the sample file.
-        pub const SETTINGS: &[Setting] = &[$(Setting {
+        pub(crate) const SETTINGS: &[Setting] = &[$(Setting {
             name: $name,
             kind: $kind,
             default: $default,
@@ -33,7 +33,7 @@ macro_rules! settings {
 
         /// The settings a node runs with.
         #[derive(Debug, Clone, PartialEq, Eq)]
-        pub struct Config {
+        pub(crate) struct Config {
             $($(
                 #[doc = concat!("From the setting `", $name, "`.")]
                 $(#[$doc])*

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// Why the settings cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum ConfigError {
+pub(crate) enum ConfigError {
     /// The file has a key that does not exist.
     #[error("unknown setting `{key}` in `{}`", path.display())]
     UnknownKey {
@@ -62,7 +62,7 @@ pub enum ConfigError {
 
 impl ConfigError {
     /// A next step for the user, when there is one.
-    pub fn hint(&self) -> Option<String> {
+    pub(crate) fn hint(&self) -> Option<String> {
         match self {
             Self::UnknownKey { closest, .. } => Some(format!(
                 "did you mean `{closest}`? `scribe check-config` lists every setting"

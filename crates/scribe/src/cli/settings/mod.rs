@@ -9,7 +9,7 @@ mod error;
 mod setting;
 #[cfg(test)]
 mod tests;
-pub mod units;
+pub(crate) mod units;
 mod values;
 
 use std::collections::BTreeMap;
@@ -18,13 +18,13 @@ use std::path::Path;
 use self::values::Values;
 use crate::store::log::test_segments::TestSegments;
 
-pub use self::all::{Config, SETTINGS};
-pub use self::error::ConfigError;
-pub use self::setting::{Kind, Setting};
-pub use self::values::{Resolved, Source};
+pub(crate) use self::all::{Config, SETTINGS};
+pub(crate) use self::error::ConfigError;
+pub(crate) use self::setting::{Kind, Setting};
+pub(crate) use self::values::{Resolved, Source};
 
 /// Settings file that is read from the working directory without `--config`.
-pub const FILE_NAME: &str = "scribe.toml";
+pub(crate) const FILE_NAME: &str = "scribe.toml";
 
 /// Longest settings file in bytes. The sample has 7 KiB.
 const FILE_LENGTH_MAX: u64 = 1 << 20;
@@ -48,13 +48,13 @@ const OTHER_VARIABLES: [&str; 11] = [
 const TEST_SEGMENT_BYTES: &str = "SCRIBE_TEST_SEGMENT_BYTES";
 
 /// Values given on the command line, by setting name.
-pub type Flags = BTreeMap<&'static str, String>;
+pub(crate) type Flags = BTreeMap<&'static str, String>;
 
 /// Loads the settings from flags, the environment, and `file` or else `./scribe.toml` if it exists.
 ///
 /// # Errors
 /// An unknown key, a value that breaks its rule, or an unreadable file.
-pub fn load(flags: &Flags, file: Option<&Path>) -> Result<Config, ConfigError> {
+pub(crate) fn load(flags: &Flags, file: Option<&Path>) -> Result<Config, ConfigError> {
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .filter(|(name, _)| name.starts_with("SCRIBE_"))
@@ -79,7 +79,7 @@ fn read_file(path: &Path) -> Result<String, ConfigError> {
 ///
 /// # Errors
 /// As [`load`].
-pub fn resolve(
+pub(crate) fn resolve(
     flags: &Flags,
     variables: &BTreeMap<String, String>,
     file: Option<(&Path, &str)>,
@@ -114,7 +114,7 @@ impl Config {
     ///
     /// # Errors
     /// [`ConfigError::Exposed`].
-    pub fn check_exposure(&self) -> Result<(), ConfigError> {
+    pub(crate) fn check_exposure(&self) -> Result<(), ConfigError> {
         let encrypted = self.http_tls.is_some() || self.http_tls_auto;
         if self.http_addr.ip().is_loopback() || encrypted || self.http_plaintext || self.insecure {
             return Ok(());
@@ -128,7 +128,7 @@ impl Config {
     ///
     /// # Errors
     /// [`ConfigError::NoKeys`].
-    pub fn expect_keys(&self) -> Result<(), ConfigError> {
+    pub(crate) fn expect_keys(&self) -> Result<(), ConfigError> {
         if self.key_dir.join(crate::keys::names::LEDGER_KEY_FILE).exists() {
             return Ok(());
         }

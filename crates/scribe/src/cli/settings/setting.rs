@@ -2,7 +2,7 @@
 
 /// What a setting's text means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A directory, relative to the working directory.
     Path,
     /// A file, relative to the working directory.
@@ -27,7 +27,7 @@ pub enum Kind {
 
 /// One setting.
 #[derive(Debug, Clone, Copy)]
-pub struct Setting {
+pub(crate) struct Setting {
     /// Key in `scribe.toml`, such as `data_dir`.
     pub name: &'static str,
     /// What its text means.
@@ -42,7 +42,7 @@ pub struct Setting {
 
 impl Setting {
     /// The environment variable that sets it: `SCRIBE_DATA_DIR` for `data_dir`.
-    pub fn variable(&self) -> String {
+    pub(crate) fn variable(&self) -> String {
         variable_of(self.name)
     }
 }

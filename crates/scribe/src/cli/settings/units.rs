@@ -5,7 +5,7 @@
 
 /// Why a text is not a quantity. The message is the rule alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum UnitError {
+pub(crate) enum UnitError {
     /// Not a size in bytes.
     #[error("a size is a whole number with a unit: B, KiB, MiB, GiB, TiB, kB, MB, GB or TB")]
     Bytes,
@@ -40,7 +40,7 @@ const DURATION_UNITS: [(&str, u64); 5] =
 ///
 /// # Errors
 /// [`UnitError::Bytes`] when it is not a size, [`UnitError::TooLarge`] when it does not fit 64 bits.
-pub fn parse_bytes(text: &str) -> Result<u64, UnitError> {
+pub(crate) fn parse_bytes(text: &str) -> Result<u64, UnitError> {
     let (number, unit) = split(text).ok_or(UnitError::Bytes)?;
     let number = number.ok_or(UnitError::TooLarge)?;
     if unit.is_empty() {
@@ -57,7 +57,7 @@ pub fn parse_bytes(text: &str) -> Result<u64, UnitError> {
 ///
 /// # Errors
 /// [`UnitError::Duration`] when it is not a duration, [`UnitError::TooLarge`] when it does not fit 64 bits.
-pub fn parse_duration_ms(text: &str) -> Result<u64, UnitError> {
+pub(crate) fn parse_duration_ms(text: &str) -> Result<u64, UnitError> {
     let (number, unit) = split(text).ok_or(UnitError::Duration)?;
     let number = number.ok_or(UnitError::TooLarge)?;
     if unit.is_empty() && number == 0 {
@@ -72,7 +72,7 @@ pub fn parse_duration_ms(text: &str) -> Result<u64, UnitError> {
 ///
 /// # Errors
 /// [`UnitError::Count`] when it is not a whole number, [`UnitError::TooLarge`] when it does not fit 64 bits.
-pub fn parse_count(text: &str) -> Result<u64, UnitError> {
+pub(crate) fn parse_count(text: &str) -> Result<u64, UnitError> {
     match split(text) {
         Some((Some(number), "")) => Ok(number),
         Some((None, "")) => Err(UnitError::TooLarge),
@@ -81,7 +81,7 @@ pub fn parse_count(text: &str) -> Result<u64, UnitError> {
 }
 
 /// `bytes` in the largest binary unit that divides it exactly. [`parse_bytes`] returns the same number.
-pub fn format_bytes(bytes: u64) -> String {
+pub(crate) fn format_bytes(bytes: u64) -> String {
     BYTE_UNITS
         .iter()
         .filter(|(name, _)| name.ends_with("iB") || *name == "B")
@@ -90,7 +90,7 @@ pub fn format_bytes(bytes: u64) -> String {
 }
 
 /// `milliseconds` in the largest unit that divides it exactly. [`parse_duration_ms`] returns the same number.
-pub fn format_duration_ms(milliseconds: u64) -> String {
+pub(crate) fn format_duration_ms(milliseconds: u64) -> String {
     DURATION_UNITS
         .iter()
         .find(|(_, scale)| milliseconds != 0 && milliseconds.is_multiple_of(*scale))

@@ -18,7 +18,7 @@ const AUTO: &str = "auto";
 
 /// Where a value came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
+pub(crate) enum Source {
     /// A command line flag.
     Flag,
     /// An environment variable.
@@ -31,7 +31,7 @@ pub enum Source {
 
 /// One setting with its value and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Resolved {
+pub(crate) struct Resolved {
     /// Name of the setting.
     pub name: &'static str,
     /// The value as a user would write it.
@@ -42,7 +42,7 @@ pub struct Resolved {
 
 impl Resolved {
     /// The source in words: `flag --data-dir`, `SCRIBE_DATA_DIR`, `scribe.toml`, `default`.
-    pub fn source_text(&self) -> String {
+    pub(crate) fn source_text(&self) -> String {
         match &self.source {
             Source::Flag => format!("flag {}", flag_of(self.name)),
             Source::Environment => variable_of(self.name),

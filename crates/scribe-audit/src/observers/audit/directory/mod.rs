@@ -8,7 +8,7 @@
 mod derived;
 mod files;
 mod frames;
-pub mod ledger;
+pub(crate) mod ledger;
 mod segment;
 mod tail;
 mod values;

@@ -629,7 +629,7 @@ impl KeyIndex for FjallIndex {
         if RealDisk.free_bytes(&self.directory)? < needed {
             return Ok(None);
         }
-        Ok(Some(Box::new(Self::open_with(&directory, self.options.clone(), self.packing.clone())?)))
+        Ok(Some(Box::new(Self::open(&directory, self.options.clone(), self.packing.clone())?)))
     }
 
     fn switch(&self) -> io::Result<()> {

@@ -30,21 +30,6 @@ pub struct Put<'a> {
 }
 
 impl Store {
-    /// Visits all versions of these keys: keys ascending, the newest version first. May take long.
-    ///
-    /// # Errors
-    /// What the index cannot read; the first error of `visit`.
-    pub fn visit_versions(
-        &self,
-        keys: &Keys,
-        visit: &mut dyn FnMut(&[u8], Version) -> io::Result<()>,
-    ) -> io::Result<()> {
-        self.visit_among(keys, &(0..u64::MAX), &mut |key, version| {
-            visit(key, version).map(|()| true)
-        })
-        .map(drop)
-    }
-
     /// The same, but may leave out a version that is neither the newest of its key nor among `leaves`. Returns `false`
     /// as soon as `visit` does.
     fn visit_among(

@@ -20,7 +20,7 @@ use crate::store::subtree_roots::SubtreeRoots;
 use crate::store::view::types::{Entry, StoredTile, Version};
 
 /// Larger entries are not cached: one of them would push out hundreds.
-pub const ENTRY_BYTES_MAX: usize = 256 * 1_024;
+pub(crate) const ENTRY_BYTES_MAX: usize = 256 * 1_024;
 /// Memory of a cached entry besides its bytes.
 const ENTRY_OVERHEAD: u64 = 160;
 /// Memory of a cached version besides its key.

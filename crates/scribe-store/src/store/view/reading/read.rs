@@ -145,7 +145,7 @@ impl Store {
     ///
     /// # Errors
     /// What the index cannot read.
-    pub fn history_since(
+    pub(crate) fn history_since(
         &self,
         key: &[u8],
         since: LeafIndex,
@@ -309,7 +309,7 @@ impl Store {
     ///
     /// # Errors
     /// As for [`Store::entry_of`].
-    pub async fn read_entry_of(&self, version: Version) -> io::Result<Entry> {
+    pub(crate) async fn read_entry_of(&self, version: Version) -> io::Result<Entry> {
         if let Some(entry) = self.0.caches.entry(version.index) {
             return self.0.masked(entry);
         }

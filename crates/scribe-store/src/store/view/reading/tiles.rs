@@ -217,11 +217,6 @@ impl Store {
     pub fn is_evicted(&self, index: LeafIndex) -> bool {
         self.0.is_evicted(index)
     }
-
-    /// Makes all sorted runs again, because one of them gave a wrong answer.
-    pub fn forget_sorted(&self) {
-        self.0.order.forget();
-    }
 }
 
 impl View {
