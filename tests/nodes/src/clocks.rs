@@ -48,10 +48,15 @@ pub const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// A ledger whose clock the test moves ahead.
 pub async fn with_clock() -> (TestLedger, Arc<Off>) {
+    with_clock_and(|_| ()).await
+}
+
+pub async fn with_clock_and(change: impl FnOnce(&mut NodeOptions)) -> (TestLedger, Arc<Off>) {
     let ahead = Arc::new(Off::default());
     let set = |options: &mut NodeOptions| {
         options.world = options.world.with_clock(ahead.clone());
         options.clock_is_right = true;
+        change(options);
     };
     (TestLedger::start_with(set).await, ahead)
 }

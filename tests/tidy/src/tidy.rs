@@ -247,9 +247,6 @@ fn files_stay_readable() {
         "a file has at most {FILE_LINES_MAX} lines: split it along a concept"
     ));
     for file in rust_files(".") {
-        if file.text.lines().next().is_some_and(|line| line.contains("releases/rust/generate.")) {
-            continue;
-        }
         let lines = file.text.lines().count();
         if lines > FILE_LINES_MAX {
             broken.at(&file, lines, format!("{lines} lines"));

@@ -69,6 +69,7 @@ impl Node {
             .args(["--http-addr", &format!("0.0.0.0:{HTTP_PORT}"), "--insecure"])
             .args(["--http-advertise-addr", &network.http_addr(self.place)])
             // A cluster has both kinds of files.
+            .env("SCRIBE_TEST_LEVEL_2", "1")
             .env("SCRIBE_PACK_FILES", if self.place == 3 { "false" } else { "auto" })
             .args(&self.flags)
             .args(more)

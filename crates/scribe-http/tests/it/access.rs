@@ -10,7 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use scribe_client::wire::{AccessChange, AccessRequest, AccessToken, Principal, Public};
 use scribe_client::{Client, Token};
 use scribe_http::http::options::HttpOptions;
-use scribe_node::node::{AccessError, AppendError, Write, Writer};
+use scribe_node::node::{AppendError, Write, Writer};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::Leaf;
 use scribe_scale::{scaled, variants};
@@ -662,30 +662,17 @@ async fn access_is_changed_through_the_socket_beside_the_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn first_access_entry_waits_for_every_member() {
+async fn first_access_entry_names_the_member_that_is_down() {
     let mut cluster = TestCluster::new(3).await;
     let gone = cluster.follower().await;
     cluster.stop(gone).await;
-    let leader = cluster.leader().await;
     let request = AccessRequest {
         if_epoch: 0,
         changes: vec![AccessChange::Add(below_orders("shop"))],
         keep_open: false,
     };
-    match cluster.node(leader).change_access(request, 0).await {
-        Err(AccessError::OldMember(rule)) => {
-            assert!(rule.contains(&format!("node {gone}")), "{rule}")
-        }
-        other => panic!("{other:?}"),
-    }
-    cluster.start(gone).await;
-    let leader = cluster.leader().await;
-    eventually("every member answers", async || {
-        let statuses = cluster.node(leader).rooms().members.cluster_status().await;
-        statuses.iter().all(|member| member.status.is_ok())
-    })
-    .await;
-    admit(cluster.node(cluster.leader().await), 1, below_orders("shop")).await;
+    let changed = cluster.node(cluster.leader().await).change_access(request, 0).await.unwrap();
+    assert_eq!((changed.in_force.len(), changed.unsure), (2, vec![gone]));
 }
 
 /// Where a token stands in a file or below a directory.

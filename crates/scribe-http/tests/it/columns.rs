@@ -388,6 +388,7 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
     let evicting = |options: &mut NodeOptions| {
         with_larger_segments(options);
         without_packing(options);
+        options.query_columns = None;
         options.archive = archive(&objects);
         options.archive.iter_mut().for_each(|it| it.keep_bytes = Some(1));
     };

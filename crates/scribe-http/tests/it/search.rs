@@ -110,8 +110,11 @@ fn large_segments(options: &mut scribe_node::node::NodeOptions) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn search_gives_what_a_scan_gives_in_each_run_and_after_a_restart() {
-    let (mut ledger, mut chance) =
-        (TestLedger::start_with(large_segments).await, SmallRng::seed_from_u64(1));
+    let older = TestLedger::start_with(|options| {
+        large_segments(options);
+        crate::test_ledger::from_level_2(options);
+    });
+    let (mut ledger, mut chance) = (older.await, SmallRng::seed_from_u64(1));
     // The first run has no record.
     append_all(&ledger.node, (0..4_100).map(|key| put(&format!("other/{key}"), ""))).await;
     write_some(&ledger.node, &mut chance, 1_500).await;

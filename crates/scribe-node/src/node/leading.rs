@@ -290,12 +290,4 @@ mod tests {
         assert_eq!(after(&[MustNotLead, CannotSort]), [3, 2, 1, 5]);
         assert!(after(&[]).is_empty());
     }
-
-    #[test]
-    fn member_of_an_earlier_release_that_is_not_ready_takes_over_only_from_one_that_must_go() {
-        let older = StatusAnswer { not_ready: Some("why".to_owned()), ..StatusAnswer::default() };
-        let faults = Faults::in_status(&older, Faults(0));
-        assert!(Faults::of(&[KeysWithheld]) < faults && faults < Faults::of(&[MustNotLead]));
-        assert_eq!(Faults::in_status(&StatusAnswer::default(), Faults(0)), Faults::of(&[]));
-    }
 }

@@ -58,8 +58,8 @@ impl Handler for Service {
         self.consensus.admit(sender)
     }
 
-    fn check_release(&self, sender: NodeId) -> BoxFuture<'static, Result<(), String>> {
-        self.consensus.check_release(sender)
+    fn release_refusal(&self, sender: NodeId) -> BoxFuture<'static, Option<String>> {
+        self.consensus.release_refusal(sender)
     }
 
     fn closed(&self, sender: NodeId) {

@@ -1,6 +1,5 @@
 //! Whether a node is ready, and the status that it reports to other nodes.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;

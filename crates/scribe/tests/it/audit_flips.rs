@@ -70,6 +70,11 @@ fn unpromised(name: &str, change: Change, zeros_only: bool, stale: bool) -> Opti
             None
         };
     }
+    if name == "format-level" {
+        return Some(
+            "the level only tells an older auditor to upgrade; the entries are checked without it",
+        );
+    }
     if name == "LOCK" && change == Change::Delete {
         return Some("the lock file is empty, and the next start creates it");
     }

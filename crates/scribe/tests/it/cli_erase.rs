@@ -242,12 +242,6 @@ async fn member_that_is_down_is_named_and_holds_the_erasure_up() {
         assert!(found == code && said.contains(expected), "{line}: {found}: {said}");
     };
     run(&cluster, 0, "put a secret", "");
-    cluster.node_mut(down).kill();
-    // The first entry raises the format level, which each member must know.
-    run(&cluster, 1, "erase a --yes", &format!("node {down}"));
-    run(&cluster, 0, "get a", "secret");
-    cluster.node_mut(down).start(&[]);
-    cluster.all_ready().await;
     run(&cluster, 0, "hold add b", "");
     run(&cluster, 0, "put log {\"u\":\"ann\"}", "");
     cluster.node_mut(down).kill();

@@ -138,7 +138,12 @@ fn damaged_value_holds_an_erasure_up_until_its_loss_is_accepted() {
 
 #[test]
 fn at_level_6_an_erasure_clears_the_shared_keys_of_its_own_stream_only() {
-    let node = with_keys(&["other"]);
+    let home = tempfile::tempdir().unwrap();
+    let mut serve =
+        crate::processes::command(home.path(), &["serve", "--http-addr", "127.0.0.1:0"]);
+    serve.env("SCRIBE_TEST_LEVEL_2", "1");
+    let node = Served::start_command(home, serve);
+    run(&node, 0, "put other x");
     says(&node, 1, "cluster raise-level 8 --yes", "knows up to 7");
     says_all(&node, 0, "cluster raise-level 6", &["has format level 2", "nothing was changed"]);
     says(&node, 0, "cluster raise-level 6 --yes", "has format level 6");

@@ -49,7 +49,8 @@ fn check(directory: &Path, values: bool) -> usize {
     let checkpoint = checkpoint_in(directory);
     let read = |path: &str| fs::read(directory.join(path)).unwrap_or_else(|_| panic!("{path}"));
     let mut tree = MemoryTree::new();
-    let mut covered = 1;
+    assert_eq!(read("format-level"), b"7\n");
+    let mut covered = 2;
     for index in 0..checkpoint.size.get().div_ceil(256) {
         let tile = Tile::at(0, index, checkpoint.size).unwrap();
         let path = tile.entries_path().unwrap();
@@ -114,7 +115,7 @@ fn mirror_grows_with_the_ledger() {
     let covered = check(&mirror, false);
     let before = files(&mirror);
     assert_eq!(before.len(), covered);
-    assert_eq!(first["files_written"], covered as u64 - 1);
+    assert_eq!(first["files_written"], covered as u64 - 2);
     assert_eq!(node.ok(&["checkpoint"]).into_bytes(), before["checkpoint"].0);
 
     let again = node.json(&export);

@@ -18,8 +18,7 @@ erase_matches() { scribe query "$1" "$2" | scribe erase "$1" --indexes-from - --
 /// Runs a line of a shell that has [`FUNCTIONS`], and in which `SEND` stands for the usual command.
 #[track_caller]
 fn step(node: &Served, code: i32, text: &str, line: &str) {
-    let line = format!("{FUNCTIONS}; {}", line.replace("SEND", SEND));
-    expect(node, code, text, &line);
+    expect(node, code, text, &format!("{FUNCTIONS}; {}", line.replace("SEND", SEND)));
 }
 
 fn numbered(numbers: std::ops::RangeInclusive<u32>) -> Vec<String> {

@@ -2,14 +2,14 @@
 
 use scribe_node::node::{Node, Write};
 
-use crate::clocks::{move_clock, with_clock};
+use crate::clocks::{move_clock, with_clock_and};
 use crate::erasure_support::*;
 use crate::test_cluster::eventually;
 use crate::test_ledger::put;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sweep_removes_the_key_hash_that_level_5_has_left_and_only_once() {
-    let (mut ledger, ahead) = with_clock().await;
+    let (mut ledger, ahead) = with_clock_and(crate::test_ledger::from_level_2).await;
     let write =
         || Write { idempotency_key: Some("hash-of-4711".to_owned()), ..put("pin/1", "4711") };
     let hash = [scribe_proof::sha256(b"\0hash-of-4711").as_bytes()[..16].to_vec()];

@@ -375,7 +375,7 @@ impl Processes {
         let files = segment_files(&self.node(id).data_dir()).into_iter().take(count);
         let hashed = files.map(|path| {
             let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-            (name, sha256(&std::fs::read(path).unwrap()).to_string())
+            (name, sha256(&crate::erasure_support::read_plain(&path)).to_string())
         });
         hashed.collect()
     }

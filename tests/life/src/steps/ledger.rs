@@ -195,7 +195,7 @@ pub fn upgrade(life: &mut Life<'_>) -> Done {
     if life.nodes[n].runs() { life.restart(n) } else { Ok(()) }
 }
 
-/// From this level on, nodes pack. A ledger that began with an archive has it already.
+/// From this level on, nodes pack. Only a ledger that an old release began lacks it.
 pub fn raise_level(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
     if life.setup.is_recent {

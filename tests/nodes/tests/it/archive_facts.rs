@@ -28,7 +28,7 @@ async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_operator_records_the_archive_of_an_older_ledger() {
-    let mut ledger = TestLedger::start().await;
+    let mut ledger = TestLedger::start_with(crate::test_ledger::from_level_2).await;
     assert_eq!(ledger.node.rooms().archiving.record_archive().await.unwrap(), None);
     ledger.options.archive = archive(&store());
     ledger.restart().await;

@@ -30,7 +30,7 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     let evicting =
         |store| archive(store).map(|archive| ArchiveOptions { keep_bytes: Some(1), ..archive });
     // Without an archive at its first start, a ledger keeps its level.
-    let mut ledger = TestLedger::start().await;
+    let mut ledger = TestLedger::start_with(crate::test_ledger::from_level_2).await;
     ledger.put("person", SECRET).await;
     fill(&ledger, 0..200).await;
     ledger.options.archive = evicting(&old);

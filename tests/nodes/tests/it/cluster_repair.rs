@@ -20,7 +20,11 @@ const SEGMENTS: usize = 7;
 
 /// A cluster with the same sealed segments on every node. `scrub` is in bytes per second.
 async fn sealed_cluster(scrub: u64) -> TestCluster {
-    let cluster = TestCluster::with(3, |options| options.scrub_bytes_per_second = scrub).await;
+    // These tests compare files and damage them by offset. `packing.rs` repairs packed ones.
+    let cluster = TestCluster::with(3, |options| {
+        (options.scrub_bytes_per_second, options.pack_files) = (scrub, Some(false));
+    })
+    .await;
     let through = cluster.leader().await;
     let mut round = 0;
     while cluster.node(through).sealed_segments() < SEGMENTS {

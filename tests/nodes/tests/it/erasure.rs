@@ -288,7 +288,7 @@ async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn order_erases_no_more_than_its_dry_run_showed_also_when_repeated() {
-    let ledger = TestLedger::start().await;
+    let ledger = TestLedger::start_with(crate::test_ledger::from_level_2).await;
     let node = &ledger.node;
     ledger.put("ada/1", "old").await;
     ledger.put("ada/2", "old").await;

@@ -26,8 +26,11 @@ fn sealed_bytes(node: &Node) -> [u64; 2] {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
     let mut alone = TestLedger::start().await;
-    alone.node.rooms().members.raise_level(6, false).await.unwrap();
-    let old = TestLedger::start_with(|options| options.pack_files = Some(true)).await;
+    let old = TestLedger::start_with(|options| {
+        crate::test_ledger::from_level_2(options);
+        options.pack_files = Some(true);
+    })
+    .await;
     let unwilling = TestLedger::start_with(|options| {
         (options.archive, options.pack_files) = (archive(&store()), Some(false));
     })
@@ -147,7 +150,7 @@ async fn restore_onto_a_small_disk_packs_on_its_way() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_with_a_small_disk_packs_while_it_joins() {
-    let mut cluster = TestCluster::new(3).await;
+    let mut cluster = TestCluster::with(3, crate::test_ledger::from_level_2).await;
     let leader = cluster.leader().await;
     fill(cluster.node(leader)).await;
     // The marks come before their erase entry, and the level's frame comes last.

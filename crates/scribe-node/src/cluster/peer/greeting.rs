@@ -117,7 +117,7 @@ pub(crate) async fn greet(
     };
     let protocol = hello.protocol_max.min(PROTOCOL);
     if let (1, Some(sender)) = (protocol, sender)
-        && let Err(text) = shared.handler.check_release(sender).await
+        && let Some(text) = shared.handler.release_refusal(sender).await
     {
         return Err(Refused { code: RefusalCode::Protocol, text, io: Some((reader, sending)) });
     }

@@ -346,9 +346,9 @@ pub trait Handler: Send + Sync + 'static {
     /// Whether this node may connect. Called in the handshake, after certificate and hello were checked.
     fn admit(&self, sender: NodeId) -> Result<(), (RefusalCode, String)>;
 
-    /// Whether an admitted node whose hello has protocol 1 runs a supported release. Only a call to it can tell.
-    fn check_release(&self, _sender: NodeId) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(async { Ok(()) })
+    /// Why an admitted node whose hello has protocol 1 is too old, if it is. Only a call to it can tell.
+    fn release_refusal(&self, _sender: NodeId) -> BoxFuture<'static, Option<String>> {
+        Box::pin(async { None })
     }
 
     /// Answers one request. On the replication lane, a connection's requests are answered one after another; on all

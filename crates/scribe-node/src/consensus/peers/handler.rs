@@ -26,13 +26,13 @@ impl Handler for ConsensusNode {
         Err((RefusalCode::Removed, no_member(sender)))
     }
 
-    fn check_release(&self, sender: NodeId) -> BoxFuture<'static, Result<(), String>> {
+    fn release_refusal(&self, sender: NodeId) -> BoxFuture<'static, Option<String>> {
         let node = self.clone();
         Box::pin(async move {
             match node.call(sender, Lane::Control, kind::STATUS, Vec::new(), CALL_BACK).await {
-                Err(CallError::Refused { code: RefusalCode::Protocol, text }) => Err(text),
+                Err(CallError::Refused { code: RefusalCode::Protocol, text }) => Some(text),
                 // A link may fail in one direction. This node's own calls are checked when they connect.
-                _ => Ok(()),
+                _ => None,
             }
         })
     }

@@ -11,6 +11,7 @@ use super::setting::{Kind, Setting};
 use super::values::{Resolved, Values};
 use crate::limits;
 use crate::store::log::test_segments::TestSegments;
+use scribe_store::ledger::level::FormatLevel;
 
 const MIB: u64 = limits::MIB as u64;
 const GIB: u64 = 1 << 30;
@@ -40,8 +41,8 @@ macro_rules! settings {
                 pub $field: $type,
             )?)*
             /// For tests: the size of a new ledger's segments.
-            #[doc(hidden)]
             pub test_segments: Option<TestSegments>,
+            pub first_level: FormatLevel,
             /// Every setting with its source, in the order of [`SETTINGS`].
             pub resolved: Vec<Resolved>,
             /// The settings file that was read.
@@ -55,6 +56,7 @@ macro_rules! settings {
                 Ok(Self {
                     $($($field: values.$read($name)?,)?)*
                     test_segments: None,
+                    first_level: FormatLevel::NEW_LEDGER,
                     resolved: values.resolved,
                     file: None,
                     warnings: Vec::new(),

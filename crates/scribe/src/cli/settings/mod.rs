@@ -17,6 +17,7 @@ use std::path::Path;
 
 use self::values::Values;
 use crate::store::log::test_segments::TestSegments;
+use scribe_store::ledger::level::FormatLevel;
 
 pub(crate) use self::all::{Config, SETTINGS};
 pub(crate) use self::error::ConfigError;
@@ -44,8 +45,10 @@ const OTHER_VARIABLES: [&str; 11] = [
     "SCRIBE_UI_DIR",
 ];
 
-/// A hidden setting: it has no flag, no key in the file and no line in `scribe check-config`.
+/// Hidden settings: they have no flag, no key in the file and no line in `scribe check-config`.
 const TEST_SEGMENT_BYTES: &str = "SCRIBE_TEST_SEGMENT_BYTES";
+/// If set, a new ledger begins at level 2, so that tests can take it through every raise.
+const TEST_LEVEL_2: &str = "SCRIBE_TEST_LEVEL_2";
 
 /// Values given on the command line, by setting name.
 pub(crate) type Flags = BTreeMap<&'static str, String>;
@@ -103,6 +106,9 @@ pub(crate) fn resolve(
     }
     let mut config = Config::read(Values { settings: SETTINGS, resolved })?;
     config.test_segments = test_segments(variables)?;
+    if variables.contains_key(TEST_LEVEL_2) {
+        config.first_level = FormatLevel::BASE;
+    }
     config.file = file.map(|(path, _)| path.to_path_buf());
     config.warnings = unknown_variables(variables);
     Ok(config)
@@ -214,7 +220,7 @@ fn unknown_variables(variables: &BTreeMap<String, String>) -> Vec<String> {
     let mut warnings = Vec::new();
     for name in variables.keys().filter(|name| name.starts_with("SCRIBE_")) {
         if known.contains(name)
-            || name == TEST_SEGMENT_BYTES
+            || [TEST_SEGMENT_BYTES, TEST_LEVEL_2].contains(&name.as_str())
             || OTHER_VARIABLES.contains(&name.as_str())
         {
             continue;

@@ -40,6 +40,7 @@ pub(crate) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
         publish_interval_ms: config.publish_interval_ms,
         witnesses: config.witnesses.clone(),
         test_segments: config.test_segments,
+        first_level: config.first_level,
         disk_reserve_bytes: config.disk_reserve_bytes,
         index_cache_bytes: config.index_cache_bytes,
         entry_cache_bytes: config.entry_cache_bytes,
