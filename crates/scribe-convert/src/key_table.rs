@@ -100,7 +100,7 @@ impl<const N: usize> KeyTable<N> {
         self.buffer.resize(usize::from(self.pages[page].used) * Self::SLOT_LENGTH, 0);
         self.slots.read(Self::offset(page, 0), &mut self.buffer)?;
         let name = name.to_le_bytes();
-        let mut slots = self.buffer.chunks_exact(Self::SLOT_LENGTH);
+        let mut slots = self.buffer.chunks(Self::SLOT_LENGTH);
         Ok((page, slots.position(|slot| slot[8] == name[8] && slot.starts_with(&name))))
     }
 
@@ -121,7 +121,7 @@ impl<const N: usize> KeyTable<N> {
         let first = name as usize & (bit - 1) | bit;
         self.directory[first..].iter_mut().step_by(2 * bit).for_each(|entry| *entry = number);
         let mut halves = [Vec::new(), Vec::new()];
-        for slot in self.buffer.chunks_exact(Self::SLOT_LENGTH) {
+        for slot in self.buffer.chunks(Self::SLOT_LENGTH) {
             halves[usize::from(slot[depth / 8] >> (depth % 8) & 1)].extend_from_slice(slot);
         }
         self.pages.push(self.pages[page]);

@@ -93,7 +93,7 @@ impl Hash {
         if text.len() != 64 {
             return Err(HashError::Hex);
         }
-        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
             match (hex_digit(pair[0]), hex_digit(pair[1])) {
                 (Some(high), Some(low)) => *byte = high << 4 | low,
                 _ => return Err(HashError::Hex),
@@ -175,8 +175,8 @@ fn fill_node(blocks: &mut [Block; 2], left: &Hash, right: &Hash) {
 #[inline]
 fn hash_of(state: &[u32; 8]) -> Hash {
     let mut hash = [0; 32];
-    for (bytes, word) in hash.chunks_exact_mut(4).zip(state) {
-        bytes.copy_from_slice(&word.to_be_bytes());
+    for (bytes, word) in hash.as_chunks_mut().0.iter_mut().zip(state) {
+        *bytes = word.to_be_bytes();
     }
     Hash(hash)
 }

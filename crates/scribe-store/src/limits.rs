@@ -12,8 +12,6 @@ pub const VALUE_LENGTH_CEILING: usize = 32 * MIB;
 /// Encoded metadata (content type and user pairs) of one entry, 8,192 bytes. Part of the format: lowering it would make
 /// old entries invalid.
 pub const METADATA_LENGTH_MAX: usize = scribe_proof::leaf::METADATA_LENGTH_MAX;
-/// User pairs in one entry's metadata, 16. Part of the format, too: `scribe_proof::commitment` checks both.
-pub const METADATA_PAIRS_MAX: usize = scribe_proof::leaf::METADATA_PAIRS_MAX;
 /// Operations in one transaction: a transaction is one frame, and its position is a 16-bit number in the leaf.
 pub const TRANSACTION_OPERATIONS_MAX: usize = scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
 /// Erasure entries of one order. They are one transaction.

@@ -7,6 +7,6 @@ pub(crate) use scribe_client::wire::NotReadyCause as Cause;
 
 /// A client gets 503 for it, and the publisher tries again. `more` follows the words of the cause.
 pub(crate) fn error(cause: Cause, more: &str) -> io::Error {
-    // Released callers know such an error by this kind.
+    // The kind is kept when an error is wrapped with its context.
     io::Error::new(io::ErrorKind::HostUnreachable, format!("{}{more}", NotReady::new(cause)))
 }

@@ -224,6 +224,7 @@ impl Connection {
     }
 
     /// Reads the next chunk of a chunked body. `None` is its end; an error means that the server cut it off.
+    #[expect(clippy::result_unit_err, reason = "there is one way to fail")]
     pub async fn chunk(&mut self) -> Result<Option<Vec<u8>>, ()> {
         let line = self.read_until(b"\r\n").await.ok_or(())?;
         let length = std::str::from_utf8(&line).unwrap().trim();

@@ -29,7 +29,7 @@ struct Answer {
 }
 
 fn answer(node: &Node, wanted: &PageWanted, uses_columns: bool) -> io::Result<Answer> {
-    let (mut all, mut leaves) = (Answer::default(), 0..node.applied_size().get());
+    let (mut all, mut leaves) = (Answer::default(), 0..node.base().applied_size().get());
     while !leaves.is_empty() {
         let page = simulated_page(node.store(), wanted, leaves, uses_columns)?;
         all.listed.extend(page.listed.iter().map(|(entry, ..)| entry.index.get()));

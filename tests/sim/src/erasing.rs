@@ -189,7 +189,7 @@ impl Erasing {
     /// Learns the erasure entries that nodes have applied: at each step, before a crash can hide them.
     pub fn observe(&self, cluster: &Cluster) {
         for node in cluster.machines.iter().filter_map(|machine| machine.node()) {
-            let _ = node.with_erasures(|table| {
+            let _ = node.base().with_erasures(|table| {
                 let mut known = self.known();
                 for logged in table.since(known.unseen) {
                     known.erasures.entry(logged.index.get(), &logged.erasure);

@@ -275,7 +275,7 @@ impl Machine {
         self.trace.line(format_args!(
             "{} is up: tree size {}, last log index {:?}, term {}",
             self.name,
-            node.applied_size(),
+            node.base().applied_size(),
             health.last_log_index,
             health.current_term
         ));

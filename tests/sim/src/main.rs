@@ -37,6 +37,8 @@ mod searches;
 mod sign_in;
 mod trace;
 
+// Only its features matter: they let the simulator share the workspace's build of the libraries.
+use scribe_features as _;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;

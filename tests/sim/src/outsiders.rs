@@ -50,7 +50,7 @@ impl Outsider {
 
     /// Whether the node would give it a value; `None` if the node does not say.
     async fn is_served(self, machine: &Machine, purpose: Purpose) -> Option<bool> {
-        let (now_ms, error_ms) = (machine.node()?.later_time_ms(), machine.clock.error_ms());
+        let (now_ms, error_ms) = (machine.node()?.base().later_time_ms(), machine.clock.error_ms());
         let jwt = match self {
             // By the machine's clock: the ledger's may be ahead of it, and be corrected backwards during the request.
             Self::ExpiredJwt(workload) => sign_in::token(workload, machine.clock.now_ms() - 60_000),
@@ -148,7 +148,7 @@ impl Outsiders {
         if is_cut_off {
             self.cut_off_ms.lock().insert(machine.id, now);
         }
-        let lags = node.applied_size().get() <= locked.index;
+        let lags = node.base().applied_size().get() <= locked.index;
         Some(if machine.presence() == Presence::Coming || (lags && !machine.is_voter()) {
             "outsiders_at_joining"
         } else if now < machine.started_ms() + STARTING_MS {
@@ -170,7 +170,7 @@ impl Outsiders {
     ) -> Result<(), String> {
         let Some(node) = machine.node() else { return Ok(()) };
         let (asked_ms, started_ms) = (self.trace.now_ms(), machine.started_ms());
-        let has_applied = node.applied_size().get() > locked.index;
+        let has_applied = node.base().applied_size().get() > locked.index;
         drop(node);
         let (who, refusals) = locked.who.names();
         match locked.who.is_served(machine, purpose).await {

@@ -65,7 +65,7 @@ pub struct Membership {
 }
 
 async fn change_access(node: &Node, changes: Vec<AccessChange>) -> Result<u64, AccessError> {
-    let if_epoch = node.access().await?.epoch().get();
+    let if_epoch = node.base().access().await?.epoch().get();
     let request = AccessRequest { if_epoch, changes, keep_open: true };
     let changed = node.change_access(request, 0).await?;
     Ok(changed.indexes.first().copied().unwrap_or_default())
@@ -85,28 +85,29 @@ pub async fn serve(
         Request::Write(write, reply) => drop(reply.send(node.append(write).await)),
         Request::Read(key, reply) => {
             let read = async {
-                let size = node.barrier().await?;
-                Ok((size, node.read_latest(&key, size).await?))
+                let size = node.base().barrier().await?;
+                Ok((size, node.rooms().reading.read_latest(&key, size).await?))
             };
             drop(reply.send(read.await));
         }
         Request::Follow(from, reply) => {
             let read = || {
-                let size = node.applied_size();
+                let size = node.base().applied_size();
                 let entries = node.entries(from, ENTRIES_MAX, 1 << 20)?;
                 Ok((size, entries))
             };
             drop(reply.send(read()));
         }
         Request::ReadStale(key, reply) => {
-            let size = node.applied_size();
-            let found = node.read_latest(&key, size).await.map(|found| (size, found));
+            let size = node.base().applied_size();
+            let found =
+                node.rooms().reading.read_latest(&key, size).await.map(|found| (size, found));
             drop(reply.send(found));
         }
         Request::Prove(question, reply) => {
             let answer = async {
-                let covers = node.barrier().await?;
-                Ok(node.answer(question, None, covers).await?.found)
+                let covers = node.base().barrier().await?;
+                Ok(node.rooms().proofs.answer(question, None, covers).await?.found)
             };
             drop(reply.send(answer.await));
         }
@@ -114,31 +115,37 @@ pub async fn serve(
         Request::Index(add, reply) => {
             // Searches show whether it worked.
             match add {
-                true => drop(node.add_index(PREFIX, FIELD, None).await),
-                false => drop(node.drop_index(PREFIX, FIELD).await),
+                true => drop(node.rooms().proofs.add_index(PREFIX, FIELD, None).await),
+                false => drop(node.rooms().proofs.drop_index(PREFIX, FIELD).await),
             }
             let _ = reply.send(());
         }
         Request::Publish(size, reply) => {
-            drop(reply.send(node.publish(size).await.map(drop).map_err(|error| error.to_string())));
+            drop(reply.send(
+                node.base().publish(size).await.map(drop).map_err(|error| error.to_string()),
+            ));
         }
-        Request::Archived(size, reply) => drop(reply.send(node.wait_archived(size).await)),
+        Request::Archived(size, reply) => {
+            drop(reply.send(node.rooms().archiving.wait_archived(size).await))
+        }
         Request::Ready(reply) => drop(reply.send(node.ready().is_ok())),
         Request::Transfer => {
             node.hand_over().await;
         }
-        Request::Token(reply) => drop(reply.send(node.join_token(TOKEN_VALIDITY))),
+        Request::Token(reply) => drop(reply.send(node.rooms().members.join_token(TOKEN_VALIDITY))),
         Request::Admit(token, purpose, reply) => {
             // Each principal may read.
-            let admitted = node.admit(token.as_ref(), purpose).await;
+            let admitted = node.rooms().access.admit(token.as_ref(), purpose).await;
             let _ = reply
                 .send(admitted.is_ok_and(|who| who.credential.is_some() || !who.rules.is_closed()));
         }
         Request::Access(changes, reply) => drop(reply.send(change_access(&node, changes).await)),
-        Request::Administer(change, reply) => drop(reply.send(node.administer(change).await)),
+        Request::Administer(change, reply) => {
+            drop(reply.send(node.rooms().members.administer(change).await))
+        }
         Request::Membership(reply) => {
             let members = async {
-                node.barrier().await?;
+                node.base().barrier().await?;
                 let known = node.members().into_iter();
                 Ok(Membership {
                     committed: node.committed_members(),

@@ -53,11 +53,13 @@ pub async fn search(
     Wanted { client, all, with_proof }: Wanted,
 ) -> Result<Results, NoResults> {
     let search = Search::new(PREFIX, FIELD, client.to_string());
-    let size = node.barrier().await.map_err(|_| NoResults::Refused)?;
+    let size = node.base().barrier().await.map_err(|_| NoResults::Refused)?;
     if !with_proof {
         let mut paging = Paging::default();
         paging.all = all;
         let page = node
+            .rooms()
+            .proofs
             .find(&search, paging, size)
             .await
             .ok()
@@ -76,7 +78,7 @@ pub async fn search(
     let mut request = EvidenceRequest::new(Asked::Find { search, all }, size);
     let invalid = |error| NoResults::Invalid(format!("{error}"));
     loop {
-        let part = node.evidence(&request).await.map_err(|_| NoResults::Refused)?;
+        let part = node.rooms().proofs.evidence(&request).await.map_err(|_| NoResults::Refused)?;
         for line in part.text.lines() {
             indexes.extend(
                 verifier

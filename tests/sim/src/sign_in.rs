@@ -92,8 +92,9 @@ async fn use_while_valid(
     machine: &Machine,
     workload: u64,
 ) -> Option<()> {
-    let (rules, now_ms) =
-        machine.node().and_then(|node| Some((node.access_in_memory()?, node.later_time_ms())))?;
+    let (rules, now_ms) = machine
+        .node()
+        .and_then(|node| Some((node.access_in_memory()?, node.base().later_time_ms())))?;
     let text = token(workload, now_ms + 3_600_000);
     let signed_in =
         sign_in(&rules, &Jwt::parse(text.as_bytes()).ok()?, None, now_ms, |_| Arc::default())

@@ -37,7 +37,7 @@ const DIGITS: &[u8; 16] = b"0123456789abcdef";
 impl HexHash {
     fn digits(&self) -> [u8; 64] {
         let mut digits = [0; 64];
-        for (pair, byte) in digits.chunks_exact_mut(2).zip(self.0) {
+        for (pair, byte) in digits.as_chunks_mut::<2>().0.iter_mut().zip(self.0) {
             pair[0] = DIGITS[usize::from(byte >> 4)];
             pair[1] = DIGITS[usize::from(byte & 15)];
         }
@@ -93,7 +93,7 @@ impl FromStr for HexHash {
             ((byte & 15) + 9 * (byte >> 6)) & 15
         };
         let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
             *byte = digit(pair[0]) << 4 | digit(pair[1]);
         }
         is_hex.then_some(HexHash(bytes)).ok_or(refused)

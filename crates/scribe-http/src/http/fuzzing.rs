@@ -135,7 +135,7 @@ pub fn http_headers(data: &[u8]) {
     if let Ok(headers) = WriteHeaders::parse(&fields) {
         let metadata = headers.metadata.encode().expect("metadata within limits");
         assert!(metadata.len() <= limits::METADATA_LENGTH_MAX);
-        assert!(headers.metadata.pairs.len() <= limits::METADATA_PAIRS_MAX);
+        assert!(headers.metadata.pairs.len() <= scribe_proof::leaf::METADATA_PAIRS_MAX);
         if let Some(key) = &headers.idempotency_key {
             assert!((1..=limits::IDEMPOTENCY_KEY_LENGTH_MAX).contains(&key.len()));
         }

@@ -34,7 +34,7 @@ async fn all_pages_of_proved_keys_speak_of_the_same_entries() {
 
 /// What the versions in the store say, without any proof.
 fn expected(node: &Node, at: TreeSize) -> BTreeMap<Vec<u8>, (LeafIndex, LeafKind)> {
-    let keys = node.scan(b"", None, at, 1_000).unwrap();
+    let keys = node.scan_steps(b"", None, at, 1_000, usize::MAX).unwrap().0;
     keys.into_iter().map(|(key, version)| (key.to_vec(), (version.index, version.kind))).collect()
 }
 

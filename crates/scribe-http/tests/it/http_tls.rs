@@ -36,9 +36,8 @@ async fn api_works_over_tls() {
     let read = client.get("k").send().await.unwrap().unwrap();
     assert_eq!(read.bytes, value);
     let event = loop {
-        match events.next().await.unwrap().unwrap() {
-            WatchEvent::Entry(entry) => break entry,
-            _ => {}
+        if let WatchEvent::Entry(entry) = events.next().await.unwrap().unwrap() {
+            break entry;
         }
     };
     assert_eq!(event.index, appended.index);

@@ -157,7 +157,7 @@ async fn any_node_writes_the_next_part_while_writers_and_other_readers_go_on() {
         when_sorted(|| node.rooms().proofs.answer(latest.clone(), None, size)).await;
     }
     let others = async {
-        for number in 0.. {
+        for number in 0..usize::MAX {
             let node = nodes[number % 3];
             node.append(put("e/other", &event(1, 5))).await.unwrap();
             let size = node.base().barrier().await.unwrap();
@@ -404,7 +404,7 @@ async fn search_needs_the_right_to_read_its_prefix_and_shows_no_other() {
     for (method, target) in
         [("POST", "/v1/indexes"), ("DELETE", "/v1/indexes?prefix=orders/&field=day")]
     {
-        let body = Some(r#"{"prefix":"orders/","field":"x"}"#).filter(|_| method == "POST");
+        let body = (method == "POST").then_some(r#"{"prefix":"orders/","field":"x"}"#);
         assert_eq!(send(&server, Some(&reader), method, target, body).await.status, 403);
     }
 }

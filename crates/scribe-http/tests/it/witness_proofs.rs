@@ -58,7 +58,7 @@ async fn proofs_of_each_node_have_two_slow_witnesses_beside_a_writer() {
     add_index(leader).await;
     leader.append(put("e/1", &event(1, 1))).await.unwrap();
     let write = async {
-        for round in 0_u64.. {
+        for round in 0..u64::MAX {
             publish(leader, &format!("other/{round}")).await;
         }
     };

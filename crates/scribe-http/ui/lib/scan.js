@@ -34,7 +34,6 @@ async function pageOf(query, signal) {
       return page;
     } catch (/** @type {any} */ error) {
       status = error.status;
-      if (status === 404 && error.code !== "not_found") throw new Error("this node is too old for this search: it has no `/v1/query`", { cause: error });
       if (attempt === ATTEMPTS || ![429, 503].includes(status)) throw error;
       await sleep(500 * attempt);
     }

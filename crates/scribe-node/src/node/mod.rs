@@ -214,11 +214,6 @@ impl Node {
         self.base().store.log().free_bytes()
     }
 
-    /// Longest value that this node accepts.
-    pub fn value_length_max(&self) -> usize {
-        self.base().options.value_length_max
-    }
-
     /// The consensus handle, for cluster status and administration.
     pub fn consensus(&self) -> &ConsensusNode {
         &self.base().consensus

@@ -509,11 +509,7 @@ impl OutcomeMessage {
             (Some(appended), _) => Ok(UnitAppended {
                 first: LeafIndex::new(appended.first),
                 timestamp_ms: appended.timestamp_ms,
-                leaf_hashes: appended
-                    .leaf_hashes
-                    .chunks_exact(32)
-                    .filter_map(|bytes| bytes.try_into().ok().map(Hash))
-                    .collect(),
+                leaf_hashes: appended.leaf_hashes.as_chunks().0.iter().copied().map(Hash).collect(),
                 replayed: appended.replayed,
             }),
             (None, Some(error)) => Err(error.error()),

@@ -96,7 +96,7 @@ impl Schema {
             if table.unfit().is_some() && self.chosen.has_given_up(&table.catalog.full_name()) {
                 continue;
             }
-            let first = Some(unescaped(&table.folder)).filter(|_| is_first);
+            let first = is_first.then(|| unescaped(&table.folder));
             self.chosen.names.extend(first.filter(|name| !self.chosen.left_out.contains(name)));
             self.chosen.left_out.remove(&table.catalog.full_name());
             self.chosen.names.insert(table.catalog.full_name());

@@ -17,10 +17,7 @@ pub struct KeyRange<'a> {
     pub end: Option<&'a [u8]>,
 }
 
-impl KeyRange<'_> {
-    /// Every key.
-    pub const ALL: KeyRange<'static> = KeyRange { start: b"", end: None };
-}
+impl KeyRange<'_> {}
 
 /// Whether a name covers a whole range of keys.
 fn covers_range(name: &str, range: &KeyRange<'_>) -> bool {

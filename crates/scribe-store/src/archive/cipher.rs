@@ -86,9 +86,8 @@ impl MessageKey {
     #[expect(clippy::expect_used, reason = "AES-GCM refuses only more than 64 GiB at once")]
     pub(super) fn encrypt(self, plain: &[u8], out: &mut Vec<u8>) {
         out.reserve(sealed_length(plain.len() as u64) as usize);
-        let full = plain.chunks_exact(CHUNK_LENGTH);
-        let last = full.remainder();
-        for (number, chunk) in (0..).zip(full.chain([last])) {
+        let (full, last) = plain.as_chunks::<CHUNK_LENGTH>();
+        for (number, chunk) in (0..).zip(full.iter().map(|chunk| &chunk[..]).chain([last])) {
             let start = out.len();
             out.extend_from_slice(chunk);
             let (nonce, chunk) = (self.nonce(number), &mut out[start..]);

@@ -164,11 +164,6 @@ impl Pieces {
         self.parts.iter().filter(|part| part.place.segment >= segment).map(|part| part.length).sum()
     }
 
-    /// The newest segment with a piece; `None` if the archive is empty.
-    pub fn newest_segment(&self) -> Option<u32> {
-        self.parts.last().map(|part| part.place.segment)
-    }
-
     /// All places, in order.
     pub fn places(&self) -> impl Iterator<Item = Place> {
         self.parts.iter().map(|part| part.place)

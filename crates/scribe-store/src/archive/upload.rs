@@ -42,12 +42,6 @@ pub enum UploadError {
         /// The object.
         name: String,
     },
-    /// No longer returned: objects may overlap.
-    #[error("`{name}` does not begin where the object before it ends")]
-    Overlap {
-        /// The later object.
-        name: String,
-    },
     /// The store had taken an object, and has lost or changed it. A lost object is created again; a changed one stays.
     #[error("the store has lost or changed `{name}`, which it had accepted")]
     Lost {

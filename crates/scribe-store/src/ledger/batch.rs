@@ -80,7 +80,9 @@ pub fn parse_refusals(private: &[u8]) -> Result<Vec<IdempotencyDigest>, BatchErr
         return Err(malformed);
     }
     let digests = digests
-        .chunks_exact(DIGEST_LENGTH)
+        .as_chunks::<DIGEST_LENGTH>()
+        .0
+        .iter()
         .map(|bytes| IdempotencyDigest::parse(bytes).filter(|digest| digest.count == 0));
     digests.collect::<Option<_>>().ok_or(malformed)
 }

@@ -231,7 +231,7 @@ fn valid_footer(data: &[u8]) -> Option<Vec<u8>> {
     put32(&mut bytes, 216, membership as u32);
     put32(&mut bytes, 220, sparse as u32);
     bytes[FIXED + membership..FIXED + padded].fill(0);
-    for entry in bytes[FIXED + padded..].chunks_exact_mut(SPARSE) {
+    for entry in bytes[FIXED + padded..].as_chunks_mut::<SPARSE>().0 {
         entry[20..].fill(0);
     }
     bytes.extend((length as u32).to_be_bytes());
@@ -284,8 +284,8 @@ pub fn summary_of(fields: &[u8]) -> Option<SealedSegment> {
 
 /// A list of segments from another node, each with a good checksum.
 pub fn segment_list(data: &[u8]) {
-    let pieces = data.chunks_exact(SUMMARY_FIELDS).take(16);
-    let list: Vec<SealedSegment> = pieces.filter_map(summary_of).collect();
+    let pieces = data.as_chunks::<SUMMARY_FIELDS>().0.iter().take(16);
+    let list: Vec<SealedSegment> = pieces.filter_map(|piece| summary_of(piece)).collect();
     for (place, segment) in list.iter().enumerate() {
         let before = place.checked_sub(1).map(|place| &list[place]);
         if check_listed(segment, before).is_err() {

@@ -168,9 +168,8 @@ impl Arguments {
         }
         row_key.sort();
         row_key.dedup();
-        let mut options = rows::Options::default();
-        options.delimiter = self.delimiter;
-        options.quotes = self.quotes;
+        let options =
+            rows::Options { delimiter: self.delimiter, quotes: self.quotes, ..Default::default() };
         let layout = Layout { only_lines: self.lines, events_in, is_otlp: false };
         Ok(InputFormat {
             encoding: self.encoding,

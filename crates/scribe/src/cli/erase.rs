@@ -137,7 +137,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             (counted, _) => counted?,
         };
         let asked = request.below;
-        request.below = Some(outcome.below).filter(|_| has_work(&outcome)).or(asked);
+        request.below = has_work(&outcome).then_some(outcome.below).or(asked);
         // With a size, the age of a held value is that at the newest entry, which may be long ago.
         if request.except_held && request.below != asked {
             let fewer = outcome.values.saturating_sub(count(&client, request).await?.values);

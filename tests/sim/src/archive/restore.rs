@@ -222,8 +222,8 @@ impl Restorer {
         let writer = Writer::Operator(restored.node_id);
         let write = node.append(put("second".to_owned(), "history".to_owned(), writer));
         let written = timeout(REFUSAL_WAIT, write).await;
-        let _ = timeout(REFUSAL_WAIT, node.publish(restored.size)).await;
-        let size = node.applied_size();
+        let _ = timeout(REFUSAL_WAIT, node.base().publish(restored.size)).await;
+        let size = node.base().applied_size();
         node.shutdown().await;
         if size != restored.size || matches!(written, Ok(Ok(_))) {
             return Err("a node without a trusted checkpoint writes".to_owned());
@@ -260,14 +260,20 @@ impl Restorer {
         let writer = Writer::Operator(restored.node_id);
         let written = node.append(put("restored".to_owned(), "goes on".to_owned(), writer)).await;
         let size = written.map_err(|error| format!("no write: {error}"))?.index.tree_size();
-        node.wait_archived(size).await.map_err(|error| format!("no upload: {error}"))?;
+        node.rooms()
+            .archiving
+            .wait_archived(size)
+            .await
+            .map_err(|error| format!("no upload: {error}"))?;
         self.store.called_archived("the restored node", size);
-        node.publish(size).await.map_err(|error| format!("no checkpoint: {error}"))?;
-        if newest.is_some_and(|newest| node.root_at(newest.size) != Ok(newest.root)) {
+        node.base().publish(size).await.map_err(|error| format!("no checkpoint: {error}"))?;
+        if newest.is_some_and(|newest| node.base().root_at(newest.size) != Ok(newest.root)) {
             return Err(format!("the node signs another history than the checkpoint of {signed}"));
         }
         let uploaded = self.store.lock().heads_after_loss.clone();
-        if let Some(head) = uploaded.iter().find(|head| node.root_at(head.size) != Ok(head.root)) {
+        if let Some(head) =
+            uploaded.iter().find(|head| node.base().root_at(head.size) != Ok(head.root))
+        {
             return Err(format!(
                 "the archive's checkpoint of {} is not of the node's tree",
                 head.size

@@ -49,11 +49,11 @@ impl History {
 
     /// The first tree size at which this node has another root. A damaged node may be unable to read its tree.
     fn departure_of(&mut self, machine: u64, node: &Node) -> Option<u64> {
-        let size = node.applied_size().get();
+        let size = node.base().applied_size().get();
         let from = self.compared.insert(machine, size).unwrap_or(0);
         let found = self.departures.get(&machine).copied().or_else(|| {
             (from + 1..=size).find(|size| {
-                let root = node.root_at(TreeSize::new(*size));
+                let root = node.base().root_at(TreeSize::new(*size));
                 root.is_ok_and(|root| *self.roots.entry(*size).or_insert(root) != root)
             })
         })?;

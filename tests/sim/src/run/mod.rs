@@ -270,7 +270,7 @@ impl World {
             ));
         }
         // A damaged node may be unable to read its tree.
-        let root = node.root_at(applied.tree_size);
+        let root = node.base().root_at(applied.tree_size);
         self.court.tell(|judge, at| {
             let state = NodeState {
                 tree_size: applied.tree_size,
@@ -442,7 +442,7 @@ impl World {
             nodes.insert(machine.id, node);
         }
         let sizes: BTreeMap<_, _> =
-            nodes.iter().map(|(id, node)| (id, node.applied_size())).collect();
+            nodes.iter().map(|(id, node)| (id, node.base().applied_size())).collect();
         // A damaged node may lead. What it has just acknowledged is on the disks of the others, but perhaps not
         // applied.
         let reached = self.court.reached();
@@ -462,7 +462,7 @@ impl World {
         }
         // Last, because each tick asks, and a root costs hundreds of hashes.
         let roots: BTreeMap<_, _> =
-            nodes.iter().map(|(id, node)| (id, node.root_at(size).ok())).collect();
+            nodes.iter().map(|(id, node)| (id, node.base().root_at(size).ok())).collect();
         let first = roots.values().next()?;
         let differ = roots.values().any(|root| root != first);
         differ.then(|| format!("the nodes have different roots at tree size {size}: {roots:?}"))
@@ -481,7 +481,7 @@ impl World {
         for machine in &self.cluster.machines {
             let damaged = machine.damaged.load(Relaxed);
             let Some(node) = machine.node() else { continue };
-            let size = node.applied_size();
+            let size = node.base().applied_size();
             let (mut entries, mut read) = (Vec::new(), Vec::new());
             let mut authors = Authors::default();
             let mut states = States::new(&self.published);

@@ -176,7 +176,7 @@ impl World {
             let unwritten = machines.iter().find_map(|one| probes.waiting_for(one, &self.court));
             let unarchived = machines.iter().find_map(|machine| {
                 let node = machine.node()?;
-                (node.archived_size()? < node.applied_size())
+                (node.rooms().archiving.archived_size()? < node.base().applied_size())
                     .then(|| format!("the archive lacks entries of {}", machine.name))
             });
             let Some(waiting) = unwritten.or(unarchived) else { break };
@@ -270,8 +270,8 @@ fn check_untouched(
     if let Some(harm) = machine.check_disk().or(node.rooms().members.stands_aside()) {
         return Err(harm);
     }
-    let size = node.applied_size();
-    let root_at = |size| node.root_at(size).map_err(|error| error.to_string());
+    let size = node.base().applied_size();
+    let root_at = |size| node.base().root_at(size).map_err(|error| error.to_string());
     match applied.get(&machine.id) {
         Some((before, _)) if size <= *before => Ok(()),
         Some((before, root)) if root_at(*before)? != *root => {

@@ -286,6 +286,7 @@ impl Marks {
 }
 
 /// Reads entries up to `size`. Fetches the next page while it checks the last one.
+#[expect(clippy::result_large_err, reason = "either way the ledger is handed back")]
 async fn read(
     client: &Client,
     size: TreeSize,

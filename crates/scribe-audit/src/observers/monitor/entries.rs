@@ -22,8 +22,7 @@ use crate::observers::source::{Hashed, Page, SourceError, has_no_api, leaves, sh
 use crate::observers::states::States;
 use crate::world::blocking;
 
-/// Entries read to find a user's entry after a checkpoint. In 0.1.1, the few system entries of a cluster do not
-/// cause a checkpoint.
+/// Entries read to find a user's entry among the system entries after a checkpoint.
 const LOOK_AHEAD: u64 = 32;
 /// Most receipts that one round fetches, of erasures after its checkpoint. With more, a later round is cheaper.
 const LATER_ERASURES_MAX: usize = 1_024;

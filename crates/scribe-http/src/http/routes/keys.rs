@@ -133,7 +133,7 @@ async fn refusal(
 }
 
 /// Adds to `idempotency_mismatch` what the first request did. Each principal has its own idempotency keys, so it learns
-/// only of its own requests. This node looks it up, so the leader may be of an earlier release.
+/// only of its own requests.
 pub(super) async fn explain_mismatch(
     app: &App,
     caller: &Caller,

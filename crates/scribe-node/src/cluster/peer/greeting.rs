@@ -60,6 +60,7 @@ impl Refused {
     }
 }
 
+#[expect(clippy::result_large_err, reason = "either way the connection is handed back")]
 pub(crate) async fn greet(
     stream: TcpStream,
     activity: Arc<Activity>,

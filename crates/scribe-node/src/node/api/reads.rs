@@ -84,20 +84,9 @@ impl Node {
         entries.map(|entry| Ok(entry?.with_value()?)).collect()
     }
 
-    /// Keys from `start` up to but not including `end`, in byte order, each with its version at tree size `at`.
-    pub fn scan(
-        &self,
-        start: &[u8],
-        end: Option<&[u8]>,
-        at: TreeSize,
-        limit: usize,
-    ) -> Result<Vec<(Bytes, VersionSummary)>, ReadError> {
-        Ok(self.scan_steps(start, end, at, limit, usize::MAX)?.0)
-    }
-
-    /// As [`Self::scan`], but stops after about `steps` keys, also if they are newer than `at`. Returns the key to
-    /// continue from, unless the range has ended.
-    #[expect(clippy::type_complexity, reason = "the result of `scan`, and a key")]
+    /// Keys from `start` up to but not including `end`, each with its version at tree size `at`. Stops after about `steps`
+    /// keys, also if they are newer than `at`. Returns the key to continue from, unless the range has ended.
+    #[expect(clippy::type_complexity, reason = "a page, and the key after it")]
     pub fn scan_steps(
         &self,
         start: &[u8],

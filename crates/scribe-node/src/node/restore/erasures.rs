@@ -113,7 +113,9 @@ pub(super) fn uncovered_marks(store: &Store) -> io::Result<Vec<LeafIndex>> {
     let covered = store.covered(TreeSize::EMPTY, size)?;
     let number = |bytes: &[u8]| bytes.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
     let ranges = bytes
-        .chunks_exact(RANGE_LENGTH)
+        .as_chunks::<RANGE_LENGTH>()
+        .0
+        .iter()
         .map(|range| number(range)..number(&range[8..]).min(size.get()));
     let mut marks: Vec<_> =
         ranges.flatten().map(LeafIndex::new).filter(|index| !covered.contains(*index)).collect();

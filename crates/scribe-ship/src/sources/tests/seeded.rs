@@ -316,7 +316,7 @@ fn run(seed: u64) -> Result<(u64, u64), Vec<String>> {
                 world.borrow_mut().move_files();
             }
             2..6 => process = None,
-            6..8 => *ledger.after_commit.borrow_mut() = Some(Error::Stopped).filter(|_| !is_last),
+            6..8 => *ledger.after_commit.borrow_mut() = (!is_last).then_some(Error::Stopped),
             // The response is lost, and the repeated request meets its own position.
             8..11 => *ledger.after_commit.borrow_mut() = Some(Error::Outdated),
             11..20 if !is_last => continue,

@@ -422,6 +422,7 @@ impl Log {
     }
 
     /// As [`Log::read`], but from disk only; ends before the first frame that is not on disk yet.
+    #[cfg(any(test, feature = "fuzzing"))]
     pub(crate) fn read_from_disk(
         &self,
         range: Range<u64>,

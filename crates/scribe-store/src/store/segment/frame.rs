@@ -400,12 +400,13 @@ pub fn private_crc(private: &[u8]) -> u32 {
     crc32c::crc32c_append(length, private)
 }
 
-/// Encodes a header. `previous_chain` is 0 for the first frame of the log. Returns the new chain CRC, too.
+#[cfg(any(test, feature = "fuzzing"))]
 pub(crate) fn encode_header(frame: &Frame, previous_chain: u32) -> ([u8; HEADER_LENGTH], u32) {
     encode_header_with(frame, previous_chain, private_crc(&frame.private))
 }
 
-/// [`encode_header`] with a private CRC that the caller computed outside a lock.
+/// Encodes a header, and returns the new chain CRC. `previous_chain` is 0 for the first frame of the log. The caller
+/// computes the private CRC, outside a lock.
 pub(crate) fn encode_header_with(
     frame: &Frame,
     previous_chain: u32,

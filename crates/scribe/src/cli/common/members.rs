@@ -45,8 +45,7 @@ pub(crate) fn committed(cluster: &Cluster) -> u64 {
     cluster.members.iter().filter_map(|member| member.last_applied).max().unwrap_or(0)
 }
 
-/// Why the next node must not be stopped yet. `committed` is from this response or the one before it: a node of 0.1.1 calls
-/// members ready that have not caught up.
+/// Why the next node must not be stopped yet. Each member must have applied the log up to `committed`.
 pub(crate) fn unsettled(cluster: &Cluster, committed: u64) -> Vec<String> {
     let members = cluster.members.iter().filter_map(|member| {
         let id = member.node_id;

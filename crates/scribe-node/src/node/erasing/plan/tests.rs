@@ -279,7 +279,8 @@ fn any_beginning_of_an_order_and_its_rerun_erase_exactly_what_is_named_and_not_h
             usize::from(state.0[0]) % end
         };
         let keys = Vec::from_iter((0..30).map(|_| KEYS[below(7)]));
-        let (held, last_free) = (NAMES[below(6)], Some(below(30) as u64).filter(|_| below(2) == 0));
+        let (held, free) = (NAMES[below(6)], below(30) as u64);
+        let last_free = (below(2) == 0).then_some(free);
         let names = [NAMES[below(6)], NAMES[below(6)]];
         let results = Vec::from_iter((1..=30).filter(|_| below(8) > 0));
         let mut table = Table { keys, ..Table::default() }.with(&hold(held, last_free));

@@ -98,10 +98,6 @@ impl Proofs {
                         "it finds another result".to_owned()
                     }
                 },
-                // Only the message tells that an earlier release does not know the question's rules.
-                Err(error) if error.to_string().contains("needs a newer version") => {
-                    "it cannot evaluate this query, so upgrade it to a newer version".to_owned()
-                }
                 Err(error) => error.to_string(),
             };
             refusals.push(format!("node {id}: {refusal}"));

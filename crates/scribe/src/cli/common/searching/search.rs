@@ -210,7 +210,7 @@ pub(in crate::cli::common) fn period(from_ms: u64, until_ms: u64) -> Option<Stri
 pub(crate) fn as_of(proved: &Proved) -> String {
     // The time of a later state entry says nothing about an earlier size.
     let of_state =
-        Some(proved.state.timestamp_ms).filter(|_| proved.state.index() == proved.at.next_index());
+        (proved.state.index() == proved.at.next_index()).then_some(proved.state.timestamp_ms);
     let time = proved.searched.as_ref().map(|searched| searched.until_ms).or(of_state);
     let time = time.map(|ms| format!(" ({})", moment(ms / 1_000 * 1_000))).unwrap_or_default();
     format!("as of the first {} entries{time}", grouped(proved.at.get()))
