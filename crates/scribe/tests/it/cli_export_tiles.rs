@@ -49,8 +49,7 @@ fn check(directory: &Path, values: bool) -> usize {
     let checkpoint = checkpoint_in(directory);
     let read = |path: &str| fs::read(directory.join(path)).unwrap_or_else(|_| panic!("{path}"));
     let mut tree = MemoryTree::new();
-    assert_eq!(read("format-level"), b"7\n");
-    let mut covered = 2;
+    let mut covered = 1;
     for index in 0..checkpoint.size.get().div_ceil(256) {
         let tile = Tile::at(0, index, checkpoint.size).unwrap();
         let path = tile.entries_path().unwrap();
@@ -114,8 +113,8 @@ fn mirror_grows_with_the_ledger() {
     assert_eq!(TreeSize::new(size), checkpoint_in(&mirror).size);
     let covered = check(&mirror, false);
     let before = files(&mirror);
-    assert_eq!(before.len(), covered);
-    assert_eq!(first["files_written"], covered as u64 - 2);
+    assert_eq!((before.len(), &before["format-level"].0[..]), (covered + 1, &b"7\n"[..]));
+    assert_eq!(first["files_written"], covered as u64);
     assert_eq!(node.ok(&["checkpoint"]).into_bytes(), before["checkpoint"].0);
 
     let again = node.json(&export);
