@@ -25,10 +25,10 @@ fn sim_options(directory: &std::path::Path) -> NodeOptions {
     }
 }
 
-async fn start(options: &NodeOptions, disk: &SimDisk) -> Option<Node> {
+async fn start(options: &NodeOptions, disk: &SimDisk) -> Result<Node, Box<dyn std::error::Error>> {
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let started = Node::start_on(options.clone(), disk, IndexKind::Memory);
-    tokio::time::timeout(Duration::from_secs(20), started).await.ok()?.ok()
+    Ok(tokio::time::timeout(Duration::from_secs(20), started).await??)
 }
 
 /// Writes until the power cut. Returns the acknowledged writes.
@@ -73,15 +73,15 @@ async fn survives_cut_at(cut: u64, seed: u64) -> bool {
     let disk = SimDisk::new();
     disk.crash_at(cut);
     let mut acknowledged = Vec::new();
-    if let Some(node) = start(&options, &disk).await {
+    if let Ok(node) = start(&options, &disk).await {
         acknowledged = write_until_cut(&node, &disk, 0).await;
         node.shutdown().await;
     }
     let was_cut = disk.crashed();
     let survivor = disk.crash(seed);
-    let node = start(&options, &survivor)
-        .await
-        .unwrap_or_else(|| panic!("no start after a cut at operation {cut}, seed {seed}"));
+    let node = start(&options, &survivor).await.unwrap_or_else(|error| {
+        panic!("no start after a cut at operation {cut}, seed {seed}: {error}")
+    });
     check_acknowledged(&node, &acknowledged).await;
     check_log(&node, node.base().applied_size().get()).await;
     let after = node.append(put("after", "the cut")).await.unwrap();
@@ -122,7 +122,7 @@ async fn disk_that_ignores_syncs_loses_acknowledged_writes() {
         disk.ignore_syncs(true);
         let fresh = tempfile::tempdir().unwrap();
         let options = NodeOptions { key_dir: fresh.path().join("keys"), ..options.clone() };
-        let Some(node) = start(&options, &disk).await else {
+        let Ok(node) = start(&options, &disk).await else {
             continue;
         };
         let acknowledged = write_until_cut(&node, &disk, seed).await;
@@ -130,12 +130,12 @@ async fn disk_that_ignores_syncs_loses_acknowledged_writes() {
         let survivor = disk.crash(seed);
         node.shutdown().await;
         let found = match start(&options, &survivor).await {
-            Some(node) => {
+            Ok(node) => {
                 let size = node.base().applied_size();
                 node.shutdown().await;
                 size
             }
-            None => TreeSize::EMPTY,
+            Err(_) => TreeSize::EMPTY,
         };
         lost |= acknowledged.iter().any(|(_, appended)| !found.contains(appended.index));
     }

@@ -92,6 +92,11 @@ impl Node {
     pub async fn shutdown(&self) {
         self.leave().await;
         self.inner.archiving.archive_the_rest().await;
+        self.close().await;
+    }
+
+    /// Ends all work, and releases the port and both directories.
+    async fn close(&self) {
         drop(self.inner.scrubber.lock().take());
         let server = self.inner.raft_server.lock().take();
         if let Err(error) = self.base().consensus.shutdown().await {
@@ -349,36 +354,10 @@ impl Node {
                 packing::PackSegments::new(&node.inner.packing),
             );
         }
-        if let Err(error) = node.repeat_erasures().await {
-            node.base().tasks.stop().await;
+        if let Err(error) = node.begin_serving(port).await {
+            // A duty holds the node during its step, so dropping the handle would leave the key directory locked.
+            node.close().await;
             return Err(error);
-        }
-        // Not earlier: a restored directory has marks whose erasures were only now repeated.
-        let (rate, stats) = (node.base().options.scrub_bytes_per_second, &node.inner.scrub);
-        *node.inner.scrubber.lock() = start_scrubber(&node.base().store, rate, Arc::clone(stats));
-        if let Some(port) = port {
-            let service = Arc::new(Service::new(&node));
-            let floors = node.base().consensus.floor_exchange();
-            let server = Server::start(port.listener, port.options, service, floors)
-                .map_err(|error| listen_error(&node.base().options.raft_addr, &error))?;
-            *node.inner.raft_server.lock() = Some(server);
-            node.believe_told_addresses().await?;
-            node.start_duty(upkeep::Bootstrap);
-            node.start_duty(upkeep::TellAddresses::new());
-            node.start_duty(waiting::Report::default());
-            node.start_in(|node| &node.inner.rotation, rotation::FetchKeys::default());
-            node.start_duty(leading::StepDown::default());
-            node.start_duty(leading::Heartbeats);
-            node.start_duty(leading::Elect);
-            node.start_duty(super::duties::floors::KeepFloors::default());
-            node.start_duty(background::WatchReplication::new());
-            node.start_in(|node| &node.inner.archiving, reach::ProbeStore);
-            node.start_in(|node| &node.inner.writing, super::writing::ProbeLeader);
-            node.spawn("close removed peers", upkeep::close_removed_peers);
-        } else if follow.is_none() {
-            clock::update(&node.inner.clock).await;
-            upkeep::lead(&node).await?;
-            node.inner.archiving.keep_archive_facts().await;
         }
         if takes_first_look {
             node.start_first_look();
@@ -421,6 +400,39 @@ impl Node {
             }
         }
         Ok(node)
+    }
+
+    /// The steps that can fail after the first duties have begun.
+    async fn begin_serving(&self, port: Option<RaftPort>) -> Result<(), StartError> {
+        self.repeat_erasures().await?;
+        // Not earlier: a restored directory has marks whose erasures were only now repeated.
+        let (rate, stats) = (self.base().options.scrub_bytes_per_second, &self.inner.scrub);
+        *self.inner.scrubber.lock() = start_scrubber(&self.base().store, rate, Arc::clone(stats));
+        if let Some(port) = port {
+            let service = Arc::new(Service::new(self));
+            let floors = self.base().consensus.floor_exchange();
+            let server = Server::start(port.listener, port.options, service, floors)
+                .map_err(|error| listen_error(&self.base().options.raft_addr, &error))?;
+            *self.inner.raft_server.lock() = Some(server);
+            self.believe_told_addresses().await?;
+            self.start_duty(upkeep::Bootstrap);
+            self.start_duty(upkeep::TellAddresses::new());
+            self.start_duty(waiting::Report::default());
+            self.start_in(|node| &node.inner.rotation, rotation::FetchKeys::default());
+            self.start_duty(leading::StepDown::default());
+            self.start_duty(leading::Heartbeats);
+            self.start_duty(leading::Elect);
+            self.start_duty(super::duties::floors::KeepFloors::default());
+            self.start_duty(background::WatchReplication::new());
+            self.start_in(|node| &node.inner.archiving, reach::ProbeStore);
+            self.start_in(|node| &node.inner.writing, super::writing::ProbeLeader);
+            self.spawn("close removed peers", upkeep::close_removed_peers);
+        } else if self.base().options.follow.is_none() {
+            clock::update(&self.inner.clock).await;
+            upkeep::lead(self).await?;
+            self.inner.archiving.keep_archive_facts().await;
+        }
+        Ok(())
     }
 
     /// Sets the addresses of peers from the cluster's files and from the operator.
