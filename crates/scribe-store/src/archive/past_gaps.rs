@@ -82,27 +82,6 @@ impl IntactEntries {
     }
 }
 
-impl Bucket {
-    /// The last intact log entry of an archive, and its chain CRC. Only committed entries are archived.
-    ///
-    /// # Errors
-    /// As [`IntactEntries::read`].
-    pub async fn last_archived(&self, owner: &Owner) -> Result<Option<(LogId, u32)>, FetchError> {
-        let pieces = Pieces::list_with_gaps(self, 0).await?;
-        let mut by_end = Vec::from_iter(pieces.parts());
-        by_end.sort_by_key(|part| (part.place.segment, part.place.offset + part.length));
-        for part in by_end.into_iter().rev() {
-            let mut entries = IntactEntries::new(self, owner, &pieces.starting_at(part.place));
-            entries.read().await?;
-            entries.without_key.pop().map_or(Ok(()), Err)?;
-            if let Some(last) = entries.walk.last {
-                return Ok(Some((last, entries.walk.chain)));
-            }
-        }
-        Ok(None)
-    }
-}
-
 /// How far an archive reaches, according to intact frames or a footer.
 #[derive(Debug, Clone, Copy)]
 pub struct ArchiveEnd {
@@ -115,21 +94,38 @@ pub struct ArchiveEnd {
 }
 
 impl Bucket {
-    /// Reads the archive's newest objects, but none before the segment `first`. Returns `None` if they have no intact frame, or
-    /// if the archive belongs to another ledger.
+    /// Reads the archive's newest objects. Returns `None` if none has an intact frame, or if the archive belongs to another
+    /// ledger. The search begins at the segment `near`, which spares a long ledger a listing of all its objects.
     ///
     /// # Errors
     /// The store is not responding, or an object's encryption key is missing.
     pub async fn archive_end(
         &self,
         owner: &Owner,
-        first: u32,
+        near: u32,
     ) -> Result<Option<ArchiveEnd>, FetchError> {
-        let (found, places) =
-            try_join(self.owner(), self.places(LOG_PREFIX, Place::before(first))).await?;
+        let list = |first| self.places(LOG_PREFIX, Place::before(first));
+        let (found, mut places) = try_join(self.owner(), list(near)).await?;
         if found.is_none_or(|found| found.cluster_id != owner.cluster_id) {
             return Ok(None);
         }
+        let mut back = 0_u32;
+        loop {
+            let end = self.end_of(owner, places).await?;
+            if back >= near || end.is_some_and(|end| !end.size.is_empty()) {
+                return Ok(end);
+            }
+            // The caller's log may have sealed segments that the archive never got.
+            back = back.saturating_mul(4).max(1);
+            places = list(near.saturating_sub(back)).await?;
+        }
+    }
+
+    async fn end_of(
+        &self,
+        owner: &Owner,
+        places: Vec<Place>,
+    ) -> Result<Option<ArchiveEnd>, FetchError> {
         let mut end: Option<ArchiveEnd> = None;
         for place in places.into_iter().rev() {
             let bytes = match self.read(&place.name()).await {

@@ -140,6 +140,31 @@ async fn copy_behind_its_archive_is_halted_until_the_archive_is_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_that_seals_a_segment_during_an_outage_is_halted_when_its_archive_returns() {
+    let home = tempfile::tempdir().unwrap();
+    let (folder, away) = (home.path().join("archive"), home.path().join("away"));
+    fs::create_dir(&folder).unwrap();
+    let mut ledger = with_folder(&folder).await;
+    go_back(&mut ledger, None).await;
+    ledger.options.archive = in_folder(&folder, false);
+    fs::rename(&folder, &away).unwrap();
+    ledger.restart().await;
+    // One large value ends the segment, and leaves the copy with fewer entries than the archive.
+    let large = "x".repeat(ledger.options.segment_bytes_max as usize);
+    for _ in 0..2 {
+        ledger.node.append(put("large", &large)).await.unwrap();
+    }
+    eventually("a segment is sealed", async || ledger.node.sealed_segments() > 0).await;
+    let _ = fs::remove_dir_all(&folder);
+    fs::rename(&away, &folder).unwrap();
+    eventually("the copy is halted", async || {
+        ledger.node.ready().is_err_and(|why| why.contains(OLDER_COPY))
+    })
+    .await;
+    assert!(ledger.node.append(put("other", "value")).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copy_goes_back_deliberately_with_new_keys_and_an_empty_archive() {
     let (old, empty) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut ledger = with_folder(old.path()).await;

@@ -19,7 +19,6 @@ use crate::consensus::standing::{FirstLook, MANUAL};
 use crate::node::Node;
 use crate::node::archiving::reach::PROBE_TIMEOUT;
 use crate::node::base::duty::{Backoff, Duty, Step, Wake};
-use crate::store::log::history::FrameMatch;
 use crate::world::blocking;
 
 /// How often the node looks whether a source has begun to agree or to disagree.
@@ -49,12 +48,12 @@ impl SourceEnd {
         }
     }
 
-    /// Whether this node's log contains that history. `None` if its own root cannot be read.
+    /// Whether this node's log contains that history. `None` if its own frame or root cannot be read.
     async fn is_in_log(self, node: &Node) -> Option<bool> {
         let store = node.base().store.clone();
         match self {
             SourceEnd::Frame(end) => {
-                Some(store.log().compare_frame(end.last, Some(end.chain)) == FrameMatch::Same)
+                blocking::io(move || store.log().has_frame(end.last, end.chain)).await.ok()
             }
             SourceEnd::TreeHead(size, _) if size > store.applied_size() => Some(false),
             SourceEnd::TreeHead(size, root) => {

@@ -49,13 +49,16 @@ impl Log {
         if is_same { FrameMatch::Same } else { FrameMatch::Different }
     }
 
-    /// Whether the log has the frame `id` with this chain CRC. Unlike [`compare_frame`], it reads the frame, so the result is
-    /// also exact within a sealed segment. Blocks.
+    /// Whether the log has the frame `id` with this chain CRC. Unlike [`Self::compare_frame`], it is also exact within a sealed
+    /// segment, where it reads the frame. Blocks.
     ///
     /// # Errors
     /// The frame cannot be read.
     pub fn has_frame(&self, id: LogId, chain: u32) -> io::Result<bool> {
-        Ok(self.read_chain(id)? == Some(chain))
+        if self.is_within_sealed(id.index) {
+            return Ok(self.read_chain(id)? == Some(chain));
+        }
+        Ok(self.compare_frame(id, Some(chain)) == FrameMatch::Same)
     }
 
     /// Reads the chain CRC of the frame `id` from its segment. `None` if the log has another frame there, or none. Blocks.
@@ -69,7 +72,7 @@ impl Log {
         Ok((found.frame.log_id == id).then_some(found.chain))
     }
 
-    /// Whether this index lies within a sealed segment, so that only [`read_chain`] can find the chain CRC of its frame.
+    /// Whether this index lies within a sealed segment, so that only [`Self::read_chain`] can find the chain CRC of its frame.
     pub fn is_within_sealed(&self, index: LogIndex) -> bool {
         let state = self.inner.state.lock();
         state.sealed.last().is_some_and(|last| index < last.last_log_id.index)

@@ -39,13 +39,13 @@ async fn compare_with_archive(config: &Config, log: &SurvivorLog) -> Result<(), 
         let owner = bucket.owner().await?.filter(|owner| owner.cluster_id == log.cluster_id());
         let owner =
             owner.ok_or_else(|| Failure::user(format!("{url} is not this ledger's archive")))?;
-        Ok::<_, Failure>(bucket.last_archived(&owner).await?)
+        Ok::<_, Failure>(bucket.archive_end(&owner, 0).await?)
     };
     let last = last.await.map_err(|failure| {
         Failure::unexpected(format!("{NOT_COMPARED}: {}", failure.message))
             .hint("the file has this node's whole log. Repeat the export when the archive can be read, or without the setting `archive` if it is lost")
     })?;
-    let has_last = last.map_or(Ok(true), |(id, chain)| log.has_frame(id, chain));
+    let has_last = last.map_or(Ok(true), |end| log.has_frame(end.last, end.chain));
     if !has_last.map_err(Failure::caused(NOT_COMPARED))? {
         return Err(Failure::verification("the archive has acknowledged entries that this log lacks")
             .hint("the file has this node's whole log. Unless another survivor's export exits with code 0, use `scribe restore` instead, even if that gives fewer entries"));
