@@ -499,6 +499,12 @@ impl ConsensusNode {
         self.raft.metrics().borrow_watched().clone()
     }
 
+    /// Why this node's log lacks acknowledged entries, if it or its leader is known to be an older copy.
+    pub(crate) fn outdated(&self) -> Option<String> {
+        let standing = self.standing();
+        standing.halted().or_else(|| standing.halted_leader().filter(|_| !self.is_leader()))
+    }
+
     /// Makes [`Self::shutdown`] stop this server, and close the store.
     pub(crate) async fn own(&self, server: Server) {
         *self.own_server.lock().await = Some(server);

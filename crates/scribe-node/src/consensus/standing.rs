@@ -6,7 +6,7 @@
 //! | Proof | The node then | Until |
 //! |---|---|---|
 //! | a peer names a committed frame that this node has had, and now lacks | *stands aside*: it takes no part in Raft | it restarts |
-//! | the archive or a witness has a history that this leader lacks, and that is longer than its last agreed tree head | is *behind*: it only serves reads | that source agrees |
+//! | the archive or a witness has a history that this leader lacks, and that is longer than its last agreed tree head | is *behind*: it serves only stale reads | that source agrees |
 //!
 //! In both states the node is *halted*: it appends and signs nothing. A client that retries is faster than either proof, so
 //! the first new leaf after a start is held until each source has been asked once.

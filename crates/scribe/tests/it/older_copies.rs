@@ -68,6 +68,8 @@ async fn assert_is_halted(ledger: &mut TestLedger, words: &[&str]) {
     for said in [refusal, ledger.node.ready().unwrap_err()] {
         assert!(words.iter().chain([&OLDER_COPY]).all(|word| said.contains(word)), "{said}");
     }
+    let read = ledger.node.get("before").await.unwrap_err().to_string();
+    assert!(read.contains(OLDER_COPY), "{read}");
     assert!(ledger.value("before").is_some() && ledger.value("paid").is_none());
     assert_eq!(ledger.node.base().applied_size(), size);
     assert_eq!(LastSigned::load(&ledger.options.key_dir).unwrap(), signed);
@@ -208,15 +210,15 @@ async fn export_of_a_copy_names_the_entries_that_only_its_witness_knows() {
     let (mut ledger, mut witness) = with_witness().await;
     go_back(&mut ledger, Some(&witness)).await;
     let (data, keys) = (ledger.options.data_dir.clone(), ledger.options.key_dir.clone());
-    let export = async |setting: String| {
+    let export = async |setting: String, expected| {
         let mut export = command(data.parent().unwrap(), &["export", "--stale", "--out", "-"]);
         export.arg("--data-dir").arg(&data).arg("--key-dir").arg(&keys);
         export.env("SCRIBE_WITNESS", setting);
         let (code, _, said) = spawn_blocking(move || outcome(&mut export)).await.unwrap();
-        assert_eq!(code, 0, "{said}");
+        assert_eq!(code, expected, "{said}");
         said
     };
-    let said = export(witness.address.to_string()).await;
+    let said = export(witness.address.to_string(), 3).await;
     let (_, cosigned) = witness.witness().sizes()[0];
     let loss = format!("the witness `witness.example/w` has cosigned {cosigned}\n");
     assert!(said.contains("lacks acknowledged entries") && said.contains(&loss), "{said}");
@@ -226,7 +228,7 @@ async fn export_of_a_copy_names_the_entries_that_only_its_witness_knows() {
     ledger.restart().await;
     while publish(&ledger.node, "forked").await.size <= cosigned {}
     ledger.node.shutdown().await;
-    let said = export(witness.address.to_string()).await;
+    let said = export(witness.address.to_string(), 3).await;
     assert!(said.contains(&format!("has cosigned {cosigned}, which end differently")), "{said}");
 
     // Another witness has seen only this history.
@@ -236,12 +238,29 @@ async fn export_of_a_copy_names_the_entries_that_only_its_witness_knows() {
     ledger.restart().await;
     wait_for_cosignature(&ledger.node, &other).await;
     ledger.node.shutdown().await;
-    let said = export(other.address.to_string()).await;
+    let said = export(other.address.to_string(), 0).await;
     assert!(said.contains("the log has all entries that the witness"), "{said}");
 
     witness.stop().await;
-    let said = export(witness.address.to_string()).await;
+    let said = export(witness.address.to_string(), 0).await;
     assert!(said.contains("not compared with the witness `witness.example/w`"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_of_a_copy_fails_if_its_key_directory_has_signed_more() {
+    let mut ledger = TestLedger::start().await;
+    let home = ledger.directory.path().to_owned();
+    ledger.node.shutdown().await;
+    copy_dir(&home.join("data"), &home.join("older"));
+    ledger.restart().await;
+    publish(&ledger.node, "paid").await;
+    ledger.node.shutdown().await;
+    for (data, expected) in [("data", 0), ("older", 3)] {
+        let export = ["export", "--stale", "--out", "-", "--key-dir", "keys", "--data-dir", data];
+        let (code, lines, said) = outcome(&mut command(&home, &export));
+        assert!(code == expected && !lines.is_empty(), "{said}");
+        assert_eq!(said.contains("the key directory has signed"), code == 3, "{said}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -512,4 +531,16 @@ async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
     ok(command(home, &["export", "--stale", "--out", "export"]).args(directories));
     let export = fs::read_to_string(home.join("export")).unwrap();
     assert!(export.contains("\"payment\"") && !export.contains("second-history"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_does_not_start_with_the_join_token_of_another_cluster() {
+    let (mut own, other) = (TestCluster::new(1).await, TestCluster::new(1).await);
+    let token = other.node(1).rooms().members.join_token(Duration::from_secs(600)).unwrap();
+    own.stop_and_release(1).await;
+    let mut serve = command(own.data_dir(1).parent().unwrap(), &["serve", "--stop-with-stdin"]);
+    serve.args(["--data-dir", "data", "--key-dir", "keys", "--http-addr", "127.0.0.1:0"]);
+    serve.args(["--raft-addr", "127.0.0.1:0", "--join", &token.to_string()]);
+    let (code, _, said) = outcome(serve.stdin(std::process::Stdio::null()));
+    assert!(code == 1 && said.contains("from another cluster"), "{said}");
 }

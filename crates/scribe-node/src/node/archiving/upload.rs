@@ -178,7 +178,7 @@ impl Duty<Archiving> for Upload {
         };
         if matches!(error, UploadError::Taken { .. } | UploadError::Ahead { .. }) {
             // A leader that is cut off or was paused finds its successor's objects. Those are not another ledger's.
-            let is_confirmed = archiving.base.barrier().await.is_ok();
+            let is_confirmed = archiving.base.barrier.wait().await.is_ok();
             if !is_confirmed || *leadership.borrow() != now {
                 return Ok(archiving.base.new_leadership().or(Wake::after(FIRST_PAUSE)));
             }

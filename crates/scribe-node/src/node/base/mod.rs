@@ -74,6 +74,10 @@ impl Base {
         let waited = tokio::time::timeout(REQUEST_TIMEOUT, self.barrier.wait()).await;
         match waited {
             Ok(Ok(())) => {
+                // A majority of older copies confirms values that the ledger has replaced.
+                if let Some(reason) = self.consensus.outdated() {
+                    return Err(ReadError::Unavailable(reason));
+                }
                 self.lease.confirm(began);
                 Ok(self.applied_size())
             }
@@ -108,7 +112,7 @@ impl Base {
         })
     }
 
-    /// As [`Self::entry`]. Waits for the disk on another thread.
+    /// As [`crate::node::Node::entry`]. Waits for the disk on another thread.
     pub async fn read_entry(&self, index: LeafIndex) -> Result<Option<Entry>, ReadError> {
         Ok(self.store.read_entry(index).await?.map(Entry::with_value).transpose()?)
     }

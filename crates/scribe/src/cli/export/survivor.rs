@@ -8,21 +8,38 @@ use crate::cli::common::serving::archive::open_existing;
 use crate::cli::settings::Config;
 use crate::node::survivor::SurvivorLog;
 
-/// Says how the log compares with each source in the settings. Only the archive decides the exit code, because only it
-/// can supply the missing entries: a log that lacks a witness's entries may still be the best that is left.
+/// Says how the log compares with the node's record of what was signed, and with each source in the settings.
 ///
 /// # Errors
-/// The archive has entries that the log lacks (exit 3), or cannot be read.
+/// One of them knows entries that the log lacks (exit 3), or the archive cannot be read.
 pub(super) async fn compare_with_sources(
     arguments: &Arguments,
     log: &SurvivorLog,
 ) -> Result<(), Failure> {
     let config = arguments.directory.load()?;
-    let compared = compare_with_archive(&config, log).await;
+    let archive = compare_with_archive(&config, log).await;
+    let mut losses = Vec::from_iter(
+        log.signed_size
+            .filter(|signed| *signed > log.size())
+            .map(|signed| format!("the key directory has signed {signed}")),
+    );
     for address in &config.witnesses {
-        say(compare_with_witness(address, log).await);
+        match compare_with_witness(address, log).await {
+            Ok(line) => say(line),
+            Err(loss) => losses.push(loss),
+        }
     }
-    compared
+    if losses.is_empty() {
+        return archive;
+    }
+    // Only the archive can supply the missing entries, so its advice comes first.
+    let advice = archive.err().map_or_else(Vec::new, |it| [vec![it.message], it.hints].concat());
+    let (own, losses) = (log.size(), losses.join(", and "));
+    let lacks = format!("this log lacks acknowledged entries: it has {own}, but {losses}");
+    Err(Failure { hints: advice, ..Failure::verification(lacks) }.hint(
+        "the file has this node's whole log. Look for another node or a newer snapshot that has the rest. If the archive \
+         lacks them too, they are lost: import this file, and have clients send those writes again",
+    ))
 }
 
 /// Checks that a survivor has the archive's last frame, if its settings name an archive. A later term would not show that,
@@ -55,10 +72,17 @@ async fn compare_with_archive(config: &Config, log: &SurvivorLog) -> Result<(), 
 }
 
 /// Returns the line that reports the result.
-async fn compare_with_witness(address: &WitnessAddress, log: &SurvivorLog) -> String {
+///
+/// # Errors
+/// What the witness has cosigned, if the log lacks it.
+async fn compare_with_witness(
+    address: &WitnessAddress,
+    log: &SurvivorLog,
+) -> Result<String, String> {
     let witness = format!("the witness `{}`", address.key.name());
-    let not_compared =
-        |why: &str| format!("not compared with {witness}, which may know of later entries: {why}");
+    let not_compared = |why: &str| {
+        Ok(format!("not compared with {witness}, which may know of later entries: {why}"))
+    };
     let signed = match Witness::new(address.clone()) {
         Ok(client) => client.last_checkpoint(&log.origin).await,
         Err(error) => return not_compared(&error.to_string()),
@@ -66,15 +90,13 @@ async fn compare_with_witness(address: &WitnessAddress, log: &SurvivorLog) -> St
     let Some(signed) = signed else {
         return not_compared("it is not responding, or serves no checkpoint of this ledger");
     };
-    let (cosigned, own) = (signed.checkpoint().size, log.size());
+    let cosigned = signed.checkpoint().size;
     match log.has_entries_of(&signed) {
-        Ok(Some(true)) => format!("the log has all entries that {witness} has cosigned"),
-        Ok(Some(false)) => format!(
-            "warning: this log lacks acknowledged entries: it has {own}, but {witness} has cosigned {cosigned}{}\n\
-             hint: look for another node or a newer snapshot that has them. If the archive lacks them too, they are lost, and \
-             clients must send those writes again",
-            if cosigned > own { "" } else { ", which end differently" }
-        ),
+        Ok(Some(true)) => Ok(format!("the log has all entries that {witness} has cosigned")),
+        Ok(Some(false)) if cosigned > log.size() => {
+            Err(format!("{witness} has cosigned {cosigned}"))
+        }
+        Ok(Some(false)) => Err(format!("{witness} has cosigned {cosigned}, which end differently")),
         Ok(None) => not_compared("its checkpoint is not signed with the newest key in this log"),
         Err(error) => not_compared(&error.to_string()),
     }

@@ -20,12 +20,13 @@ use crate::world::disk::real::RealDisk;
 
 const FILE_LENGTH_MAX: u64 = 64 * 1_024;
 
-/// Joins the cluster of `token`, which is a token or the path of a file with one. A member ignores it.
+/// Joins the cluster of `token`, which is a token or the path of a file with one. A member of that cluster ignores it.
 ///
 /// # Errors
 /// A wrong token, directories of another ledger, an unusable address, or a refusal by the cluster.
 pub(super) async fn join(token: &str, options: &mut NodeOptions) -> Result<(), Failure> {
     if let Some(files) = ClusterFiles::load(&options.key_dir)? {
+        expect_same_cluster(token, &files)?;
         tracing::info!(node = files.node_id, "a member already: the join token is not needed");
         return Ok(());
     }
@@ -39,6 +40,21 @@ pub(super) async fn join(token: &str, options: &mut NodeOptions) -> Result<(), F
     let files = join::join(&options.key_dir, &token, &address).await?;
     say(format_args!("joined as node {}", files.node_id));
     Ok(())
+}
+
+/// Rejects a token of another cluster. A used token may have been deleted, and one without TLS names no cluster.
+fn expect_same_cluster(token: &str, files: &ClusterFiles) -> Result<(), Failure> {
+    match read_token(token).map(|token| token.ca_fingerprint) {
+        Ok(theirs) if theirs != [0; 32] && theirs != files.ca()?.fingerprint() => {
+            Err(Failure::user(format!(
+                "the join token is from another cluster than `{}`, which belongs to node {}",
+                files.dir().display(),
+                files.node_id
+            ))
+            .hint("to join that cluster, set --data-dir and --key-dir to new directories; to start this member, omit --join"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The token in a text, or in the file that the text names.
