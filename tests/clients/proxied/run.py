@@ -98,7 +98,7 @@ def result_of(case: Case, printed: str, keys: list[str]) -> Result:
 
 def faults(binary: Binary, languages: list[str]) -> Iterator[str]:
     with workplace() as work:
-        node = Node(work / "node").start(binary)
+        node = Node(work / "node", "--insecure").start(binary)
         node.publish()
         vkey = node.ask(binary, "vkey").strip()
         urls = dict(zip(PROXIES, Nginx(work, [(rule, node.url) for rule in PROXIES.values()]).urls, strict=True))

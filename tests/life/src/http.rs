@@ -1,4 +1,4 @@
-//! HTTP/1.0 on a blocking socket: one request a connection, and no chunks. Enough for nodes and stores on this machine.
+//! HTTP on a blocking socket, with one request a connection. Enough for nodes and stores on this machine.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -96,16 +96,38 @@ impl Message {
     /// failed condition. Its response counts if it has arrived completely.
     fn exchange(&self, stream: io::Result<impl Read + Write>) -> Self {
         let response = stream.and_then(|mut stream| {
-            let sent =
-                self.write(format!("{} HTTP/1.0\r\nhost: localhost", self.line), &mut stream);
+            let sent = self.write(
+                format!("{} HTTP/1.1\r\nhost: localhost\r\nconnection: close", self.line),
+                &mut stream,
+            );
             let mut stream = BufReader::new(stream);
             let mut response =
                 Self::read_head(&mut stream).map_err(|error| sent.err().unwrap_or(error))?;
+            if response.header("transfer-encoding") == Some("chunked") {
+                response.headers.retain(|(name, _)| name != "transfer-encoding");
+                return Ok(response.with_body(read_chunks(&mut stream)?));
+            }
             let read = stream.read_to_end(&mut response.body);
             let length = response.header("content-length").and_then(|length| length.parse().ok());
             if length == Some(response.body.len()) { Ok(response) } else { read.map(|_| response) }
         });
         response.unwrap_or_else(|error| Self::new(format!("no response: {error}")))
+    }
+}
+
+fn read_chunks(from: &mut impl BufRead) -> io::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    loop {
+        let mut line = String::new();
+        from.read_line(&mut line)?;
+        let length = usize::from_str_radix(line.trim(), 16).map_err(io::Error::other)?;
+        if length == 0 {
+            return Ok(body);
+        }
+        let start = body.len();
+        body.resize(start + length, 0);
+        from.read_exact(&mut body[start..])?;
+        from.read_line(&mut line)?;
     }
 }
 

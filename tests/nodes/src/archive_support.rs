@@ -22,7 +22,7 @@ pub fn archive(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
         bucket,
         interval_ms: 3_600_000,
         keep_bytes: None,
-        tiles: false,
+        tiles: Some(false),
         first: false,
     })
 }

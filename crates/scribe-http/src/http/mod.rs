@@ -245,7 +245,8 @@ impl Server {
         purpose: Purpose,
     ) -> Result<Caller, ApiError> {
         check_head(request)?;
-        Caller::identify(&self.app, watch, request.uri().path(), request.headers(), purpose).await
+        let (path, version) = (request.uri().path(), request.version());
+        Caller::identify(&self.app, watch, path, version, request.headers(), purpose).await
     }
 
     async fn answer_to(

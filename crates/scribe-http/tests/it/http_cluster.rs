@@ -150,8 +150,24 @@ async fn web_pages_cannot_change_the_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_through_a_proxy_cannot_change_the_cluster() {
+async fn open_ledger_serves_a_proxy_only_its_health() {
     let server = TestServer::start().await;
+    server.must_put("a", b"secret").await;
+    for field in [("x-forwarded-for", "203.0.113.9"), ("via", "1.1 proxy")] {
+        for (method, target) in [("GET", "/v1/keys/a"), ("PUT", "/v1/keys/a"), ("GET", "/metrics")]
+        {
+            let reply = server.send(method, target, &[field], Some(b"")).await;
+            assert!(reply.problem(401, "unauthorized")["detail"].to_string().contains(field.0));
+        }
+        assert_eq!(server.send("GET", "/health/ready", &[field], None).await.status, 200);
+    }
+    assert_eq!(server.get("/v1/keys/a").await.text(), "secret");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_through_a_proxy_cannot_change_the_cluster() {
+    let insecure = scribe_http::http::HttpOptions { any_host: true, ..Default::default() };
+    let server = TestServer::start_with(insecure).await;
     for (method, target) in CHANGES {
         let fields = [("content-type", "application/json"), ("x-forwarded-for", "203.0.113.9")];
         let reply = server.send(method, target, &fields, Some(b"{}")).await;

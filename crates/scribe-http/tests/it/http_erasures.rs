@@ -148,10 +148,13 @@ async fn bad_request_erases_nothing() {
         let problem = server.post(ERASURES, &body).await.problem(status, code);
         assert!(problem["detail"].as_str().unwrap().contains(says), "{body}: {problem}");
     }
-    // On an open ledger, a proxy's clients may write, but not erase.
+    // On an open ledger, a proxy's clients may not erase.
     let headers = [("content-type", "application/json"), ("x-forwarded-for", "192.0.2.1")];
     let body = json!({ "action": "erase", "key": "a" }).to_string();
-    server.send("POST", ERASURES, &headers, Some(body.as_bytes())).await.problem(403, "forbidden");
+    server
+        .send("POST", ERASURES, &headers, Some(body.as_bytes()))
+        .await
+        .problem(401, "unauthorized");
     assert_eq!(server.node.base().applied_size(), size);
     assert_eq!(server.get("/v1/keys/a").await.text(), "kept");
 }

@@ -210,7 +210,7 @@ async fn open(
         bucket: bucket.clone(),
         interval_ms: 0,
         keep_bytes: None,
-        tiles: false,
+        tiles: Some(false),
         first: false,
     };
     let reading = NodeOptions { archive: Some(archive), ..options.clone() };

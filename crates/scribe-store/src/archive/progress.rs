@@ -23,8 +23,8 @@ pub struct ArchiveOptions {
     pub interval_ms: u64,
     /// Bytes of sealed segments that stay on the disk; `None`: all.
     pub keep_bytes: Option<u64>,
-    /// Whether the archive also shows tiles and checkpoint.
-    pub tiles: bool,
+    /// Whether the archive also shows tiles and checkpoint. `None`: yes, but an encrypted archive gets no key names.
+    pub tiles: Option<bool>,
     /// Whether no checkpoint is signed that the archive does not hold.
     pub first: bool,
 }
@@ -244,8 +244,13 @@ mod tests {
 
     fn archive() -> Archive {
         let bucket = Bucket::in_store(Arc::new(InMemory::new()));
-        let options =
-            ArchiveOptions { bucket, interval_ms: 1, keep_bytes: None, tiles: false, first: false };
+        let options = ArchiveOptions {
+            bucket,
+            interval_ms: 1,
+            keep_bytes: None,
+            tiles: Some(false),
+            first: false,
+        };
         Archive::new(options, Arc::new(Background::start().unwrap()))
     }
 

@@ -269,7 +269,7 @@ async fn restore_and_check_name_what_they_have_not_read() {
     let home = tempfile::tempdir().unwrap();
     let folder = tempfile::tempdir().unwrap();
     let archive = crate::archive_support::in_folder(folder.path(), false)
-        .map(|archive| ArchiveOptions { tiles: true, ..archive });
+        .map(|archive| ArchiveOptions { tiles: Some(true), ..archive });
     let ledger = TestLedger::start_with(|options| options.archive = archive).await;
     crate::archive_support::fill(&ledger, 0..300).await;
     ledger.node.rooms().archiving.mirror(&publish(&ledger.node, "last").await).await.unwrap();

@@ -73,10 +73,10 @@ async fn plain_archive_is_copied_under_a_key_and_the_node_follows_with_its_evict
     let said = ok(&format!("archive copy {plain} {copy} {key}"));
     assert!(said.contains("were not read again") && said.contains(&first), "{said}");
     std::fs::remove_file(home.join("copy/copied")).unwrap();
-    assert_eq!(
-        (contents(&home.join("plain")), files(&home.join("copy"))),
-        (before, files(&home.join("plain")))
-    );
+    let mut without_names = files(&home.join("plain"));
+    without_names.retain(|name| !name.starts_with("tile/entries/"));
+    assert!(without_names.len() < before.len());
+    assert_eq!((contents(&home.join("plain")), files(&home.join("copy"))), (before, without_names));
     fails(&format!("archive check {copy}"), 1, &format!("needs these keys: {first}"));
 
     let mut node = NodeProcess::new(home.to_owned());
@@ -135,4 +135,33 @@ async fn export_past_gaps_saves_the_entries_whose_key_is_left() {
     assert!(saved.contains("older-value") && !saved.contains("newer-value"));
     assert_eq!(run(home, "archive keygen other.keys").0, 0);
     assert_ne!(export("other.keys").0, 0);
+}
+
+#[test]
+fn encrypted_archive_shows_key_names_only_on_request() {
+    for (tiles, has_names) in [("auto", false), ("true", true)] {
+        let home = tempfile::tempdir().unwrap();
+        let (folder, keys) = (home.path().join("archive"), home.path().join("archive.keys"));
+        std::fs::create_dir(&folder).unwrap();
+        let keys = keys.to_str().unwrap();
+        crate::processes::ok(&mut crate::processes::command(
+            home.path(),
+            &["archive", "keygen", keys],
+        ));
+        let url = format!("file://{}", folder.display());
+        let mut serve = crate::processes::command(home.path(), &["serve", "--archive", &url]);
+        serve.args(["--http-addr", "127.0.0.1:0", "--archive-interval", "1s"]);
+        serve.args(["--archive-key-file", keys, &format!("--archive-tiles={tiles}")]);
+        let mut node = scribe_rig::Server::new(home.path().join("said"));
+        node.start(&mut serve).unwrap();
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(120);
+        // The checkpoint follows its tiles.
+        while !folder.join("checkpoint").exists() {
+            assert!(std::time::Instant::now() < deadline, "no checkpoint was stored");
+            std::thread::sleep(std::time::Duration::from_millis(50));
+        }
+        node.stop().unwrap();
+        assert!(folder.join("tile/0").exists());
+        assert_eq!(folder.join("tile/entries").exists(), has_names, "{tiles}");
+    }
 }

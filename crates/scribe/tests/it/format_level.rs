@@ -215,7 +215,7 @@ fn folder_archive(folder: &Path) -> (String, Option<ArchiveOptions>) {
             bucket,
             interval_ms: 20,
             keep_bytes: None,
-            tiles: false,
+            tiles: Some(false),
             first: false,
         }),
     )

@@ -186,7 +186,7 @@ fn with_archive(home: &Path) -> NodeOptions {
         bucket: bucket(home),
         interval_ms: 20,
         keep_bytes: None,
-        tiles: false,
+        tiles: Some(false),
         first: false,
     };
     NodeOptions { archive: Some(archive), ..options(home) }

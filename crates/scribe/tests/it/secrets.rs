@@ -129,3 +129,15 @@ async fn logs_show_no_private_key() {
         assert!(!said.contains(secret), "a log shows a join token");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_its_owner_can_enter_a_new_or_an_existing_data_directory() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let mut ledger = crate::test_ledger::TestLedger::start().await;
+    let data_dir = ledger.options.data_dir.clone();
+    let mode = || data_dir.metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!(mode(), 0o700);
+    std::fs::set_permissions(&data_dir, std::fs::Permissions::from_mode(0o755)).unwrap();
+    ledger.restart().await;
+    assert_eq!(mode(), 0o700);
+}

@@ -492,7 +492,7 @@ async fn each_checkpoint_in_the_archive_has_its_tiles() {
     let store = store();
     let mut ledger = TestLedger::start_with(|options| {
         options.archive = archive(&store).map(|archive| ArchiveOptions {
-            tiles: true,
+            tiles: Some(true),
             interval_ms: 20,
             ..archive
         });
@@ -544,7 +544,7 @@ async fn tile_that_is_lost_before_its_checkpoint_is_sent_again() {
     let store = store();
     let ledger = TestLedger::start_with(|options| {
         options.archive = archive(&store).map(|archive| ArchiveOptions {
-            tiles: true,
+            tiles: Some(true),
             interval_ms: 500,
             ..archive
         });
@@ -572,7 +572,7 @@ async fn tile_that_is_lost_before_its_checkpoint_is_sent_again() {
 async fn slow_upload_is_no_problem_and_its_checkpoint_follows() {
     let slow = Arc::new(ThrottledStore::new(store(), ThrottleConfig::default()));
     let store: Arc<dyn ObjectStore> = slow.clone();
-    let with_tiles = |archive| ArchiveOptions { tiles: true, interval_ms: 50, ..archive };
+    let with_tiles = |archive| ArchiveOptions { tiles: Some(true), interval_ms: 50, ..archive };
     let ledger =
         TestLedger::start_with(|options| options.archive = archive(&store).map(with_tiles)).await;
     let (node, bucket) = (&ledger.node, Bucket::in_store(store));

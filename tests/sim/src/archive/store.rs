@@ -247,7 +247,7 @@ impl Store {
             Chance::new(self.seed, &format!("keep {machine}")).percent(keep_all_percent);
         let bucket = Bucket::in_store(Arc::new(Link { store: self.clone(), machine }));
         let keep_bytes = (!keeps_all).then_some(keep_bytes);
-        ArchiveOptions { bucket, interval_ms, keep_bytes, tiles, first }
+        ArchiveOptions { bucket, interval_ms, keep_bytes, tiles: Some(tiles), first }
     }
 
     pub fn count(&self, what: &'static str) {

@@ -141,6 +141,7 @@ impl Caller {
         app: &App,
         watch: &Watch,
         path: &str,
+        version: http::Version,
         fields: &HeaderMap,
         purpose: Purpose,
     ) -> Result<Caller, ApiError> {
@@ -184,7 +185,7 @@ impl Caller {
         }
         if !rules.is_closed() {
             pages::check(&app.options, path, fields)?;
-            pages::check_peer(&app.options, peer, path)?;
+            pages::check_peer(&app.options, peer, version, fields)?;
         }
         Ok(Caller { rules, who: Who::Anyone, is_current })
     }

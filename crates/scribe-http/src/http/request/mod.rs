@@ -8,6 +8,7 @@ pub(super) mod jwt;
 pub(crate) mod key_path;
 pub(crate) mod operator;
 pub(crate) mod pages;
+mod proxies;
 pub(crate) mod query;
 pub(crate) mod range;
 

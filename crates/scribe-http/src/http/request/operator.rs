@@ -9,13 +9,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
-use http::header::{FORWARDED, ORIGIN, VIA};
+use http::header::ORIGIN;
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, Method, Version};
+use http::{HeaderMap, Method, Version};
 use scribe_client::code::ErrorCode;
 
 use super::media_type;
 use super::pages::names_an_address;
+use super::proxies::proxy_sign;
 use crate::access::not_allowed::NotAllowed;
 use crate::http::app::App;
 use crate::http::patience::{Peer, Watch};
@@ -23,19 +24,6 @@ use crate::http::reply::error::ApiError;
 
 const HINT: &str = "run `scribe cluster …` on the node's own machine, against its loopback address (--server \
                     http://127.0.0.1:PORT); a node that clients elsewhere reach listens on 0.0.0.0 for that";
-
-/// Headers that proxies add, besides all that begin with `x-forwarded`.
-const FORWARDING: [HeaderName; 9] = [
-    FORWARDED,
-    VIA,
-    HeaderName::from_static("x-real-ip"),
-    HeaderName::from_static("x-client-ip"),
-    HeaderName::from_static("x-cluster-client-ip"),
-    HeaderName::from_static("x-original-forwarded-for"),
-    HeaderName::from_static("x-envoy-external-address"),
-    HeaderName::from_static("true-client-ip"),
-    HeaderName::from_static("cf-connecting-ip"),
-];
 
 /// Proof that a request may change the cluster. Every handler that changes it must take one.
 #[derive(Debug)]
@@ -120,16 +108,6 @@ pub(crate) fn check(
         ));
     }
     Ok(())
-}
-
-/// The header or version that reveals a proxy.
-fn proxy_sign(version: Version, fields: &HeaderMap) -> Option<String> {
-    let mut names = fields.keys();
-    let added = names
-        .find(|name| FORWARDING.contains(name) || name.as_str().starts_with("x-forwarded"))
-        .map(|name| format!("the header {name}"));
-    // nginx speaks HTTP/1.0 to a node by default; the command-line tool and curl speak HTTP/1.1.
-    added.or_else(|| (version < Version::HTTP_11).then(|| format!("the version {version:?}")))
 }
 
 #[cfg(test)]

@@ -9,8 +9,9 @@ use std::net::{IpAddr, SocketAddrV4};
 
 use http::header::{HOST, ORIGIN};
 use http::uri::Authority;
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue, Version};
 
+use super::proxies::proxy_sign;
 use crate::access::not_allowed::NotAllowed;
 use crate::http::options::HttpOptions;
 use crate::http::reply::error::ApiError;
@@ -78,13 +79,28 @@ pub(super) fn check_origin(path: &str, fields: &HeaderMap) -> Result<(), ApiErro
     .leaving_request_unread())
 }
 
-/// Refuses clients on other machines while the ledger is open, unless `--insecure` allows them.
+/// Refuses clients on other machines while the ledger is open, unless `--insecure` allows them. A proxy on this machine
+/// brings such clients, too.
 ///
 /// # Errors
 /// 401: with a token, they could come.
-pub(crate) fn check_peer(options: &HttpOptions, peer: IpAddr, path: &str) -> Result<(), ApiError> {
-    if options.any_host || peer.to_canonical().is_loopback() || path.starts_with("/health/") {
+pub(crate) fn check_peer(
+    options: &HttpOptions,
+    peer: IpAddr,
+    version: Version,
+    fields: &HeaderMap,
+) -> Result<(), ApiError> {
+    if options.any_host {
         return Ok(());
+    }
+    if peer.to_canonical().is_loopback() {
+        let Some(sign) = proxy_sign(version, fields) else { return Ok(()) };
+        return Err(NotAllowed::unknown(
+            &format!("authentication is disabled, so this node serves no request from a proxy, found {sign}"),
+            "`scribe access add NAME --write PREFIX/` on the node's machine enables authentication. If the proxy controls \
+             access, start the node with --insecure",
+        )
+        .into());
     }
     Err(NotAllowed::unknown(
         "authentication is disabled, so this node serves only its own machine",

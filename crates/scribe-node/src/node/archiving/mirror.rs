@@ -147,7 +147,15 @@ fn text(error: impl std::fmt::Display) -> String {
 
 async fn public_of(archiving: &Archiving) -> Result<Public, String> {
     let rules = archiving.base.access().await.map_err(text)?;
-    Ok(if rules.is_closed() { rules.public() } else { Public::Names })
+    let hides_names = archiving
+        .state
+        .archive
+        .as_ref()
+        .is_some_and(|archive| archive.options.bucket.hides_names(archive.options.tiles));
+    Ok(match if rules.is_closed() { rules.public() } else { Public::Names } {
+        Public::Names if hides_names => Public::Proofs,
+        public => public,
+    })
 }
 
 impl<'a> Mirror<'a> {

@@ -368,7 +368,7 @@ impl Node {
             }
             None => node.start_duty(upkeep::Upkeep),
         }
-        if let Some(archive) = archive.filter(|archive| archive.options.tiles) {
+        if let Some(archive) = archive.filter(|archive| archive.options.tiles != Some(false)) {
             let tiles = mirror::SendTiles::new(archive);
             node.spawn_at_low_priority(mirror::SendTiles::NAME, |inner| {
                 run::run(inner, |node| &node.inner.archiving, tiles)

@@ -1,5 +1,8 @@
 //! Opens the store of a data directory. Each command and each start does it here, so each can read evicted segments.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::archive::remote::Remote;
@@ -44,7 +47,26 @@ pub(crate) fn open_store(
         },
     };
     let (store, report) = Store::open(disk, &options.data_dir, identity, store_options)?;
+    make_private(&options.data_dir, store.log().last().is_none());
     Ok(OpenStore { store, report, remote })
+}
+
+/// Segments hold the values in plain text, so only the directory's owner may enter it.
+fn make_private(data_dir: &Path, is_new: bool) {
+    // A simulated disk has no such directory.
+    let Ok(mode) = data_dir.metadata().map(|found| found.permissions().mode() & 0o7777) else {
+        return;
+    };
+    if mode & 0o077 == 0 {
+        return;
+    }
+    let directory = data_dir.display();
+    match std::fs::set_permissions(data_dir, Permissions::from_mode(mode & !0o077)) {
+        Ok(()) if is_new => {}
+        Ok(()) => tracing::info!(%directory, "only its owner may now read the data directory"),
+        // A volume's mount point may belong to root, with access through a group.
+        Err(error) => tracing::warn!(%directory, %error, "cannot make the data directory private"),
+    }
 }
 
 /// As [`open_store`], for a command that works on a stopped node.

@@ -172,9 +172,11 @@ settings! {
         "amount of the log to keep on the local disk, such as 100GiB; older entries are read from the archive",
         /// Bytes of the log that stay on this disk; `None`: all.
         archive_keep_bytes: Option<u64> = archive_keep;
-    "archive_tiles", Kind::Flag, "true",
-        "also store tiles and the checkpoint in the archive for auditors, to the extent that `scribe access public` allows",
-        archive_tiles: bool = flag;
+    "archive_tiles", Kind::Flag, "auto",
+        "also store tiles and the checkpoint in the archive for auditors, to the extent that `scribe access public` allows: \
+         true, false, or auto, which leaves key names out of an encrypted archive",
+        /// `None` for `auto`.
+        archive_tiles: Option<bool> = flag_or_auto;
     "archive_first", Kind::Flag, "false",
         "sign a checkpoint only after its entries are archived, so that no signed entry is lost even if every node is",
         archive_first: bool = flag;
