@@ -296,7 +296,12 @@ fn write_report(path: &Path, shown: &impl Serialize) -> Result<(), Failure> {
 }
 
 fn text(report: &AuditReport) -> String {
-    let mut lines = vec!["valid: the audit found no fault".to_owned()];
+    // A forger's own ledger has matching hashes, too.
+    let verdict = match report.signatures.by_policy.is_empty() {
+        true => "the hashes match, but no trusted key has confirmed that this is your ledger",
+        false => "valid: the audit found no fault",
+    };
+    let mut lines = vec![verdict.to_owned()];
     let mut line = |name: &str, value: String| lines.push(format!("{name:<11} {value}"));
     if let Some(origin) = &report.origin {
         line("ledger", show_origin(origin));

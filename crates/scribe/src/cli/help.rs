@@ -75,7 +75,7 @@ const MAIN_COMMANDS: [MainCommand; 13] = [
     },
     MainCommand {
         name: "verify",
-        flags: "vkey policy value entry-key conclusive csv",
+        flags: "vkey policy value entry-key csv",
         examples: &[
             "verify 7.proof --vkey ledger.vkey",
             "verify march.evidence --policy policy.txt --csv march.csv",

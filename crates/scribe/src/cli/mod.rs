@@ -84,7 +84,7 @@ use self::output::{Exit, Failure};
   $ scribe prove greeting --values --out greeting.proof
   $ scribe verify greeting.proof --vkey ledger.vkey
 
-Exit codes: 0 success, 1 user error, 2 other failure, 3 failed check or proof."
+Exit codes: 0 success, 1 user error, 2 other failure, 3 failed check or proof, 4 inconclusive result."
 )]
 struct CommandLine {
     #[command(subcommand)]

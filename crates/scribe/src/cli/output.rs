@@ -1,4 +1,4 @@
-//! How commands print and fail: data on stdout, messages on stderr, four exit codes.
+//! How commands print and fail: data on stdout, messages on stderr, five exit codes.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -67,6 +67,8 @@ pub(crate) enum Exit {
     Unexpected = 2,
     /// A check or a proof failed.
     Verification = 3,
+    /// The file is valid, but its result may be incomplete.
+    Inconclusive = 4,
 }
 
 /// Why a command failed: a message, next steps and an exit code.
@@ -98,6 +100,12 @@ impl Failure {
 
     pub(crate) fn verification(message: impl Display) -> Failure {
         Failure::new(Exit::Verification, message)
+    }
+
+    /// A valid file whose verdict says why it may lack results.
+    pub(super) fn inconclusive() -> Failure {
+        Failure::new(Exit::Inconclusive, "the file is valid, but its result is not conclusive")
+            .hint("the verdict says what may be missing. To accept that, pass --conclusive=false")
     }
 
     /// A proof or a signed file that does not hold.

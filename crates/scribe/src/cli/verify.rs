@@ -45,6 +45,7 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 ///
 /// Specify what you trust: either the ledger's public key (--vkey), or a trust policy that also lists its nodes
 /// (--policy). Obtain the key or policy independently of the file. If verification fails, the command exits with code 3.
+/// If the file is valid, but its result is not conclusive, the command exits with code 4.
 ///
 /// A signed result (`scribe query --out`) contains the results of a query and the nodes' statement that there are no
 /// others. The command prints the query and anything that makes the result inconclusive. Check that it is the query you
@@ -81,12 +82,12 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 Example: verify a signed result and export it as CSV
   $ scribe verify march.evidence --policy policy.txt --csv march.csv --column verb
 
-Example: in a script, accept only a conclusive result for this exact query
-  $ scribe verify march.evidence --policy policy.txt --conclusive --prefix audit/app \\
+Example: in a script, accept only a result for this exact query
+  $ scribe verify march.evidence --policy policy.txt --prefix audit/app \\
       --query user:ann --time at --from 2026-03-01 --until 2026-04-01 --up-to 2026-04-02
 
 Example: the same for everything that a person did, in all described logs
-  $ scribe verify march.evidence --policy policy.txt --conclusive --descriptions logs.json \\
+  $ scribe verify march.evidence --policy policy.txt --descriptions logs.json \\
       --prefix audit/ --who ann@example.com --from 2026-03-01 --until 2026-04-01
 
 Example: verify that the value of an old receipt was erased rather than lost
@@ -165,9 +166,11 @@ pub(crate) struct Arguments {
     /// Fail unless the file includes the values of its results
     #[arg(long, conflicts_with = "old")]
     values: bool,
-    /// Fail if a query result may be incomplete, for example because some values were erased, or because its time range had not yet ended when the query ran
-    #[arg(long, conflicts_with = "old")]
-    conclusive: bool,
+    /// Exit with code 4 if the result of a query or search may be incomplete, for example because some values were erased,
+    /// or because its time range had not yet ended. Pass --conclusive=false to accept such a result [default: true]
+    #[arg(long, value_name = "BOOL", conflicts_with = "old")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    conclusive: Option<bool>,
     /// Write the search results as CSV to this file; use `-` for stdout. Cells that a spreadsheet would treat as
     /// formulas are prefixed with '
     #[arg(long, value_name = "FILE", conflicts_with = "old")]
@@ -213,7 +216,8 @@ impl Arguments {
     }
 
     fn insists_on_question(&self) -> bool {
-        let has_flag = self.all || self.current || self.ledger_time || self.conclusive;
+        let has_flag =
+            self.all || self.current || self.ledger_time || self.conclusive == Some(true);
         let has_question = self.condition.is_some() || self.expects_signed_result();
         has_flag || has_question || self.time.is_some() || self.from.or(self.until).is_some()
     }
@@ -230,13 +234,21 @@ impl Arguments {
         self.described || !self.who.is_empty()
     }
 
+    /// The last step, after the verdict and the table of a valid file.
+    fn expect_conclusive(&self, is_conclusive: bool) -> Result<(), Failure> {
+        if is_conclusive || self.conclusive == Some(false) {
+            return Ok(());
+        }
+        Err(Failure::inconclusive())
+    }
+
     fn prints_csv(&self) -> bool {
         self.csv.as_ref().is_some_and(|csv| csv.as_os_str() == "-")
     }
 }
 
 /// # Errors
-/// Exit 3 if the verification fails, exit 1 if a file cannot be read.
+/// Exit 3 if the verification fails, exit 4 if the result is not conclusive, exit 1 if a file cannot be read.
 pub(crate) fn run(mut arguments: Arguments) -> Result<(), Failure> {
     (arguments.vkey, arguments.policy) = or_variables(&arguments.vkey, &arguments.policy);
     let output = Output::new(arguments.output.output);

@@ -281,8 +281,9 @@ async fn audit_command_reports_what_it_checked() {
         assert_eq!(code, 0, "{stderr}");
         assert!(stdout.contains("valid: the audit found no fault"), "{stdout}");
         assert!(!stderr.contains("a key that you trust"), "{stderr}");
-        let (code, _, stderr) = run(&[what]);
+        let (code, stdout, stderr) = run(&[what]);
         assert_eq!(code, 0, "{stderr}");
+        assert!(stdout.starts_with("the hashes match"), "{stdout}");
         assert!(
             stderr.contains("no signature was checked against a key that you trust"),
             "{stderr}"

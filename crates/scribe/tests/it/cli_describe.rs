@@ -168,13 +168,13 @@ fn each_gap_makes_the_result_inconclusive_and_names_its_stream() {
             "--since $(scribe put {key} {:?} --output json | grep -o '\"index\":[0-9]*' | cut -d: -f2)",
             event.to_string()
         );
-        expect(&node, 3, text, &signed.replace("--out", &format!("{since} --out")));
+        expect(&node, 4, text, &signed.replace("--out", &format!("{since} --out")));
         expect(&node, 0, text, &format!("scribe query audit/ {ANN}"));
     }
-    expect(&node, 3, "1 event without “@who”", "scribe verify file --policy policy --conclusive");
+    expect(&node, 4, "1 event without “@who”", "scribe verify file --policy policy --conclusive");
     expect(
         &node,
-        3,
+        4,
         "--may-lack @who",
         "scribe verify file --policy policy --conclusive --may-lack '\"@who\"'",
     );
@@ -222,7 +222,7 @@ fn blank_actor_is_missing_and_a_longer_actor_is_named() {
     let signed = format!(
         "scribe query audit/ {ANN} --out file && scribe verify file --policy policy --conclusive"
     );
-    expect(&node, 3, "audit/app has events without @who", &signed);
+    expect(&node, 4, "audit/app has events without @who", &signed);
 }
 
 #[test]

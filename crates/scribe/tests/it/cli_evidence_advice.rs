@@ -86,8 +86,8 @@ fn each_form_of_time_gives_a_complete_march() {
     let query = advised(&warned, "query");
     assert!(query.ends_with(MARCH), "{query}");
     assert_eq!(indexes(&out(&served, &format!("{query} --output json"))), march);
-    has(&verify(&served, "search", 0).0, "`scribe query --time at --out FILE`");
-    verify(&served, "search --conclusive", 3);
+    has(&verify(&served, "search", 4).0, "`scribe query --time at --out FILE`");
+    verify(&served, "search --conclusive=false", 0);
 
     out(&served, &format!("{query} --out signed"));
     let said = verify(&served, "signed --conclusive", 0).0;

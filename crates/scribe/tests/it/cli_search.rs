@@ -53,12 +53,17 @@ fn unreadable_times_are_never_denied() {
     says(
         &served,
         "verify e --vkey vkey",
-        0,
+        4,
         "or else a ledger time, in March 2024 UTC. There may be others",
     );
-    says(&served, "verify e --vkey vkey", 0, "attested by any one node of the ledger");
-    says(&served, "verify e --vkey vkey --output json", 0, r#""open":["time"]"#);
-    says(&served, "verify e --vkey vkey --conclusive", 3, "does not match --conclusive");
+    says(
+        &served,
+        "verify e --vkey vkey --conclusive=false",
+        0,
+        "attested by any one node of the ledger",
+    );
+    says(&served, "verify e --vkey vkey --output json", 4, r#""open":["time"]"#);
+    says(&served, "verify e --vkey vkey", 4, "not conclusive");
     says(&served, prove, 0, "the ledger's for 3 results without a readable at");
     says(&served, "verify e --vkey vkey --conclusive --csv - --column at", 0, ",1709900000000,");
 }
@@ -83,7 +88,7 @@ fn each_version_that_was_not_searched_is_listed_with_its_reason() {
         says(&served, command, 0, &format!("{counts} (1 lost)"));
     }
     let sentence = format!("No others among those searched\nnot searched: {counts}\n");
-    says(&served, "verify e --vkey vkey", 0, &sentence);
+    says(&served, "verify e --vkey vkey", 4, &sentence);
     says(&served, "prove log --history --values --at 1008 --out e", 0, "1 of the values is lost");
     says(&served, "verify e --vkey vkey --output json", 0, r#""lost":1"#);
     assert_eq!(out(&served, "history log --limit 1005 --metadata a").lines().count(), 1_005);
@@ -137,16 +142,11 @@ fn verify_insists_on_each_part_and_mistaken_questions_get_a_word() {
     says(&served, "verify e --vkey vkey --current --time at --values", 0, replaced);
     says(&served, "index add log/ user", 0, "not that key itself");
     out(&served, "prove --prefix log/ --where user=ada --all --out empty");
-    says(&served, "verify empty --vkey vkey --ledger-time", 0, "the index contains no versions");
+    says(&served, "verify empty --vkey vkey --ledger-time", 4, "the index contains no versions");
     out(&served, "prove log --history --out answer");
-    for other in [
-        "e --time t",
-        "e --ledger-time",
-        "empty --time at",
-        "empty --current",
-        "empty --conclusive",
-        "answer --values",
-    ] {
+    for other in
+        ["e --time t", "e --ledger-time", "empty --time at", "empty --current", "answer --values"]
+    {
         says(&served, &format!("verify {other} --vkey vkey"), 3, "verification failed");
     }
     says(&served, "find log user=a*", 0, "it knows no `*`");

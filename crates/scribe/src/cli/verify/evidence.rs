@@ -72,7 +72,7 @@ pub(super) fn verify(
     })?;
     let statement = statement(&proved) + &gone.lines();
     let advise = || open_period(&proved).into_iter().for_each(say);
-    if let Some(flag) = other_question(arguments, &proved, gone)? {
+    if let Some(flag) = other_question(arguments, &proved)? {
         advise();
         let may_be_mixed_up = matches!(flag, "--where" | "--from" | "--until" | "--time");
         return Err(Failure::invalid(format!("the evidence is valid, but does not match {flag}"))
@@ -100,15 +100,15 @@ pub(super) fn verify(
         false => output.print(text, &report)?,
     }
     advise();
-    Ok(())
+    arguments.expect_conclusive(match proved.summary() {
+        Some(search) => gone.is_empty() && search.open().is_empty(),
+        // A list or a history names each version whose value is gone, so it lacks none. The flag also demands the values.
+        None => gone.is_empty() || arguments.conclusive.is_none(),
+    })
 }
 
 /// The first flag that insists on another question.
-fn other_question(
-    arguments: &Arguments,
-    proved: &Proved,
-    gone: Gone,
-) -> Result<Option<&'static str>, Failure> {
+fn other_question(arguments: &Arguments, proved: &Proved) -> Result<Option<&'static str>, Failure> {
     let given = |part: &Option<std::ffi::OsString>| {
         part.as_deref().map(|part| key_bytes(part, false)).transpose()
     };
@@ -132,8 +132,6 @@ fn other_question(
         proved.asked,
         Asked::List { values: false, .. } | Asked::History { values: false, .. }
     );
-    let is_conclusive =
-        gone.is_empty() && proved.summary().is_none_or(|summary| summary.open().is_empty());
     let checks = [
         (
             "--query, --may-lack or --accept-erasures, which are for the file of `scribe query --out`",
@@ -161,7 +159,6 @@ fn other_question(
         ("--time", arguments.time.is_none() || time == Some(arguments.time.as_ref())),
         ("--ledger-time", !arguments.ledger_time || time == Some(None)),
         ("--values", !(arguments.values && is_bare)),
-        ("--conclusive", !arguments.conclusive || is_conclusive),
     ];
     Ok(checks.into_iter().find(|(_, fits)| !fits).map(|(flag, _)| flag))
 }

@@ -105,7 +105,7 @@ pub(super) fn verify(
         output.print(text, &json)?;
     }
     result.as_deref().into_iter().for_each(say_hints);
-    Ok(())
+    arguments.expect_conclusive(result.is_none_or(|result| result.gaps().is_empty()))
 }
 
 fn read_descriptions(path: &Path) -> Result<Descriptions, Failure> {
@@ -229,7 +229,6 @@ fn other_question(
         ("--ledger-time", !arguments.ledger_time || query.time.is_none()),
         ("--at", arguments.at.is_none_or(|at| at == asked.at)),
         ("--up-to", arguments.up_to.is_none_or(|ms| ms <= asked.as_of_ms)),
-        ("--conclusive", !arguments.conclusive || result.gaps().is_empty()),
     ];
     let mut checks = of_question.into_iter().filter(|_| names_question).chain(others);
     Ok(checks.find(|(_, fits)| !fits).map(|(flag, _)| flag))
