@@ -105,9 +105,6 @@ function toOrder(action, options) {
   }
   const start = key === undefined ? toBytes(prefix === undefined ? '' : prefix, 'a prefix') : toKey(key);
   if (!start.length && ['erase', 'retain'].includes(action)) throw new InvalidArgument('an empty prefix would erase the whole ledger');
-  if (key === undefined && ['erase', 'retain'].includes(action) && start.at(-1) !== 0x2f) {
-    console.warn(`scribe-ledger: the prefix does not end in /, so it also takes a key like ${show(`${new TextDecoder().decode(start)}0`)}`);
-  }
   const keys = key === undefined ? prefix !== undefined && toMember('prefix', start) : toMember('key', start);
   const body = { action, ...keys, indexes, reference, ground, below, tombstones, principal, basis, dry_run: dryRun, age_ms: ageMs, second_author: secondAuthor };
   return { body, start, end: key === undefined ? endOf(Uint8Array.from(start)) : concat(start, [0]) };

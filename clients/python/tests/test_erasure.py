@@ -62,7 +62,7 @@ def test_erase_and_read(node: Node, ledger: Any) -> None:
     shown = ledger.erase(prefix="p/1/", dry_run=True)
     assert (shown.values, shown.keys, shown.written, shown.erasures) == (2, 2, False, ())
     assert (shown.would_delete, shown.first_keys) == (2, ("p/1/a", "p/1/b"))
-    with pytest.warns(UserWarning, match="p/10"):
+    with pytest.raises(scribe.Refused, match="p/10"):
         ledger.erase(prefix="p/1", dry_run=True)
     later = ledger.put("p/1/a", "later")
     ordered = ledger.erase(prefix="p/1/", below=shown.below, ground="mistake", reference="T-17")

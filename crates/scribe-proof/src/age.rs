@@ -15,7 +15,7 @@ pub const UNITS: &[(&str, u64)] = &[
     ("millisecond", 1),
 ];
 
-/// Reads an age such as `18mo` or `18 months`, in milliseconds. `m` means minutes. An overlong age becomes `u64::MAX`.
+/// Reads an age such as `18mo` or `18 months`, in milliseconds. `m` and `min` mean minutes. An overlong age becomes `u64::MAX`.
 pub fn parse_age(text: &str) -> Option<u64> {
     let text = text.trim();
     let (digits, unit) = text.split_at(text.find(|it: char| !it.is_ascii_digit() && it != '_')?);
@@ -23,7 +23,11 @@ pub fn parse_age(text: &str) -> Option<u64> {
     let symbols = ["y", "mo", "d", "h", "m", "s", "ms"];
     let mut units = UNITS.iter().zip(symbols).map(|((name, ms), symbol)| (*name, symbol, *ms));
     let found = units.find(|it| unit == it.1 || unit.strip_suffix('s').unwrap_or(unit) == it.0);
-    let unit_ms = found.map(|it| it.2).or((unit == "w").then_some(7 * 86_400_000))?;
+    let unit_ms = found.map(|it| it.2).or(match unit {
+        "w" => Some(7 * 86_400_000),
+        "min" => Some(60_000),
+        _ => None,
+    })?;
     let count = digits.replace('_', "").parse::<u64>().ok().filter(|_| !digits.starts_with('_'))?;
     Some(count.saturating_mul(unit_ms))
 }

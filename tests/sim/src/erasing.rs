@@ -328,7 +328,7 @@ impl Erasing {
         let versions: Vec<_> = versions.map(|(_, index)| LeafIndex::new(*index)).collect();
         let (field, name, indexes) = match chance.below(10) {
             0..=3 if !versions.is_empty() => ("key", key, Some(chance.some(&versions, 1, 4))),
-            4..=5 => ("prefix", &key[..=PREFIX.len()], None),
+            4..=5 => ("start", &key[..=PREFIX.len()], None),
             _ => ("key", key, None),
         };
         let below = below.filter(|_| indexes.is_none());
@@ -340,6 +340,9 @@ impl Erasing {
             order["below"] = json!(below.get());
         }
         let keys = if field == "key" { Keys::one(name) } else { Keys::prefix(name) };
+        if let Some(end) = keys.end.as_deref().filter(|_| field == "start") {
+            order["end"] = json!(String::from_utf8_lossy(end));
+        }
         (Wish { keys, indexes, below }, order)
     }
 

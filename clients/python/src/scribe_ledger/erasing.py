@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import time
-import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal, TypedDict
@@ -124,11 +123,6 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
         if not prefix and action in ("erase", "retain"):
             raise InvalidArgument("an empty prefix would erase the whole ledger")
         start = prefix_bytes(prefix) or b""
-        if action in ("erase", "retain") and not start.endswith(b"/"):
-            # Before the request, so that a filter which makes warnings errors stops it.
-            warnings.warn(
-                f"the prefix does not end in /, so it also takes a key like {visible(repr(start + b'0'))}", stacklevel=1
-            )
         end, body = prefix_end(start), body | to_json("prefix", start)
     body["action"] = action
     headers = {"content-type": "application/json"} | ({} if body.get("dry_run") else {"idempotency-key": idempotency_key})

@@ -195,6 +195,20 @@ fn some_indexes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Vec<
 }
 
 impl ErasureRequest {
+    /// Names a prefix as the same range from `start` to `end`. A node rejects an erasure or a retention rule whose `prefix`
+    /// ends within a name, but accepts that range.
+    #[must_use]
+    pub fn with_prefix_as_range(mut self) -> Self {
+        if let Ok(Some(keys)) = self.keys()
+            && keys.as_prefix().is_some_and(|prefix| !prefix.is_empty())
+        {
+            (self.prefix, self.prefix_base64) = (None, None);
+            (self.start, self.start_base64) = to_members(&keys.start);
+            (self.end, self.end_base64) = keys.end.as_deref().map(to_members).unwrap_or_default();
+        }
+        self
+    }
+
     fn new(action: &str, keys: Option<&Keys>) -> Self {
         let mut request = Self { action: action.to_owned(), ..Self::default() };
         if let Some(keys) = keys {

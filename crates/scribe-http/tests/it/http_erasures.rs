@@ -94,7 +94,9 @@ async fn watch_names_erased_puts_and_erasures_and_older_clients_learn_how_far_th
     server.must_put("b", b"other").await;
     order(&server, json!({ "action": "erase", "key": "b" })).await;
     order(&server, json!({ "action": "hold", "prefix": "c/" })).await;
-    let by = order(&server, json!({ "action": "erase", "prefix": "a", "tombstones": false })).await;
+    let by =
+        order(&server, json!({ "action": "erase", "start": "a", "end": "b", "tombstones": false }))
+            .await;
     for query in ["from=0&prefix=a/", "from=0&key=a/1"] {
         let seen = events(&server, query, "event: progress").await;
         let names: Vec<&str> = seen.iter().map(|(name, _)| name.as_str()).collect();
@@ -196,7 +198,7 @@ async fn principal_erases_and_sees_erasures_only_within_its_rights() {
     for (token, body) in [
         (&shop, erase.clone()),
         (&shop, json!({ "action": "erase", "key": "orders/1", "dry_run": true })),
-        (&privacy, json!({ "action": "erase", "prefix": "orders" })),
+        (&privacy, json!({ "action": "erase", "start": "orders", "end": "ordert" })),
         (&privacy, json!({ "action": "erase", "key": "orders/1", "ground": "lost" })),
         (&privacy, json!({ "action": "hold", "key": "orders/1" })),
         (&privacy, json!({ "action": "retain", "prefix": "orders/", "age_ms": 1 })),

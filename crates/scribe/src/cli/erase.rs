@@ -9,7 +9,7 @@ use scribe_client::wire::{ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys};
 
 use self::listed::Listed;
-use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell_held, tell_keys};
+use super::common::erasure::covers::{check_name, count, tell_held, tell_keys};
 use super::common::erasure::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasure::erasures::{
     NodeArgs, RangeArgs, ReferenceArgs, expect_start, overlaps, send, show_counts,
@@ -48,7 +48,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "INDEX", conflicts_with_all = ["prefix", "again"])]
     index: Option<u64>,
     /// Only the versions listed in this file; use - for stdin. Each line is an index, or a result of `scribe query` or
-    /// `scribe find` as text or JSON. Every version must belong to KEY or --prefix
+    /// `scribe find` as text or JSON. Every version must belong to the key or the prefix
     #[arg(long, value_name = "FILE", conflicts_with_all = ["index", "again"])]
     indexes_from: Option<PathBuf>,
     /// Skip and list the values that are under a legal hold. By default, an erasure that overlaps a hold is rejected
@@ -239,7 +239,6 @@ async fn tell_cover(
     super::common::rebuilt::warn_of_unerased(client, keys).await;
     let is_empty = shown.values == 0 && shown.entries.is_empty() && shown.held.is_empty();
     if let Some(keys) = keys.filter(|_| !arguments.names_versions()) {
-        note_wide_prefix(keys);
         check_name(client, keys, is_empty && arguments.below.is_none(), ErasureRequest::erase)
             .await;
     }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use scribe_client::Client;
 use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView};
 
-use super::common::erasure::ages::{parse_age, show_age, warn_of_short_age};
+use super::common::erasure::ages::{parse_age, show_age};
 use super::common::erasure::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
 use super::common::erasure::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasure::erasures::{
@@ -177,11 +177,6 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Confirm { index: Target::Entry(index), no_delete, dry, follow, node, .. } => {
             let (client, mut request) = (node.connect()?, ErasureRequest::confirm(index));
             request.tombstones = no_delete.then_some(false);
-            if let Some(rule) =
-                client.erasure(index).await.ok().filter(|view| view.action == "retain")
-            {
-                warn_of_short_age(rule.age_ms);
-            }
             if dry.dry_run {
                 if let Ok(view) = client.erasure(index).await {
                     warn_of_later(&client, &view).await;

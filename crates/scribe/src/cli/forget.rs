@@ -18,12 +18,12 @@ use serde_json::json;
 
 use super::args::{key_bytes, parse_duration};
 use super::common::draft::Draft;
-use super::common::erasure::ages::warn_of_short_age;
+use super::common::erasure::ages::parse_period_end;
 use super::common::erasure::covers::show_keys;
 use super::common::erasure::erasing::wait;
 use super::common::erasure::erasures::NodeArgs;
 use super::common::erasure::orders::{call_failed, is_confirmed, progress_bar, show_order};
-use super::common::searching::filter::{Moment, parse_filter};
+use super::common::searching::filter::parse_filter;
 use super::common::searching::search::counted;
 use super::common::verifying::signers::Signers;
 use super::output::{Failure, ProgressUnit, progress, say, show_time};
@@ -75,11 +75,11 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     time: Option<Field>,
     /// Only events at or after this date, time or age. A time range can be used only with --in
-    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-    from: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = parse_period_end)]
+    from: Option<u64>,
     /// Only events before this date, time or age, such as 18mo
-    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-    until: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = parse_period_end)]
+    until: Option<u64>,
     /// Accept this field in a filter even if it occurs in no event; can be repeated
     #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     may_lack: Vec<Field>,
@@ -132,8 +132,8 @@ impl Arguments {
         }
         for search in &mut request.searches {
             search.time = self.time.as_ref().map(ToString::to_string);
-            search.from_ms = self.from.map(|moment| moment.ms);
-            search.until_ms = self.until.map(|moment| moment.ms);
+            search.from_ms = self.from;
+            search.until_ms = self.until;
         }
         Ok(request)
     }
@@ -166,7 +166,6 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         );
     }
     let request = arguments.request()?;
-    arguments.from.iter().chain(&arguments.until).for_each(|end| warn_of_short_age(end.age_ms));
     let (client, output, reference) =
         (arguments.node.connect()?, arguments.node.output(), &arguments.reference);
     let mut plan = client.plan_forget(&request, &progress_bar()).await.map_err(call_failed)?;
@@ -246,7 +245,7 @@ fn show_plan(request: &ForgetRequest, plan: &ForgetPlan) -> String {
     let mut lines = Vec::from_iter(
         (plan.earlier.state != "none").then(|| format!("so far: {}", show_order(&plan.earlier))),
     );
-    // An age such as 18m means minutes, so the plan shows what it has become.
+    // The plan shows the time that an age has become.
     if let Some(search) = request.searches.first().filter(|it| it.from_ms.or(it.until_ms).is_some())
     {
         let ends = [(" from ", search.from_ms), (" before ", search.until_ms)];

@@ -2,7 +2,7 @@
 
 use scribe_client::wire::ErasureRequest;
 
-use super::common::erasure::ages::{parse_age, warn_of_short_age};
+use super::common::erasure::ages::parse_age;
 use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell};
 use super::common::erasure::erasures::{NodeArgs, RangeArgs, entries, is_open, print};
 use super::common::erasure::rules::{RuleArgs, dry_run, end_rule, write_rule};
@@ -33,7 +33,7 @@ enum Verb {
     Add {
         #[command(flatten)]
         range: RangeArgs,
-        /// Hold only entries younger than this, such as 6mo or 10y (m means minutes)
+        /// Hold only entries younger than this, such as 6mo or 10y
         #[arg(long, value_name = "DURATION", value_parser = parse_age)]
         younger_than: Option<u64>,
         #[command(flatten)]
@@ -82,9 +82,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 Ok(_) => {
                     let all = count(&client, &probe(&keys)).await.ok().map(|all| all.values);
                     if all.is_some_and(|all| all > 0) {
-                        say(format_args!(
-                            "warning: each value in {keys} is too old for this hold; in --younger-than, m is minutes"
-                        ));
+                        say(format_args!("warning: each value in {keys} is too old for this hold"));
                     }
                     all == Some(0)
                 }
@@ -97,7 +95,6 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 }
             };
             note_wide_prefix(&keys);
-            warn_of_short_age(younger_than);
             check_name(&client, &keys, is_empty, probe).await;
             Ok(())
         }

@@ -7,10 +7,8 @@ use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
 
 use super::args::read_key;
-use super::common::erasure::ages::{parse_age, show_age, warn_of_short_age};
-use super::common::erasure::covers::{
-    check_name, count, note_wide_prefix, tell, tell_keys, warn_of_positions,
-};
+use super::common::erasure::ages::{parse_age, show_age};
+use super::common::erasure::covers::{check_name, count, tell, tell_keys, warn_of_positions};
 use super::common::erasure::erasing::{FollowArgs, RUN_RETENTION};
 use super::common::erasure::erasures::{
     NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, print, send,
@@ -40,12 +38,17 @@ pub(crate) struct Arguments {
 enum Verb {
     /// Set the retention rule for a prefix and erase what is due; without --yes, only count
     #[command(after_help = "Example:
-  $ scribe retention set logs/ --after 90d --yes")]
+  $ scribe retention set logs/ --after 90d --yes
+  $ scribe retention set --key audit/app --after 18mo --yes")]
+    #[command(group(clap::ArgGroup::new("keys").required(true).args(["prefix", "key"])))]
     Set {
-        /// Apply the rule to all keys that start with this prefix
+        /// Apply the rule to all keys that start with this prefix, which must end with a separator such as /
         #[arg(value_name = "PREFIX")]
-        prefix: OsString,
-        /// Erase each value at this age, such as 90d, 18mo or 7y (m means minutes)
+        prefix: Option<OsString>,
+        /// Apply the rule to this key or stream only
+        #[arg(long, value_name = "KEY")]
+        key: Option<OsString>,
+        /// Erase each value at this age, such as 90d, 18mo or 7y
         #[arg(long, value_name = "DURATION", value_parser = parse_age)]
         after: u64,
         #[command(flatten)]
@@ -92,11 +95,12 @@ enum Verb {
 /// The caller is no operator (exit 1), or only a request was written (exit 2).
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
-        Verb::Set { prefix, after, reference, yes, node } => {
-            let keys = expect_start(Keys::prefix(&read_key(&prefix)?))?;
+        Verb::Set { prefix, key, after, reference, yes, node } => {
+            let keys = match key {
+                Some(key) => Keys::one(&read_key(&key)?),
+                None => expect_start(Keys::prefix(&read_key(&prefix.unwrap_or_default())?))?,
+            };
             let request = reference.add_to(ErasureRequest::retain(&keys, after));
-            note_wide_prefix(&keys);
-            warn_of_short_age(Some(after));
             let client = node.connect()?;
             let due = match yes {
                 true => write_rule(&client, &node, &request).await?,

@@ -42,7 +42,7 @@ fn erasure_has_a_receipt_that_an_outsider_verifies() {
     run(&node, 0, "prove c/10 --out kept.proof");
 
     says(&node, 1, "erase --prefix= --yes", "empty prefix");
-    says(&node, 0, "erase --prefix c/1", "does not end in /");
+    says(&node, 1, "erase --prefix c/1 --yes", "also matches a key like `c/10`");
     says(&node, 0, "erase --prefix c/1/", "would erase 3 values of 2 keys, 2 of them current");
     assert_eq!(node.ok(&["get", "c/1/name"]), "Anne");
     let below = json(&node, "erase --prefix c/1/")["below"].clone();
@@ -135,7 +135,7 @@ fn holds_guard_and_retention_decide_what_is_erased() {
     says(&node, 0, "erase a/1 --yes", "1 value erased");
 
     says(&node, 1, "retention set  --after 1ms --yes", "empty prefix");
-    says(&node, 0, "retention set logs --after 1ms", "does not end in /");
+    says(&node, 1, "retention set logs --after 1ms --yes", "as in `logs/`");
     says(&node, 0, "retention set logs/ --after 1ms", "would erase now: 1 value of 1 key");
     assert_eq!(node.ok(&["get", "logs/1"]), "old");
     run(&node, 0, "retention set logs/ --after 1ms --yes");
@@ -256,7 +256,7 @@ async fn member_that_is_down_is_named_and_holds_the_erasure_up() {
     let (_, rule, _) = cluster.run(&[
         "retention",
         "set",
-        "log",
+        "--key=log",
         "--after",
         "1ms",
         "--yes",

@@ -351,7 +351,7 @@ fn rerun_finishes_an_order_that_ends_after_any_transaction() {
 }
 
 #[test]
-fn age_below_a_day_gets_a_warning() {
+fn age_must_say_whether_it_means_months_or_minutes() {
     let node = Served::start();
     for line in [
         "retention set p/ --after 18m",
@@ -359,8 +359,8 @@ fn age_below_a_day_gets_a_warning() {
         "hold add p --younger-than 18m --dry-run",
         "hold add p --younger-than 18m",
     ] {
-        says(&node, 0, line, "warning: the age is 18 minutes");
-        assert!(!run(&node, 0, &line.replace("18m", "18mo")).contains("less than a day"));
+        says(&node, 1, line, "write 18mo for months, or 18min for minutes");
+        run(&node, 0, &line.replace("18m", "18mo"));
     }
     says(&node, 0, "retention list", "after 18 months");
 }

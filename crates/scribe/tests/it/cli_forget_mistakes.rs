@@ -26,6 +26,7 @@ fn empty_string_as_an_alternative_erases_nothing() {
         r#"forget T --in s --filter 'user:u1 OR (n>0 phone:"")'"#,
         r#"forget T --in s --filter 'n>0 phone=(556 OR "")'"#,
         r#"forget T --in s --filter user=u1 --in s --filter 'phone=""'"#,
+        r#"forget T --in s --filter 'phone=""'"#,
     ] {
         expect(&node, 1, "an empty string", &format!("scribe {command} --yes"));
     }
@@ -34,7 +35,7 @@ fn empty_string_as_an_alternative_erases_nothing() {
         (r#"user=u2 OR user="""#, &[4, 3, 0]),
         (r#"(user=u9 OR user=u3) phone="""#, &[4, 0]),
         (r#"-phone=(556 OR "")"#, &[4]),
-        (r#"phone="""#, &[]),
+        (r#"phone="" phone:*"#, &[]),
     ] {
         expect(&node, 0, "done", &format!("scribe forget T --in s --filter '{filter}' --yes"));
         assert_eq!(numbers(&node, &["s"]), left, "{filter}");
@@ -68,13 +69,12 @@ fn key_or_prefix_does_not_override_a_filter() {
 }
 
 #[test]
-fn period_accepts_months_and_warns_of_minutes() {
+fn period_accepts_months_and_rejects_an_ambiguous_unit() {
     let node = Served::start();
     let days_ago = |days: i64| jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24 * days);
     append(&node, "s", [600, 500].map(|n| json!({"n": n, "at": days_ago(n).to_string()})));
-    says(&node, 0, "forget T --in s --filter @kind:put --time at --until 18m", "18m means minutes");
-    let said = run(&node, 0, "forget T --in s --filter @kind:put --time at --until 18mo --yes");
-    assert!(!said.contains("less than a day"), "{said}");
+    says(&node, 1, "forget T --in s --filter @kind:put --time at --until 18m --yes", "18min");
+    run(&node, 0, "forget T --in s --filter @kind:put --time at --until 18mo --yes");
     assert_eq!(numbers(&node, &["s"]), [500]);
 }
 

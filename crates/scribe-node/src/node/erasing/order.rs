@@ -171,3 +171,36 @@ pub enum OrderError {
 pub(super) fn invalid(rule: impl ToString, hint: Option<&str>) -> OrderError {
     AppendError::Invalid { rule: rule.to_string(), hint: hint.map(str::to_owned) }.into()
 }
+
+impl Order {
+    /// Checks an order whose keys were named by a prefix: `customers/104` would also erase `customers/1042`.
+    ///
+    /// # Errors
+    /// The order erases all values under a prefix that ends within a name.
+    pub fn expect_whole_prefix(&self) -> Result<(), OrderError> {
+        let keys = match self {
+            // A repeated erasure was accepted once, perhaps by an earlier release.
+            Order::Erase { ground: Ground::Again, .. } => return Ok(()),
+            Order::Erase { keys, indexes: None, .. } | Order::Rule(Action::Retain { .. }, keys) => {
+                keys
+            }
+            _ => return Ok(()),
+        };
+        // A byte outside ASCII is part of a letter.
+        let is_in_name = |byte: &u8| byte.is_ascii_alphanumeric() || !byte.is_ascii();
+        let Some(prefix) = keys.as_prefix().filter(|it| it.last().is_some_and(is_in_name)) else {
+            return Ok(());
+        };
+        let shown = |end: &[u8]| scribe_proof::readable::show_key(&[prefix, end].concat());
+        let rule = format!(
+            "nothing was erased: the prefix `{}` ends within a name, so it also matches a key like `{}`",
+            shown(b""),
+            shown(b"0")
+        );
+        let hint = format!(
+            "end it with the separator, as in `{}`, or name one key. The HTTP API also accepts any range from `start` to `end`",
+            shown(b"/")
+        );
+        Err(invalid(rule, Some(&hint)))
+    }
+}

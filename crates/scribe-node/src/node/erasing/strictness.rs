@@ -29,6 +29,9 @@ pub(super) fn expect_clear(filter: &Filter) -> Result<(), FilterRefusal> {
         let hint =
             "is a variable unset? To erase all versions, name the key or prefix without a filter";
         ("an empty filter would erase every version", vec![hint.to_owned()])
+    } else if filter.is_blank() {
+        let hint = r#"is a variable unset? To erase all events with an empty field, also say that they have it, as in phone="" phone:*"#;
+        ("nothing was erased: the filter has no value but an empty string", vec![hint.to_owned()])
     } else if filter.may_mean_more() {
         ("nothing was erased: the filter may not mean what it says", filter.notes())
     } else {
@@ -43,9 +46,7 @@ pub(super) fn matched_by_empty_string(index: u64) -> FilterRefusal {
         rule: format!(
             "nothing was erased: entry {index} matches only through an alternative with an empty string"
         ),
-        hints: vec![
-            r#"leave out each term whose value is unknown, such as phone="". To erase all events with an empty field, use that filter alone"#.to_owned(),
-        ],
+        hints: vec![r#"leave out each term whose value is unknown, such as phone="""#.to_owned()],
     }
 }
 

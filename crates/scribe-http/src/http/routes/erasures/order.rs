@@ -64,6 +64,9 @@ pub(super) fn of(asked: &ErasureRequest) -> Result<Order, ApiError> {
         "confirm" => Order::Confirm { request: basis?, tombstones },
         _ => Order::RunRetention,
     };
+    if asked.prefix.is_some() || asked.prefix_base64.is_some() {
+        order.expect_whole_prefix()?;
+    }
     check_format(&order, asked)?;
     Ok(order)
 }

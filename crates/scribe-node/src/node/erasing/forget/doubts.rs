@@ -67,8 +67,6 @@ pub(super) fn check_search(
     let word = "warning: a word also finds another person's event that mentions it, in any field; name a field where you can";
     notes.extend(report.query.filter.has_words().then(|| word.to_owned()));
     notes.extend((tally.in_names > 0).then(|| format!("warning: not erased: {}", Tally::IN_NAMES)));
-    let blank = "warning: the filter matches every event in which its fields are empty; is a variable unset?";
-    notes.extend(report.query.filter.is_blank().then(|| blank.to_owned()));
     let plain = r#"hint: a term with a field cannot rule out plain text; to do so, add its value as a word: user=u-1042 "u-1042""#;
     notes.extend((tally.unreadable > 0).then(|| plain.to_owned()));
     // The ledger keeps no filter, so it cannot tell a rerun from a new filter with a mistake.

@@ -19,7 +19,7 @@ use super::caller::OrderCaller;
 use super::doubts::{check_names, check_requests, check_search, is_stream, note_pending};
 use super::row_history::RowReader;
 use super::rows::RowSearch;
-use super::selection::{Selection, overrides_filter, refused, whole_entry};
+use super::selection::{Selection, overrides_filter, whole_entry};
 use super::split_lines::{SOURCES, split_lines};
 use super::status::{order_entries, view_of};
 use crate::ledger::erasures::compact::CompactErasures as _;
@@ -30,7 +30,6 @@ use crate::node::erasing::matching::{FilterJudge, Found, Matches};
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::pause::{is_stop, without_pauses};
 use crate::node::erasing::plan::{HoldsAround, Plan, holds_since, plan_order};
-use crate::node::erasing::strictness::matched_by_empty_string;
 use crate::node::erasing::view::{RequestedPuts, WithRequests};
 use crate::node::reading::Reading;
 use crate::node::reading::query::{ListedVersions, Page, PageWanted, QueryError, Start, page};
@@ -268,13 +267,6 @@ impl Erasing {
                 connectors.check_defaults(prefix, &query.filter, &report.tally)?;
                 let is_rerun = self.has_erased(reference, Keys::of_name(prefix)).await?;
                 all.notes.extend(check_search(&mut matches, report, &may_lack, is_rerun)?);
-                // The places of an order are alternatives, too.
-                if let Some(index) = matches.found.values().flatten().next()
-                    && query.filter.is_blank()
-                    && selection.places().len() > 1
-                {
-                    return Err(refused(matched_by_empty_string(*index)));
-                }
                 self.check_named_parts(selection, &connectors, query, &matches, size).await?;
                 let is_plain = |key: &&Vec<u8>| {
                     prefix.ends_with('/')

@@ -70,7 +70,7 @@ pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
     }
     for (keys, below) in &ranges {
         let values = async |below, except_held| {
-            let mut request = ErasureRequest::erase(keys);
+            let mut request = ErasureRequest::erase(keys).with_prefix_as_range();
             (request.below, request.except_held) = (below, except_held);
             count(client, &request).await.map(|found| found.values)
         };

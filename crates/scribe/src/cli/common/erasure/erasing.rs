@@ -158,7 +158,8 @@ impl FollowArgs {
             return Ok(());
         };
         let (began, keys) = (Instant::now(), rule.keys().ok().flatten().unwrap_or_default());
-        let due = ErasureRequest::retain(&keys, rule.age_ms.unwrap_or_default());
+        let due =
+            ErasureRequest::retain(&keys, rule.age_ms.unwrap_or_default()).with_prefix_as_range();
         loop {
             let values = count(client, &due).await?.values;
             let (mut erasures, problem) = entries(client, Some("erase")).await?;
