@@ -308,6 +308,9 @@ pub(crate) async fn read(
                     SELECT array_agg(a.attnum ORDER BY place) AS numbers, bool_or(a.attcollation <> 0) AS has_text
                     FROM unnest(i.indkey::int2[]) WITH ORDINALITY AS part (number, place)
                     JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = number AND a.attnotnull AND a.attgenerated = ''
+                        -- Since version 18, attnotnull is also set by a constraint that old rows may violate.
+                        AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'n'
+                            AND NOT convalidated AND a.attnum = ANY (conkey))
                     WHERE place <= i.indnkeyatts) AS parts
                 WHERE k.oid IS NULL AND i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indimmediate
                     AND i.indpred IS NULL AND cardinality(numbers) = i.indnkeyatts) AS unique_keys,

@@ -14,6 +14,8 @@ use super::rules::{Credential, Rules};
 
 /// How far the clocks of an issuer and a node may differ.
 const LEEWAY_MS: u64 = 60_000;
+/// Issuers backdate `iat`, which lengthens a token's life. Entra ID does so by five minutes.
+const BACKDATING_MAX_MS: u64 = 10 * 60_000;
 const LIFE_MAX_DEFAULT_MS: u64 = 24 * 60 * 60 * 1_000;
 const CUSTOMER_LENGTH_MAX: usize = 64;
 
@@ -227,9 +229,11 @@ fn check_times(times: Times, issuer: &Issuer, now_ms: u64) -> Result<u64, JwtRef
         ));
     }
     // An old `iat` makes the life longer, and no `iat` makes it shorter than what is left of it.
-    let life_ms = times.expires_ms.saturating_sub(times.issued_ms.unwrap_or(now_ms).min(now_ms));
+    let issued_ms = times.issued_ms.unwrap_or(now_ms).min(now_ms);
+    let life_ms = times.expires_ms.saturating_sub(issued_ms);
+    let backdated_ms = (now_ms - issued_ms).min(BACKDATING_MAX_MS);
     let life_max_ms = issuer.life_max_ms.unwrap_or(LIFE_MAX_DEFAULT_MS);
-    if life_ms > life_max_ms.saturating_add(LEEWAY_MS) {
+    if life_ms > life_max_ms.saturating_add(LEEWAY_MS + backdated_ms) {
         return Err(JwtRefusal::invalid(
             format!(
                 "the token lives {} s, `{}` allows {}",

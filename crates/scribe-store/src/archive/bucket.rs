@@ -477,8 +477,9 @@ impl Bucket {
         }
         self.expect_folder().await?;
         match (self.put(name, bytes, options).await, file) {
-            // The library calls each 409 `AlreadyExists`, also the refusal to replace an immutable object.
-            (Ok(_), _) | (Err(Error::AlreadyExists { .. }), PublicFile::Tile) => Ok(()),
+            (Ok(_), _) => Ok(()),
+            // The library calls each 409 `AlreadyExists`, also S3's conflict with another request, which stores nothing.
+            (Err(Error::AlreadyExists { .. }), PublicFile::Tile) if self.has(name).await? => Ok(()),
             (Err(error), PublicFile::Tile) => Err(self.failed("create", name, &error)),
             (Err(error), PublicFile::Checkpoint) => Err(self.failed("replace", name, &error)),
         }
