@@ -54,8 +54,6 @@ type Refused struct {
 	// FilterAt is where the mistake in a query's filter begins and ends, in bytes. It is nil for other refusals.
 	FilterAt *[2]int
 
-	// With the code "idempotency_mismatch": what the first request with that idempotency key did, if the node could tell.
-	firstOutcome Outcome
 	// A 4xx response that no node sent. Its code may equal one of a node's.
 	isByGateway bool
 	attachment

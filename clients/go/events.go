@@ -94,7 +94,7 @@ func (l *Ledger) sendEvents(ctx context.Context, writes []Write) iter.Seq2[*Entr
 		switch {
 		case refused.Code == "not_published":
 			err = &OutcomeUnknown{IdempotencyKey: write.IdempotencyKey, Last: refused}
-		// Append does not report the first request's outcome as its own.
+		// As for several events, of which the first may match those of the earlier call.
 		case refused.Code == "idempotency_mismatch":
 			err = attach(err, WriteOutcome{Outcome: Unknown})
 		}

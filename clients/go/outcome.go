@@ -20,7 +20,7 @@ type WriteOutcome struct {
 	Outcome Outcome
 	// IdempotencyKey is empty if an argument was wrong.
 	IdempotencyKey string
-	// Index is the write's entry, if the node has named one.
+	// Index is the write's entry, if the node has named one. After "idempotency_mismatch", it is the first request's.
 	Index *uint64
 
 	_ struct{} // demands field names, so that the type can grow
@@ -78,10 +78,10 @@ func (p writeProgress) outcome(err error) (Outcome, *uint64) {
 		switch {
 		case refused.Code == "erased" && refused.Index != 0:
 			return Written, &refused.Index
-		case refused.Code == "erased" || refused.Code == "not_published" || refused.firstOutcome == Written:
+		case refused.Code == "erased" || refused.Code == "not_published":
 			return Written, refused.CurrentIndex
-		case refused.Code == "idempotency_mismatch" && refused.firstOutcome != NotWritten:
-			return Unknown, nil
+		case refused.Code == "idempotency_mismatch":
+			return NotWritten, refused.CurrentIndex
 		}
 	}
 	// A repeat that the ledger has not judged says nothing about the first call.

@@ -58,7 +58,6 @@ type problem struct {
 	ErasedBy     uint64 `json:"erased_by"`
 	Lost         bool
 	FilterAt     *[2]int `json:"filter_at"`
-	FirstOutcome Outcome `json:"first_outcome"`
 }
 
 func (p *problem) refused() *Refused {
@@ -90,7 +89,6 @@ func (p *problem) failure() *failure {
 	if p.Status < 500 || p.Status == http.StatusServiceUnavailable {
 		found.effect = effectNone
 	}
-	refused.firstOutcome = p.FirstOutcome
 	switch p.Code {
 	case "condition_failed", "erased", "idempotency_mismatch":
 		found.forGood = true

@@ -640,7 +640,7 @@ export class Ledger {
         if (error instanceof OutcomeUnknown) write[KNOWN_AT_PUT] = progress.known;
         return this.putMany([write], { signal });
       }
-      // `append` does not report the outcome of an earlier request with other content as its own.
+      // As for several events, of which the first may match those of the earlier call.
       progress.isPartial ||= progress.index !== undefined || error.code === 'idempotency_mismatch';
       return [{ error: label(error, progress) }];
     }

@@ -22,12 +22,12 @@ export const newProgress = (given) => ({ idempotencyKey: String(given ?? crypto.
  * @param {WriteProgress} progress
  */
 function outcomeOf(error, { mayBeRepeat, index, isPartial }) {
-  const { code, firstOutcome, currentIndex } = error;
+  const { code, currentIndex } = error;
   if (isPartial) return { outcome: 'unknown' };
   if (index !== undefined) return { outcome: error instanceof VerificationFailed ? 'unknown' : 'written', index };
   if (code === 'erased') return { outcome: 'written' };
-  if (code === 'not_published' || firstOutcome === 'written') return { outcome: 'written', index: currentIndex };
-  if (code === 'idempotency_mismatch' && firstOutcome !== 'not_written') return { outcome: 'unknown' };
+  if (code === 'not_published') return { outcome: 'written', index: currentIndex };
+  if (code === 'idempotency_mismatch') return { outcome: 'not_written', index: currentIndex };
   // A repeat that the ledger has not judged says nothing about the first call.
   return { outcome: error instanceof OutcomeUnknown || (error.retryable && mayBeRepeat) ? 'unknown' : 'not_written' };
 }

@@ -43,7 +43,6 @@ export function refusal(problem, status = problem.status, retryAfter = null) {
   if (fromNode && typeof problem.request_id === "string") fields.requestId = problem.request_id;
   if (fromNode && Number.isSafeInteger(problem.operation)) fields.operation = problem.operation;
   if (fromNode && Array.isArray(problem.filter_at)) fields.filterAt = problem.filter_at;
-  if (code === 'idempotency_mismatch') fields.firstOutcome = problem.first_outcome;
   if (code === 'erased') Object.assign(fields, { index: problem.index, erasedBy: problem.erased_by, lost: problem.lost === true });
   const afterMs = problem?.retry_after_ms ?? (Number(retryAfter) * 1000 || 0);
   const error = new Refused(`${code}: ${detail}${hint ? `; hint: ${hint}` : ''}`, fields);

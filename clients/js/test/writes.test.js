@@ -91,9 +91,9 @@ describe('writes and watches', { skip: !process.env.SCRIBE && 'SCRIBE does not n
     for (const [reply, idempotencyKey, outcome, index] of [
       [refusing(503, 'not_published', { current_index: 7 }), undefined, 'written', 7],
       [refusing(410, 'erased', { index: 7 }), 'mine', 'written', 7],
-      [refusing(422, 'idempotency_mismatch', { first_outcome: 'written', current_index: 7 }), 'mine', 'written', 7],
+      [refusing(422, 'idempotency_mismatch', { first_outcome: 'written', current_index: 7 }), 'mine', 'not_written', 7],
       [refusing(422, 'idempotency_mismatch', { first_outcome: 'not_written' }), 'mine', 'not_written'],
-      [refusing(422, 'idempotency_mismatch'), 'mine', 'unknown'],
+      [refusing(422, 'idempotency_mismatch'), 'mine', 'not_written'],
       [refusing(412, 'condition_failed', { current_index: 7 }), 'mine', 'not_written'],
       [refusing(503, 'unavailable'), 'mine', 'unknown'],
       [failing('ECONNRESET'), undefined, 'unknown'], [down, undefined, 'not_written'], [down, 'mine', 'unknown'],

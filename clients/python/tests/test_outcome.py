@@ -43,9 +43,9 @@ def test_outcomes(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
         for reply, key, outcome, index in [
             (problem(503, "not_published", current_index=7), None, "written", 7),
             (problem(410, "erased", index=7), "mine", "written", 7),
-            (problem(422, "idempotency_mismatch", first_outcome="written", current_index=7), "mine", "written", 7),
+            (problem(422, "idempotency_mismatch", first_outcome="written", current_index=7), "mine", "not_written", 7),
             (problem(422, "idempotency_mismatch", first_outcome="not_written"), "mine", "not_written", None),
-            (problem(422, "idempotency_mismatch"), "mine", "unknown", None),
+            (problem(422, "idempotency_mismatch"), "mine", "not_written", None),
             (problem(412, "condition_failed", current_index=7), "mine", "not_written", None),
             (problem(503, "unavailable"), "mine", "unknown", None),
             (BROKEN, None, "unknown", None),

@@ -9,8 +9,9 @@ impl Problem {
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match (self.error_code(), self.current_index) {
-            (Some(ErrorCode::IdempotencyMismatch), _) => {
-                self.first_outcome.unwrap_or(Outcome::Unknown)
+            // The first events of a stream's request are in the ledger.
+            (Some(ErrorCode::IdempotencyMismatch), Some(_)) if self.first_outcome.is_none() => {
+                Outcome::Unknown
             }
             (Some(ErrorCode::NotPublished), Some(_)) | (Some(ErrorCode::Erased), None) => {
                 Outcome::Written
@@ -27,7 +28,6 @@ impl Problem {
 impl Error {
     /// What became of the put, delete, transaction or append that returned this error. It is the node's word.
     ///
-    /// After `idempotency_mismatch` it is the outcome of the *first* request with that key, whose content differs.
     /// Each line of an upload has [its own](Problem::outcome).
     ///
     /// ```no_run
@@ -62,11 +62,16 @@ impl Error {
     }
 
     /// With [`Outcome::Written`]: the index of the write's last entry, if the node told it. For [`Error::Erased`], the
-    /// index of the erased entry.
+    /// index of the erased entry. After `idempotency_mismatch`, that of the first request with the key.
     #[must_use]
     pub fn index(&self) -> Option<u64> {
         match self {
-            Error::Server(problem) if self.outcome() == Outcome::Written => problem.current_index,
+            Error::Server(problem)
+                if [Some(problem.outcome()), problem.first_outcome]
+                    .contains(&Some(Outcome::Written)) =>
+            {
+                problem.current_index
+            }
             Error::Erased(erased) => Some(erased.entry.index().get()),
             _ => None,
         }

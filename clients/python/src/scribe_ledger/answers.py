@@ -75,7 +75,7 @@ def problem(status: int, body: object) -> Refused:
     if isinstance(body, dict) and all(isinstance(body.get(name), str) for name in texts):
         index, hint, operation = body.get("current_index"), body.get("hint"), body.get("operation")
         place = body.get("filter_at")
-        error = Refused(
+        return Refused(
             body["code"],
             status,
             body["detail"],
@@ -89,8 +89,6 @@ def problem(status: int, body: object) -> Refused:
             body.get("lost") is True,
             (place[0], place[1]) if isinstance(place, list) and list(map(type, place)) == [int, int] else None,
         )
-        error._first_outcome = body.get("first_outcome")
-        return error
     hint = "a ledger's node did not send this answer: check the address, and any proxy before the node"
     return Refused(f"status_{status}", status, "no reason was given", hint, from_node=False)
 

@@ -58,7 +58,6 @@ class Unreachable(ScribeError):
 class Refused(ScribeError):
     """The node refused, for the reason in `code`. Of a write, `outcome` says whether it is in the ledger even so."""
 
-    _first_outcome: object = None  # with `idempotency_mismatch`: what the first request did
 
     def __init__(
         self,

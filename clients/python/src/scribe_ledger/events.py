@@ -94,7 +94,7 @@ def _put_event(core: Core, sent: Sent) -> Steps[None]:
             raise
         if error.code == "not_published":
             raise OutcomeUnknown(sent.idempotency_key, error, error.current_index) from error
-        if error.code == "idempotency_mismatch":  # `append` does not report the first request's outcome as its own
+        if error.code == "idempotency_mismatch":  # as for several events, of which the first may match
             error.outcome, error.index = "unknown", None
         raise
     [result] = yield from core.confirm([sent], came=sent.came)

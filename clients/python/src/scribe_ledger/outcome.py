@@ -40,10 +40,10 @@ class WriteProgress:
         if isinstance(error, Refused):
             if error.code == "erased":
                 return "written", error.index
-            if error.code == "not_published" or error._first_outcome == "written":
+            if error.code == "not_published":
                 return "written", error.current_index
-            if error.code == "idempotency_mismatch" and error._first_outcome != "not_written":
-                return "unknown", None
+            if error.code == "idempotency_mismatch":
+                return "not_written", error.current_index
         may_pass = isinstance(error, ScribeError) and error.retryable
         # A repeat that the ledger has not judged says nothing about the first call.
         return "unknown" if isinstance(error, OutcomeUnknown) or (may_pass and self.may_be_repeat) else "not_written", None

@@ -23,8 +23,8 @@ async fn error_tells_outcome_index_and_key() {
         (Response::HangUp, "unknown", None, true),
         (Response::text("no JSON"), "unknown", None, true),
         (Response::problem(ErrorCode::Internal), "unknown", None, true),
-        // From a node that cannot tell, and from a stream whose first events are in the ledger.
-        (Response::problem(ErrorCode::IdempotencyMismatch), "unknown", None, false),
+        (Response::problem(ErrorCode::IdempotencyMismatch), "not_written", None, false),
+        // From a stream whose first events are in the ledger.
         (at_7(ErrorCode::IdempotencyMismatch), "unknown", None, false),
     ] {
         let server = Server::start(move |_| response.clone()).await;

@@ -103,10 +103,10 @@ async fn follower_tells_each_principal_what_its_own_first_request_did() {
     let first = ann.transaction(both).idempotency_key("r").send().await.unwrap();
     let conflict = bob.put("orders/1", "b").if_absent().idempotency_key("r").send().await;
     assert_eq!(conflict.unwrap_err().code(), Some(ErrorCode::ConditionFailed));
-    let written = (Outcome::Written, Some(first.entries[1].index));
+    let written = (Outcome::NotWritten, Some(first.entries[1].index));
     let not_written = (Outcome::NotWritten, None);
     for (client, of_same_keys, of_other_keys) in
-        [(ann, written, (Outcome::Unknown, None)), (bob, not_written, not_written)]
+        [(ann, written, not_written), (bob, not_written, not_written)]
     {
         let same_keys = vec![Operation::put("orders/2", "c"), Operation::put("orders/1", "c")];
         let same_keys = client.transaction(same_keys).idempotency_key("r");
