@@ -98,7 +98,9 @@ def sign(ledger: Ledger, rounds: int) -> tuple[float, str]:
         after = [time.monotonic(), clock(), memory_mib(ledger, "VmHWM"), *map(ledger.metric, names)]
         runs.append([later - earlier for earlier, later in zip(before, after, strict=True)])
     seconds, processor_s, mib, reads, fetched = map(statistics.median, zip(*runs, strict=True))
-    verdict = json.loads(ledger.scribe.run("verify", str(file), "--policy=policy", "--output=json").splitlines()[0])
+    verdict = json.loads(ledger.scribe.run(
+        "verify", "--conclusive=false", str(file), "--policy=policy", "--output=json"
+    ).splitlines()[0])
     sent = (stock()[number % 3][number // 3 * BATCH % STOCK :][:BATCH] for number in range(ledger.events // BATCH))
     if verdict["results"] != (due := sum(f'"{PERSON}'.encode() in line and is_actor(line) for lines in sent for line in lines)):
         raise Failed(f"the logs have {due} results, and the file has {verdict['results']}")

@@ -134,7 +134,7 @@ def measure_ledger(node: Node, batches: int, home: str) -> None:
     file = f"{home}/evidence"
     seconds, peak = watched(node.command("prove", "--prefix", STREAM, "--where", f"{FIELD}=busy", "--all", "--out", file))
     print(f"scribe prove: {seconds:.1f} s, {peak:.0f} MiB; the file has {os.path.getsize(file) / (1 << 20):.0f} MiB")
-    seconds, peak = watched([node.binary, "verify", file, "--vkey", vkey, "--csv", f"{home}/csv"])
+    seconds, peak = watched([node.binary, "verify", "--conclusive=false", file, "--vkey", vkey, "--csv", f"{home}/csv"])
     print(f"scribe verify --csv, {batches * BATCH // 100:,} results: {seconds:.1f} s, {peak:.0f} MiB")
 
 

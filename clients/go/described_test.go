@@ -200,7 +200,7 @@ func TestDescribed(t *testing.T) {
 		if err := direct.Unverified().DownloadSignedResult(ctx, file, march); err != nil {
 			t.Fatal(err)
 		}
-		verdict := string(command(t, "verify", file, "--vkey", node.vkey, "--output=json"))
+		verdict := string(command(t, "verify", "--conclusive=false", file, "--vkey", node.vkey, "--output=json"))
 		if !strings.Contains(verdict, `"results":3,`) || !strings.Contains(verdict, `"conclusive":true`) {
 			t.Errorf("found %s", verdict)
 		}

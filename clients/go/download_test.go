@@ -35,7 +35,7 @@ func TestDownloadSignedResult(t *testing.T) {
 	}
 	verifies := func(t *testing.T, err error, results int) {
 		t.Helper()
-		printed, failure := exec.Command(os.Getenv("SCRIBE"), "verify", file, "--vkey", node.vkey, "--output=json").CombinedOutput()
+		printed, failure := exec.Command(os.Getenv("SCRIBE"), "verify", "--conclusive=false", file, "--vkey", node.vkey, "--output=json").CombinedOutput()
 		if err != nil || failure != nil || !strings.Contains(string(printed), fmt.Sprintf(`"results":%d,`, results)) {
 			t.Errorf("%v, %v: %s", err, failure, printed)
 		}

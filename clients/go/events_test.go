@@ -148,7 +148,7 @@ func TestEvents(t *testing.T) {
 		if match := complete.Results[2]; match.Index != last || !match.EventTime.Equal(march(9)) || complete.AsOf <= last || complete.Save(file) != nil {
 			t.Errorf("found %v as of %d", match, complete.AsOf)
 		}
-		command(t, "verify", file, "--vkey", node.vkey)
+		command(t, "verify", "--conclusive=false", file, "--vkey", node.vkey)
 	})
 
 	t.Run("summary", func(t *testing.T) { // [FIND-6] [FIND-7] the counts, what is open, and the order within a millisecond

@@ -147,7 +147,8 @@ func TestWritesAndWatches(t *testing.T) {
 				}
 				found := OutcomeOf(err)
 				hasKey := row.key == "" && len(found.IdempotencyKey) == 32 || found.IdempotencyKey == "mine"
-				if found.Outcome != row.outcome || !hasKey || (found.Index != nil && *found.Index == 7) != (row.outcome == Written || row.reply.status == 422 && strings.Contains(row.reply.more, "current_index")) {
+				namesFirst := at < len(writes)-1 && strings.Contains(row.reply.more, `"written"`)
+				if found.Outcome != row.outcome || !hasKey || (found.Index != nil && *found.Index == 7) != (row.outcome == Written || namesFirst) {
 					t.Errorf("write %d, %+v: found %+v", at, row, found)
 				}
 			}

@@ -142,7 +142,7 @@ describe('described queries with a real node', { skip: !process.env.SCRIBE && 'S
     assert.ok(!existsSync(file));
     t.mock.restoreAll();
     await ledger.unverified.downloadSignedResult(file, 'log/', '@who:ann', MARCH);
-    const { results, open } = JSON.parse(command('verify', file, '--vkey', node.vkey, '--output=json'));
+    const { results, open } = JSON.parse(command('verify', '--conclusive=false', file, '--vkey', node.vkey, '--output=json'));
     assert.deepEqual([results, open], [3, []]);
   });
 });

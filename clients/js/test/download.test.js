@@ -18,7 +18,7 @@ describe('signed results with a real node', { skip: !process.env.SCRIBE && 'SCRI
   const download = (...question) => ledger.unverified.downloadSignedResult(file, ...question);
 
   function verdict() {
-    const printed = execFileSync(process.env.SCRIBE, ['verify', file, '--vkey', node.vkey, '--output=json'], { encoding: 'utf8', stdio: 'pipe' });
+    const printed = execFileSync(process.env.SCRIBE, ['verify', '--conclusive=false', file, '--vkey', node.vkey, '--output=json'], { encoding: 'utf8', stdio: 'pipe' });
     const { results, open } = JSON.parse(printed.trim().split('\n').at(-1));
     return [results, open];
   }

@@ -90,7 +90,7 @@ describe('events with a real node', { skip: !SCRIBE && 'SCRIBE does not name the
     assert.ok(match instanceof Included && complete.asOf > last && complete.asOfTime >= match.time);
     assert.deepEqual([(await ledger.verify(match.receipt, { value: match.value })).index, match.eventTime], [last, new Date('2026-03-09')]);
     await complete.save(join(rig.directory, 'cars.evidence'));
-    assert.match(command('verify', join(rig.directory, 'cars.evidence'), '--vkey', vkey), /valid/);
+    assert.match(command('verify', '--conclusive=false', join(rig.directory, 'cars.evidence'), '--vkey', vkey), /valid/);
   });
 
   test('[FIND-6] [FIND-7] the counts, what is open, and the order within a millisecond', async () => {

@@ -39,7 +39,9 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 
 def verdict(file: Path, vkey: str) -> tuple[int, list[str]]:
-    done = subprocess.run([binary(), "verify", file, "--vkey", vkey, "--output=json"], capture_output=True, check=True)
+    done = subprocess.run(
+        [binary(), "verify", "--conclusive=false", file, "--vkey", vkey, "--output=json"], capture_output=True, check=True
+    )
     found = json.loads(done.stdout.splitlines()[-1])
     return found["results"], found["open"]
 

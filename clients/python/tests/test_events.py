@@ -127,7 +127,7 @@ def test_find(node: Node, ledger: Any, tmp_path: Path) -> None:
     )
     assert scribe.verify_receipt(complete[-1].receipt, node.vkey, value=complete[-1].value).index == last
     complete.save(tmp_path / "cars.evidence")
-    assert "valid" in command(node, "verify", tmp_path / "cars.evidence", "--vkey", node.vkey)
+    assert "valid" in command(node, "verify", "--conclusive=false", tmp_path / "cars.evidence", "--vkey", node.vkey)
 
 
 def test_summary(node: Node, ledger: Any) -> None:

@@ -102,11 +102,11 @@ def test_the_transfer_of_the_manual(node: Node, monkeypatch: pytest.MonkeyPatch)
         assert len(list(ledger.history("accounts/ann"))) == 9
         monkeypatch.undo()
 
-        # The outcome `written` is that of the first request, so the loop must not report success.
+        # Only the first request is stored, so the loop must not report success.
         ledger.transaction().put("a", "first").commit(idempotency_key="shared")
         second = ledger.transaction().put("a", "second")
         reusing = SimpleNamespace(commit=lambda **_: second.commit(idempotency_key="shared"))
-        assert raised(scribe.Refused, names["commit"], reusing).outcome == "written"
+        assert raised(scribe.Refused, names["commit"], reusing).outcome == "not_written"
 
 
 def test_a_watch_of_one_key_begins_at_the_call(connect: Any, tmp_path: Path) -> None:

@@ -313,7 +313,7 @@ def auditor(ledger: Ledger, file: Path, verify_html: Path) -> None:
     table = saved_table(judge, downloads(page, ledger.directory) / "results.csv")
     wanted = ledger.directory / "wanted.csv"
     subprocess.run(
-        [ledger.scribe, "verify", file, "--vkey", key, "--csv", wanted, "--column=cents", "--column=tag"],
+        [ledger.scribe, "verify", "--conclusive=false", file, "--vkey", key, "--csv", wanted, "--column=cents", "--column=tag"],
         check=True,
         capture_output=True,
     )

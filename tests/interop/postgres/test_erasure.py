@@ -61,7 +61,7 @@ def test_rows_are_found_proved_and_erased(stack: ExitStack, shared: Shop) -> Non
     # Retention writes no tombstone either.
     shop.ledger.ask("/v1/erasures", {"action": "erase", "key": rows + "4"})
     assert "secret" not in scribe(shop, "find", rows, "customer=17", "--all", "--output=json")
-    scribe(shop, "verify", "17.evidence", "--policy", "policy")
+    scribe(shop, "verify", "--conclusive=false", "17.evidence", "--policy", "policy")
     assert erased_rows(shop) == 3
 
     # A repair writes the hidden change, and no erased row.

@@ -137,7 +137,7 @@ def test_past_rows_with_erasures_and_repairs(stack: ExitStack, shared: Shop) -> 
     shop.follow()
     shop.release()
     said(shop, "erase", f"{shop.name}/public.orders/1", "--yes")
-    said(shop, "erase", "--prefix", f"{shop.name}/public.orders/3", "--yes")
+    said(shop, "erase", f"{shop.name}/public.orders/3", "--yes")
     time = shop.sql("UPDATE orders SET note = 'paid' WHERE id = 2; DELETE FROM users;" + NOW)
     shop.sql("INSERT INTO orders VALUES (4); ALTER TABLE orders ALTER amount TYPE numeric USING amount * 2")
     shop.follow()

@@ -268,7 +268,7 @@ def test_rows_are_found_by_a_field_and_proved(stack: ExitStack, shared: Shop) ->
     assert re.findall(r"payments/(\d)", scribe("find", prefix, "customer=17", "--proved", "--vkey", vkey)) == ["3"]
     march = "--from=2026-03-01", "--until=2026-04-01"
     scribe("prove", "--prefix", prefix, "--where=customer=17", "--all", *march, "--out", file)
-    scribe("verify", file, "--vkey", vkey, "--csv", file.with_suffix(".csv"))
+    scribe("verify", "--conclusive=false", file, "--vkey", vkey, "--csv", file.with_suffix(".csv"))
     assert re.findall(r"payments/(\d)", file.with_suffix(".csv").read_text()) == ["1"]
     shop.scribe("compare", "--vkey", vkey)
     other = run(SCRIBE, "checkpoint", "--print=vkey", "--server", shared.ledger.url).stdout.strip()

@@ -94,7 +94,9 @@ class Users:
     def signed(self, *question: str) -> tuple[int, str]:
         """The number of results in a verified file, and the query's summary."""
         summary = self.scribe("query", *question, "--out", self.file).stderr
-        verdict = self.scribe("verify", self.file, "--vkey", self.vkey, "--output=json").stdout.splitlines()[-1]
+        verdict = self.scribe(
+            "verify", "--conclusive=false", self.file, "--vkey", self.vkey, "--output=json"
+        ).stdout.splitlines()[-1]
         self.file.unlink()
         return json.loads(verdict)["results"], summary
 

@@ -563,7 +563,9 @@ class Comparison:
     def signed(self, question: Question, wanted: Answer) -> None:
         file = f"{self.totals['signed']}.evidence"
         self.scribe("query", *flags_of(question), "--out", file)
-        verdict = json.loads(self.scribe("verify", file, "--vkey", self.vkey, "--output=json")[0].splitlines()[-1])
+        verdict = json.loads(self.scribe(
+            "verify", "--conclusive=false", file, "--vkey", self.vkey, "--output=json"
+        )[0].splitlines()[-1])
         reasons = Counter(why for _, why in wanted.undecided)
         counts = {"results": len(wanted.results), "events": wanted.events, "zoneless": 0}
         counts |= {why: reasons[why] for why in ("unreadable", "untimed")}
@@ -571,7 +573,7 @@ class Comparison:
         lacking = {it["name"]: it["objects"] for it in verdict["counts"]["fields"] if it["name"] != "@time" and it["objects"]}
         self.expect("signed counts of lacking roles", lacking, dict(wanted.lacking))
         self.expect("`missing_field`", "missing_field" in verdict["open"], bool(wanted.lacking))
-        table = self.scribe("verify", file, "--vkey", self.vkey, "--csv=-")[0]
+        table = self.scribe("verify", "--conclusive=false", file, "--vkey", self.vkey, "--csv=-")[0]
         found = [(int(row["index"]), row["event_time"]) for row in csv.DictReader(io.StringIO(table))]
         rows = [(it.event.index, "" if (time := it.time()) is None else iso(time)) for it in wanted.results]
         self.expect_rows("rows of the CSV file", found, rows)

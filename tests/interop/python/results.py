@@ -93,7 +93,7 @@ def real_files(scribe: str, work: pathlib.Path, url: str) -> None:
         found = [row["value"] for row in command(path.read_text(), policy, 0, says)]
         if found != expected:
             sys.exit(f"python: {path.name} has {found}, must have {expected}")
-        said = json.loads(run("verify", str(path), "--policy", str(work / "policy"), "--output", "json"))
+        said = json.loads(run("verify", "--conclusive=false", str(path), "--policy", str(work / "policy"), "--output", "json"))
         words = "\n".join(said["sentences"]) if arguments[0] == "query" else says
         for_page.append({"name": path.name, "receipt": str(path), "trust": policy, "verdict": "valid", "says": f" {words}"})
     (work / "cases.json").write_text(json.dumps(for_page))
@@ -141,7 +141,9 @@ def described_files(scribe: str, node: Serving, home: pathlib.Path) -> None:
             command(path.read_text(), policy, 0, says, *flags)
         file = independent.Evidence(io.BytesIO(path.read_bytes()), policy_of(policy))
         found = (len(list(file.results())), list(file.signed.gaps(may_lack)))
-        verdict = json.loads(run("verify", str(path), "--policy", str(home / "policy"), "--output=json", *flags))
+        verdict = json.loads(run(
+            "verify", "--conclusive=false", str(path), "--policy", str(home / "policy"), "--output=json", *flags
+        ))
         if not found == (verdict["results"], verdict["open"]) == (3 if prefix == "logs/" else 1, gaps):
             sys.exit(f"python: {prefix} has {found}, must leave {gaps} open; `scribe verify` says {verdict}")
         signed = path.read_text()

@@ -271,6 +271,13 @@ impl<'a> Life<'a> {
         if ran.ok { Ok(ran) } else { Err(refused(line, &ran.said).into()) }
     }
 
+    /// As [`Self::must`], for `scribe verify` of a file that need not be conclusive. Earlier releases have no flag for that.
+    pub fn verify(&mut self, n: usize, line: &str) -> Done<Ran> {
+        let ran = self.run(n, line)?;
+        let is_valid = ran.ok || ran.said.contains("the file is valid, but");
+        if is_valid { Ok(ran) } else { Err(refused(line, &ran.said).into()) }
+    }
+
     /// As [`Self::must`], for a command that asks the cluster: an election may be in its way.
     pub fn insist(&mut self, n: usize, line: &str) -> Done<Ran> {
         let line = format!("{line} --server unix:keys/operator.sock");

@@ -73,7 +73,8 @@ fn with_script(script: &str, arguments: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn erasure_of_too_much_and_a_copy_that_stays_are_found() {
-    let too_much = r#"[ "$1" = erase ] && shift && set -- erase --prefix "$@""#;
+    let too_much =
+        r#"[ "$1" = erase ] && key=$2 && shift 2 && set -- erase --prefix "${key%/*}/" "$@""#;
     let copy = r#"[ "$1" = erase ] && head -c 65536 data/log/0*.seg >data/copy"#;
     for (line, violation) in [
         (too_much, "kept: a value is erased that no order names"),

@@ -87,7 +87,7 @@ class Cluster:
 
     def verify(self, name: str, binary: Binary, file: Path, results: int) -> None:
         done = binary.run("verify", file, "--policy", "policy", "--output", "json", cwd=self.work)
-        found = json.loads(done.stdout.splitlines()[-1])["results"] if done.returncode == 0 else done.stderr
+        found = json.loads(done.stdout.splitlines()[-1])["results"] if done.returncode in (0, 4) else done.stderr
         self.trial.expect(f"described: {name}", found, results)
 
     def audit(self, name: str, file: Path) -> None:

@@ -45,7 +45,9 @@ def compare(trial: Trial, work: Path) -> None:
                 trial.expect(f"{name}: the stream's retry writes nothing", len(versions_of(node, stream)), 3)
         search = ("--prefix", "audit/", "--where", "user=ann", "--all")
         first.ask(first.binary, "prove", *search, "--out", "evidence")
-        for check in (("verify", "evidence"), ("audit", first.url), ("audit", first.url, "--evidence", "evidence")):
+        # The erased events make the result inconclusive.
+        verify = ("verify", "evidence", *(["--conclusive=false"] if second.binary is trial.new else []))
+        for check in (verify, ("audit", first.url), ("audit", first.url, "--evidence", "evidence")):
             trial.succeeds(f"{name}: `{check[0]}` of the other version", second.binary, first, *check, "--policy", "../policy")
 
     make_leader(nodes, old)

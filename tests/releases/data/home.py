@@ -123,7 +123,10 @@ class Home:
         self.keep("policy", "policy", "show")
         for name, question in questions.items():
             self.run("prove", *question.split(), "--out", f"{name}.evidence")
-            verify = ["verify", f"{name}.evidence", "--policy", "policy", "--csv", f"{name}.csv", "--output", "json"]
+            verify = [
+                "verify", "--conclusive=false", f"{name}.evidence", "--policy", "policy",
+                "--csv", f"{name}.csv", "--output", "json",
+            ]
             self.keep(f"{name}.verified", *verify)
 
     def keep_outputs(self, *commands: str) -> None:

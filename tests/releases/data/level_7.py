@@ -244,7 +244,9 @@ def forwarded(home: Home) -> None:
 
 
 def keep_verdict(home: Home, name: str, *flags: str) -> None:
-    home.keep(f"{name}.verified", "verify", f"{name}.evidence", "--policy", "policy", "--output", "json", *flags)
+    home.keep(f"{name}.verified",
+        "verify", f"{name}.evidence", "--policy", "policy", "--output", "json", "--conclusive=false", *flags
+    )
 
 
 def keep_signed_result(home: Home, name: str, question: str) -> None:

@@ -62,7 +62,7 @@ impl Trace {
         let line = format!("{:>7} {text}", self.now_ms()).replace(&self.0.home, "");
         let mut lines = self.0.lines.lock();
         lines.count += 1;
-        for byte in line.bytes().chain([b'\n']) {
+        for byte in line.bytes().chain(*b"\n") {
             lines.hash = (lines.hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
         }
         if let Some(file) = &mut lines.file {

@@ -58,7 +58,6 @@ class Unreachable(ScribeError):
 class Refused(ScribeError):
     """The node refused, for the reason in `code`. Of a write, `outcome` says whether it is in the ledger even so."""
 
-
     def __init__(
         self,
         code: str,

@@ -88,11 +88,11 @@ async fn configured_host_names_are_accepted() {
     let named =
         HttpOptions { http_addr: "ledger.example:443".to_owned(), ..HttpOptions::default() };
     let anywhere = HttpOptions { any_host: true, ..HttpOptions::default() };
-    for options in [named, anywhere] {
+    for (options, proxied) in [(named, 401), (anywhere, 404)] {
         let server = TestServer::start_with(options).await;
         for (lines, status) in [
             ("host: ledger.example\r\n", 404),
-            ("host: ledger.example\r\nvia: 1.1 proxy\r\n", 404),
+            ("host: ledger.example\r\nvia: 1.1 proxy\r\n", proxied),
             ("host: ledger.example\r\norigin: https://ledger.example\r\n", 404),
             ("host: ledger.example\r\norigin: https://page.example\r\n", 403),
             // A proxy sets `Host` to the node's address. The page has the proxy's name.

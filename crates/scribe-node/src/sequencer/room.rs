@@ -12,7 +12,7 @@ pub struct DiskRoom {
 }
 
 impl DiskRoom {
-    /// Not full, until [`Self::set_free`] is called.
+    /// Not full, until `set_free` is called.
     pub fn new(reserve_bytes: u64) -> Self {
         Self { free_bytes: AtomicU64::new(u64::MAX), reserve_bytes }
     }

@@ -244,7 +244,7 @@ impl Rules {
 /// Writes the body of an access entry.
 ///
 /// # Errors
-/// It is longer than [`limits::ACCESS_RECORD_LENGTH_MAX`].
+/// It is longer than `limits::ACCESS_RECORD_LENGTH_MAX`.
 pub fn encode(record: &AccessRecord) -> Result<Bytes, String> {
     let body = serde_json::to_vec(record).unwrap_or_default();
     if body.len() > limits::ACCESS_RECORD_LENGTH_MAX {

@@ -78,8 +78,8 @@ pub struct Copied {
     pub unread: u64,
 }
 
-/// Copies an archive: checks each piece, removes what its erasures cover, and writes it under the keys of `to`. With
-/// `public`, tiles and checkpoint follow. A repetition writes only what is missing, has an erased value, or is not packed as asked.
+/// Copies an archive: checks each piece, removes what its erasures cover, and writes it under the keys of `to`. Tiles and
+/// checkpoint follow as the setting `tiles` says. A repetition writes only what is missing, has an erased value, or is not packed as asked.
 /// Unless an erasure came since, it reads only what follows the sealed segments of the last run.
 /// `progress` gets the bytes done and the bytes in all.
 ///
@@ -89,9 +89,10 @@ pub async fn copy(
     from: &Bucket,
     owner: &Owner,
     to: &Bucket,
-    public: bool,
+    tiles: Option<bool>,
     mut progress: impl FnMut(Stage, u64, u64),
 ) -> Result<Copied, CopyError> {
+    let public = tiles != Some(false);
     // Before the pieces: a running ledger adds them first.
     let checkpoint = from.read(CHECKPOINT).await?.filter(|_| public);
     let level = from.owner_and_level().await?.map_or(FormatLevel::BASE, |(_, level)| level);
@@ -127,7 +128,7 @@ pub async fn copy(
         let _ = to.replace(COPIED_NAME, note.encode().into()).await;
     }
     if public {
-        copy_tiles(from, to, &mut progress).await?;
+        copy_tiles(from, to, to.hides_names(tiles), &mut progress).await?;
     }
     if let Some(checkpoint) = checkpoint {
         to.publish(CHECKPOINT, checkpoint, PublicFile::Checkpoint).await?;
@@ -288,6 +289,7 @@ async fn copy_piece(
 async fn copy_tiles(
     from: &Bucket,
     to: &Bucket,
+    hides_names: bool,
     progress: &mut impl FnMut(Stage, u64, u64),
 ) -> Result<(), BucketError> {
     let tile = |name: String, length, _: Option<&str>| {
@@ -295,7 +297,9 @@ async fn copy_tiles(
     };
     let there: BTreeMap<_, _> = to.objects("tile", None, tile).await?.into_iter().collect();
     let mut tiles = from.objects("tile", None, tile).await?;
-    tiles.retain(|(name, _)| !there.contains_key(name));
+    tiles.retain(|(name, _)| {
+        !(there.contains_key(name) || hides_names && name.starts_with("tile/entries/"))
+    });
     let (mut done, total) = (0, tiles.iter().map(|(_, length)| length).sum());
     let copies = stream::iter(tiles).map(|(name, length)| async move {
         if let Some(bytes) = from.read(&name).await? {

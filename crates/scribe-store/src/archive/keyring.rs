@@ -144,7 +144,7 @@ impl Keyring {
     /// The keys in the text of a key file.
     ///
     /// # Errors
-    /// As [`ArchiveKey::parse_all`].
+    /// As `ArchiveKey::parse_all`.
     pub fn parse(text: &str, world: &World) -> Result<Self, String> {
         let keys = RwLock::new(ArchiveKey::parse_all(text)?);
         Ok(Self(Arc::new(Shared { keys, chosen: watch::Sender::new(None), world: world.clone() })))
@@ -153,7 +153,7 @@ impl Keyring {
     /// Takes the keys of a newer text of the file.
     ///
     /// # Errors
-    /// As [`ArchiveKey::parse_all`], or a key is gone, which objects may need. The old keys stay then.
+    /// As `ArchiveKey::parse_all`, or a key is gone, which objects may need. The old keys stay then.
     pub fn reload(&self, text: &str) -> Result<(), String> {
         let (new, mut keys) = (ArchiveKey::parse_all(text)?, self.0.keys.write());
         if let Some(gone) = keys.iter().find(|key| !new.contains(key)) {

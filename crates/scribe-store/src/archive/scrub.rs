@@ -69,10 +69,10 @@ impl Store {
     }
 
     /// Compares every object of a segment with this node's log, up to tree size `size`. A segment that is archived whole is
-    /// skipped unless its objects overlap, because [`check_archived`] reads the same bytes.
+    /// skipped unless its objects overlap, because [`Self::check_archived`] reads the same bytes.
     ///
     /// # Errors
-    /// As [`check_archived`].
+    /// As [`Self::check_archived`].
     pub async fn check_objects(
         &self,
         bucket: &Bucket,

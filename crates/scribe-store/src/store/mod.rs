@@ -4,8 +4,8 @@
 //!
 //! | Folder | What it does |
 //! |---|---|
-//! | [`incoming`] | segments fetched from other nodes: checked, then installed, or put in the place of damaged files |
-//! | [`erasing`] | rewrites sealed segments and the key index without what was erased |
+//! | `incoming` | segments fetched from other nodes: checked, then installed, or put in the place of damaged files |
+//! | `erasing` | rewrites sealed segments and the key index without what was erased |
 //! | `packing` | packs sealed segments. `rewrite` makes the copy, for erasures too |
 //! | [`check`] | compares every byte with what it was derived from, on request and in the background |
 //! | [`system_entries`] | reads the entries that the ledger writes about itself; `system_copies` keeps them on the disk |

@@ -27,7 +27,7 @@ impl Store {
     /// segment that is still to come.
     ///
     /// # Errors
-    /// As [`pack_segment`].
+    /// As [`Self::pack_segment`].
     pub fn pack_ahead(&self) -> io::Result<()> {
         while let Some(number) = waiting(self, usize::MAX) {
             self.0.working().and_then(|_held| self.log().allow_packing())?;
@@ -46,7 +46,7 @@ fn waiting(store: &Store, count: usize) -> Option<u32> {
 }
 
 impl Store {
-    /// Packs the segment from [`next_to_pack`], unless that would save little. Returns the plain bytes that it has read.
+    /// Packs the segment from [`Self::next_to_pack`], unless that would save little. Returns the plain bytes that it has read.
     ///
     /// # Errors
     /// Kind `InvalidData` if the segment is damaged; it is queued for its repair. Kind `StorageFull` if the copy does not fit.

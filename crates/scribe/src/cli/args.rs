@@ -52,7 +52,7 @@ impl Args for SettingArgs {
         );
         for setting in SETTINGS {
             let default = match (setting.kind, setting.default) {
-                (Kind::Flag, _) | (_, "") => String::new(),
+                (Kind::Flag, "true" | "false") | (_, "") => String::new(),
                 (_, default) => format!(" [default: {default}]"),
             };
             let mut arg = Arg::new(setting.name)

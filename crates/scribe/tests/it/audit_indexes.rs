@@ -229,7 +229,7 @@ async fn a_state_that_hides_an_event_verifies_and_fails_the_audit() {
         fs::write(place.join("forged"), forged).unwrap();
         fs::write(place.join("evidence"), evidence).unwrap();
         // No reader of the file can know.
-        says(place, &format!("verify evidence {trust}"), 0, "No others");
+        says(place, &format!("verify evidence {trust}"), 4, "No others");
 
         run(place, "import forged --data-dir data --key-dir keys", 0);
         let is_caught = |source: &str| {

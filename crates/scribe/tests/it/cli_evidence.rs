@@ -66,7 +66,7 @@ fn auditor_gets_a_sentence_a_table_and_receipts() {
     let expected = "2 versions of log have user = ada and a readable time, or else a ledger time, in March 2026 UTC. \
                     There may be others\n\
                     not searched, appended since 2026-03-01 UTC: 2 versions without a readable user, 0 erased\n";
-    assert!(code == 0 && said.contains(expected), "{said}");
+    assert!(code == 4 && said.contains(expected), "{said}");
     let csv = fs::read_to_string(served.path("march.csv")).unwrap();
     let rows: Vec<&str> = csv.lines().collect();
     assert_eq!(rows[0], "index,key,kind,event_time,ledger_time,author,note,value");
@@ -103,7 +103,7 @@ fn auditor_gets_a_sentence_a_table_and_receipts() {
         "open",
     ]);
     let (code, _, warned) = verify(&served, "open", &[]);
-    assert!(code == 0 && warned.contains("warning: the period ends 2999-01-01 UTC"), "{warned}");
+    assert!(code == 4 && warned.contains("warning: the period ends 2999-01-01 UTC"), "{warned}");
     assert_eq!(verify(&served, "open", &["--all"]).0, 3);
     assert_eq!(
         served.run(&["prove", "log", "--history", "--from", "2026-03-01", "--out", "x"]).0,
@@ -135,7 +135,7 @@ fn file_that_was_saved_otherwise_is_valid_and_a_changed_one_writes_nothing() {
     let windows = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n")).into_bytes();
     for saved in [windows, wide, packed.finish().unwrap()] {
         fs::write(served.path("saved"), saved).unwrap();
-        assert_eq!(verify(&served, "saved", &[]).0, 0);
+        assert_eq!(verify(&served, "saved", &[]).0, 4);
     }
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let mut changed = vec![

@@ -84,7 +84,7 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
     );
     expect(
         &node,
-        3,
+        4,
         "--may-lack error",
         &format!("scribe query t/b/ 'error:*' {MARCH} --out f && {verify} f --conclusive"),
     );
@@ -175,7 +175,7 @@ fn verdict_tells_retention_from_an_order() {
     ] {
         expect(
             &node,
-            0,
+            4,
             text,
             &format!("scribe query {question} --out file; scribe verify file --policy policy"),
         );
@@ -322,18 +322,18 @@ fn auditor_accepts_a_known_number_of_erasures_and_nothing_else() {
     let counts = r#""values_by_key":{"t/b/e":2}"#;
     expect(&node, 0, counts, "scribe verify T-*.jsonl --policy policy --output json");
     let verify = |question: &str, code, text, flags: &str| {
-        let verify = "scribe verify f --policy policy --conclusive";
+        let verify = "scribe verify f --policy policy";
         let line = format!("scribe query {question} --out f 2>/dev/null && {verify} {flags}");
         expect(&node, code, text, &line);
     };
     for question in [&format!("t/b/ user:ann {MARCH}")[..], "t/b/"] {
-        verify(question, 3, "--accept-erasures 2", "");
-        verify(question, 3, "--conclusive", "--accept-erasures 1");
+        verify(question, 4, "--accept-erasures 2", "");
+        verify(question, 4, "not conclusive", "--accept-erasures 1");
         let claim = "No others match, except at most 2 versions erased on request, among";
         verify(question, 0, claim, "--accept-erasures 3");
     }
     append(&node, "t/b/e", ["plain text"]);
-    verify("t/b/ user:ann", 3, "undecided", "--accept-erasures 9");
+    verify("t/b/ user:ann", 4, "undecided", "--accept-erasures 9");
 }
 
 #[test]
@@ -344,7 +344,7 @@ fn verdict_names_what_its_reader_would_miss() {
         ("t/b/ user=ann", "term with = is case-sensitive"),
         ("t/b/ --at 6", "entries that the ledger had when it was signed"),
     ] {
-        let verify = "scribe verify f --policy policy";
+        let verify = "scribe verify f --policy policy --conclusive=false";
         expect(&node, 0, text, &format!("scribe query {question} --out f 2>/dev/null && {verify}"));
     }
 }

@@ -22,8 +22,8 @@ async fn commands_say_what_is_erased_and_the_audit_holds() {
     let prove = |question: &str| format!("prove {question} --server {url}");
     says(place, &prove("--prefix log/ --where user=u3 --all --out after"), 0, ", 1 erased\n");
     says(place, &prove("log/3 --history --values --out history"), 0, "1 of the values is erased");
-    says(place, "verify after --policy policy", 0, ", 1 erased");
-    says(place, "verify all --policy policy", 0, ", 0 erased");
+    says(place, "verify after --policy policy", 4, ", 1 erased");
+    says(place, "verify all --policy policy", 4, ", 0 erased");
     says(
         place,
         "verify history --policy policy --csv csv --out-dir out",

@@ -290,7 +290,7 @@ fn hand_over(
     // Not the policy: the file may rest on a state that earlier members have cosigned.
     fs::write(home.join("vkey"), key)?;
     let _ = fs::remove_dir_all(home.join("results"));
-    life.must(n, &format!("verify evidence {question} --vkey vkey --out-dir results"))?;
+    life.verify(n, &format!("verify evidence {question} --vkey vkey --out-dir results"))?;
     let mut found = Vec::new();
     for file in fs::read_dir(home.join("results"))? {
         let path = file?.path();

@@ -48,7 +48,7 @@ impl Move {
     async fn copy(&self) -> Result<(Copied, u64), CopyError> {
         let (from, to) = self.buckets();
         let owner = from.owner().await.unwrap().unwrap();
-        let copied = copy(&from, &owner, &to, false, |_, _, _| {}).await?;
+        let copied = copy(&from, &owner, &to, Some(false), |_, _, _| {}).await?;
         assert_eq!(to.keys_used().len(), 1);
         Ok((copied, from.stats().received_bytes.load(Relaxed)))
     }

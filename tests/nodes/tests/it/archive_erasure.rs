@@ -323,7 +323,7 @@ async fn values_that_are_still_there_are_named_left_out_of_a_copy_and_erased() {
     for (place, piece) in &erased.before {
         to.create(&place.name(), piece.clone()).await.unwrap();
     }
-    let copied = copy::copy(bucket, &owner, &to, false, |_, _, _| {}).await.unwrap();
+    let copied = copy::copy(bucket, &owner, &to, Some(false), |_, _, _| {}).await.unwrap();
     assert_eq!(copied.kept, erased.before.len() as u64 - 1);
     assert!(pieces(&to).await == filtered && holds(bucket, SECRET).await);
 

@@ -93,7 +93,8 @@ async fn archive_with_undeleted_objects_is_continued_copied_restored_and_erased(
 
     let (owner, to) = (bucket.owner().await.unwrap().unwrap(), Bucket::in_store(store()));
     assert!(
-        copy::copy(bucket, &owner, &to, false, |_, _, _| {}).await.unwrap().archive.size >= size
+        copy::copy(bucket, &owner, &to, Some(false), |_, _, _| {}).await.unwrap().archive.size
+            >= size
     );
     checked(&to).await.unwrap();
     for until in [Until::END, Until { size: TreeSize::new(20), ..Until::END }] {

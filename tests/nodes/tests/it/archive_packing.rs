@@ -50,8 +50,8 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     let owner = from.owner().await.unwrap().unwrap();
     // The second copy mends a first one with the wrong setting.
     let unpacked = to.clone().with_packing(Some(false));
-    copy::copy(&from, &owner, &unpacked, false, |_, _, _| {}).await.unwrap();
-    copy::copy(&from, &owner, &to, false, |_, _, _| {}).await.unwrap();
+    copy::copy(&from, &owner, &unpacked, Some(false), |_, _, _| {}).await.unwrap();
+    copy::copy(&from, &owner, &to, Some(false), |_, _, _| {}).await.unwrap();
     assert!(pieces(&from).await == pieces(&to).await && holds(&to, SECRET).await);
 
     ledger.options.archive = evicting(&new);

@@ -1,6 +1,6 @@
 //! `POST /v1/entries`: appends many entries, one JSON line each, and answers each line.
 //!
-//! A task reads lines into groups and hands up to [`GROUPS_IN_FLIGHT_MAX`] groups at once to the node.
+//! A task reads lines into groups and hands up to `GROUPS_IN_FLIGHT_MAX` groups at once to the node.
 //!
 //! - **The answer begins after the upload has ended**: proxies stop sending a request once its answer begins. Until
 //!   then the results wait in memory, in the order of the lines. Long runs of successes shrink to their first line

@@ -335,7 +335,7 @@ impl From<Bytes> for Response {
 /// An error as answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteError {
-    /// The handler's number, below [`remote_code::RESERVED`].
+    /// The handler's number, below `remote_code::RESERVED`.
     pub code: u16,
     /// For people. Cut at 4,096 bytes.
     pub text: String,

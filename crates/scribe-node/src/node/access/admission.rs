@@ -50,7 +50,7 @@ pub struct Admitted {
     pub rules: Arc<Rules>,
     /// `None` without a token. A closed ledger then shows only what is public, which is never a value.
     pub credential: Option<Credential>,
-    /// Whether the rules are current. If not, call [`Node::confirm_access`](crate::node::Node::confirm_access) before a refusal.
+    /// Whether the rules are current. If not, call `Node::confirm_access` before a refusal.
     pub is_current: bool,
 }
 

@@ -30,7 +30,7 @@ impl Node {
     /// As [`Self::get`], in an earlier state of the ledger. A size inside a transaction sees none of it.
     ///
     /// # Errors
-    /// As [`Self::get`] and [`Self::read_size`].
+    /// As [`Self::get`], or the ledger has no such state.
     pub async fn get_at(&self, key: impl AsRef<[u8]>, at: At) -> Result<Option<Entry>, ReadError> {
         self.inner.reading.value_at(key.as_ref(), Some(at)).await
     }

@@ -118,7 +118,7 @@ impl Erasing {
     /// Returns their leaf indexes.
     ///
     /// # Errors
-    /// As [`Node::order_erasure`]. The entries before the failed one are written.
+    /// As [`crate::node::Node::order_erasure`]. The entries before the failed one are written.
     pub async fn append_as_ledger(
         &self,
         entries: Vec<Erasure>,

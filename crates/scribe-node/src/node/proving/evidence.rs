@@ -319,7 +319,7 @@ impl Proofs {
     /// The first part of an evidence file, or the one at a cursor. The parts, joined, are the file.
     ///
     /// # Errors
-    /// As [`Node::search_answer`], or the cursor is of another question.
+    /// As [`Self::search_answer`], or the cursor is of another question.
     pub async fn evidence(&self, request: &EvidenceRequest) -> Result<EvidencePart, SearchError> {
         let cursor = request
             .cursor

@@ -187,7 +187,7 @@ impl Proofs {
     /// the newest index state covers. That state covers each put among the first `size` entries.
     ///
     /// # Errors
-    /// As [`Node::find`], or no state was made in time.
+    /// As [`Self::find`], or no state was made in time.
     pub async fn search_answer(
         &self,
         search: &Search,

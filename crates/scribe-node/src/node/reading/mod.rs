@@ -218,7 +218,7 @@ impl Reading {
         Ok(size)
     }
 
-    /// As [`Self::latest`]. Waits for the disk on another thread.
+    /// As [`crate::node::Node::latest`]. Waits for the disk on another thread.
     pub async fn read_latest(&self, key: &[u8], at: TreeSize) -> Result<Option<Entry>, ReadError> {
         self.base.within(at)?;
         let entry = self.base.store.read_latest(key, at, |_| true).await?;

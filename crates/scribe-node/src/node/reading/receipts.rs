@@ -19,10 +19,10 @@ impl Reading {
         receipt_of(entry, published, proof)
     }
 
-    /// As [`Node::receipt`], from memory alone. `None` if a tile must be read from disk.
+    /// As [`Self::receipt`], from memory alone. `None` if a tile must be read from disk.
     ///
     /// # Errors
-    /// As [`Node::receipt`].
+    /// As [`Self::receipt`].
     pub fn receipt_in_memory(
         &self,
         entry: &Entry,

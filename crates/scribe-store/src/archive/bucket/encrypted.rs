@@ -26,6 +26,11 @@ impl Bucket {
         Self { keys, known: Arc::default(), ..self.clone() }
     }
 
+    /// Whether this archive gets only the tiles of hashes under the setting `archive_tiles`. Tiles are not encrypted.
+    pub fn hides_names(&self, tiles: Option<bool>) -> bool {
+        tiles.is_none() && self.keys().is_some()
+    }
+
     /// Its keys, if it is for an encrypted archive.
     pub fn keys(&self) -> Option<&Keyring> {
         self.keys.as_ref()

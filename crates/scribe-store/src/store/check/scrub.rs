@@ -1,7 +1,7 @@
 //! The scrubber: finds silent damage in sealed segments and tree files before a reader does.
 //!
 //! It checks one segment after the other, for ever, at a limited rate, and only reports:
-//! [`crate::store::incoming::replace`] repairs.
+//! `crate::store::incoming::replace` repairs.
 
 use std::io;
 use std::sync::atomic::Ordering;

@@ -22,7 +22,7 @@ fn waiting(kept: &Kept) -> impl Iterator<Item = &Arc<Run>> {
 }
 
 impl Sorter {
-    /// Whether [`pack_run`] has work now. Does not block.
+    /// Whether [`Self::pack_run`] has work now. Does not block.
     pub fn has_run_to_pack(&self) -> bool {
         self.kept.try_lock().is_some_and(|kept| waiting(&kept).next().is_some())
     }

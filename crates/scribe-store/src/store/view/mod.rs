@@ -177,7 +177,7 @@ impl Store {
         self.0.applied.subscribe()
     }
 
-    /// Waits while more than [`limits::SEGMENTS_UNSEALED_MAX`] full segments are unsealed, unless the store fails.
+    /// Waits while more than `limits::SEGMENTS_UNSEALED_MAX` full segments are unsealed, unless the store fails.
     ///
     /// Called before each apply: this bounds memory and the time of a restart.
     pub async fn apply_room(&self) {

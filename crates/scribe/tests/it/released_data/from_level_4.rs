@@ -126,7 +126,9 @@ pub async fn check_files(home: &Path, level: u32, evidence: &[(&str, usize)]) {
     for (name, results) in evidence {
         let said = run(
             home,
-            &format!("verify {name}.evidence --policy policy --csv {name}.today --output json"),
+            &format!(
+                "verify {name}.evidence --policy policy --csv {name}.today --output json --conclusive=false"
+            ),
         );
         assert_keeps(
             &stored(home, &format!("{name}.verified")),
@@ -171,7 +173,7 @@ pub async fn field_indexes(commit: &str) {
 
     ledger.run(r#"put audit/app {"user":{"name":"ann"}}"#);
     ledger.run("prove --prefix audit/app --where user.name=ann --all --out today.evidence");
-    run(home, "verify today.evidence --policy policy --csv today.csv");
+    run(home, "verify today.evidence --policy policy --csv today.csv --conclusive=false");
     assert_eq!(text(home, "today.csv").lines().count(), 1 + 4);
     ledger.stop().await;
     assert_eq!(magic(home), "SCRMANI4", "an upgrade raises no level");

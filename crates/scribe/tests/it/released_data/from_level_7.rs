@@ -21,7 +21,10 @@ pub fn count_versions(node: &Node, key: &str) -> usize {
 }
 
 fn assert_same_verdict(home: &Path, name: &str) {
-    let today = run(home, &format!("verify {name}.evidence --policy policy --output json"));
+    let today = run(
+        home,
+        &format!("verify {name}.evidence --policy policy --output json --conclusive=false"),
+    );
     let released = stored(home, &format!("{name}.verified"));
     assert_keeps(&released, &serde_json::from_str(&today).unwrap(), name);
 }

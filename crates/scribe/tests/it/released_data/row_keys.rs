@@ -64,7 +64,10 @@ pub async fn summaries(commit: &str) {
     assert!(files(&directory).contains(&"checked".to_owned()));
     let released = written();
 
-    let ledger = Opened::start(home, &options(home)).await;
+    // Adding or dropping columns also rewrites a file.
+    let has_columns = !files_with(&directory, &[b"SCRCOL1\n".into()]).is_empty();
+    let options = scribe::NodeOptions { query_columns: Some(has_columns), ..options(home) };
+    let ledger = Opened::start(home, &options).await;
     compare_more_entries_than(60, &ledger.node, home).await;
     compare_outputs(&ledger, home);
     ledger.stop().await;

@@ -33,7 +33,7 @@ impl Store {
         self.0.summaries.inventory.lock().set_whole_fields(fields);
     }
 
-    /// What is known of the columns. [`tidy_columns`] completes it.
+    /// What is known of the columns. [`Self::tidy_columns`] completes it.
     pub fn column_stats(&self) -> ColumnStats {
         self.0.summaries.inventory.lock().stats()
     }

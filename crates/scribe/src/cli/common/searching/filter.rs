@@ -65,68 +65,53 @@ pub(crate) struct ScopeArgs {
     time: Option<Field>,
     /// Only events at or after this time: a date such as 2026-03-01, a time such as 2026-03-01T09:00:00+01:00 (UTC if
     /// no zone is given), or an age such as 15m (minutes), 24h, 7d, 18mo or 2y
-    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-    from: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
+    from: Option<u64>,
     /// Only events before this date, time or age
-    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-    until: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
+    until: Option<u64>,
     /// Only entries at or after this index; given a time or an age, the same as --from
     #[arg(long, value_name = "INDEX|TIME", value_parser = parse_since)]
     since: Option<IndexOrMoment>,
     /// Only entries appended since this date, time or age, regardless of --time
-    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-    appended_since: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
+    appended_since: Option<u64>,
     /// Search the ledger as of this tree size or time, such as 2026-03-01T12:00:00Z [default: now]
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at)]
     at: Option<At>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Moment {
-    pub(crate) ms: u64,
-    /// Set if it was given as an age.
-    pub(crate) age_ms: Option<u64>,
-}
-
-impl Moment {
-    pub(crate) fn parse(text: &str) -> Result<Moment, MomentError> {
-        Ok(Moment { ms: parse_moment_or_age(text)?, age_ms: scribe_proof::age::parse_age(text) })
-    }
 }
 
 /// What `--since` names. Other programs take a time or an age there.
 #[derive(Clone, Copy, Debug)]
 enum IndexOrMoment {
     Index(u64),
-    Moment(Moment),
+    Moment(u64),
 }
 
 fn parse_since(text: &str) -> Result<IndexOrMoment, MomentError> {
     text.parse()
         .map(IndexOrMoment::Index)
-        .or_else(|_| Moment::parse(text).map(IndexOrMoment::Moment))
+        .or_else(|_| parse_moment_or_age(text).map(IndexOrMoment::Moment))
 }
 
 impl ScopeArgs {
-    fn since_moment(&self) -> Option<Moment> {
+    fn since_moment(&self) -> Option<u64> {
         if let Some(IndexOrMoment::Moment(moment)) = self.since { Some(moment) } else { None }
     }
 
     /// The question. Refuses an empty period.
     pub(crate) fn request(&self, prefix: &str, filter: Filter) -> Result<QueryRequest, Failure> {
-        let ms = |moment: Option<Moment>| moment.map(|moment| moment.ms);
         if self.from.and(self.since_moment()).is_some() {
             return Err(Failure::user("--from and --since cannot be used together")
                 .hint("leave one of them out"));
         }
         let from = self.from.or(self.since_moment());
-        let mut request =
-            QueryRequest::of(prefix, Query::new(filter)).between(ms(from), ms(self.until));
+        let mut request = QueryRequest::of(prefix, Query::new(filter)).between(from, self.until);
         request.query.time = self.time.clone().or(request.query.time);
         if let Some(IndexOrMoment::Index(index)) = self.since {
             request.since = Some(index);
         }
-        request.appended_since_ms = ms(self.appended_since);
+        request.appended_since_ms = self.appended_since;
         request.at.clone_from(&self.at);
         expect_period(&request.query)?;
         Ok(request)
