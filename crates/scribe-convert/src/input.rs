@@ -1,7 +1,7 @@
 //! The one reader of users' text: it unpacks gzip, and turns UTF-16 or a named encoding into UTF-8.
 //!
-//! It never guesses an encoding. A fault of the text is an [`io::Error`] of the kind `InvalidData` that names the
-//! cause and the next step.
+//! The encoding comes from the byte order mark, else from the user, else it is UTF-8. A fault of the text is an
+//! [`io::Error`] of the kind `InvalidData` that names the cause and the next step.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::str::FromStr;
@@ -19,7 +19,8 @@ const MARK: &[u8] = b"\xef\xbb\xbf";
 const UTF_8_WITH_MARK: &str = "UTF-8 with a byte order mark";
 const SAVE_AS_CSV: &str = "save the table as \"CSV UTF-8\"";
 const COPY_AGAIN: &str = "copy the file again";
-const CUT_OR_OTHER_ENCODING: &str = "the file is cut off, or has another encoding";
+const CUT_OR_OTHER_ENCODING: &str =
+    "copy the file again if it is cut off; otherwise name its encoding with --encoding";
 const UNPACK: &str = "unpack it first";
 
 /// The first bytes of files that are no text, what they are, and the next step.
@@ -66,7 +67,7 @@ impl FromStr for Encoding {
 
 /// A file without its compression and byte order mark.
 ///
-/// UTF-8 passes unchecked, so that the caller can name the line of a wrong byte.
+/// UTF-8 passes unchecked, because a running log must keep a damaged line. Its reader calls [`utf8`] or a [`Decoder`].
 pub struct Text<R> {
     input: Peeked<Decoded<R>>,
     saved_as: Option<&'static str>,
@@ -98,11 +99,17 @@ impl<R: BufRead> Text<R> {
         if let Some((_, found, hint)) = FOREIGN.iter().find(|(mark, ..)| start.starts_with(mark)) {
             return Err(fault(format!("the input must be text, found {found}"), hint));
         }
-        let (source, mark) = encoding_rs::Encoding::for_bom(&start).unwrap_or(match start[..] {
-            [1..=255, 0, 1..=255, 0, ..] => (UTF_16LE, 0),
-            [0, 1..=255, 0, 1..=255, ..] => (UTF_16BE, 0),
-            _ => (encoding.map_or(UTF_8, |named| named.0), 0),
-        });
+        let named = encoding.map_or(UTF_8, |named| named.0);
+        let (source, mark) = encoding_rs::Encoding::for_bom(&start).unwrap_or((named, 0));
+        // Zero bytes are valid in other encodings, so the decoder would let this text pass.
+        if let [1..=255, 0, 1..=255, 0, ..] | [0, 1..=255, 0, 1..=255, ..] = start[mark..]
+            && ![UTF_16LE, UTF_16BE].contains(&source)
+        {
+            return Err(fault(
+                format!("text must be {}, found zero bytes in line 1", source.name()),
+                "UTF-16 needs a byte order mark, or --encoding utf-16le or utf-16be",
+            ));
+        }
         start.drain(..mark);
         let saved_as = match (packed, source == UTF_8, mark) {
             (true, ..) => Some("gzip"),
@@ -112,11 +119,8 @@ impl<R: BufRead> Text<R> {
         };
         let decoded = Decoded {
             input: BufReader::with_capacity(BUFFER_LENGTH, Cursor::new(start).chain(input)),
-            decoder: (source != UTF_8).then(|| source.new_decoder_without_bom_handling()),
+            decoder: (source != UTF_8).then(|| Decoder::new(source)),
             output: Cursor::default(),
-            only_ascii: source.is_single_byte(),
-            ended: false,
-            is_malformed: false,
         };
         Ok(Text { input: Cursor::default().chain(decoded), saved_as, carriage_returns: false })
     }
@@ -202,15 +206,67 @@ impl<R: BufRead> Read for Unpacked<R> {
     }
 }
 
+/// Decodes a text piece by piece, up to its first wrong byte.
+pub struct Decoder {
+    decoder: encoding_rs::Decoder,
+    line: usize,
+    has_ended: bool,
+    /// The hint for the wrong byte in `line`.
+    malformed: Option<&'static str>,
+}
+
+impl Decoder {
+    fn new(encoding: &'static encoding_rs::Encoding) -> Decoder {
+        let decoder = encoding.new_decoder_without_bom_handling();
+        Decoder { decoder, line: 1, has_ended: false, malformed: None }
+    }
+
+    /// For a text that [`Text`] has passed unchecked.
+    pub fn utf8() -> Decoder {
+        Decoder::new(UTF_8)
+    }
+
+    /// The next piece as UTF-8. An empty piece ends the text.
+    pub fn decode(&mut self, piece: &[u8]) -> Vec<u8> {
+        if self.has_ended {
+            return Vec::new();
+        }
+        let is_last = piece.is_empty();
+        let mut output = vec![0; 3 * piece.len() + 16];
+        let (result, _, written) =
+            self.decoder.decode_to_utf8_without_replacement(piece, &mut output, is_last);
+        output.truncate(written);
+        self.line += output.iter().filter(|byte| **byte == b'\n').count();
+        if let DecoderResult::Malformed(..) = result {
+            self.malformed = Some(if is_last { CUT_OR_OTHER_ENCODING } else { ENCODING_HINT });
+        }
+        self.has_ended = is_last || self.malformed.is_some();
+        output
+    }
+
+    /// Why the text ended early, if it did.
+    pub fn fault(&self) -> Option<io::Error> {
+        let (hint, name, line) = (self.malformed?, self.decoder.encoding().name(), self.line);
+        Some(fault(format!("text must be {name}, found other bytes in line {line}"), hint))
+    }
+}
+
+/// One record of a text that [`Text`] has passed unchecked. The caller knows its line.
+///
+/// # Errors
+/// It is not UTF-8.
+pub fn utf8(record: &[u8]) -> Result<&str, Error> {
+    str::from_utf8(record).map_err(|error| {
+        let byte = record[error.valid_up_to()];
+        Error::input(format!("text must be UTF-8, found the byte {byte:#04x}")).hint(ENCODING_HINT)
+    })
+}
+
 struct Decoded<R> {
     input: BufReader<Peeked<Unpacked<Peeked<R>>>>,
     /// `None` for UTF-8.
-    decoder: Option<encoding_rs::Decoder>,
+    decoder: Option<Decoder>,
     output: Cursor<Vec<u8>>,
-    /// Whether a single-byte encoding has met no other character yet.
-    only_ascii: bool,
-    ended: bool,
-    is_malformed: bool,
 }
 
 impl<R: BufRead> Read for Decoded<R> {
@@ -226,31 +282,15 @@ impl<R: BufRead> BufRead for Decoded<R> {
         let Some(decoder) = &mut self.decoder else {
             return self.input.fill_buf();
         };
-        while self.output.fill_buf()?.is_empty() && (!self.ended || self.is_malformed) {
-            let name = decoder.encoding().name();
-            if self.is_malformed {
-                return Err(fault(
-                    format!("the text must be {name}, found bytes that are not"),
-                    CUT_OR_OTHER_ENCODING,
-                ));
+        // The lines before a wrong byte are still delivered.
+        while self.output.fill_buf()?.is_empty() {
+            if decoder.has_ended {
+                return decoder.fault().map_or(Ok(&[]), Err);
             }
-            let input = self.input.fill_buf()?;
-            if self.only_ascii && !input.is_ascii() {
-                self.only_ascii = false;
-                if has_utf8_letters(input) {
-                    let message = format!("--encoding says {name}, found UTF-8");
-                    return Err(fault(message, "leave --encoding out"));
-                }
-            }
-            self.ended = input.is_empty();
-            let mut output = vec![0; 3 * input.len() + 16];
-            let (result, read, written) =
-                decoder.decode_to_utf8_without_replacement(input, &mut output, self.ended);
-            // The lines before a wrong byte are still delivered.
-            self.is_malformed = matches!(result, DecoderResult::Malformed(..));
-            output.truncate(written);
-            self.output = Cursor::new(output);
-            self.input.consume(read);
+            let piece = self.input.fill_buf()?;
+            let length = piece.len();
+            self.output = Cursor::new(decoder.decode(piece));
+            self.input.consume(length);
         }
         self.output.fill_buf()
     }
@@ -260,14 +300,6 @@ impl<R: BufRead> BufRead for Decoded<R> {
             Some(_) => self.output.consume(length),
             None => self.input.consume(length),
         }
-    }
-}
-
-/// Whether the bytes are UTF-8 beyond ASCII. Their last character may be cut.
-fn has_utf8_letters(bytes: &[u8]) -> bool {
-    match str::from_utf8(bytes) {
-        Ok(text) => !text.is_ascii(),
-        Err(error) => error.error_len().is_none() && !bytes[..error.valid_up_to()].is_ascii(),
     }
 }
 

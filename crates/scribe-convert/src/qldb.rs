@@ -27,7 +27,7 @@ pub struct Options {
     pub chain_only: bool,
     /// Use the keys `TABLE/TABLE_ID/DOCUMENT`: for a journal in which a table was made again.
     pub table_ids: bool,
-    /// Of data files that were saved again, and are neither UTF-8 nor UTF-16.
+    /// Of data files that were saved again, and have no byte order mark.
     pub encoding: Option<Encoding>,
 }
 

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
 use crate::error::{Error, Result};
-use crate::input::{ENCODING_HINT, Text};
+use crate::input::{self, Text};
 
 /// Longest row, line or block in bytes. An audit row holds two values of the largest size, with escapes.
 pub(crate) const RECORD_LENGTH_MAX: usize = 32 << 20;
@@ -25,10 +25,7 @@ pub(crate) fn ends_line(previous: u8, byte: u8) -> bool {
 }
 
 pub(crate) fn utf8(bytes: Vec<u8>) -> Result<String> {
-    String::from_utf8(bytes).map_err(|error| {
-        let byte = error.as_bytes()[error.utf8_error().valid_up_to()];
-        Error::input(format!("text must be UTF-8, found the byte {byte:#04x}")).hint(ENCODING_HINT)
-    })
+    input::utf8(&bytes).map(str::to_owned)
 }
 
 pub(crate) fn from_base64(text: &str) -> Result<Vec<u8>> {

@@ -5,7 +5,7 @@ use std::io::{self, Read as _, Write as _};
 
 use super::{blocks, by, convert, csv, entries, journal, refused, testdata};
 use crate::error::Result;
-use crate::input::{Document, Text};
+use crate::input::{Document, Text, hint, may_be_cut_off};
 use crate::rows::{self, Mapping, Options, Order};
 use crate::{Summary, qldb, shell_word, stores};
 
@@ -39,10 +39,10 @@ fn each_way_to_save_a_text_gives_the_same() {
     for saved in [
         utf16(&format!("\u{feff}{text}"), u16::to_le_bytes),
         utf16(&format!("\u{feff}{text}"), u16::to_be_bytes),
-        utf16(&text.replace('\n', "\r\n"), u16::to_le_bytes),
+        utf16(&format!("\u{feff}{text}").replace('\n', "\r\n"), u16::to_le_bytes),
         text.replace('\n', "\r").into(),
         [gzip(&text.as_bytes()[..3]), gzip(&text.as_bytes()[3..])].concat(),
-        gzip(&utf16(text, u16::to_be_bytes)),
+        gzip(&utf16(&format!("\u{feff}{text}"), u16::to_be_bytes)),
     ] {
         assert_eq!(csv(&saved).unwrap(), csv(text).unwrap());
         assert_eq!(Document::read(&saved[..], 100).unwrap().into_string().unwrap(), text);
@@ -63,7 +63,18 @@ fn an_encoding_is_named_and_never_guessed() {
     assert!(csv(b"id\n\xe9\n").unwrap_err().hint.unwrap().contains("--encoding"));
     assert_eq!(read(b"caf\xe9 \x80", "windows-1252").unwrap(), "café €");
     assert_eq!(read(b"\xcc\xe8\xf0", "cp1251").unwrap(), "Мир");
-    assert!(read("café".as_bytes(), "latin-1").unwrap_err().to_string().contains("found UTF-8"));
+    // These two bytes are also the UTF-8 of another letter.
+    assert_eq!(read(b"NESCAF\xc9\xae", "latin-1").unwrap(), "NESCAFÉ®");
+    assert_eq!(read("\u{feff}café".as_bytes(), "latin-1").unwrap(), "café");
+
+    let unmarked = utf16("id\né\n", u16::to_le_bytes);
+    assert!(csv(&unmarked).unwrap_err().hint.unwrap().contains("--encoding utf-16le"));
+    assert_eq!(read(&unmarked, "utf-16le").unwrap(), "id\né\n");
+
+    let wrong = read(b"a\nb\n\x82\n\x82\xa0\n", "shift_jis").unwrap_err();
+    assert_eq!(wrong.to_string(), "text must be Shift_JIS, found other bytes in line 3");
+    assert!(hint(&wrong).unwrap().contains("--encoding") && !may_be_cut_off(&wrong));
+    assert!(may_be_cut_off(&read(b"a\n\x82", "shift_jis").unwrap_err()));
 }
 
 #[test]

@@ -70,8 +70,7 @@ impl ArchiveKey {
     /// The rule that is broken. It never quotes the file.
     pub(crate) fn parse_all(text: &str) -> Result<Vec<Self>, String> {
         let mut keys: Vec<Self> = Vec::new();
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim))
-        {
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -234,7 +233,7 @@ mod tests {
 
     #[test]
     fn key_file_may_have_comments_and_its_errors_quote_no_secret() {
-        let text = format!("\u{feff}# 2026\r\n {} \r\n\n{}{}", line(1).trim(), line(2), line(1));
+        let text = format!("# 2026\r\n {} \r\n\n{}{}", line(1).trim(), line(2), line(1));
         let keys = ArchiveKey::parse_all(&text).unwrap();
         assert_eq!(keys, [ArchiveKey::new([1; 32]), ArchiveKey::new([2; 32])]);
         assert_eq!(format!("{:?}", keys[0]), format!("ArchiveKey({})", keys[0].id()));

@@ -57,7 +57,7 @@ pub fn create(path: &Path, key: &ArchiveKey) -> Result<(), KeyError> {
 /// As [`read`], or the system refuses.
 pub fn put_first(path: &Path, key: &ArchiveKey) -> Result<Vec<KeyId>, KeyError> {
     let old = text_of(path)?;
-    let text = key.to_line() + old.trim_start_matches('\u{feff}');
+    let text = key.to_line() + &old;
     let keys = ArchiveKey::parse_all(&old).and_then(|_| ArchiveKey::parse_all(&text));
     let keys = keys.map_err(malformed(path))?;
     // Else a link would be replaced, and its target would lack the key.

@@ -94,7 +94,7 @@ enum Format {
         /// Use keys of the form TABLE/TABLE_ID/DOCUMENT, for a table that was dropped and recreated
         #[arg(long)]
         table_ids: bool,
-        /// Encoding of data files that are neither UTF-8 nor UTF-16, such as windows-1252
+        /// Encoding of data files that are not UTF-8 and have no byte order mark, such as windows-1252
         #[arg(long, value_name = "NAME", display_order = 100)]
         encoding: Option<Encoding>,
     },
@@ -124,7 +124,7 @@ enum Format {
 struct InputArgs {
     /// File to read; `-` is stdin
     file: PathBuf,
-    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as windows-1252
+    /// Encoding of a file that is not UTF-8 and has no byte order mark, such as windows-1252
     #[arg(long, value_name = "NAME", display_order = 100)]
     encoding: Option<Encoding>,
 }

@@ -150,7 +150,6 @@ fn options(arguments: &Arguments) -> Result<WitnessOptions, Failure> {
         Some(path) => read_text(path, limits::WITNESS_LOGS_LENGTH_MAX)?,
         None => String::new(),
     };
-    let listed = listed.trim_start_matches('\u{feff}');
     let lines = arguments.logs.iter().map(String::as_str);
     let logs = parse_logs(lines.chain(listed.lines()))
         .map_err(|error| Failure::user(error).hint("`scribe vkey` prints a ledger's key"))?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use scribe_audit::export::lines::{End, Header, Line};
 use scribe_client::wire::bulk::Pairs;
 use scribe_client::wire::{BulkLine, Text, json};
-use scribe_convert::input::{ENCODING_HINT, without_mark};
+use scribe_convert::input::{ENCODING_HINT, utf8, without_mark};
 use scribe_proof::{LeafIndex, Metadata, Receipt};
 use scribe_store::ledger::level::FormatLevel;
 
@@ -54,12 +54,9 @@ impl LineReader {
     }
 
     pub(super) fn check_text(&self, line: &[u8]) -> Result<(), TextFault> {
-        let (message, hint) = match str::from_utf8(line) {
+        let (message, hint) = match utf8(line) {
             _ if self.bytes => return Ok(()),
-            Err(error) => {
-                let byte = line[error.valid_up_to()];
-                (format!("text must be UTF-8, found the byte {byte:#04x}"), ENCODING_HINT)
-            }
+            Err(error) => (error.message, ENCODING_HINT),
             Ok(text) if self.format == LineFormat::Lines && text.contains('\r') => (
                 "all lines end alike, found a carriage return (CR) inside a line".to_owned(),
                 "save the file with one kind of line end; --encoding bytes keeps the CR in the entry",

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, Read as _};
 
+use scribe_convert::input::{hint, without_mark};
 use scribe_store::ledger::level::FormatLevel;
 use serde::Deserialize;
 
@@ -19,16 +20,16 @@ pub(super) fn read_line(
 ) -> Result<bool, Failure> {
     line.clear();
     let allowed = limits::BULK_LINE_LENGTH_MAX;
-    let read = reader
-        .by_ref()
-        .take(allowed as u64 + 1)
-        .read_until(b'\n', line)
-        .map_err(|error| Failure::io(format!("cannot read line {number}: {error}"), &error))?;
+    let read =
+        reader.by_ref().take(allowed as u64 + 1).read_until(b'\n', line).map_err(|error| {
+            Failure::io(format!("cannot read line {number}: {error}"), &error)
+                .maybe_hint(hint(&error))
+        })?;
     if read == 0 {
         return Ok(false);
     }
     if number == 1 {
-        let mark = line.len() - plain_text(line)?.len();
+        let mark = line.len() - without_mark(line).len();
         line.drain(..mark);
         refuse_later_export(line)?;
     }
@@ -43,22 +44,6 @@ pub(super) fn read_line(
         )));
     }
     Ok(true)
-}
-
-/// The text without its byte order mark.
-///
-/// # Errors
-/// The text is UTF-16.
-fn plain_text(text: &[u8]) -> Result<&[u8], Failure> {
-    match text {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, 0, _, ..] | [_, 0, _, 0, ..] => {
-            Err(Failure::user("text must be UTF-8, found UTF-16").hint(
-                "`iconv -f UTF-16 -t UTF-8` converts it, or choose UTF-8 where the file is saved",
-            ))
-        }
-        [0xef, 0xbb, 0xbf, text @ ..] => Ok(text),
-        text => Ok(text),
-    }
 }
 
 /// Refuses the first line of an export of a later format level. Its other fields may have changed, too.
@@ -88,10 +73,6 @@ mod tests {
         let excel = lines(b"\xef\xbb\xbfa,1\r\nb,2\r\n\r\n\xef\xbb\xbf").unwrap();
         assert_eq!(excel, [&b"a,1"[..], b"b,2", b"", b"\xef\xbb\xbf"]);
         assert_eq!(lines(b"a").unwrap(), [b"a"]);
-        for wrong in [&b"\xff\xfea\0"[..], b"\xfe\xff\0a", b"a\0,\0", b"\0a\0,"] {
-            let error = lines(wrong).unwrap_err();
-            assert!(error.message.contains("UTF-16"), "{}", error.message);
-        }
     }
 
     #[test]

@@ -67,8 +67,7 @@ fn read_token(text: &str) -> Result<JoinToken, Failure> {
             "--join takes a token of `scribe cluster token`, or the path of a file that holds it",
         )
     })?;
-    let token = token.trim_start_matches('\u{feff}').trim();
-    Ok(token.parse::<JoinToken>()?)
+    Ok(token.trim().parse::<JoinToken>()?)
 }
 
 fn check_new(options: &NodeOptions) -> Result<(), Failure> {

@@ -49,8 +49,7 @@ impl<'a> EvidenceFile<'a> {
 
     /// The question of a signed result, not verified yet.
     pub(crate) fn signed_query(&self) -> Option<signed::SignedQuery> {
-        let line = self.line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.line);
-        signed::SignedQuery::parse(line).ok()
+        signed::SignedQuery::parse(&self.line).ok()
     }
 
     fn read_line(&mut self) -> Result<(), Failure> {
