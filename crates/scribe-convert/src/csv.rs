@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Cursor, Read as _};
+use std::ops::Range;
 
 use csv_core::ReadFieldResult;
 
@@ -33,12 +34,13 @@ pub(crate) enum Header<'a> {
     With(&'a [&'a str]),
     /// The first row that has several names and as many fields as the next. If that lacks one of these, as `With`.
     Including(&'a [&'a str]),
-    /// The first line, which the user has typed. It is not adapted to the rows.
-    Supplied,
+    /// The first line, which the user has typed. It is not adapted to the rows. If the file has a header with these
+    /// names, its title is left out.
+    Supplied(&'a [&'a str]),
 }
 
 pub(crate) struct Table<'a> {
-    delimiter: u8,
+    pub(crate) delimiter: u8,
     /// `None` until a field shows that the file uses quotes.
     quotes: Option<bool>,
     /// Whether the header has a space after each delimiter. Such spaces are then no part of a field.
@@ -111,8 +113,8 @@ impl<'a> Table<'a> {
             _ => None,
         };
         let delimiter = dialect.delimiter.or(named);
-        let adapts_names = !matches!(header, Header::Supplied);
-        let title: Vec<_> = start.drain(..header_offset(&start, delimiter, header)).collect();
+        let adapts_names = !matches!(header, Header::Supplied(_));
+        let title: Vec<_> = start.drain(title_of(&start, delimiter, header)).collect();
         let lines = (0..title.len())
             .filter(|at| text::ends_line(title[..*at].last().copied().unwrap_or(0), title[*at]))
             .count() as u64;
@@ -165,6 +167,11 @@ impl<'a> Table<'a> {
 
     /// The header and the first row together fix the columns. Empty fields at the end of either need no counterpart.
     fn adapt_names(&mut self, first: &Row) {
+        // The Event Viewer of Windows gives its last column no name.
+        let is_event_viewer = self.names.last().is_some_and(|name| name == "Task Category");
+        if is_event_viewer && first.cells.len() == self.names.len() + 1 {
+            self.names.push("Message".to_owned());
+        }
         let common = self.names.len().min(first.cells.len());
         if self.names[common..].iter().chain(&first.cells[common..]).all(String::is_empty) {
             self.names.resize(first.cells.len(), String::new());
@@ -188,11 +195,6 @@ impl<'a> Table<'a> {
         let Some(row) = self.read_filled()? else {
             return Ok(None);
         };
-        // The Event Viewer of Windows gives its last column no name.
-        let is_event_viewer = self.names.last().is_some_and(|name| name == "Task Category");
-        if is_event_viewer && row.cells.len() == self.names.len() + 1 {
-            self.names.push("Message".to_owned());
-        }
         if std::mem::take(&mut self.adapts_names) {
             self.adapt_names(&row);
         }
@@ -339,16 +341,20 @@ fn check_quotes(raw: &[u8], cell: &[u8]) -> Result<()> {
         .hint(format!("close the quote, and write a quote inside the field twice; {QUOTES_HINT}")))
 }
 
-fn header_offset(start: &[u8], delimiter: Option<u8>, header: Header<'_>) -> usize {
+fn title_of(start: &[u8], delimiter: Option<u8>, header: Header<'_>) -> Range<usize> {
+    // The search ends without a result if the first line has all the names.
+    let below = |from: usize, wanted: &[&str]| match wanted {
+        [] => from,
+        _ => from + find_header(&start[from..], delimiter, wanted).unwrap_or(0),
+    };
     match header {
-        Header::Supplied => find_header(start, delimiter, &[]).unwrap_or(0),
-        Header::With(wanted) => find_header(start, delimiter, wanted).unwrap_or(0),
+        Header::Supplied(wanted) => {
+            let own = start.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+            own..below(own, wanted)
+        }
+        Header::With(wanted) => 0..below(0, wanted),
         Header::Including(wanted) => {
-            let usual = find_header(start, delimiter, &[]).unwrap_or(0);
-            // The search ends without a result if the first line has all the names.
-            let below =
-                (!wanted.is_empty()).then(|| find_header(&start[usual..], delimiter, wanted));
-            usual + below.flatten().unwrap_or(0)
+            0..below(find_header(start, delimiter, &[]).unwrap_or(0), wanted)
         }
     }
 }

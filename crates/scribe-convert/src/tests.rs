@@ -129,6 +129,7 @@ fn wrong_csv_is_refused_with_its_line() {
     refused(csv("id,\n1,\n2,3\n"), "line 3: a column with values needs a name");
     refused(csv("id,v\n1,a,\n2,b\n"), "line 3: a row has as many fields");
     refused(csv("id,v\n1,a,b\n"), "line 2: a row has as many fields");
+    refused(csv("id,Task Category\n1,a\n2,b,c\n"), "line 3: a row has as many fields");
     refused(csv("id\n1\nid\n"), "line 3: a file has one header");
     refused(csv("ID,v\n1,2\n"), "found `ID`, `v`");
     refused(csv("id,a;b\n"), "one delimiter");

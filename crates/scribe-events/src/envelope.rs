@@ -43,6 +43,28 @@ pub(super) fn list_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
     if value == b"null" { Some(b"[]") } else { value.starts_with(b"[").then_some(value) }
 }
 
+/// Whether an object lacks the field at `path`, and has no other list or object. A misspelt path leaves the true list
+/// behind, and the report of an error is an object.
+pub(super) fn omits_list(object: &[u8], path: &str) -> bool {
+    let steps = path.strip_prefix('/').map_or(path.split('.'), |pointer| pointer.split('/'));
+    let mut inner = Some(object.trim_ascii());
+    for step in steps {
+        let Some(outer) = inner.take() else { break };
+        let read = each_field(outer, |name, value| {
+            if name == step.as_bytes() {
+                inner = Some(value);
+            } else if let [b'{' | b'[', ..] = value {
+                return Err(Malformed);
+            }
+            Ok(())
+        });
+        if read.is_err() || !outer.starts_with(b"{") {
+            return false;
+        }
+    }
+    inner.is_none() && is_json(object)
+}
+
 /// The texts before and after an envelope's list that must not be dropped. An envelope that was cut off runs into the
 /// next one, so they may have events if they are no valid JSON.
 pub(super) fn damaged_around<'a>(object: &'a [u8], list: &[u8]) -> [Option<&'a [u8]>; 2] {

@@ -6,10 +6,11 @@ use std::io::{self, BufRead};
 use bytes::Bytes;
 use scribe_client::limits::MIB;
 use scribe_client::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
-use scribe_convert::input::{Encoding, without_mark};
+use scribe_convert::input::{Decoder, ENCODING_HINT, Encoding, without_mark};
 use scribe_convert::rows;
 use scribe_convert::rows::CsvObjects;
 
+use super::envelope::omits_list;
 use super::extent::Text;
 use super::found::{Found, ROOM_MAX};
 use super::reader::{self, Doubt, Layout, Sink};
@@ -61,7 +62,9 @@ pub fn read(
     warn: &mut dyn FnMut(InputWarning),
 ) -> Result<(), Fault> {
     let (error, has_ended) = (&Cell::new(None), &Cell::new(false));
-    let mut events = Fitter { is_strict, take, warn, error, has_ended };
+    let undecoded = &Cell::new(None);
+    let mut events =
+        Fitter { is_strict, take, warn, error, undecoded, has_ended, lists: Lists::Unknown };
     if let Some(options) = &format.csv {
         let header =
             format.csv_header.as_ref().map(|names| format!("{names}\n")).unwrap_or_default();
@@ -77,6 +80,8 @@ pub fn read(
         lines: 0,
         opens_lists,
         is_envelope: None,
+        decoder: Some(Decoder::utf8()),
+        undecoded,
         error,
         has_ended,
     };
@@ -112,9 +117,6 @@ fn read_rows(
     let objects = CsvObjects::open(text, options, &format.row_key, format.csv_header.is_none());
     let mut objects = objects.map_err(|error| fault_of(error, Some(HEADER_HINT)))?;
     let may_have_summary = format.row_key.is_empty() && format.csv_header.is_none();
-    for note in objects.take_notes() {
-        (events.warn)(InputWarning::new(note).hint(HEADER_HINT));
-    }
     loop {
         let object = objects
             .read()
@@ -128,8 +130,16 @@ fn read_rows(
             events.event(row)?;
             continue;
         }
+        let object = object?;
+        for doubt in objects.take_doubts() {
+            let (rule, hint) = (doubt.message, doubt.hint.unwrap_or_default());
+            if !format.keeps_bad_rows {
+                return Err(Fault::Content { rule, hint });
+            }
+            events.refuse_or_warn(rule, &hint, "the rows are stored as they are")?;
+        }
         objects.take_notes().into_iter().map(InputWarning::new).for_each(&mut *events.warn);
-        let Some(object) = object? else { return Ok(()) };
+        let Some(object) = object else { return Ok(()) };
         events.event(object.as_bytes())?;
     }
 }
@@ -144,6 +154,9 @@ struct Window<'a, R> {
     opens_lists: bool,
     /// Whether the value at `start` may hold a list of events. It is decided when the window is full.
     is_envelope: Option<bool>,
+    /// `None` after the first byte that is not UTF-8.
+    decoder: Option<Decoder>,
+    undecoded: &'a Cell<Option<io::Error>>,
     error: &'a Cell<Option<io::Error>>,
     has_ended: &'a Cell<bool>,
 }
@@ -190,6 +203,13 @@ impl<R: BufRead> Text for Window<'_, R> {
             self.text.fill_buf().map_err(|error| self.error.set(Some(error))).unwrap_or_default();
         let length = next.len().min(room);
         self.bytes.extend_from_slice(&next[..length]);
+        if let Some(decoder) = &mut self.decoder {
+            decoder.decode(&next[..length]);
+            if let Some(fault) = decoder.fault() {
+                self.undecoded.set(Some(fault));
+                self.decoder = None;
+            }
+        }
         self.text.consume(length);
         self.has_ended.set(length == 0);
         length > 0
@@ -200,24 +220,42 @@ impl<R: BufRead> Text for Window<'_, R> {
     }
 }
 
+/// Tells a response that omits an empty list from events that were never in a list.
+enum Lists {
+    Unknown,
+    /// The text has only this value so far. It is an empty response, unless another one without a list follows.
+    Omitted(Vec<u8>),
+    Present,
+    Absent,
+}
+
 struct Fitter<'a> {
     is_strict: bool,
     take: &'a mut dyn FnMut(Bytes),
     warn: &'a mut dyn FnMut(InputWarning),
     error: &'a Cell<Option<io::Error>>,
+    undecoded: &'a Cell<Option<io::Error>>,
     has_ended: &'a Cell<bool>,
+    lists: Lists,
 }
 
 impl Fitter<'_> {
     /// To the reader, an error looks like the end. What it has cut short is no event.
-    fn check_input(&self) -> Result<(), Fault> {
-        self.error.take().map_or(Ok(()), |error| Err(Fault::Io(error)))
+    fn check_input(&mut self) -> Result<(), Fault> {
+        self.error.take().map_or(Ok(()), |error| Err(Fault::Io(error)))?;
+        match self.undecoded.take() {
+            Some(error) if self.is_strict => Err(Fault::Io(error)),
+            Some(error) => {
+                self.refuse_or_warn(error.to_string(), ENCODING_HINT, "they are stored as they are")
+            }
+            None => Ok(()),
+        }
     }
 
     fn refuse_or_warn(
         &mut self,
         rule: String,
-        hint: &'static str,
+        hint: &str,
         instead: &'static str,
     ) -> Result<(), Fault> {
         if self.is_strict {
@@ -270,6 +308,27 @@ impl Sink for Fitter<'_> {
         }
     }
 
+    fn list(&mut self) {
+        self.lists = Lists::Present;
+    }
+
+    fn without_list(&mut self, value: &[u8], path: &str) -> Result<(), Fault> {
+        match (&self.lists, omits_list(value, path)) {
+            (Lists::Present, true) => return Ok(()),
+            (Lists::Unknown, true) => {
+                self.lists = Lists::Omitted(value.to_vec());
+                return Ok(());
+            }
+            _ => self.doubt(Doubt::NoList)?,
+        }
+        if !matches!(self.lists, Lists::Present)
+            && let Lists::Omitted(first) = std::mem::replace(&mut self.lists, Lists::Absent)
+        {
+            self.event(&first)?;
+        }
+        self.event(value)
+    }
+
     fn doubt(&mut self, doubt: Doubt) -> Result<(), Fault> {
         self.check_input()?;
         match doubt {
@@ -282,8 +341,7 @@ impl Sink for Fitter<'_> {
             }
             Doubt::Dropped(names) => {
                 let rule = format!("--events-in drops the fields around the list: {names}");
-                let hint = "if they say who acted or where, first copy them into each event, as with jq";
-                (self.warn)(InputWarning::new(rule).hint(hint));
+                (self.warn)(InputWarning { is_for_dry_run: true, ..InputWarning::new(rule) });
                 Ok(())
             }
             Doubt::NoList => self.refuse_or_warn(

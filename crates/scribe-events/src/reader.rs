@@ -50,6 +50,13 @@ pub trait Sink {
     /// Takes the records of OTLP logs in JSON. `false` if the object is none.
     fn otlp(&mut self, object: &[u8]) -> Result<bool, Self::Error>;
     fn doubt(&mut self, doubt: Doubt) -> Result<(), Self::Error>;
+    /// The next events are from the list that the sender named.
+    fn list(&mut self) {}
+    /// Takes a value that lacks the list at `path`.
+    fn without_list(&mut self, value: &[u8], _path: &str) -> Result<(), Self::Error> {
+        self.doubt(Doubt::NoList)?;
+        self.event(value)
+    }
 }
 
 /// Hands over each event as soon as it is complete. Returns whether the text had documents.
@@ -333,6 +340,9 @@ impl<S: Sink> Reader<'_, S> {
         let Some(mut list) = named.or_else(|| envelope::kubernetes_items(value)) else {
             return Ok(false);
         };
+        if named.is_some() {
+            self.sink.list();
+        }
         let [before, after] = envelope::damaged_around(value, list);
         if let Some(names) = named.and_then(|list| envelope::fields_around(value, list)) {
             self.sink.doubt(Doubt::Dropped(names))?;
@@ -430,9 +440,10 @@ impl<S: Sink> Reader<'_, S> {
 
     /// Takes a value or a line as one event.
     fn unopened(&mut self, event: &[u8]) -> Result<(), S::Error> {
-        if self.layout.events_in.as_ref().is_some_and(|path| path != ITSELF) {
-            self.sink.doubt(Doubt::NoList)?;
-        } else if let Some(path) = envelope::suspected_list(event) {
+        if let Some(path) = self.layout.events_in.as_ref().filter(|path| *path != ITSELF) {
+            return self.sink.without_list(event, path);
+        }
+        if let Some(path) = envelope::suspected_list(event) {
             self.sink.doubt(Doubt::Unopened(path))?;
         }
         self.sink.event(event)

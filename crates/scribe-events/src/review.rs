@@ -18,11 +18,13 @@ pub struct InputWarning {
     pub hint: Option<String>,
     /// What is stored in place of the right events. Only a fault has it: a file with one is refused if it can be mended.
     pub instead: Option<&'static str>,
+    /// It tells what the user has asked for, so only a dry run shows it.
+    pub is_for_dry_run: bool,
 }
 
 impl InputWarning {
     pub fn new(rule: impl Into<String>) -> InputWarning {
-        InputWarning { rule: rule.into(), hint: None, instead: None }
+        InputWarning { rule: rule.into(), hint: None, instead: None, is_for_dry_run: false }
     }
 
     #[must_use]

@@ -5,21 +5,28 @@ use std::io::BufRead;
 use super::Options;
 use super::strays::Strays;
 use crate::csv::{Dialect, Header, Table};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::input::without_mark;
+use crate::shell::shell_word;
+use crate::text::shown;
 
 /// Reads CSV with a header. Each row becomes a JSON object of texts, with the names of the header.
 ///
-/// An event has no key that a wrong row could overwrite. So a row that only looks like a total is kept, with a note.
+/// It reads on after a row that seems to be no data, because a running log must lose nothing. The caller refuses any
+/// other file that has a [doubt](CsvObjects::take_doubts).
 pub struct CsvObjects<'a> {
     table: Table<'a>,
     strays: Option<Strays>,
-    notes: Vec<String>,
+    /// The user has named the columns, so each row is data.
+    takes_all_rows: bool,
+    /// Nothing but its place shows that the header is one, and the first row has not been read.
+    checks_header: bool,
+    doubts: Vec<Error>,
 }
 
 impl<'a> CsvObjects<'a> {
-    /// Reads the header. Of the options, it uses `delimiter` and `quotes`. `has_own_header` is false if the user has
-    /// supplied the first line.
+    /// Reads the header. Of the options, it uses `delimiter`, `quotes` and `all_rows`. `has_own_header` is false if the
+    /// user has supplied the first line.
     ///
     /// # Errors
     /// The input is no text, or has no header.
@@ -31,19 +38,20 @@ impl<'a> CsvObjects<'a> {
     ) -> Result<CsvObjects<'a>> {
         let dialect = Dialect { delimiter: options.delimiter, quotes: options.quotes };
         let row_key = Vec::from_iter(row_key.iter().map(String::as_str));
-        let header = if has_own_header { Header::Including(&row_key) } else { Header::Supplied };
-        let table = Table::open(input, dialect, header)?;
-        let mut notes = Vec::new();
+        let header =
+            if has_own_header { Header::Including(&row_key) } else { Header::Supplied(&row_key) };
+        let mut table = Table::open(input, dialect, header)?;
         if table.title_lines > 0 {
-            notes.push(format!("{} lines above the header are left out", table.title_lines));
+            table.notes.push(format!("{} lines above the header are left out", table.title_lines));
         }
-        if let Some(name) = table.names.iter().find(|name| is_data(name)) {
-            let name = crate::text::shown(name);
-            notes.push(format!(
-                "the first row names the columns and is no event, but {name} looks like data"
-            ));
-        }
-        Ok(CsvObjects { strays: Some(Strays::new(&table.names, &[])), table, notes })
+        let way_out = format!("--header {}", shell_word(header_line(&table)));
+        Ok(CsvObjects {
+            strays: Some(Strays::new(&table.names, &[], way_out)),
+            table,
+            takes_all_rows: options.all_rows || !has_own_header,
+            checks_header: has_own_header && row_key.is_empty(),
+            doubts: Vec::new(),
+        })
     }
 
     /// The bytes of the row that [`CsvObjects::read`] has just rejected, if reading can continue with the next row.
@@ -57,6 +65,9 @@ impl<'a> CsvObjects<'a> {
     /// The row breaks a rule of CSV.
     pub fn read(&mut self) -> Result<Option<String>> {
         while let Some(row) = self.table.read()? {
+            if std::mem::take(&mut self.checks_header) {
+                self.doubts.extend(self.doubt_about_header());
+            }
             let is_name = |(cell, name): (&String, &String)| {
                 without_mark(cell.as_bytes())
                     .trim_ascii()
@@ -65,26 +76,61 @@ impl<'a> CsvObjects<'a> {
                     .eq(name.as_bytes())
             };
             if row.cells.len() > 1 && row.cells.iter().zip(&self.table.header).all(is_name) {
-                self.notes.push(format!("line {} repeats the header, and is left out", row.line));
                 continue;
             }
             match self.strays.as_mut().map_or(Ok(true), |strays| strays.is_data(&row)) {
                 Ok(false) => continue,
-                Ok(true) => {}
-                Err(doubt) => self.notes.push(format!("{doubt}; it is stored as a row")),
+                Err(doubt) if !self.takes_all_rows => self.doubts.push(doubt),
+                _ => {}
             }
             return Ok(Some(self.table.object(&row)));
         }
-        if let Some(Err(doubt)) = self.strays.take().map(Strays::finish) {
-            self.notes.push(format!("{doubt}; it is stored as a row"));
+        if std::mem::take(&mut self.checks_header) {
+            self.doubts.extend(self.doubt_about_header());
         }
+        let total = self.strays.take().and_then(|strays| strays.finish().err());
+        self.doubts.extend(total.filter(|_| !self.takes_all_rows));
         Ok(None)
     }
 
-    /// What the user should know about the rows since the last call.
-    pub fn take_notes(&mut self) -> Vec<String> {
-        [std::mem::take(&mut self.notes), std::mem::take(&mut self.table.notes)].concat()
+    /// A summary or a first row of data would give its words to all later rows as names.
+    fn doubt_about_header(&self) -> Option<Error> {
+        let Table { header, names, .. } = &self.table;
+        let is_unnamed = |(own, given): (&String, &String)| own.is_empty() && !given.is_empty();
+        let rule = match header.iter().zip(names).position(is_unnamed) {
+            Some(place) => {
+                format!("a column with values needs a name, found none for column {}", place + 1)
+            }
+            None => {
+                let name = header.iter().find(|name| is_data(name))?;
+                format!("the first row names the columns, found the value {}", shown(name))
+            }
+        };
+        Some(Error::input(rule).hint(
+            "--source with --row-key finds the header by the key's columns; \
+            if the file has no header, name its columns: --header 'time,user,action'",
+        ))
     }
+
+    /// Why the file should be refused, as found since the last call.
+    pub fn take_doubts(&mut self) -> Vec<Error> {
+        std::mem::take(&mut self.doubts)
+    }
+
+    /// What the user should know about the columns since the last call.
+    pub fn take_notes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.table.notes)
+    }
+}
+
+/// The names as `--header` takes them.
+fn header_line(table: &Table<'_>) -> String {
+    let delimiter = char::from(table.delimiter);
+    let quoted = table.names.iter().map(|name| match name.contains([delimiter, '"']) {
+        true => format!("\"{}\"", name.replace('"', "\"\"")),
+        false => name.clone(),
+    });
+    Vec::from_iter(quoted).join(&delimiter.to_string())
 }
 
 /// Whether a name of the header is a number, a date or a time, as in a file without a header.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::csv::Row;
 use crate::error::{Error, Result};
+use crate::input::without_mark;
 use crate::text::shown;
 
 const TOTALS: [&str; 10] = [
@@ -29,17 +30,20 @@ pub(super) struct Strays {
     /// The place and the name of each column of the key.
     key_columns: Vec<(usize, String)>,
     first: bool,
+    /// The option that takes each row as data.
+    way_out: String,
     /// The error if the row before turns out to be the last.
     total: Option<Error>,
 }
 
 impl Strays {
-    pub(super) fn new(names: &[String], key_fields: &[&str]) -> Strays {
+    pub(super) fn new(names: &[String], key_fields: &[&str], way_out: String) -> Strays {
         let columns = names.iter().cloned().enumerate();
         Strays {
             names: names.iter().map(|name| cleaned(name)).collect(),
             key_columns: columns.filter(|(_, name)| key_fields.contains(&name.as_str())).collect(),
             first: true,
+            way_out,
             total: None,
         }
     }
@@ -50,7 +54,7 @@ impl Strays {
         let refused = |rule: String, hint: &str| {
             Error::input(rule)
                 .line(row.line)
-                .hint(format!("{hint}; if the row is data: --all-rows"))
+                .hint(format!("{hint}; if the row is data: {}", self.way_out))
         };
         let filled = || row.cells.iter().map(|cell| cell.trim()).filter(|cell| !cell.is_empty());
         if filled().all(|cell| cell.chars().all(|character| "-=".contains(character))) {
@@ -67,13 +71,13 @@ impl Strays {
             .map(cleaned)
             .filter(|cell| self.names.contains(cell))
             .collect();
-        if row.cells[0].starts_with('\u{feff}')
+        if without_mark(row.cells[0].as_bytes()).len() < row.cells[0].len()
             || 2 * named.len() > filled().count()
             || self.key_columns.iter().any(|(place, name)| row.cells[*place].trim() == name)
         {
             return Err(refused(
                 "a file has one header, found another".to_owned(),
-                "if files were joined, convert each separately: their columns may differ",
+                "if files were joined, read each separately: their columns may differ",
             ));
         }
         let mut keys = self.key_columns.iter().map(|(place, _)| &row.cells[*place]);

@@ -6,7 +6,7 @@ use crate::cli_node::Served;
 use crate::processes::{binary, outcome};
 
 /// Runs a line of a shell beside the node. Returns the exit code and all that it printed.
-fn shell(node: &Served, line: &str) -> (i32, String) {
+pub fn shell(node: &Served, line: &str) -> (i32, String) {
     let path =
         format!("{}:{}", binary().parent().unwrap().display(), std::env::var("PATH").unwrap());
     // To look a program up in a changed `PATH`, Rust forks the whole test process, which is far slower than a spawn.

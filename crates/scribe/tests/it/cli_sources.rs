@@ -529,7 +529,7 @@ fn folders_links_and_saved_forms_give_the_same_events() {
     step(&node, 1, "--events-in Records", &format!("{aws}; {send}"));
     step(&node, 0, "2 events appended", &format!("{send} --events-in Records"));
     let more = format!(
-        "r() {{ {records}; }}; r 3 4 >in/b/y.gz; echo '{{}}' | gzip >in/digest.gz; {send} --events-in Records"
+        "r() {{ {records}; }}; r 3 4 >in/b/y.gz; echo '{{\"logFiles\":[]}}' | gzip >in/digest.gz; {send} --events-in Records"
     );
     step(&node, 1, "2 events appended to aws; 1 file already sent; 1 file is held back", &more);
     assert_eq!(stored(&node.url, "aws"), [1, 2, 3, 4].map(|n| format!("{{\"n\":{n}}}")));
@@ -660,7 +660,7 @@ fn refusals_name_their_cause_and_write_nothing() {
         ),
         (
             "found a value without it",
-            "echo '{}' | gzip >x; scribe append s x --events-in Records --source new",
+            r#"echo '{"records":[]}' | gzip >x; scribe append s x --events-in Records --source new"#,
         ),
         ("found LZ4", r"printf '\x04\x22\x4d\x18\x64\x40\xa7' >x; scribe append s x --source new"),
         (

@@ -45,6 +45,10 @@ async fn one_bad_event_hides_no_other() {
             let events = [good, bad, good, good].join(between.as_bytes());
             let body = [start.as_bytes(), &events, end.as_bytes()].concat();
             for (events, said) in both(&server, &body, None).await {
+                if events.is_empty() && said.contains("--encoding") {
+                    assert!(str::from_utf8(bad).is_err(), "{said}");
+                    continue;
+                }
                 let case = format!("{}: {said}", body.escape_ascii());
                 assert_eq!(events.iter().filter(|event| *event == good).count(), 3, "{case}");
                 assert!(said.contains("not_json") || said.contains("not JSON"), "{case}");
@@ -72,11 +76,14 @@ async fn list_is_opened_by_its_name_or_else_named_in_a_warning() {
                 "{body}: {said}"
             );
         }
-        for (events, said) in both(&server, body.as_bytes(), Some(list)).await {
-            let warning = if list == "hits.hits" { "around the list: took" } else { "warning" };
-            assert!(events == [event.as_bytes(); 2], "{body}: {said}");
-            assert_eq!(said.contains(warning), list == "hits.hits", "{body}: {said}");
-        }
+        let [route, file] = both(&server, body.as_bytes(), Some(list)).await;
+        assert!(
+            route.0 == [event.as_bytes(); 2] && file.0 == route.0,
+            "{body}: {route:?} {file:?}"
+        );
+        let warning = if list == "hits.hits" { "around the list: took" } else { "warning" };
+        assert_eq!(route.1.contains(warning), list == "hits.hits", "{body}: {route:?}");
+        assert!(!file.1.contains("warning"), "{body}: {file:?}");
     }
     assert_metric(&server, "scribe_stream_lists_unopened_total 20").await;
     let body = br#"{"Records":[1,2]}"#;

@@ -49,7 +49,7 @@ impl<'a> Warnings<'a> {
 
     fn say(&mut self, warning: InputWarning) {
         let text = format!("warning: {warning}");
-        if self.said.len() < WARNINGS_MAX && self.said.insert(warning) {
+        if !warning.is_for_dry_run && self.said.len() < WARNINGS_MAX && self.said.insert(warning) {
             self.bar.suspend(|| text.lines().for_each(say));
         }
     }
