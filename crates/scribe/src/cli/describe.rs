@@ -130,7 +130,7 @@ impl Arguments {
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let keys = String::from_utf8(read_key(&arguments.stream)?)
         .map_err(|_| Failure::user("the stream's name is not valid UTF-8"))?;
-    let new = arguments.description(&keys)?;
+    let mut new = arguments.description(&keys)?;
     let (client, output) = (arguments.node.connect()?, arguments.node.client.output());
     if new.is_none() && !arguments.remove {
         return show(&client, &keys, output).await;
@@ -138,9 +138,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     stored::expect_operator(&client).await?;
     let stored = StoredList::read(&client).await?;
     let mut notes = Vec::new();
-    if new.as_ref().is_some_and(|it| !it.ignore) {
-        let list = stored.with(&keys, new.as_ref())?;
-        notes = checks::check(&client, &keys, &list).await?;
+    if let Some(new) = new.as_mut().filter(|it| !it.ignore) {
+        let list = stored.with(&keys, Some(new))?;
+        let is_described = |key: &[u8]| list.of(key).is_some_and(|it| it.keys() == keys);
+        let sample = Sample::read(&client, &keys, is_described).await?;
+        checks::respell(&client, new, &sample).await?;
+        notes = checks::check(&client, &keys, &stored.with(&keys, Some(new))?, &sample).await?;
         stored::note_archive_reads(&client).await;
     }
     let (former, list) = stored.replace(&client, &keys, new.as_ref()).await?;

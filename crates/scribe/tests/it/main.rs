@@ -42,6 +42,7 @@ mod cli_row_keys;
 mod cli_search;
 mod cli_signed;
 mod cli_sources;
+mod cli_text;
 mod cli_ways_back;
 #[cfg(target_os = "linux")]
 mod cluster_network;

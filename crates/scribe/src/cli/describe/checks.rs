@@ -1,5 +1,6 @@
 //! Checks a new description against the newest events of its stream.
 
+use scribe_client::wire::StreamDescription;
 use scribe_client::{Client, QueryRequest};
 use scribe_proof::description::{Description, Descriptions};
 use scribe_proof::filter::{EventTime, Field, Role};
@@ -15,18 +16,40 @@ use crate::cli::output::{Failure, shell_word};
 
 const SIMILAR_FIELDS_MAX: usize = 3;
 
+/// Gives each field that no event has the spelling of the one field that differs from it only in case.
+pub(super) async fn respell(
+    client: &Client,
+    new: &mut StreamDescription,
+    sample: &Sample,
+) -> Result<(), Failure> {
+    let names = Vec::from_iter(sample.fields().iter().map(|it| name_of(&it.field)));
+    let roles = new.who.iter_mut().chain(&mut new.what).chain(&mut new.object);
+    for typed in new.time.iter_mut().chain(roles) {
+        let Ok(field) = Field::parse(typed) else { continue };
+        let wanted = name_of(&field);
+        let similar = names.iter().filter(|name| name.to_lowercase() == wanted.to_lowercase());
+        // The typed name may be the one that older events have.
+        if let [only] = Vec::from_iter(similar)[..]
+            && *only != wanted
+            && !occurs_anywhere(client, &new.keys, &field).await?
+        {
+            typed.clone_from(only);
+        }
+    }
+    Ok(())
+}
+
 /// Rejects the description of `keys` in `list` if it does not fit the events. Otherwise returns what to tell the user.
 pub(super) async fn check(
     client: &Client,
     keys: &str,
     list: &Descriptions,
+    sample: &Sample,
 ) -> Result<Vec<String>, Failure> {
     let Some((description, time)) = list.of(keys.as_bytes()).and_then(|it| Some((it, it.time()?)))
     else {
         return Ok(Vec::new());
     };
-    let sample =
-        Sample::read(client, keys, |key| list.of(key).is_some_and(|it| it.keys() == keys)).await?;
     if sample.is_empty() {
         return Ok(vec![format!(
             "warning: {}, so the description was not checked\nhint: {}",
@@ -51,7 +74,7 @@ pub(super) async fn check(
             let has_other = Field::parse_described(&format!("@{flag}"))
                 .is_ok_and(|role| texts_of(&role).iter().any(|it| !it.is_empty()));
             if !has_other || !occurs_anywhere(client, keys, field).await? {
-                return Err(unknown_field(flag, field, &sample));
+                return Err(unknown_field(flag, field, sample));
             }
             notes.push(format!(
                 "--{flag} {} is only in older events.",
@@ -68,7 +91,7 @@ pub(super) async fn check(
         ));
     }
     notes.extend(check_times(description, &texts_of(time))?);
-    notes.extend(check_actors(description, list, &sample)?);
+    notes.extend(check_actors(description, list, sample)?);
     Ok(notes)
 }
 
@@ -147,9 +170,7 @@ fn unknown_field(flag: &str, field: &Field, sample: &Sample) -> Failure {
     match Vec::from_iter(similar).join(", ") {
         similar if similar.is_empty() => failure
             .hint("the events are not JSON; `scribe append --csv` converts the rows of a table"),
-        similar => {
-            failure.hint(format!("field names are case-sensitive; the closest are {similar}"))
-        }
+        similar => failure.hint(format!("the closest are {similar}")),
     }
 }
 
