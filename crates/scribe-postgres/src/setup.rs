@@ -21,7 +21,8 @@ use crate::schema::check_pattern;
 pub struct SetupOptions {
     /// Tables to follow: `TABLE` or `SCHEMA.TABLE`.
     pub tables: Vec<String>,
-    /// Schemas whose tables are all followed. `compare` reports a later table in them.
+    /// Schemas whose tables are all followed. A table whose key is text must be named or excluded.
+    /// `compare` reports a later table in them.
     pub schemas: Vec<String>,
     /// Tables of those schemas that are not followed.
     pub exclude_tables: Vec<String>,
@@ -69,6 +70,8 @@ struct Relation {
     forbids_full: bool,
     /// The names and types of its columns.
     columns: Option<String>,
+    /// The numbers of its columns of a string type, or of a domain over one.
+    text_columns: Vec<i16>,
 }
 
 impl Relation {
@@ -78,6 +81,10 @@ impl Relation {
 
     fn sql(&self) -> String {
         sql::table(&self.schema, &self.name)
+    }
+
+    fn has_text_key(&self, found: &Found) -> bool {
+        found.key_after(&[]).iter().any(|number| self.text_columns.contains(number))
     }
 }
 
@@ -92,6 +99,8 @@ async fn relations(
             has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AS may_read,
             (SELECT string_agg(attname || ' ' || atttypid, ',' ORDER BY attname) FROM pg_attribute
                 WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) AS columns,
+            ARRAY(SELECT attnum FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+                WHERE attrelid = c.oid AND typcategory = 'S') AS text_columns,
             EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{0}_author') AS has_trigger,
             EXISTS (SELECT FROM pg_publication p WHERE p.pubname <> '{0}' AND (pubupdate OR pubdelete) AND (
                 EXISTS (SELECT FROM pg_publication_rel r
@@ -191,11 +200,7 @@ fn check(relation: &Relation, found: &Found, version: u32, say: Say<'_>) -> Resu
             relation.sql()
         ));
     }
-    if facts.stamp.is_none()
-        && key().any(|column| {
-            ["text", "character", "citext"].iter().any(|kind| column.kind.contains(kind))
-        })
-    {
+    if facts.stamp.is_none() && relation.has_text_key(found) {
         say(&format!(
             "warning: the primary key of {} is text; keys are permanent, so it must hold no personal data and no secret, such as the key of a session",
             relation.sql()
@@ -364,7 +369,8 @@ async fn choose(
         .excluded_tables
         .iter()
         .find(|table| before.has_moved() && excluded.iter().all(|one| one.full_name() != **table));
-    for relation in relations(connection, name, &in_schemas).await? {
+    let in_schemas = relations(connection, name, &in_schemas).await?;
+    for relation in &in_schemas {
         let is_chosen =
             watched.oids.contains(&relation.oid) || before.table(relation.oid).is_some();
         if is_chosen || wishes.excluded_oids.contains(&relation.oid) {
@@ -395,7 +401,30 @@ async fn choose(
     watched.oids.extend(&optional);
     let catalog = catalog::read(connection, name, &watched).await?;
     check_partitions(connection, name, options, &catalog, &wishes, say).await?;
+    check_text_keys(in_schemas.iter().filter(|one| optional.contains(&one.oid)), &catalog)?;
     Ok((catalog, optional, wishes))
+}
+
+/// A key cannot be erased, and one of text may be a cookie or an address. So only a person adds such a table.
+fn check_text_keys<'a>(
+    unnamed: impl Iterator<Item = &'a Relation>,
+    catalog: &Catalog,
+) -> Result<()> {
+    let has_text_key =
+        |one: &&Relation| catalog.table(one.oid).is_some_and(|found| one.has_text_key(found));
+    let tables = Vec::from_iter(unnamed.filter(has_text_key).map(Relation::sql));
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let flags = tables.iter().map(|table| format!("--table '{}'", table.replace('\'', r"'\''")));
+    Err(Error::input(format!(
+        "--schema adds only tables whose key is not text, because keys are permanent; found a key of text in {}",
+        tables.join(", ")
+    ))
+    .hint(format!(
+        "use --exclude-table for each whose key is personal or secret, such as a session's, and follow the others: {}",
+        Vec::from_iter(flags).join(" ")
+    )))
 }
 
 /// The rows of a partition come through its root, so no root is published against the exclusion of a partition.

@@ -20,7 +20,7 @@ SETUP = "--schema=public", "--exclude-table=session", "--exclude-column=password
 
 def settle(shop: Shop, when: str) -> bool:
     """Does what a deployment and an operator do. Returns whether tampering was suspected."""
-    shop.setup(flags=SETUP)
+    shop.setup_with_text_keys(SETUP)
     done = shop.scribe("compare", "--output=json", "--wait=5m", "--limit=10000", code=None)
     assert done.returncode in (0, 3), done.stderr + shop.log.read_text()
     *lines, last = map(json.loads, done.stdout.splitlines())
@@ -55,7 +55,7 @@ def main() -> int:
             return run(release / "airflow", *arguments, env=os.environ | variables).stdout.strip()
 
         airflow(old, "db", "migrate")
-        shop.setup(flags=SETUP)
+        shop.setup_with_text_keys(SETUP)
         shop.follow()
         airflow(old, "dags", "reserialize")
         airflow(old, "dags", "test", "example_xcom")
@@ -66,7 +66,7 @@ def main() -> int:
         shop.release()
         shop.scribe("stop")
         upgrade(postgres, programs)
-        shop.setup(flags=SETUP)
+        shop.setup_with_text_keys(SETUP)
         changed = shop.sql("UPDATE slot_pool SET slots = 7 RETURNING id")
         shop.follow("--start-again")
         is_suspected |= settle(shop, "PostgreSQL " + shop.sql("SHOW server_version"))

@@ -5,6 +5,7 @@ import itertools
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import tempfile
@@ -177,6 +178,11 @@ class Shop:
         with LOCK:
             wait("setup gets its locks", lambda: self.is_applied(done.stdout))
         return done.stderr
+
+    def setup_with_text_keys(self, flags: tuple[str, ...]) -> str:
+        """Also follows the tables that `--schema` refuses, as its hint says."""
+        _, _, named = self.scribe("setup", *flags, code=None).stderr.partition("follow the others: ")
+        return self.setup(flags=(*flags, *shlex.split(named)))
 
     def is_applied(self, script: str) -> bool:
         done = run("psql", "-Xq", self.postgres.dsn(self.database), input=script, code=None)

@@ -67,6 +67,18 @@ def test_a_table_is_swapped_before_the_follower_sees_it(_: ExitStack, shop: Shop
     assert unfollowed(shop) == ["public.orders"]
 
 
+def test_a_schema_brings_no_key_of_text(_: ExitStack, shop: Shop) -> None:
+    shop.sql(ORDERS + """CREATE DOMAIN cookie AS varchar(40); CREATE TABLE sessions (key cookie PRIMARY KEY);
+        CREATE TABLE "Bob's" (n int NOT NULL, code char(2) NOT NULL, UNIQUE (n, code));
+        INSERT INTO sessions VALUES ('hunter'); INSERT INTO "Bob's" VALUES (1, 'de')""")
+    refused = shop.scribe("setup", "--schema=public", code=1)
+    assert not refused.stdout and """text in "public"."Bob's", "public"."sessions"\n""" in refused.stderr
+    shop.setup_with_text_keys(("--schema=public", "--exclude-table=sessions"))
+    shop.follow()
+    shop.setup(flags=("--schema=public",))
+    assert not unfollowed(shop) and shop.entries("public.Bob") and "hunter" not in str(shop.entries())
+
+
 def test_setup_takes_a_schema_and_a_secret(_: ExitStack, shop: Shop) -> None:
     shop.sql(ORDERS + "CREATE TABLE bare (n int); CREATE TABLE sessions (key text PRIMARY KEY)")
     assert "no primary key" in shop.setup(flags=("--schema=public", "--exclude-table=sessions"))

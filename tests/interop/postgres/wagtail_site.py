@@ -51,7 +51,7 @@ def main() -> int:
                     shop.sql(REVISION)
                 # As a deployment does: `setup` after each migration that makes a table.
                 if tables != (tables := shop.sql(TABLES)):
-                    shop.setup(flags=("--schema=public",))
+                    shop.setup_with_text_keys(("--schema=public",))
                     if not shop.process:
                         shop.follow()
                     alarms += [f"after {migration.strip()}: {line}" for line in shop.compare()]

@@ -82,7 +82,7 @@ struct Setup {
     /// Table to follow, as TABLE or SCHEMA.TABLE; can be repeated
     #[arg(long = "table", value_name = "TABLE")]
     tables: Vec<String>,
-    /// Follow every table in this schema, and have `compare` report tables that are created later; can be repeated
+    /// Follow every table in this schema, and have `compare` report tables that are created later; can be repeated. A table whose key is text needs --table or --exclude-table
     #[arg(long = "schema", value_name = "SCHEMA")]
     schemas: Vec<String>,
     /// Table in such a schema that should be neither followed nor reported; can be repeated
