@@ -294,6 +294,29 @@ fn new_keys_stop_retention_and_an_older_list_undoes_nothing_that_the_archive_kno
 }
 
 #[test]
+fn the_audit_of_a_restore_that_awaits_its_erasures_reports_no_loss() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [old, new] = folders.each_ref().map(|it| format!("file://{}", it.path().display()));
+    let serve = |home, url: &str| {
+        Served::start_with(home, ".", &["serve", "--http-addr", "127.0.0.1:0", "--archive", url])
+    };
+    let node = serve(tempfile::tempdir().unwrap(), &old);
+    let size = index_of(&node, "put secret x").as_u64().unwrap() + 1;
+    run(&node, 0, "erase secret --yes --wait 5m");
+    run(&node, 0, "put z z --wait archived");
+    let home = tempfile::tempdir().unwrap();
+    offline(home.path(), 0, &format!("restore {old} --at {size}"));
+    let audit = outcome(&mut command(home.path(), &["audit", "scribe-data"]));
+    let said = expect("audit", 1, audit);
+    assert!(said.contains("await its first start") && !said.contains("loss"), "{said}");
+    offline(home.path(), 0, "repair --new-keys");
+    offline(home.path(), 0, "repair --check");
+    let copy = serve(home, &new);
+    let audit = outcome(&mut command(&copy.path("."), &["audit", &copy.url]));
+    expect("audit", 0, audit);
+}
+
+#[test]
 fn erase_again_deletes_the_keys_that_the_original_has_deleted() {
     let row = r#"put r/1 {"m":"a"}"#;
     let (node, backup, size) = with_backup(&[row, "put quiet x", "put busy x", "put back x"]);

@@ -14,6 +14,9 @@ use super::sorter::Sizes;
 use crate::access::rules::Rules;
 use crate::ledger::erasures::{Erasures, Facts};
 
+pub(crate) const UNCOVERED: &str =
+    "salt, metadata and value are missing, and no erasure covers the entry";
+
 /// The erasure entries so far, and what their rules depend on.
 pub(crate) struct Obeyed {
     pub(crate) erasures: Arc<Erasures>,
@@ -80,7 +83,7 @@ pub(crate) fn wrong_put(
 ) -> Option<(String, &'static str)> {
     match erasures.erased_by(key, index) {
         None if is_missing => Some((
-            "salt, metadata and value are missing, and no erasure covers the entry".to_owned(),
+            UNCOVERED.to_owned(),
             "this is loss, not erasure, unless the source lags behind the ledger: audit another node",
         )),
         Some(by) if !is_missing && gone.contains(by) => Some((

@@ -27,6 +27,7 @@ use self::ledger::Ledger;
 use self::segment::{FrameRules, Job, Shared};
 use self::tail::OpenJob;
 use super::checkpoint::{self, expect_kept};
+use super::erasures::UNCOVERED;
 use super::lineage::Lineage;
 use super::parallel::in_order;
 use super::values::Values;
@@ -62,7 +63,8 @@ pub fn audit(
     let checked = check(directory, &inventory, options, &mut ledger, &mut report, progress);
     let tree = (ledger.builder.size(), ledger.builder.root());
     let erasures = ledger.erasures();
-    let ((), declared) = ledger.conclude(checked)?;
+    let ((), declared) =
+        ledger.conclude(checked).map_err(|error| unless_unstarted(directory, error))?;
     super::erasures::report(&erasures, declared.lost, &mut report);
     let progress = in_bytes(progress, report.bytes);
     let read = |values: &mut Values<'_>| {
@@ -71,6 +73,24 @@ pub fn audit(
     };
     declared.compare(tree, true, &mut report, &progress, read)?;
     Ok(report)
+}
+
+/// A restore to a point keeps the later erasures in a file until its first start. Anyone could write that file, so a
+/// missing value is then neither a loss nor an erasure.
+fn unless_unstarted(directory: &Path, error: AuditError) -> AuditError {
+    match error {
+        AuditError::Finding(finding)
+            if finding.reason == UNCOVERED && directory.join("RESTORED-ERASURES").exists() =>
+        {
+            AuditError::User {
+                message: "an audit needs each erasure in the log, found a restore whose later erasures await its first start"
+                    .to_owned(),
+                hint: "start the node once, and audit it then; until that, `scribe repair --check` checks the directory"
+                    .to_owned(),
+            }
+        }
+        error => error,
+    }
 }
 
 /// Passes the entries of a data directory to `values`.
