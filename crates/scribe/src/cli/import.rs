@@ -85,7 +85,7 @@ pub(crate) struct Arguments {
     /// With --format lines, the position of the key: 1 for before the first delimiter, 2 for after it
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
     key_field: u8,
-    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as windows-1252; `bytes` reads the file without decoding it
+    /// Encoding of a file that is not UTF-8 and has no byte order mark, such as windows-1252; `bytes` reads the file without decoding it
     #[arg(long, value_name = "NAME", value_parser = parse_reading, conflicts_with = "data_dir")]
     encoding: Option<Reading>,
     /// Accept an export that is truncated, filtered or has gaps
@@ -163,7 +163,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if arguments.format != LineFormat::Lines
         && (arguments.delimiter != "\t" || arguments.key_field != 1)
     {
-        say("warning: --delimiter and --key-field apply to --format lines only");
+        return Err(Failure::user(
+            "--delimiter and --key-field need --format lines, found another format",
+        )
+        .hint("add --format lines, or leave them out"));
     }
     if arguments.dry_run {
         return dry_run(&arguments).await;
@@ -245,9 +248,6 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
     let lines = preview.entries;
     if let Some(checker) = &checker {
         preview.report_refused()?;
-        if arguments.idempotency_key.is_some() {
-            say("warning: --idempotency-key does not apply to the output of `scribe convert`");
-        }
         copy = preview.compare(&client, checker, arguments, copy).await?;
         let known = if preview.imported_as.is_some() { lines } else { preview.known_entries };
         if known > 0 && uploader.verifying.is_some() {

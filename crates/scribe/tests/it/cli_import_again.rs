@@ -96,7 +96,9 @@ fn a_prefix_right_is_enough_to_compare() {
     expect(&node, 0, "", add);
     bring(&node, "a,1 a,2", "--token-file shop", 0, "4 entries appended");
     bring(&node, "a,1 a,2 a,3", "--token-file shop", 0, "3 entries appended, 2 already imported");
-    bring(&node, "a,4", "--token-file blind", 0, "warning: not checked");
+    bring(&node, "a,3 a,4", "--token-file blind", 1, "may also read these keys");
+    bring(&node, "a,4", "--token-file shop --delimiter ,", 1, "need --format lines");
+    bring(&node, "a,3 a,4", "--token-file shop", 0, "3 entries appended, 1 already imported");
     bring(&node, "a,5", "--token-file writer", 1, "under import/");
     let named = "scribe import - --format lines --idempotency-key n --token-file writer";
     for text in ["1 entries appended", "1 already imported"] {

@@ -67,6 +67,8 @@ fn converted_import_refuses_erased_records_without_times_or_the_right_to_read() 
     import("a,new", "", "--allow-erased", 0, "3 entries appended");
     // The ledger serves this record, so it is not the erased one.
     import("a,new\nb,2", "", "", 0, "4 entries appended");
+    import("a,2024-03-01", "--time at", "", 1, refusal);
+    import("a,2224-03-01", "--time at", "", 0, "3 entries appended");
 
     expect(
         &node,
@@ -74,8 +76,7 @@ fn converted_import_refuses_erased_records_without_times_or_the_right_to_read() 
         "",
         "scribe access add blind --write shop/ --read import/ --write import/ >blind",
     );
-    import("a,2024-03-01", "--time at", "--token-file blind", 1, refusal);
-    import("a,2224-03-01", "--time at", "--token-file blind", 0, "3 entries appended");
+    import("a,2024-03-01\nb,3", "", "--token-file blind", 1, refusal);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,7 +6,7 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Seek as _, Wr
 use scribe_client::Client;
 use scribe_client::wire::{EntryView, Kind};
 
-use super::super::output::{Failure, say, show_key};
+use super::super::output::{Failure, show_key};
 use super::copy_failed;
 use crate::limits::KEYS_GET_MAX;
 
@@ -27,13 +27,7 @@ impl Keys {
     pub(super) fn look_up(self, client: &Client) -> Result<Latest<'_>, Failure> {
         let mut file = self.0.into_inner().map_err(|error| copy_failed(error.into_error()))?;
         file.rewind().map_err(copy_failed)?;
-        Ok(Latest {
-            client,
-            file: BufReader::new(file),
-            keys: Vec::new(),
-            length: KEYS_GET_MAX,
-            is_forbidden: false,
-        })
+        Ok(Latest { client, file: BufReader::new(file), keys: Vec::new(), length: KEYS_GET_MAX })
     }
 
     /// Fails if a key of a snapshot got another version after the closing entry of the same snapshot.
@@ -71,12 +65,10 @@ pub(super) struct Latest<'a> {
     keys: Vec<Vec<u8>>,
     /// Of a batch.
     length: usize,
-    /// Whether it ended early, for lack of the right to read.
-    pub(super) is_forbidden: bool,
 }
 
 impl Latest<'_> {
-    /// The next keys that have a version. Without the right to read them, it warns and ends.
+    /// The next keys that have a version.
     pub(super) async fn next_batch(
         &mut self,
     ) -> Result<Option<Vec<(Vec<u8>, EntryView)>>, Failure> {
@@ -99,12 +91,11 @@ impl Latest<'_> {
                     return batch.map(Some).map_err(Failure::unexpected);
                 }
                 Err(scribe_client::Error::Server(problem)) if problem.status == 403 => {
-                    self.is_forbidden = true;
-                    say(format_args!(
-                        "warning: not checked whether the ledger has these records, or newer ones: {}",
+                    return Err(Failure::user(format!(
+                        "an import reads its keys, so that it doubles no record and hides no newer one: {}",
                         problem.detail
-                    ));
-                    return Ok(None);
+                    ))
+                    .hint("nothing was written; use a token that may also read these keys"));
                 }
                 // The values may be too large for one response.
                 Err(scribe_client::Error::Server(problem)) if problem.status < 500 && asked > 1 => {

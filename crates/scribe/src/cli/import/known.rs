@@ -46,8 +46,6 @@ pub(super) struct Known {
     /// By key: its records in the file so far, how many of them are to be appended, its flags, and [`History::erased_ms`].
     keys: KeyTable<4>,
     is_filled: bool,
-    /// Whether the token may not read all keys.
-    pub(super) is_partial: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -103,7 +101,7 @@ impl Known {
                 known.add(&history, is_newer).map_err(copy_failed)?;
             }
         }
-        Ok(Known { is_partial: latest.is_forbidden, ..known })
+        Ok(known)
     }
 
     /// Whether the ledger still serves this record to the token. Reads the versions of a key when it is first asked for.

@@ -182,7 +182,7 @@ impl Preview {
             }
             (Some(keys), None, true) if !older => {
                 let known = Known::find(client, keys, &mut self.summary).await?;
-                needs_check &= known.is_partial;
+                needs_check = false;
                 (lines, self.known_entries) =
                     known.leave_out(lines, &mut self.summary, allow_erased)?;
             }
