@@ -126,22 +126,6 @@ pub(super) async fn copy(
         let done = format!("{url} holds the copy, but {} has no note of the move", from.url());
         marked.map_err(|error| Failure::from(error).after(done))?;
     }
-    // The copy is whole, also if its size cannot be listed now.
-    let is_listed = to.runs().await.is_ok();
-    match to.known_bytes().filter(|_| is_listed) {
-        Some((stored, plain)) if stored < plain => say(format_args!(
-            "note: its log is packed, and takes {stored} bytes in the store{}",
-            if to.keys().is_some() {
-                "; nodes pack new objects only with --archive-pack true"
-            } else {
-                ""
-            }
-        )),
-        Some((stored, _)) => say(format_args!(
-            "note: its log is not packed, and takes {stored} bytes in the store (docs/archive.md, Packing)"
-        )),
-        None => {}
-    }
     say(format_args!(
         "note: once the nodes write to {url}, later erasures reach neither {} nor its read replicas. Start each replica \
          with `--follow {url}`{}",
