@@ -1,11 +1,12 @@
 //! Gives a row key to a source that has sent rows without one.
 //!
 //! The keys of the earlier rows come from three places, the most reliable first: unchanged files, which still have the
-//! erased rows; the stream, if the token may read it; and the rows that other files share with a position.
+//! erased rows; the stream, if the token may read it; and files that begin with the rows of a position.
 
 use std::collections::{HashMap, HashSet};
 
 use scribe_client::ErrorCode;
+use scribe_convert::shell_word;
 
 use super::batches::Committer;
 use super::error::Error;
@@ -24,7 +25,7 @@ use super::survey::{Depth, SurveyedFile};
 struct EarlierRows {
     names: Vec<String>,
     keys: KnownKeys,
-    /// The first row of each key, and the stored repeats, which `--keep-repeats` must not send again.
+    /// Each occurrence of each key.
     rows: Vec<(KeyHash, Span)>,
     /// The position and number of each row that `--from-end` has skipped, and 0 and the first entry of each other row.
     found: HashSet<(Number, u64)>,
@@ -43,7 +44,7 @@ impl EarlierRows {
         }
         if self.keys.insert(key, place) {
             self.rows.push((key, place));
-        } else if entry.is_some() {
+        } else {
             self.repeated += 1;
             let number = self.counts.entry(key).and_modify(|count| *count += 1).or_insert(2);
             let repeat = numbered(key, *number);
@@ -67,7 +68,7 @@ impl Source<'_> {
         let refusal = |cause: &str| {
             Error::refused(
                 format!("cannot add --row-key to this source: {cause}; nothing was written"),
-                "check the field names; if they are right, add --keep-repeats for keys that repeat, or move that file away",
+                "check the field names; if they are right, move that file away",
             )
         };
         let mut rows = 0;
@@ -76,9 +77,7 @@ impl Source<'_> {
                 Err(Error::File(_)) => continue,
                 file => file?,
             };
-            if let Some(problem) =
-                file.objection().cloned().or_else(|| self.objection_to_repeats(&file))
-            {
+            if let Some(problem) = file.objection() {
                 return Err(refusal(&format!("{}: {}", shown(&listed.path), problem.rule)));
             }
             rows += file.length().events;
@@ -114,8 +113,8 @@ impl Source<'_> {
         ));
         if unknown > 0 {
             self.status.say(format_args!(
-                "warning: cannot determine the key of {}; an export that still contains such a row sends it again, even if it was erased\n\
-                 hint: repeat each `scribe forget` for this stream. Keys are found in the earlier files, and in the stream if the token may read it",
+                "warning: cannot determine the key of {}, erased or left out, whose file is gone; an export that still contains such a row sends it again, even if it was erased\n\
+                 hint: repeat each `scribe forget` for this stream",
                 count_of(unknown, "earlier row")
             ));
         }
@@ -149,6 +148,18 @@ impl Source<'_> {
             }
         }
         search(self, others, earlier)?;
+        if !may_read && rows > earlier.found.len() as u64 {
+            let stream = &self.header.stream;
+            return Err(Error::refused(
+                format!(
+                    "cannot add --row-key to this source: some of its rows are in no file, and this token may not read {stream}; nothing was written"
+                ),
+                format!(
+                    "add --read {} to this principal with `scribe access change`",
+                    shell_word(stream)
+                ),
+            ));
+        }
         Ok(rows)
     }
 
@@ -165,19 +176,11 @@ impl Source<'_> {
             }
             None => self.identify(file, listing)?,
         };
-        let shared = self.decide(file, &identity, listing)?.relation.map(|it| it.overlap);
-        let (number, sent) = identity.continuation().unwrap_or_default();
-        let places = match number {
-            0 => Vec::new(),
-            _ => self.walker().places(number, sent.cursor().events, |_| true)?,
-        };
-        let mut places = places.into_iter().map(|(_, place)| place);
+        let Some((number, sent)) = identity.continuation() else { return Ok(()) };
         let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
-        while let Some(event) = events.read()? {
-            let row = event.after.cursor().events;
-            if let Some(place) = places.next().or_else(|| shared.as_ref()?.certain_place_of(row)) {
-                earlier.add(&event.bytes, place, (number, row));
-            }
+        for (row, place) in self.walker().places(number, sent.cursor().events)? {
+            let Some(event) = events.read()? else { break };
+            earlier.add(&event.bytes, place, (number, row));
         }
         Ok(())
     }

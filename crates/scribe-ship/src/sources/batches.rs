@@ -24,6 +24,8 @@ pub(super) struct QueuedEvent {
     pub(super) key: Option<KeyHash>,
     /// Whether the event is the last row of a CSV file, and has no line end.
     pub(super) is_unterminated: bool,
+    /// The entry of the unterminated row that this one continues.
+    pub(super) shorter_index: Option<u64>,
 }
 
 /// The next version of a position.

@@ -1,25 +1,25 @@
 //! `--check`: whether each event of the files is in the ledger once. It sees only the entries of this source.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::time::Duration;
 
-use scribe_client::wire::RECEIPTS_MAX;
 use serde::Serialize;
 
 use super::catalog::KnownPosition;
 use super::compare::Comparison;
 use super::decision::{Action, Decision};
+use super::equality::digest_of;
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{History, Order, PENDING_LENGTH_MAX, StoredEvent};
+use super::ledger::{History, Order};
 use super::listing::{FileListing, private_hash, shown};
-use super::position::{Batch, Gap, Number, Position, Span, State};
-use super::reading::{Events, Progress, is_document};
-use super::row_keys::{KeyHash, KeylessRows};
+use super::matching::Fate;
+use super::position::{Batch, Gap, Number, Position, State};
+use super::reading::{Events, Progress};
+use super::row_keys::KeylessRows;
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
-use super::status::{count_of, is_zero};
+use super::status::count_of;
 use super::survey::{Depth, SurveyedFile};
 use super::walk::Overlap;
 
@@ -39,17 +39,8 @@ pub struct CheckReport {
     pub missing: u64,
     pub differing: u64,
     pub doubled: u64,
-    /// Row keys for which a file has another row than the ledger. Such a row is not sent, so this is not a fault.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub changed: u64,
-    /// Row keys that are stored twice: from a last row without a line end, and from a longer one.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub completed: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keyless_rows: Option<KeylessRows>,
-    /// Whether the files are exports without a row key, whose rows may also be stored from another export.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_guess: bool,
     /// Files that have only events of another one. These are not counted again.
     pub copies: u64,
     pub unfinished_lines: u64,
@@ -57,16 +48,6 @@ pub struct CheckReport {
     pub gaps: Vec<Gap>,
     /// One line for each file that is not in order.
     pub findings: Vec<String>,
-}
-
-/// The row keys of the files that are checked so far.
-#[derive(Default)]
-struct CheckedKeys {
-    /// The private hash of the first row with each key.
-    first_rows: BTreeMap<KeyHash, u64>,
-    changed: HashSet<KeyHash>,
-    /// The keys for which the next run sends the rest of an unterminated row.
-    completed: HashSet<KeyHash>,
 }
 
 impl CheckReport {
@@ -127,7 +108,7 @@ impl Source<'_> {
         if self.has_keyless_rows() {
             self.find_earlier_keys(&listing)?;
         }
-        let (mut files, mut keys) = (Vec::new(), CheckedKeys::default());
+        let (mut files, mut counted) = (Vec::new(), HashSet::new());
         for snapshot in snapshots {
             self.status.counts().unread_bytes = unread;
             let listed = snapshot.file.clone();
@@ -135,7 +116,7 @@ impl Source<'_> {
             let checked = self.survey(snapshot, Depth::Whole).and_then(|file| {
                 let identity = self.identify(&file, &listing)?;
                 if self.has_row_key() {
-                    return self.check_keys(&file, &listing, &mut keys, &mut report);
+                    return self.check_rows(&file, &listing, &mut counted, &mut report);
                 }
                 files.push((file, identity));
                 Ok(())
@@ -147,10 +128,7 @@ impl Source<'_> {
             }
         }
         self.check_events(files, &listing, &mut report)?;
-        report.changed = keys.changed.len() as u64;
-        report.completed = self.keys.completed;
         report.keyless_rows = self.keys.keyless_rows;
-        report.is_guess = self.guesses_overlaps();
         report.gaps = self.recorded_gaps()?;
         Ok(report)
     }
@@ -200,7 +178,7 @@ impl Source<'_> {
                 _ => {}
             }
             // A walk would fetch each receipt again, and find the same changed lines.
-            if found.has_lines_changed_in_place() && !is_document(&self.format) {
+            if found.has_lines_changed_in_place() {
                 count_file(report, file, &found, 0, None);
                 continue;
             }
@@ -247,64 +225,36 @@ impl Source<'_> {
         noted.len() > unmoved
     }
 
-    /// Counts the row keys that no earlier file has, and compares their rows with the ledger's.
-    fn check_keys(
+    /// Counts the rows that no earlier file has. `counted` has a private hash for each row of those files.
+    fn check_rows(
         &self,
         file: &SurveyedFile,
         listing: &FileListing,
-        keys: &mut CheckedKeys,
+        counted: &mut HashSet<u64>,
         report: &mut CheckReport,
     ) -> Result<(), Error> {
-        let Decision { action, numbers, warnings, .. } =
-            self.decide(file, &Identity::New(None), listing)?;
+        let Decision { action, matches, .. } = self.decide(file, &Identity::New(None), listing)?;
         if let Action::Hold(problem) = action {
             return Err(Error::File(problem));
         }
         let name = shown(&file.snapshot.file.path);
-        report.findings.extend(warnings.iter().map(|words| format!("warning: {name} {words}")));
-        let (mut pending, mut length) = (Vec::<(KeyHash, Vec<u8>, Span)>::new(), 0);
-        let (mut missing, mut first_missing) = (0, None);
+        let (mut missing, mut first_missing, mut equal_rows) = (0, None, HashMap::new());
         let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
-        loop {
-            let event = events.read()?.filter(|event| !file.is_unfinished(event));
-            if event.is_none() || pending.len() == 2 * RECEIPTS_MAX || length >= PENDING_LENGTH_MAX
-            {
-                let places = Vec::from_iter(pending.iter().map(|(_, _, place)| *place));
-                for ((key, row, _), stored) in
-                    pending.drain(..).zip(StoredEvent::fetch(self.ledger, &places)?)
-                {
-                    *(if stored.is_erased() { &mut report.erased } else { &mut report.once }) += 1;
-                    keys.changed
-                        .extend((!stored.is_erased() && !stored.is_of(&row)).then_some(key));
-                }
-                length = 0;
-            }
-            let Some(event) = event else { break };
-            let key = numbers.key_of(file, &event)?;
-            let hash = private_hash(&event.bytes);
-            let is_completion = self.keys.is_completed_by(self.ledger, &key, &event.bytes)?
-                && keys.completed.insert(key);
-            let place = self.keys.place_of(&key).filter(|_| !is_completion);
-            match keys.first_rows.entry(key) {
-                Entry::Vacant(first) => _ = first.insert(hash),
-                Entry::Occupied(_) if is_completion => {}
-                Entry::Occupied(first) => {
-                    keys.changed.extend((*first.get() != hash).then_some(key));
-                    continue;
-                }
+        while let Some(row) = events.read()?.filter(|row| !file.is_unfinished(row)) {
+            let ((fate, _), digest) = (matches.of(file, &row)?, digest_of(&row.bytes));
+            let number = *equal_rows.entry(digest).and_modify(|count| *count += 1).or_insert(1_u32);
+            if !counted.insert(private_hash((digest, number, fate))) {
+                continue;
             }
             report.events += 1;
-            match place {
-                Some(Span { batch: Batch::Skipped(_), .. }) => report.skipped += 1,
-                Some(place) => {
-                    length += event.bytes.len();
-                    pending.push((key, event.bytes, place));
-                }
-                None => {
-                    missing += 1;
-                    first_missing.get_or_insert(event.after.cursor().events);
-                }
-            }
+            *match fate {
+                Fate::Stored => &mut report.once,
+                Fate::Erased => &mut report.erased,
+                Fate::Skipped => &mut report.skipped,
+                Fate::New => &mut missing,
+            } += 1;
+            first_missing =
+                first_missing.or((fate == Fate::New).then_some(row.after.cursor().events));
         }
         report.files += 1;
         report.missing += missing;
@@ -313,7 +263,7 @@ impl Source<'_> {
         report.findings.extend(first_missing.map(|row| {
             format!(
                 "{name}: the ledger is missing {}, the first in row {row}",
-                count_of(missing, "key")
+                count_of(missing, "row")
             )
         }));
         Ok(())

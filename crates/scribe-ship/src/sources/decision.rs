@@ -3,9 +3,9 @@
 use super::edits::Relation;
 use super::error::{Error, FileProblem};
 use super::listing::FileListing;
+use super::matching::RowMatches;
 use super::position::Number;
-use super::reading::is_document;
-use super::repeats::RowNumbers;
+use super::reading::Progress;
 use super::source::{Identity, Source};
 use super::survey::SurveyedFile;
 
@@ -24,14 +24,12 @@ pub(super) struct Decision {
     pub(super) action: Action,
     /// What the file's unsent events have in common with other files.
     pub(super) relation: Option<Relation>,
-    pub(super) numbers: RowNumbers,
-    /// Doubts about the file's row keys, each as the rest of a sentence about the file.
-    pub(super) warnings: Vec<String>,
+    pub(super) matches: RowMatches,
 }
 
 impl From<Action> for Decision {
     fn from(action: Action) -> Decision {
-        Decision { action, relation: None, numbers: RowNumbers::default(), warnings: Vec::new() }
+        Decision { action, relation: None, matches: RowMatches::default() }
     }
 }
 
@@ -58,22 +56,23 @@ impl Source<'_> {
             return Ok(Action::Wait.into());
         }
         or_hold(match self.has_row_key() {
-            true => self.decide_by_keys(file),
+            true => self.decide_by_keys(file, identity),
             false => self.decide_by_events(file, identity, listing),
         })
     }
 
-    fn decide_by_keys(&self, file: &SurveyedFile) -> Result<Decision, Error> {
+    fn decide_by_keys(&self, file: &SurveyedFile, identity: &Identity) -> Result<Decision, Error> {
         let whole = file.whole.as_ref().ok_or(Error::FileChanged)?;
-        let mut numbers = self.number_repeats(file, whole)?;
-        // Rounding makes keys repeat, and `--keep-repeats` would be the wrong advice for that.
-        let rounded = self.check_rounded_keys(&whole.keys, &numbers)?;
-        if let Some(objection) = self.objection_to_repeats(file) {
-            return Err(Error::File(objection));
-        }
-        let respelled = self.check_respelled_keys(file, &whole.keys)?;
-        let warnings = [numbers.warning.take(), rounded, respelled].into_iter().flatten().collect();
-        Ok(Decision { numbers, warnings, ..Action::Send.into() })
+        // Otherwise a follower would fetch the receipts of all rows whenever a file grows.
+        let read = identity.continuation().and_then(|(own, _)| self.catalog.get(own).progress);
+        let settled = match read {
+            Some(read) => self.read_again(file, Progress::default(), read)?,
+            None => None,
+        };
+        let settled = settled.map_or(0, |settled| settled.cursor().events as usize);
+        let matches = self.match_rows(file, whole, settled)?;
+        self.expect_original_keys(&whole.keys, &matches)?;
+        Ok(Decision { matches, ..Action::Send.into() })
     }
 
     fn decide_by_events(
@@ -97,9 +96,8 @@ impl Source<'_> {
             Identity::New(similar) => {
                 self.walker().relation(file, similar.map(|it| it.0), listing)?
             }
-            _ => {
-                let (own, sent) = continued.unwrap_or_default();
-                self.walker().relation_of_growth(file, (own, sent.cursor().events), listing)?
+            Identity::Own(own, _) | Identity::Known(own, _) => {
+                self.walker().relation_of_growth(file, own)?
             }
         };
         let action = or_hold(self.action_for(file, identity, relation.as_ref(), listing))?;
@@ -121,11 +119,10 @@ impl Source<'_> {
             return Err(self.handmade_from(log));
         }
         let Some(relation) = relation else { return Ok(Action::Send) };
-        let (earlier, is_export) = (relation.earlier[0], is_document(&self.format));
-        relation.expect_sendable(&self.name_of(earlier), is_export)?;
+        let earlier = relation.earlier[0];
+        relation.expect_sendable(&self.name_of(earlier))?;
         // A cleaned log may still be being written. With a position, its next lines would count as new.
         let is_copy = relation.is_only_cleaned()
-            && !is_export
             && (self.catalog.has_its_file(earlier, listing) || relation.overlap.removed_after > 0);
         Ok(if is_copy { Action::Copy(earlier) } else { Action::Send })
     }

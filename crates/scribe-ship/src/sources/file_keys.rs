@@ -1,6 +1,6 @@
 //! The row keys of one file, as its survey finds them. Nothing here depends on the ledger.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 
 use scribe_convert::rows::is_rounded;
 use scribe_events::review::excerpt;
@@ -19,8 +19,8 @@ pub(super) struct FileKeys {
     pub(super) keys: Vec<KeyHash>,
     /// The private hash of each row.
     row_hashes: Vec<u64>,
-    /// The rows of each key that has several.
-    pub(super) repeated: BTreeMap<KeyHash, Vec<RowIndex>>,
+    /// The keys that have several rows.
+    pub(super) repeated: HashSet<KeyHash>,
     /// The rows with a key field such as `1.23457E+11`.
     pub(super) rounded: Vec<RowIndex>,
     /// That field in the first of those rows.
@@ -30,25 +30,15 @@ pub(super) struct FileKeys {
     problem: Option<FileProblem>,
 }
 
-/// Two rows of a file, the earlier one first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct RowPair(pub(super) RowIndex, pub(super) RowIndex);
-
-impl std::fmt::Display for RowPair {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "rows {} and {}", self.0 + 1, self.1 + 1)
-    }
-}
-
 pub(super) fn index_of(row: &Event) -> RowIndex {
     row.after.cursor().events as usize - 1
 }
 
 /// What may follow a whole number without changing it.
-pub(super) const FRACTIONS: [&str; 2] = ["", ".0"];
+const FRACTIONS: [&str; 2] = ["", ".0"];
 
 /// `101` for both `101` and `101.0`.
-pub(super) fn whole_number_in(field: &str) -> Option<&str> {
+fn whole_number_in(field: &str) -> Option<&str> {
     let number = field.strip_suffix(".0").unwrap_or(field);
     let digits = number.strip_prefix('-').unwrap_or(number);
     (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())).then_some(number)
@@ -101,10 +91,7 @@ impl FileKeys {
         let mut sorted = Vec::from_iter(self.keys.iter().copied().map(u128::from_be_bytes));
         sorted.sort_unstable();
         let groups = sorted.chunk_by(u128::eq).filter(|group| group.len() > 1);
-        let repeated: HashSet<KeyHash> = groups.map(|group| group[0].to_be_bytes()).collect();
-        for (row, key) in self.keys.iter().enumerate().filter(|(_, key)| repeated.contains(*key)) {
-            self.repeated.entry(*key).or_default().push(row);
-        }
+        self.repeated = groups.map(|group| group[0].to_be_bytes()).collect();
         self.problem.clone()
     }
 
@@ -113,14 +100,5 @@ impl FileKeys {
     pub(super) fn key_of(&self, row: &Event) -> Result<KeyHash, Error> {
         let is_same = self.row_hashes.get(index_of(row)) == Some(&private_hash(&row.bytes[..]));
         if is_same { Ok(self.keys[index_of(row)]) } else { Err(Error::FileChanged) }
-    }
-
-    /// Each row that has the key of an earlier one, paired with the row of that key before it.
-    pub(super) fn repeats(&self) -> impl Iterator<Item = RowPair> {
-        self.repeated.values().flat_map(|rows| rows.windows(2)).map(|two| RowPair(two[0], two[1]))
-    }
-
-    pub(super) fn first_differing_repeat(&self) -> Option<RowPair> {
-        self.repeats().filter(|pair| self.row_hashes[pair.0] != self.row_hashes[pair.1]).min()
     }
 }

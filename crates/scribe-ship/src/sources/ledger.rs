@@ -6,6 +6,7 @@ use scribe_client::limits::MIB;
 use scribe_client::wire::RECEIPTS_MAX;
 use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 
+use super::equality::{RowDigest, digest_of};
 use super::error::Error;
 use super::listing::private_hash;
 use super::position::{Batch, Header, Position, Span};
@@ -83,7 +84,7 @@ impl EndEvent {
 }
 
 /// Tells whether an event in the ledger has given bytes.
-pub(super) struct StoredEvent {
+pub struct StoredEvent {
     pub(super) place: Span,
     /// One for each of its entries; `None` for an erased one.
     commitments: Vec<Option<Commitment>>,
@@ -106,6 +107,10 @@ impl StoredEvent {
 
     pub(super) fn is_erased(&self) -> bool {
         self.commitments.iter().all(Option::is_none)
+    }
+
+    pub(super) fn has_erased_part(&self) -> bool {
+        self.commitments.iter().any(Option::is_none)
     }
 
     /// An erased entry passes for any bytes.
@@ -233,6 +238,36 @@ pub trait Ledger {
 
     /// For each of these entries of the stream; `None` for an erased one.
     fn commitments(&self, indexes: &[u64]) -> Result<Vec<Option<Commitment>>, Error>;
+
+    /// Reads these rows of the stream, which are in the order of their indexes. `size` ends a transaction after them.
+    ///
+    /// # Errors
+    /// The token may not read the stream. [`Error::Outdated`] if a row was erased since its receipt was fetched.
+    fn digests(
+        &self,
+        stream: &str,
+        rows: &[&StoredEvent],
+        size: u64,
+    ) -> Result<Vec<RowDigest>, Error> {
+        let indexes = Vec::from_iter(rows.iter().flat_map(|row| row.place.indexes()));
+        let mut page = Vec::<Version>::new();
+        let mut value_at = |index: u64| {
+            if page.last().is_none_or(|last| last.index < index) {
+                // One request serves the rows that lie close together.
+                let near = indexes.partition_point(|later| *later < index + RECEIPTS_MAX as u64);
+                let limit = indexes[near - 1] - index + 1;
+                page = self.history(stream, index..size, Order::OldestFirst, limit)?;
+            }
+            let place = page.binary_search_by_key(&index, |version| version.index);
+            place.ok().and_then(|place| page[place].value.take()).ok_or(Error::Outdated)
+        };
+        let digest = |row: &&StoredEvent| {
+            let pieces = row.place.indexes().map(&mut value_at).collect::<Result<Vec<_>, _>>()?;
+            let value = pieces.concat();
+            if row.is_of(&value) { Ok(digest_of(&value)) } else { Err(Error::Outdated) }
+        };
+        rows.iter().map(digest).collect()
+    }
 
     /// # Errors
     /// [`Error::Outdated`] if a condition fails. An earlier attempt of the same transaction may be the cause.

@@ -8,7 +8,7 @@
 //! hash of a file is stored: it would confirm a guess after an erasure. The events' own receipts tell.
 //!
 //! An export is a set of rows, which may come in any order. With a row key, the source stores a hash of each key, and
-//! none of that matching is needed.
+//! compares a row only with the stored rows of its key.
 //!
 //! ```text
 //! sender.rs     one pass over the files: in which order, and which gaps; verdicts.rs has the files that it leaves alone
@@ -17,9 +17,10 @@
 //! preview.rs    --dry-run: the sender on the ledger of rehearsal.rs
 //! decision.rs   what these three ask: whether a file is sent, is a copy, waits or is held back
 //! row_keys.rs   --row-key; adoption.rs gives a key to a source that has sent rows without one
-//! file_keys.rs  the keys of one file; repeats.rs numbers those that repeat, and spellings.rs finds rewritten ones
+//! file_keys.rs  the keys of one file; spellings.rs finds rewritten ones
+//! matching.rs   which rows of a file are stored; equality.rs says when two rows are equal
 //! source.rs     which position a file belongs to; compare.rs compares it with one
-//! edits.rs      which events a new file shares with an earlier one; probes.rs and walk.rs look for them
+//! edits.rs      which events a new file shares with an earlier one; samples.rs and walk.rs look for them
 //! handmade.rs   files that are named after a log, but that no rotation has made
 //! catalog.rs    the positions in memory; other_sources.rs asks those of other sources
 //! survey.rs     a file's length and faults, before it is sent
@@ -38,6 +39,7 @@ pub mod check;
 mod compare;
 mod decision;
 mod edits;
+pub mod equality;
 pub mod error;
 mod file_keys;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -46,15 +48,15 @@ mod handmade;
 pub mod ledger;
 mod lines;
 mod listing;
+mod matching;
 mod other_sources;
 pub mod position;
 pub mod preview;
-mod probes;
 mod reading;
 mod rehearsal;
 pub mod remote;
-mod repeats;
 pub mod row_keys;
+mod samples;
 pub mod sender;
 mod snapshot;
 pub mod source;

@@ -1,7 +1,5 @@
 //! A mistyped name makes a new source, which would send all files again. So a new source looks at the others first.
 
-use std::collections::HashSet;
-
 use super::catalog::Catalog;
 use super::compare::{Comparer, SHARED_EVENTS_MAX};
 use super::error::Error;
@@ -12,8 +10,6 @@ use super::reading::{Events, Progress};
 use super::row_keys::{KnownKeys, key_of};
 use super::snapshot::Snapshot;
 use super::source::Source;
-use super::spellings::DOUBLING;
-use super::status::count_of;
 use super::survey::Depth;
 
 impl Source<'_> {
@@ -30,17 +26,13 @@ impl Source<'_> {
                 other.name
             ))),
             None => Ok(None),
-        })?;
-        let own = &self.header.name;
-        self.status
-            .say(format_args!("note: new source {own}: sending every file from the beginning"));
-        Ok(())
+        })
     }
 
-    /// Warns if another source of the same stream and row key knows keys of these files. Two shops can have the same IDs.
+    /// Looks for the rows of these files in the other sources of the same stream and row key. Two shops can have the same IDs.
     ///
     /// # Errors
-    /// All of those rows that can be compared equal the stored ones, which proves a duplicate.
+    /// A row equals a stored one, or the keys are known and no row shows that they are another table's.
     pub(super) fn expect_no_keys_of_others(&self, listing: &FileListing) -> Result<(), Error> {
         if !self.has_row_key() || self.is_from_end {
             return Ok(());
@@ -48,18 +40,17 @@ impl Source<'_> {
         self.ask_others(|other| {
             let (name, mut keys) = (&other.name, KnownKeys::default());
             keys.load(self.ledger, other)?;
-            let counts = match self.compare_rows(&keys, listing) {
+            let is_unclear = match self.compare_rows(&keys, listing) {
+                Ok(RowCounts { equal: 1.., .. } | RowCounts { differing: 0, uncompared: 1.., .. }) => {
+                    return Ok(Some(format!("a row is sent once, found that the source {name} has sent rows of these files")));
+                }
                 // Some keys are known, but this token may not fetch the receipts of their rows.
-                Err(Error::Refused { .. }) => RowCounts { uncompared: 1, ..RowCounts::default() },
-                counts => counts?,
+                Err(Error::Refused { .. }) => true,
+                counts => counts?.uncompared > 0,
             };
-            if counts.equal > 0 && counts.differing == 0 {
-                let rows = count_of(counts.equal + counts.uncompared, "row");
-                return Ok(Some(format!("a row is sent once, found that the source {name} has sent {rows} of these files")));
-            }
-            if counts.differing + counts.uncompared > 0 {
+            if is_unclear {
                 self.status.say_once(format_args!("keys of {name}"), format_args!(
-                    "warning: the source {name} has sent rows with the same keys to {}; if it is the same table, {DOUBLING}\n\
+                    "warning: the source {name} has sent rows with the same keys to {}, and some cannot be compared; if it is the same table, erased rows may return\n\
                      hint: for the same table, use --source {name}",
                     self.header.stream
                 ));
@@ -94,27 +85,17 @@ impl Source<'_> {
         Ok(())
     }
 
-    /// Compares the rows that have one of these keys with the stored ones, until one differs.
+    /// Compares the rows that have one of these keys with the stored ones, until one is equal.
     fn compare_rows(&self, keys: &KnownKeys, listing: &FileListing) -> Result<RowCounts, Error> {
         let mut comparer = RowComparer::new(self.ledger);
         for listed in listing.files.iter().filter(|_| !keys.is_empty()) {
             let mut compare = || {
                 let snapshot = Snapshot::take(listed)?;
                 let mut events = Events::open(&snapshot, &self.format, Progress::default())?;
-                let (mut seen, mut next) = (HashSet::new(), events.read()?);
-                while let Some(row) = next.filter(|_| comparer.counts.differing == 0) {
-                    next = events.read()?;
-                    let may_be_cut =
-                        row.may_be_incomplete || next.is_none() && events.has_open_end();
-                    // The hash of a key stands for its first row, and a row that is cut off differs from any.
-                    if let Some(key) = key_of(&row.bytes, &self.format.row_key)
-                        && let Some(place) = keys.place_of(&key)
-                        && seen.insert(key)
-                    {
-                        match may_be_cut {
-                            true => comparer.counts.uncompared += 1,
-                            false => comparer.add(row.bytes, place)?,
-                        }
+                while let Some(row) = events.read()?.filter(|_| comparer.counts.equal == 0) {
+                    let key = key_of(&row.bytes, &self.format.row_key);
+                    for place in key.into_iter().flat_map(|key| keys.places_of(key)) {
+                        comparer.add(row.bytes.clone(), place)?;
                     }
                 }
                 Ok(())

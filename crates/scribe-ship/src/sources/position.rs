@@ -212,9 +212,9 @@ pub(super) struct Position {
     /// The run that wrote this has ended with the file's last line unsent, because that line had no line end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) pending: bool,
-    /// The file was read with `--keep-repeats`.
+    /// The file's rows were compared with the stored rows of their keys. Releases up to 0.1.5 skipped them unseen.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) keeps_repeats: bool,
+    pub(super) compared: bool,
     /// Random for each process.
     pub(super) writer: String,
 }
@@ -238,6 +238,9 @@ pub struct Gap {
     /// At least so many bytes were never read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) unread_bytes: Option<u64>,
+    /// The entry of a row that was cut off. The first row of this transaction is the whole one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) shorter_index: Option<u64>,
 }
 
 impl fmt::Display for Gap {
@@ -249,6 +252,13 @@ impl fmt::Display for Gap {
             GapKind::Cut => write!(f, "{file} was cut or rewritten; lines {place} may be missing"),
             GapKind::Missing => {
                 write!(f, "{file} is gone or replaced; lines {place} may be missing")
+            }
+            GapKind::SplitLine if self.shorter_index.is_some() => {
+                write!(
+                    f,
+                    "row {} of {file} is also stored cut off, without its line end",
+                    events + 1
+                )
             }
             GapKind::SplitLine => {
                 write!(f, "a line of {file} is stored as two events: its rest came {place}")

@@ -1,14 +1,15 @@
 //! The ledger of a dry run: it reads from the real ledger, and keeps each write in memory.
 //!
 //! The sender itself runs on it, so a dry run cannot decide differently from the run. Of an event, only its private
-//! hash is kept, which takes eight bytes.
+//! hash is kept, and of a row with a key also its digest.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::ops::Range;
 
+use super::equality::{RowDigest, digest_of};
 use super::error::Error;
-use super::ledger::{Commit, Commitment, Ledger, Order, Transaction, Version};
+use super::ledger::{Commit, Commitment, Ledger, Order, StoredEvent, Transaction, Version};
 use super::listing::private_hash;
 
 /// The index of the first entry in memory. No real ledger reaches it.
@@ -20,6 +21,8 @@ pub(super) struct Rehearsal<'a> {
     real_size: Cell<u64>,
     /// The private hash of each entry in memory.
     hashes: RefCell<Vec<u64>>,
+    /// The digest of each row in memory that has a key, by its index.
+    digests: RefCell<HashMap<u64, RowDigest>>,
     /// The versions in memory of each key under `sources/`, oldest first.
     pub(super) records: RefCell<HashMap<String, Vec<Version>>>,
 }
@@ -30,6 +33,7 @@ impl Rehearsal<'_> {
             ledger,
             real_size: Cell::new(0),
             hashes: RefCell::default(),
+            digests: RefCell::default(),
             records: RefCell::default(),
         }
     }
@@ -91,12 +95,29 @@ impl Ledger for Rehearsal<'_> {
         Ok(indexes.iter().map(commitment).collect())
     }
 
+    fn digests(
+        &self,
+        stream: &str,
+        rows: &[&StoredEvent],
+        _: u64,
+    ) -> Result<Vec<RowDigest>, Error> {
+        let (real, unsent) = rows.split_at(rows.partition_point(|it| it.place.index < FIRST_INDEX));
+        // The run would read the unsent rows, too, and be refused if it may not.
+        self.ledger.history(stream, 0..self.real_size.get(), Order::OldestFirst, 1)?;
+        let mut digests = self.ledger.digests(stream, real, self.real_size.get())?;
+        digests.extend(unsent.iter().map(|row| self.digests.borrow()[&row.place.index]));
+        Ok(digests)
+    }
+
     fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error> {
         let Transaction { gap, keys, entries, record, .. } = transaction;
-        let gap = gap.iter().map(|(key, value)| (Some(&**key), &**value));
-        let keys = keys.iter().map(|put| (Some(&*put.key), &*put.value));
-        for (key, value) in gap.chain(keys).chain(entries.iter().map(|entry| (None, entry.value))) {
-            self.append(key, value);
+        gap.iter().for_each(|(key, value)| _ = self.append(Some(key), value));
+        keys.iter().for_each(|put| _ = self.append(Some(&put.key), &put.value));
+        for entry in entries {
+            let index = self.append(None, entry.value);
+            self.digests
+                .borrow_mut()
+                .extend(keys.as_ref().map(|_| (index, digest_of(entry.value))));
         }
         Ok(Commit::Appended(self.append(Some(&record.key), &record.value)))
     }

@@ -1,11 +1,11 @@
-//! `--row-key`: a row is sent if its key is new to the source.
+//! `--row-key`: the keys of a source's rows, and where the ledger has the rows of each key.
 //!
 //! Each transaction that has rows begins with a version of `sources/NAME/keys`, which holds the hashes of their keys.
 //! That version is conditional on the previous one, so a sender that does not know all stored keys cannot append a row.
 //! The hashes are not erased with their rows, which is why an erased row is never sent again.
 //!
 //! A CSV export that was cut off in its last column looks like a complete one that has no final line end. Such a row is
-//! therefore recorded as *unterminated*, and a later row with its key is sent if it continues the stored bytes.
+//! therefore recorded as *unterminated*, and a later row that continues its bytes is tied to it by a gap.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -20,7 +20,7 @@ use super::error::Error;
 use super::ledger::{History, Ledger, Order, StoredEvent};
 use super::position::{Batch, ENTRIES_MAX, Header, Span, foreign};
 
-/// The maximum number of keys of a source, and of rows in one of its files. A sender holds all keys in memory.
+/// The maximum number of rows of a source, and of one of its files. A sender holds all keys in memory.
 pub(super) const KEYS_MAX: usize = if cfg!(test) { 5_000 } else { 50_000_000 };
 /// Stands for the index of a row that `--from-end` has skipped.
 const NO_ENTRY: u64 = u64::MAX;
@@ -35,10 +35,7 @@ pub(super) fn fields_of(row: &[u8], names: &[String]) -> Option<Vec<String>> {
     let text_of = |name: &String| match value_at(row.trim_ascii(), name)? {
         [b'{' | b'[', ..] => None,
         b"null" => Some(String::new()),
-        // A quoted CSV field has the line ends of its file.
-        string @ [b'"', ..] => {
-            Some(serde_json::from_slice::<String>(string).ok()?.replace("\r\n", "\n"))
-        }
+        string @ [b'"', ..] => super::equality::text_of(string),
         scalar => Some(str::from_utf8(scalar).ok()?.to_owned()),
     };
     let fields: Vec<String> = names.iter().map(text_of).collect::<Option<_>>()?;
@@ -131,10 +128,10 @@ pub(super) struct KnownKeys {
     indexes: BTreeMap<u128, u64>,
     /// The few rows that are stored in pieces, by that index.
     pieces: HashMap<u64, Batch>,
-    /// The length of each stored row that had no line end in its file.
-    unterminated: HashMap<KeyHash, usize>,
-    /// The keys that are stored twice, because a later row has continued an unterminated one.
-    pub(super) completed: u64,
+    /// The length of each stored row that had no line end in its file, by its index.
+    unterminated: HashMap<u64, usize>,
+    /// Releases up to 0.1.5 recorded a row that continues an unterminated one under the same hash. These are the shorter rows.
+    superseded: HashMap<KeyHash, Vec<Span>>,
     /// The index of the newest record.
     pub(super) newest: Option<u64>,
     /// The index of the first record that is not partial. Only later positions were written by key.
@@ -169,14 +166,17 @@ impl KnownKeys {
         let spans = || own.iter().chain(&record.known).copied();
         spans().all(|span| span.fits_before(index + 1 + ENTRIES_MAX as u64)).then_some(())?;
         let mut places = spans().flat_map(Span::places);
+        let mut last = None;
         for key in keys {
-            if self.unterminated.remove(key).is_some() {
+            if let Some(shorter) =
+                self.place_of(key).filter(|place| self.unterminated.contains_key(&place.index))
+            {
                 self.indexes.remove(&u128::from_be_bytes(*key));
-                self.completed += 1;
+                self.superseded.entry(*key).or_default().push(shorter);
             }
-            self.insert(*key, places.next()?);
+            self.insert(*key, *last.insert(places.next()?));
         }
-        self.unterminated.extend(keys.last().copied().zip(record.unterminated));
+        self.unterminated.extend(last.map(|place| place.index).zip(record.unterminated));
         self.newest = Some(index);
         self.complete_at = self.complete_at.or((!record.partial).then_some(index));
         self.keyless_rows = self.keyless_rows.or(record.keyless_rows);
@@ -207,19 +207,27 @@ impl KnownKeys {
         })
     }
 
-    /// Whether the stored row with this key is unterminated and not erased, and is `row` with a shorter last field.
-    pub(super) fn is_completed_by(
-        &self,
-        ledger: &dyn Ledger,
-        key: &KeyHash,
-        row: &[u8],
-    ) -> Result<bool, Error> {
-        let Some(length) = self.unterminated.get(key).filter(|length| **length < row.len()) else {
-            return Ok(false);
+    /// How many occurrences of this key are numbered.
+    pub(super) fn count_of(&self, key: KeyHash) -> usize {
+        (1..).map_while(|number| self.place_of(&numbered(key, number))).count()
+    }
+
+    /// Where the ledger has all rows with this key.
+    pub(super) fn places_of(&self, key: KeyHash) -> impl Iterator<Item = Span> {
+        let of_occurrence = move |number| {
+            let hash = numbered(key, number);
+            let shorter = self.superseded.get(&hash).into_iter().flatten().copied();
+            Some(shorter.chain([self.place_of(&hash)?]))
         };
-        let shortened = [&row[..length.saturating_sub(ROW_END.len())], ROW_END].concat();
-        let stored = StoredEvent::fetch(ledger, self.place_of(key).as_slice())?;
-        Ok(stored.iter().any(|stored| !stored.is_erased() && stored.is_of(&shortened)))
+        (1..).map_while(of_occurrence).flatten()
+    }
+
+    /// Whether a stored row is unterminated, and is `row` with a shorter last field.
+    pub(super) fn is_continued_by(&self, stored: &StoredEvent, row: &[u8]) -> bool {
+        let length = self.unterminated.get(&stored.place.index);
+        length.filter(|length| **length < row.len()).is_some_and(|length| {
+            stored.is_of(&[&row[..length.saturating_sub(ROW_END.len())], ROW_END].concat())
+        })
     }
 
     /// # Errors
@@ -230,7 +238,7 @@ impl KnownKeys {
         }
         Err(Error::refused(
             format!(
-                "the source is full: it has {} row keys, and is limited to {KEYS_MAX}",
+                "the source is full: it has {} rows, and is limited to {KEYS_MAX}",
                 self.indexes.len()
             ),
             "continue with a new --source, and with exports that contain only the rows that were not sent",

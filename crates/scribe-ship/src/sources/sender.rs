@@ -14,15 +14,15 @@ use scribe_events::compressed_files::without_ending;
 use super::batches::{Committer, Update};
 use super::compare::SHARED_EVENTS_MAX;
 use super::decision::{Action, Decision};
-use super::edits::{Kinship, RECENT_POSITIONS, ROW_KEY_HINT};
+use super::edits::Kinship;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{FileId, FileListing, ListedFile, shown};
+use super::matching::RowMatches;
 use super::position::{Gap, GapKind, Number, Position, Stamp, State};
 use super::reading::{Progress, is_document};
-use super::repeats::RowNumbers;
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
-use super::status::{GUESS_NOTE, LIMIT_NOTE, count_of};
+use super::status::count_of;
 use super::survey::{Depth, SurveyedFile};
 use super::transfer::{FileEnd, Report, Transfer};
 use super::verdicts::{Reason, Verdicts};
@@ -35,9 +35,6 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// A file that changes under so many passes in a row is left for later, so that it does not starve the others.
 const RESTARTS_MAX: u32 = 10;
-/// A follower sends a new table once it has not changed for `TABLE_QUIET`, or `TABLE_WAIT_MAX` after it appeared.
-const TABLE_QUIET: Duration = Duration::from_secs(5);
-const TABLE_WAIT_MAX: Duration = Duration::from_secs(60);
 const RESTART_PAUSE: Duration = Duration::from_millis(10);
 
 pub struct Sender<'a> {
@@ -51,10 +48,6 @@ pub struct Sender<'a> {
     held: Vec<ListedFile>,
     /// All files of that pass, if it held any back.
     listed_with_held: HashSet<FileId>,
-    /// When each table was first seen that is still being written.
-    new_tables: HashMap<FileId, Instant>,
-    /// The exports that were matched with earlier ones without a row key.
-    guessed: HashSet<FileId>,
     /// The files of a new source whose keys were last compared with those of other sources.
     compared_with_others: Vec<(FileId, Stamp)>,
     report: Report,
@@ -87,8 +80,6 @@ impl<'a> Sender<'a> {
             sent: HashSet::new(),
             held: Vec::new(),
             listed_with_held: HashSet::new(),
-            new_tables: HashMap::new(),
-            guessed: HashSet::new(),
             compared_with_others: Vec::new(),
             report: Report::default(),
             reports: HashMap::new(),
@@ -270,14 +261,12 @@ impl<'a> Sender<'a> {
 
     fn finish(&mut self, listing: &FileListing) -> Result<(), Error> {
         let (mut problems, mut unfinished_lines) = (listing.problems.clone(), 0);
-        let mut growing_tables = 0;
         for (path, reason) in self.verdicts.all() {
             match reason {
                 Reason::Problem(problem) => problems.push((path.to_owned(), problem.clone())),
                 Reason::NothingNew { has_unfinished_line } => {
                     unfinished_lines += u64::from(*has_unfinished_line)
                 }
-                Reason::GrowingTable => growing_tables += 1,
                 Reason::Copy { .. } => {}
             }
         }
@@ -324,19 +313,7 @@ impl<'a> Sender<'a> {
                 warning.rule.chars().filter(|letter| !letter.is_ascii_digit()).collect();
             self.source.status.say_once(subject, format_args!("warning: {warning}"));
         }
-        if !self.guessed.is_empty() && (self.source.is_following || self.source.is_dry_run) {
-            self.source.status.say_once(GUESS_NOTE, format_args!("note: {GUESS_NOTE}"));
-        }
-        let has_older_exports =
-            !self.guessed.is_empty() && self.source.catalog.len() > RECENT_POSITIONS;
-        if has_older_exports && listing.earlier_positions <= RECENT_POSITIONS {
-            self.source.status.say_once(LIMIT_NOTE, format_args!(
-                "warning: this source now has more than {RECENT_POSITIONS} exports, and {LIMIT_NOTE}; rows that are only in an older one are sent again\nhint: {ROW_KEY_HINT}"
-            ));
-        }
         let mut counts = self.source.status.counts();
-        counts.has_older_exports = has_older_exports;
-        counts.guessed_files = self.guessed.len() as u64;
         counts.files = listing.files.len() as u64;
         let is_known = |file: &&ListedFile| {
             let has_position = || {
@@ -357,7 +334,7 @@ impl<'a> Sender<'a> {
         counts.known_files = listing.files.iter().filter(is_known).count() as u64;
         counts.unfinished_lines = unfinished_lines;
         counts.held_files = held as u64;
-        counts.incomplete_files = (problems.len() - held) as u64 + growing_tables;
+        counts.incomplete_files = (problems.len() - held) as u64;
         counts.unread_bytes = 0;
         Ok(())
     }
@@ -397,6 +374,7 @@ impl<'a> Sender<'a> {
                 events: 0,
                 offset: 0,
                 unread_bytes,
+                shorter_index: None,
             };
             let position =
                 Position { file, stamp: held.stamp, state: State::Missing, ..Position::default() };
@@ -407,12 +385,8 @@ impl<'a> Sender<'a> {
                 .inspect_err(|_| self.held.push(held))?;
         }
         let is_held = |file: &&ListedFile| {
-            let has_unsent_events = match self.verdicts.get(file) {
-                Some(Reason::Problem(problem)) => {
-                    !matches!(problem.kind, ProblemKind::Incomplete | ProblemKind::Derived)
-                }
-                reason => matches!(reason, Some(Reason::GrowingTable)),
-            };
+            let has_unsent_events = matches!(self.verdicts.get(file), Some(Reason::Problem(problem))
+                if !matches!(problem.kind, ProblemKind::Incomplete | ProblemKind::Derived));
             has_unsent_events && self.source.catalog.of_file(file).is_none()
         };
         self.held = listing.files.iter().filter(is_held).cloned().collect();
@@ -533,10 +507,6 @@ impl<'a> Sender<'a> {
 
     /// Sends a file that no position was read from.
     fn take_file(&mut self, file: &SurveyedFile, listing: &FileListing) -> Result<(), Error> {
-        if self.is_table_being_written(file) {
-            self.verdicts.set(&file.snapshot.file, Reason::GrowingTable, Some(POLL_INTERVAL));
-            return Ok(());
-        }
         self.report.events = file.length().events;
         let identity = self.source.identify(file, listing)?;
         self.carry_out(file, &identity, listing)
@@ -550,13 +520,9 @@ impl<'a> Sender<'a> {
         listing: &FileListing,
     ) -> Result<(), Error> {
         let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
-        let Decision { action, relation, numbers, warnings } =
-            self.source.decide(file, identity, listing)?;
+        let Decision { action, relation, matches } = self.source.decide(file, identity, listing)?;
         let words = relation.as_ref().map(|it| it.in_words(&self.source.name_of(it.earlier[0])));
         let has_unfinished_line = file.whole.as_ref().is_some_and(|it| it.has_unfinished_line);
-        if let Identity::Known(_, found) = identity {
-            self.source.warn_of_erased_places(listed, found);
-        }
         match action {
             Action::Send => {}
             Action::Hold(problem) => return Err(Error::File(problem)),
@@ -578,9 +544,6 @@ impl<'a> Sender<'a> {
                 self.verdicts.set(listed, Reason::Copy { of, is_beside_original }, wait);
                 return Ok(());
             }
-        }
-        for warning in warnings {
-            self.warn(listed, None, &warning);
         }
         match (relation.as_ref().zip(words), identity) {
             (Some((relation, words)), _) if !relation.is_shared() => {
@@ -622,7 +585,7 @@ impl<'a> Sender<'a> {
             }
             _ => {}
         }
-        self.send(number, position, file, (sent, shared, numbers), listing)
+        self.send(number, position, file, (sent, shared, matches), listing)
     }
 
     /// Says what a file does or has, once for each `subject` if there is one. A dry run lists it with the file instead.
@@ -639,32 +602,13 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Only a whole export shows whether it overlaps an earlier one. A table that never rests is a log, and is sent after a minute.
-    fn is_table_being_written(&mut self, file: &SurveyedFile) -> bool {
-        let source = &self.source;
-        let may_overlap = source.is_following
-            && source.format.csv.is_some()
-            && source.catalog.len() > 0
-            && !source.has_row_key();
-        let id = file.snapshot.file.id();
-        let waits = may_overlap
-            && !self.source.is_from_end
-            && !file.is_compressed
-            && file.snapshot.age() < TABLE_QUIET
-            && self.new_tables.entry(id).or_insert_with(Instant::now).elapsed() < TABLE_WAIT_MAX;
-        if !waits {
-            self.new_tables.remove(&id);
-        }
-        waits
-    }
-
     /// Sends the events after `sent`, but for those that the ledger has from another file.
     fn send(
         &mut self,
         number: Number,
         position: Position,
         file: &SurveyedFile,
-        (sent, shared, numbers): (Progress, Overlap, RowNumbers),
+        (sent, shared, matches): (Progress, Overlap, RowMatches),
         listing: &FileListing,
     ) -> Result<(), Error> {
         let listed = &file.snapshot.file;
@@ -688,7 +632,7 @@ impl<'a> Sender<'a> {
             position,
             sent,
             shared,
-            numbers,
+            matches,
             has_pending_line: false,
             is_written_once: file.is_compressed
                 || has_row_key
@@ -698,10 +642,7 @@ impl<'a> Sender<'a> {
         if is_from_end {
             return transfer.skip();
         }
-        let end = transfer.send(&mut self.report);
-        self.guessed
-            .extend((has_new_events && self.source.guesses_overlaps()).then(|| listed.id()));
-        let (has_unfinished_line, wait) = match end? {
+        let (has_unfinished_line, wait) = match transfer.send(&mut self.report)? {
             FileEnd::Nothing => return Ok(()),
             FileEnd::UnfinishedLine => (true, file.snapshot.time_until_quiet()),
             FileEnd::Zeros { after_text } => (after_text, Duration::ZERO),

@@ -15,14 +15,13 @@ use scribe_events::input::InputFormat;
 
 use super::catalog::{Catalog, FirstEvent, KnownPosition};
 use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
-use super::edits::ROW_KEY_HINT;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::Ledger;
 use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
-use super::position::{Gap, GapKind, Header, Number, Position, State};
-use super::probes::{SampleCache, Walker};
-use super::reading::{Events, Progress, is_document};
+use super::position::{Batch, Gap, GapKind, Header, Number, Position, State};
+use super::reading::{Events, Progress};
 use super::row_keys::{KnownKeys, key_of, numbered};
+use super::samples::{SampleCache, Walker};
 use super::snapshot::Snapshot;
 use super::status::{Status, count_of};
 use super::survey::{Depth, FileLength, SurveyedFile};
@@ -34,7 +33,6 @@ pub struct Source<'a> {
     pub(super) catalog: Catalog,
     pub(super) keys: KnownKeys,
     pub(super) status: Status,
-    pub(super) keeps_repeats: bool,
     pub(super) is_following: bool,
     /// Whether `--from-end` still has to give the old files their positions.
     pub(super) is_from_end: bool,
@@ -100,19 +98,12 @@ impl<'a> Source<'a> {
             catalog: Catalog::default(),
             keys: KnownKeys::default(),
             status,
-            keeps_repeats: false,
             is_following: false,
             is_from_end: false,
             is_dry_run: false,
             samples: SampleCache::default(),
             lister,
         })
-    }
-
-    /// The same source, with or without `--keep-repeats`.
-    #[must_use]
-    pub fn keeping_repeats(self, keeps_repeats: bool) -> Source<'a> {
-        Source { keeps_repeats, ..self }
     }
 
     /// The same source for a dry run on this ledger.
@@ -129,11 +120,6 @@ impl<'a> Source<'a> {
 
     pub(super) fn has_row_key(&self) -> bool {
         !self.format.row_key.is_empty()
-    }
-
-    /// Whether the files are exports that can only be matched by the bytes and the order of their rows.
-    pub(super) fn guesses_overlaps(&self) -> bool {
-        is_document(&self.format) && !self.has_row_key() && self.catalog.len() > 1
     }
 
     /// Whether a last line without a line end is left to the next run. A follower comes back to it by itself.
@@ -256,10 +242,11 @@ impl<'a> Source<'a> {
     /// Whether the position says that this file has nothing new.
     pub(super) fn is_sent(&self, number: Number, file: &ListedFile) -> bool {
         let KnownPosition { index, position, .. } = self.catalog.get(number);
-        // Without a key, a new row may have been taken for an erased one. So the key rereads each file once.
-        let is_current = !self.has_row_key() || self.keys.complete_at.is_some_and(|at| at < *index);
-        let has_all_repeats = position.keeps_repeats || !self.keeps_repeats;
-        position.at_end && position.stamp == file.stamp && is_current && has_all_repeats
+        // A file is read once more if it was read without the key, or its rows were not compared.
+        let is_compared = position.compared || matches!(position.batch, Batch::Skipped(_));
+        let is_current = !self.has_row_key()
+            || is_compared && self.keys.complete_at.is_some_and(|at| at < *index);
+        position.at_end && position.stamp == file.stamp && is_current
     }
 
     /// The file's own position, if that says that the file has nothing new.
@@ -313,7 +300,8 @@ impl<'a> Source<'a> {
             .checked_sub(read)
             .filter(|unread| *unread > 0 && read > 0 && kind != GapKind::SplitLine);
         let (events, offset) = (position.cursor.events, position.cursor.offset);
-        Gap { kind, position: number, file: position.file.clone(), events, offset, unread_bytes }
+        let file = position.file.clone();
+        Gap { kind, position: number, file, events, offset, unread_bytes, shorter_index: None }
     }
 
     /// Where a position's own file goes on; `None` if it has other content now.
@@ -351,18 +339,15 @@ impl<'a> Source<'a> {
         if is_same && !has_grown {
             self.say_if_uncompared(number, &file.snapshot.file, &comparison);
         }
-        // A table that only grows would warn at each run, if rows in its middle counted.
-        let is_last_erased = comparison.last_erased == Some(comparison.end.cursor().events);
-        if is_same && (!has_grown || is_last_erased) {
-            self.warn_of_erased_places(&file.snapshot.file, &comparison);
-        }
         Ok(is_same.then_some(comparison.end))
     }
 
     /// Whether the only row that this position has not sent has arrived from another file.
     pub(super) fn has_waiting_row(&self, number: Number) -> bool {
-        let key = self.catalog.get(number).position.waiting_key;
-        key.is_some_and(|key| self.keys.place_of(&key).is_some())
+        let KnownPosition { index, position, .. } = self.catalog.get(number);
+        // An earlier row with its key may be another row.
+        let place = position.waiting_key.and_then(|key| self.keys.place_of(&key));
+        place.is_some_and(|place| place.index > *index)
     }
 
     /// Whether an export with row keys was overwritten before its last row was sent. If the key of that row is not known,
@@ -400,23 +385,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// A new row of an export can stand in the place of an erased row, and have its length. Nothing tells the two apart.
-    pub(super) fn warn_of_erased_places(&self, file: &ListedFile, found: &Comparison) {
-        if let Some(last) =
-            found.last_erased.filter(|_| found.equal > 0 && is_document(&self.format))
-        {
-            let warning = format!(
-                "warning: {} has {} in the place of erased events, up to row {last}: neither compared nor sent\n\
-                 hint: such a row may be new; {ROW_KEY_HINT}",
-                shown(&file.path),
-                count_of(found.erased, "row")
-            );
-            self.status.say_once(&warning, &warning);
-        }
-    }
-
     /// Reads the events between two places again. Returns the later one, if they are the same as before.
-    fn read_again(
+    pub(super) fn read_again(
         &self,
         file: &SurveyedFile,
         from: Progress,
@@ -574,14 +544,13 @@ impl<'a> Source<'a> {
                         "it is shorter than what was sent from {}, and its last lines stand in the place of erased events, so they may be new",
                         self.name_of(number)
                     ),
-                    "if they are new, append them without --source; then remove them from the file",
+                    "if they are new, pipe them to the command without --source; then remove them from the file",
                 ))
             }
             // It may be a new error with the stack trace of an erased one, or a copy that is still being written.
             Some((number, found))
                 if found.is_shorter
                     && found.begins_erased
-                    && !is_document(&self.format)
                     && self.catalog.is_successor(listed, listing) =>
             {
                 let rule = format!("it may be a partial copy of {}", self.name_of(number));
@@ -613,7 +582,6 @@ impl<'a> Source<'a> {
         let last = |position: &Position| position.last_index;
         Ok(found.is_shorter
             && found.last_erased == Some(found.end.cursor().events)
-            && !is_document(&self.format)
             && !self.catalog.has_its_file(number, listing)
             && self.catalog.commitments(self.ledger, &[number], last)?.is_empty())
     }

@@ -12,11 +12,6 @@ use serde::Serialize;
 /// So many messages are remembered, so that a follower does not repeat them each second.
 const SAID_MAX: usize = 100_000;
 
-/// What the user must know whenever exports are matched without a row key.
-pub const GUESS_NOTE: &str = "without --row-key, a row that was changed, moved or erased since an earlier export may be sent again";
-/// What the user must also know once a source has more than `RECENT_POSITIONS` exports.
-pub const LIMIT_NOTE: &str = "an export is compared only with the newest eight";
-
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Counts {
     pub events: u64,
@@ -31,15 +26,12 @@ pub struct Counts {
     /// Those of them whose file a follower had seen unchanged and read to its end. They raise no alert.
     #[serde(skip)]
     pub idle_gaps: u64,
-    /// Rows that were not sent because the source already has their keys.
+    /// Rows that were not sent because the ledger has equal ones.
     #[serde(skip_serializing_if = "is_zero")]
     pub known_rows: u64,
-    /// Exports that were matched with earlier ones without a row key.
+    /// Rows that were not sent because a row with their key is erased.
     #[serde(skip_serializing_if = "is_zero")]
-    pub guessed_files: u64,
-    /// Whether the source has exports that were too old for that.
-    #[serde(skip)]
-    pub has_older_exports: bool,
+    pub erased_rows: u64,
     pub files: u64,
     /// Files that had nothing new. This and the next three are of the last whole pass.
     pub known_files: u64,
@@ -62,7 +54,7 @@ pub struct Counts {
     pub is_ledger_away: bool,
 }
 
-pub(super) fn is_zero(number: &u64) -> bool {
+fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 

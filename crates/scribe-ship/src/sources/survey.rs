@@ -1,6 +1,5 @@
 //! Reads a file through before it is sent: how many events it has, whether it is complete, and what is wrong with it.
 
-use std::collections::HashSet;
 use std::time::Duration;
 
 use scribe_events::input::InputFormat;
@@ -17,8 +16,8 @@ use super::snapshot::Snapshot;
 
 /// A single run waits so long for a document that was just saved, before it takes the document's end as final.
 const SAVED_AFTER: Duration = Duration::from_secs(2);
-/// The number of events of an export that are searched for two equal ones.
-const DISTINCT_SAMPLE: usize = 100_000;
+pub(super) const LINE_END_HINT: &str =
+    "if the export is complete, add a line end (`echo >> FILE`); otherwise export it again";
 const LINES_HINT: &str = "--lines says that each line is one event";
 
 /// A file that can be read.
@@ -46,8 +45,6 @@ pub(super) struct WholeFile {
     /// The key of a row that is waiting for its line end, unless the key itself may be incomplete.
     pub(super) waiting_key: Option<KeyHash>,
     pub(super) keys: FileKeys,
-    /// Whether a document has two equal events. Equal bytes then do not identify a row.
-    pub(super) has_equal_events: bool,
     pub(super) warnings: Vec<InputWarning>,
     /// Why the file must not be sent as a new one.
     pub(super) objection: Option<FileProblem>,
@@ -156,10 +153,6 @@ impl SurveyedFile {
     pub(super) fn objection(&self) -> Option<&FileProblem> {
         self.whole.as_ref()?.objection.as_ref()
     }
-
-    pub(super) fn has_equal_events(&self) -> bool {
-        self.whole.as_ref().is_some_and(|whole| whole.has_equal_events)
-    }
 }
 
 fn read_document(
@@ -171,7 +164,6 @@ fn read_document(
 ) -> Result<WholeFile, Error> {
     let InputFormat { csv, csv_header, row_key, .. } = format;
     let mut whole = WholeFile::default();
-    let mut hashes = HashSet::new();
     let mut has_good_row = false;
     while let Some(event) = next {
         next = events.read()?;
@@ -189,18 +181,12 @@ fn read_document(
                 FileProblem::new(
                     ProblemKind::Unfit,
                     "its last row has no line end, so the --row-key in its last column may be cut off",
-                    "if the export is complete, add a line end (`echo >> FILE`); otherwise export it again",
+LINE_END_HINT,
                 )
             });
-            let rule = "its last row has no line end, so it may be cut off; if a later export has more of that row, the longer row is sent as well";
-            let warning = InputWarning::new(rule)
-                .hint("end each export with a line end, and delete an export that has failed");
-            whole.warnings.extend(csv.is_some().then_some(warning));
             whole.unterminated_row = csv.is_some().then_some(event.after.cursor().events);
         }
         whole.keys.add(&event.bytes, row_key);
-        whole.has_equal_events |=
-            hashes.len() < DISTINCT_SAMPLE && !hashes.insert(private_hash(&event.bytes));
         has_good_row |= event.bytes.starts_with(b"{\"");
         whole.end = event.after;
     }

@@ -1,15 +1,14 @@
 //! Sends the new events of one file, and moves its position.
 
-use std::collections::HashSet;
-
 use scribe_events::review::{ContentCounts, excerpt};
 
 use super::batches::{Committer, QueuedEvent, Update};
 use super::error::Error;
+use super::file_keys::index_of;
 use super::listing::{FileId, FileListing};
-use super::position::{Batch, GapKind, Number, Position, Span, State};
+use super::matching::{Fate, RowMatches};
+use super::position::{Batch, Gap, GapKind, Number, Position, Span, State};
 use super::reading::{Event, Events, Progress, is_document};
-use super::repeats::RowNumbers;
 use super::row_keys::KeyHash;
 use super::source::Source;
 use super::survey::SurveyedFile;
@@ -54,7 +53,7 @@ pub(super) struct Transfer<'t, 'a> {
     pub(super) sent: Progress,
     /// The events that the ledger has from another file.
     pub(super) shared: Overlap,
-    pub(super) numbers: RowNumbers,
+    pub(super) matches: RowMatches,
     /// The run will end without the file's last line. Known only when the file is read to its end.
     pub(super) has_pending_line: bool,
     /// The file is compressed, or is a document that was never seen to grow.
@@ -68,9 +67,7 @@ pub(super) struct Transfer<'t, 'a> {
 struct Queue {
     events: Vec<QueuedEvent>,
     bytes: usize,
-    /// The row keys of the events, because a file may have the same row twice.
-    keys: HashSet<KeyHash>,
-    /// The place after the last row whose key was known.
+    /// The place after the last row that was skipped.
     after_known: Progress,
 }
 
@@ -108,9 +105,9 @@ impl Transfer<'_, '_> {
             let mut rows = Vec::new();
             let mut events = Events::open(&self.file.snapshot, &self.source.format, self.sent)?;
             while let Some(event) = events.read()?.filter(|event| !self.file.is_unfinished(event)) {
-                let key =
-                    self.key_of(&event)?.filter(|key| self.source.keys.place_of(key).is_none());
-                rows.extend(key.map(|key| (key, Span { index: 0, batch: Batch::Skipped(1) })));
+                if let (Fate::New, key) = self.matches.of(self.file, &event)? {
+                    rows.push((key, Span { index: 0, batch: Batch::Skipped(1) }));
+                }
             }
             self.source.keys.expect_room_for(rows.len())?;
             Committer::commit_keys(self.source, &rows)?;
@@ -120,9 +117,12 @@ impl Transfer<'_, '_> {
         self.commit(update, &[]).map(drop)
     }
 
-    /// `None` if the source has no row key.
-    fn key_of(&self, row: &Event) -> Result<Option<KeyHash>, Error> {
-        self.source.has_row_key().then(|| self.numbers.key_of(self.file, row)).transpose()
+    /// A source without a row key has no key for its events, and each is new.
+    fn fate_of(&self, row: &Event) -> Result<(Fate, Option<KeyHash>), Error> {
+        if !self.source.has_row_key() {
+            return Ok((Fate::New, None));
+        }
+        self.matches.of(self.file, row).map(|(fate, key)| (fate, Some(key)))
     }
 
     /// Writes a position after events that the ledger has from another file.
@@ -169,16 +169,21 @@ impl Transfer<'_, '_> {
                 }
                 continue;
             }
-            let key = self.key_of(&event)?;
-            let Source { keys, ledger, .. } = &*self.source;
-            if let Some(key) = key
-                && (keys.place_of(&key).is_some()
-                    && !keys.is_completed_by(*ledger, &key, &event.bytes)?
-                    || !queue.keys.insert(key))
-            {
-                self.source.status.counts().known_rows += 1;
+            let (fate, key) = self.fate_of(&event)?;
+            if fate != Fate::New {
+                let mut counts = self.source.status.counts();
+                *match fate {
+                    Fate::Erased => &mut counts.erased_rows,
+                    Fate::Skipped => &mut counts.skipped,
+                    Fate::Stored | Fate::New => &mut counts.known_rows,
+                } += 1;
                 queue.after_known = event.after;
                 continue;
+            }
+            let shorter_index = self.matches.continuations.get(&index_of(&event)).copied();
+            // Its gap names the first row of a transaction.
+            while shorter_index.is_some() && !queue.events.is_empty() {
+                self.send_batch(queue, false)?;
             }
             report.first.get_or_insert_with(|| excerpt(&event.bytes));
             queue.bytes += event.bytes.len();
@@ -186,6 +191,7 @@ impl Transfer<'_, '_> {
                 content_type: report.contents.add(&event.bytes),
                 event,
                 key,
+                shorter_index,
                 is_unterminated: file.whole.iter().any(|it| it.unterminated_row == Some(number)),
             });
             while !queue.events.is_empty()
@@ -207,10 +213,20 @@ impl Transfer<'_, '_> {
         if batch[0].event.is_remainder && has_beginning {
             update.gap = Some(self.source.gap(GapKind::SplitLine, self.number));
         }
+        if let Some(shorter_index) = batch[0].shorter_index {
+            update.gap = Some(Gap {
+                kind: GapKind::SplitLine,
+                position: self.number,
+                file: update.position.file.clone(),
+                events: index_of(&batch[0].event) as u64,
+                offset: 0,
+                unread_bytes: None,
+                shorter_index: Some(shorter_index),
+            });
+        }
         if self.commit(update, batch)? {
             for sent in queue.events.drain(..count) {
                 queue.bytes -= sent.event.bytes.len();
-                sent.key.inspect(|key| _ = queue.keys.remove(key));
             }
             self.advance(after);
         }
@@ -221,7 +237,7 @@ impl Transfer<'_, '_> {
     fn note_end(&mut self, is_at_end: bool) -> Result<(), Error> {
         let update = self.update(self.sent, is_at_end);
         if self.number > self.source.catalog.len() {
-            // An export whose keys are all known gets a position too, so that it is not read again.
+            // An export whose rows are all known gets a position too, so that it is not read again.
             let has_rows = self.sent.cursor().events > 0 || self.has_pending_line;
             return if has_rows { self.commit(update, &[]).map(drop) } else { Ok(()) };
         }
@@ -259,18 +275,15 @@ impl Transfer<'_, '_> {
             cursor: after.cursor(),
             at_end,
             state: if is_closed { State::Closed } else { State::Open },
-            // An export that ends before the earlier one may be half written.
-            shares_with: match after.cursor().events < self.shared.end()
-                || is_document(&self.source.format) && self.shared.removed_after > 0
-            {
+            shares_with: match after.cursor().events < self.shared.end() {
                 true => earlier.shares_with.clone(),
                 false => Vec::new(),
             },
-            waiting_key: self.numbers.waiting_key.filter(|_| {
+            waiting_key: self.matches.waiting_key.filter(|_| {
                 file.whole.as_ref().is_some_and(|whole| whole.end.cursor() == after.cursor())
             }),
             pending: self.has_pending_line,
-            keeps_repeats: self.source.keeps_repeats,
+            compared: self.source.has_row_key(),
             first_length: file.first_length,
             // A first line that was sent unfinished may have grown since.
             first_index: earlier.first_index.filter(|_| earlier.first_length == file.first_length),

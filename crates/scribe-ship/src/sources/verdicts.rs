@@ -19,8 +19,6 @@ pub(super) enum Reason {
     NothingNew {
         has_unfinished_line: bool,
     },
-    /// It is a new export that is still being written.
-    GrowingTable,
     Problem(FileProblem),
 }
 

@@ -7,13 +7,12 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use scribe_client::limits::MIB;
-use scribe_client::wire::RECEIPTS_MAX;
 use scribe_events::input::InputFormat;
 
 use super::error::Error;
-use super::ledger::{Ledger, StoredEvent};
+use super::ledger::StoredEvent;
 use super::position::{Batch, Span};
-use super::reading::{Event, Events, Progress, is_document};
+use super::reading::{Event, Events, Progress};
 use super::survey::SurveyedFile;
 
 /// So many changed lines in a row are noticed as changes, and so many erased ones are passed.
@@ -24,8 +23,6 @@ const AHEAD_LENGTH_MAX: usize = 8 * MIB;
 const SEARCHES_MAX: u32 = 8;
 /// A walk that is not thorough ends after so many stored events that the file lacks.
 const ABSENT_MAX: u64 = 2_000;
-/// The maximum number of hashes that one search spends on trying stored events against rows: a few seconds of work.
-pub(super) const TRIALS_MAX: u64 = 1 << 21;
 
 /// Where a file begins, beside the stored events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -44,24 +41,16 @@ pub(super) enum FileStart {
 pub(super) struct Overlap {
     /// Events that both have.
     pub(super) equal: u64,
-    /// Those of them that an export has in another order.
-    pub(super) moved: u64,
-    /// Whether some stored events that the walk has missed were not tried against the remaining rows.
-    pub(super) is_partial: bool,
     /// Lines in the place of events that are erased, or that `--from-end` has left out.
     pub(super) uncompared: u64,
     /// Other lines before the last common event.
     pub(super) changed: u64,
-    /// Those of them that stand in the place of a stored event.
-    pub(super) replaced: u64,
     /// Those of them that follow the first common event.
     pub(super) late: u64,
     /// Stored events that the file lacks, before the last common event and after it.
     pub(super) removed: u64,
     pub(super) removed_after: u64,
     pub(super) start: FileStart,
-    /// Whether the first common event has the same number in both.
-    pub(super) is_aligned: bool,
     /// The file goes on after the last common event.
     pub(super) has_more: bool,
     /// Some of the stored events are erased.
@@ -103,11 +92,6 @@ impl Overlap {
     /// Whether each of the two goes on with its own lines after the last common event.
     pub(super) fn parts(&self) -> bool {
         self.has_more && self.removed_after > 0
-    }
-
-    /// Whether its first line stands in the place of the first stored event, which cannot be compared.
-    pub(super) fn begins_uncompared(&self) -> bool {
-        self.start == FileStart::Level && self.is_uncompared(1)
     }
 
     /// The number of the first event that may lack an entry.
@@ -186,9 +170,6 @@ pub(super) struct Walk<'a> {
     is_thorough: bool,
     searches: u32,
     found: Overlap,
-    /// The stored events of an export that were not found, and how many of them precede the first common event.
-    missed: Vec<Span>,
-    missed_before: usize,
 }
 
 impl<'a> Walk<'a> {
@@ -209,8 +190,6 @@ impl<'a> Walk<'a> {
             is_thorough,
             searches: 0,
             found: Overlap::default(),
-            missed: Vec::new(),
-            missed_before: 0,
         })
     }
 
@@ -245,7 +224,6 @@ impl<'a> Walk<'a> {
         };
         let Some(end) = end else {
             self.found.removed_after += 1;
-            self.missed.extend(is_document(self.format).then_some(stored.place));
             return Ok(());
         };
         let before = end.cursor().events - 1;
@@ -253,8 +231,6 @@ impl<'a> Walk<'a> {
         let (erased, found) = (std::mem::take(&mut self.erased_events), &mut self.found);
         let (uncompared, absent) = (erased.min(passed), std::mem::take(&mut found.removed_after));
         if found.equal == 0 {
-            self.missed_before = self.missed.len();
-            found.is_aligned = absent + erased == passed;
             found.start = match (absent + erased > uncompared, passed > uncompared) {
                 (true, false) => FileStart::Later,
                 (false, true) => FileStart::Earlier,
@@ -264,13 +240,9 @@ impl<'a> Walk<'a> {
         found.add_uncompared(before - uncompared, uncompared, &std::mem::take(&mut self.erased));
         found.erased_runs += u64::from(erased > 0);
         found.may_renew_erased |= erased > 0 && passed > erased;
-        // A neighbour of the erased event is missing, too. The line in their place may be that neighbour, changed.
-        found.may_renew_erased |=
-            found.equal > 0 && uncompared > 0 && absent > 0 && is_document(self.format);
         self.has_lost_erased |= erased > passed && absent == 0;
         found.changed += passed - uncompared;
         found.late += if found.equal > 0 { passed - uncompared } else { 0 };
-        found.replaced += absent.min(passed - uncompared);
         found.removed += absent + erased - uncompared;
         found.equal += 1;
         found.add(before, stored.place);
@@ -278,15 +250,14 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Decides about the lines after the last common event, and then about the rows that have changed places.
-    pub(super) fn finish(mut self, ledger: &dyn Ledger) -> Result<Overlap, Error> {
+    /// Decides about the lines after the last common event.
+    pub(super) fn finish(mut self) -> Result<Overlap, Error> {
         let mut lines = self.ahead.len() as u64;
         while lines <= self.erased_events && self.read()?.is_some() {
             lines += 1;
         }
-        let is_hopeless = self.is_hopeless();
         let mut found = std::mem::take(&mut self.found);
-        // An export that gets its new rows at the top gets none at its end.
+        // A file that gets its new lines at the top gets none at its end.
         if found.start == FileStart::Earlier && lines <= self.erased_events {
             found.add_uncompared(self.end.cursor().events, lines, &self.erased);
         } else if lines > 0 {
@@ -297,51 +268,7 @@ impl<'a> Walk<'a> {
             let is_cleaned = found.uncompared == 0 && (is_unchanged || self.has_lost_erased);
             found.may_renew_erased |= self.erased_events > 0 && !is_cleaned;
         }
-        if self.is_thorough || found.equal > 0 {
-            self.match_leftovers(ledger, &mut found)?;
-        }
-        found.is_partial |= is_hopeless;
         Ok(found)
-    }
-
-    /// Tries the stored events that the walk has missed against the rows that it has left, in any order.
-    ///
-    /// Each trial is a hash, so a large overlap gets only a sample: first the events that lie between common ones, which
-    /// are the most likely to have moved. A sample can show that rows have moved, but not that no others have.
-    fn match_leftovers(&self, ledger: &dyn Ledger, found: &mut Overlap) -> Result<(), Error> {
-        let rows = self.file.length().events;
-        let leftovers = rows.saturating_sub(found.equal + found.uncompared);
-        if leftovers == 0 || self.missed.is_empty() || self.file.has_equal_events() {
-            return Ok(());
-        }
-        let most = (TRIALS_MAX / leftovers).max(1) as usize;
-        found.is_partial = self.missed.len() > most;
-        let trailing = self.missed.len() - found.removed_after as usize;
-        let inner = if found.is_partial { &self.missed[self.missed_before..trailing] } else { &[] };
-        let spread = self.missed.iter().step_by(self.missed.len().div_ceil(most));
-        let mut stored = Vec::new();
-        for places in
-            Vec::from_iter(inner.iter().chain(spread).take(most).copied()).chunks(RECEIPTS_MAX)
-        {
-            stored.extend(
-                StoredEvent::fetch(ledger, places)?.into_iter().filter(|it| !it.is_erased()),
-            );
-        }
-        let mut moved = Overlap::default();
-        let mut events = Events::open(&self.file.snapshot, self.format, Progress::default())?;
-        while let Some(event) = events.read()?.filter(|event| !self.file.is_unfinished(event)) {
-            let row = event.after.cursor().events;
-            if found.place_of(row).is_none()
-                && let Some(place) = stored.iter().position(|stored| stored.is_of(&event.bytes))
-            {
-                moved.add(row - 1, stored.swap_remove(place).place);
-                found.moved += 1;
-            }
-        }
-        found.merge(&moved);
-        // An erased row is known only by its place, which means nothing once rows have moved.
-        found.may_renew_erased |= found.moved > 0 && found.has_erased && found.equal < rows;
-        Ok(())
     }
 
     fn read(&mut self) -> Result<Option<Event>, Error> {

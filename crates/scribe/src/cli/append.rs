@@ -69,22 +69,16 @@ pub(crate) struct Arguments {
     /// The positions are stored under sources/NAME/.
     #[arg(long, value_name = "NAME", conflicts_with = "idempotency_key")]
     source: Option<String>,
-    /// Field that identifies a row of an export, such as id. Each row key is sent only once, even if files overlap
+    /// Fields that identify a row of an export, such as id, or `none` if the files never overlap. Required for tables and lists of events
     ///
-    /// A row whose key was already sent is skipped, even if the row has changed or was erased. To record changes, use a
-    /// key such as id,updated_at; a later change to an erased row then has a new key and is sent.
+    /// A row is skipped only if the ledger has an equal row with its key, or an erased one. A changed row is a new
+    /// event, and equal rows are stored as often as any one file has them. Comparing a changed row requires read
+    /// permission on the stream.
     ///
     /// The ledger keeps a hash of each key permanently. Use IDs rather than names or email addresses, because the hash
-    /// can be used to confirm a guess. A source is limited to 50 million keys.
+    /// can be used to confirm a guess. A source is limited to 50 million rows.
     #[arg(long, value_name = "FIELDS", requires = "source", value_delimiter = ',')]
     row_key: Vec<String>,
-    /// Store a row key as often as any one file has it, as for two equal charges on one day
-    ///
-    /// Without this flag, equal rows with the same key are stored once, with a warning, and different rows with the same
-    /// key hold their file back. Export whole days, so that one file has all rows of a key. Adding the flag to an existing
-    /// source reads each file again, and sends the rows that were left out.
-    #[arg(long, requires = "row_key")]
-    keep_repeats: bool,
     /// Keep running, and check for new lines and new files every second
     #[arg(long, requires = "source", conflicts_with_all = ["check", "dry_run"])]
     follow: bool,

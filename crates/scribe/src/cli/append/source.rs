@@ -16,7 +16,7 @@ use scribe_ship::sources::remote::{RETRY_PAUSE, Remote};
 use scribe_ship::sources::row_keys::KeylessRows;
 use scribe_ship::sources::sender::Sender;
 use scribe_ship::sources::source::Source;
-use scribe_ship::sources::status::{Counts, GUESS_NOTE, LIMIT_NOTE, Status, count_of};
+use scribe_ship::sources::status::{Counts, Status, count_of};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -253,7 +253,6 @@ impl Job {
             arguments.files.clone(),
             remote.status.clone(),
         )
-        .map(|source| source.keeping_repeats(arguments.keep_repeats))
     }
 
     fn check(&self, mut source: Source<'_>) -> Result<(), Failure> {
@@ -357,11 +356,12 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
     };
     add(counts.skipped, "event", "was left out by --from-end", "were left out by --from-end");
     if !is_following {
+        add(counts.known_rows, "row", "was already in the ledger", "were already in the ledger");
         add(
-            counts.known_rows,
+            counts.erased_rows,
             "row",
-            "was skipped because its key is known (--check shows whether it has changed)",
-            "were skipped because their keys are known (--check shows which have changed)",
+            "was skipped because a row with its key is erased",
+            "were skipped because rows with their keys are erased",
         );
         add(counts.known_files, "file", "already sent", "already sent");
     }
@@ -376,8 +376,6 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
     if is_following {
         parts.push(format!("following {}", count_of(counts.files, "file")));
     }
-    parts.extend((counts.guessed_files > 0).then(|| GUESS_NOTE.to_owned()));
-    parts.extend(counts.has_older_exports.then(|| LIMIT_NOTE.to_owned()));
     parts.join("; ")
 }
 
@@ -401,8 +399,6 @@ fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result
     );
     let KeylessRows { unknown, repeated } = report.keyless_rows.unwrap_or_default();
     let others = [
-        (report.changed, "key", "with a changed row, which is not sent"),
-        (report.completed, "key", "also stored in a shorter row that had no line end"),
         (repeated, "row", "stored again under a known key before the source had --row-key"),
         (
             unknown,
@@ -416,11 +412,6 @@ fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result
     for (number, noun, words) in others {
         line.extend((number > 0).then(|| format!("; {} {words}", count_of(number, noun))));
     }
-    line.extend(
-        report
-            .is_guess
-            .then_some("; without --row-key, a row may also be stored from another export"),
-    );
     let gaps = report.gaps.iter().map(|gap| format!("gap: {gap}"));
     let lines: Vec<String> =
         std::iter::once(line).chain(report.findings.iter().cloned()).chain(gaps).collect();
