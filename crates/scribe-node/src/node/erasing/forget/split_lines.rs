@@ -3,6 +3,9 @@
 //! A source sends an unfinished line once its file is quiet, and the rest later. The parts `user=an` and `n card=4111` do not
 //! match `ann`, though their line does. Each rest directly follows a version of `sources/NAME/gaps`, which names the file's
 //! position. That position's version before it has the part before the rest (docs/format-sources.md).
+//!
+//! The last row of an export may be cut off, too. If a later export has the whole row, its gap names the shorter one, and an
+//! order that takes the whole row takes both.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,6 +33,7 @@ const JOINED_LENGTH_MAX: usize = 32 * MIB;
 struct Gap {
     kind: String,
     position: u64,
+    shorter_index: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -41,6 +45,8 @@ struct Position {
 pub(super) struct SplitLine {
     key: Vec<u8>,
     indexes: Vec<u64>,
+    /// For a row that is stored both cut off and whole: the first entry of the whole one, which alone decides.
+    whole_from: Option<u64>,
 }
 
 /// The split lines of these keys that end among the leaves from `since` to `size`. Blocks.
@@ -52,6 +58,7 @@ pub(super) fn split_lines(
 ) -> io::Result<Vec<SplitLine>> {
     // By their first entry. Gaps are read newest first, so a line grows at its beginning.
     let mut lines = BTreeMap::<u64, SplitLine>::new();
+    let mut cut_rows = Vec::new();
     for folder in source_folders(store, size)? {
         let gaps_key = [&folder[..], names::GAPS.as_bytes()].concat();
         let mut below = size;
@@ -60,10 +67,15 @@ pub(super) fn split_lines(
             let Some(oldest) = gaps.last() else { break };
             below = TreeSize::new(oldest.index.get());
             for gap in gaps.iter().map(|gap| gap.index.get()) {
-                if gap + 1 < since && !lines.contains_key(&(gap + 1)) {
+                // The keys of a transaction's rows lie between its gap and its first row.
+                if gap + 2 < since && !lines.contains_key(&(gap + 1)) {
                     continue;
                 }
                 let Some(mut line) = parts_around(store, &folder, gap, keys)? else { continue };
+                if line.whole_from.is_some() {
+                    cut_rows.push(line);
+                    continue;
+                }
                 if let Some(later) = lines.remove(&(gap + 1)) {
                     line.indexes.retain(|index| *index < gap);
                     line.indexes.extend(later.indexes);
@@ -72,7 +84,7 @@ pub(super) fn split_lines(
             }
         }
     }
-    Ok(lines.into_values().collect())
+    Ok(lines.into_values().chain(cut_rows).collect())
 }
 
 /// Each `sources/NAME/`.
@@ -101,24 +113,41 @@ fn parts_around(
     keys: &Keys,
 ) -> io::Result<Option<SplitLine>> {
     let gap = read_json::<Gap>(store, gap_index)?.filter(|gap| gap.kind == "split_line");
-    let (Some(gap), Some(rest)) = (gap, read(store, gap_index + 1)?) else { return Ok(None) };
+    let Some(gap) = gap else { return Ok(None) };
+    let rest_index = gap_index + 1 + u64::from(gap.shorter_index.is_some());
+    let Some(rest) = read(store, rest_index)? else { return Ok(None) };
     let leaf = rest.parsed()?;
     if leaf.transaction_position == 0 || !keys.has(leaf.key) {
         return Ok(None);
     }
-    let position_key = [folder, gap.position.to_string().as_bytes()].concat();
+    let last = match gap.shorter_index {
+        None => last_entry_before(store, folder, gap.position, gap_index)?,
+        shorter => shorter,
+    };
+    let last = last.filter(|last| *last < gap_index);
+    let Some(before) = last.map(|last| read(store, last)).transpose()?.flatten() else {
+        return Ok(None);
+    };
+    let indexes = entries_of_event(&before)?.chain(entries_of_event(&rest)?).collect();
+    let whole_from = gap.shorter_index.map(|_| rest_index);
+    Ok(Some(SplitLine { key: leaf.key.to_vec(), indexes, whole_from }))
+}
+
+/// The last entry that was sent from a position's file before a gap.
+fn last_entry_before(
+    store: &Store,
+    folder: &[u8],
+    position: u64,
+    gap_index: u64,
+) -> io::Result<Option<u64>> {
+    let position_key = [folder, position.to_string().as_bytes()].concat();
     let Some(version) = store.history(&position_key, TreeSize::new(gap_index), 1)?.pop() else {
         return Ok(None);
     };
     let index = version.index.get();
     let has_events = store.entry_of(&version)?.parsed()?.transaction_position > 0;
     let named = read_json::<Position>(store, index)?.and_then(|position| position.last_index);
-    let last = named.or(has_events.then(|| index - 1)).filter(|last| *last < gap_index);
-    let Some(before) = last.map(|last| read(store, last)).transpose()?.flatten() else {
-        return Ok(None);
-    };
-    let indexes = entries_of_event(&before)?.chain(entries_of_event(&rest)?).collect();
-    Ok(Some(SplitLine { key: leaf.key.to_vec(), indexes }))
+    Ok(named.or(has_events.then(|| index - 1)))
 }
 
 /// All pieces of the event that this entry belongs to. A source writes them in one transaction.
@@ -155,7 +184,8 @@ impl SplitLine {
     ) -> io::Result<()> {
         let Some(first) = read(store, self.indexes[0])? else { return Ok(()) };
         let first_leaf = first.parsed()?;
-        let mut joined = Some(Vec::new());
+        let mut joined = self.whole_from.is_none().then(Vec::new);
+        let decides = |index: &u64| self.whole_from.is_none_or(|first| *index >= first);
         let mut with_value = Vec::new();
         let mut is_begun = false;
         let mut has_one_author = true;
@@ -166,7 +196,7 @@ impl SplitLine {
                 return Ok(());
             }
             has_one_author &= leaf.author == first_leaf.author;
-            if let Some(by) = entry.erased_by {
+            if let Some(by) = entry.erased_by.filter(|_| decides(index)) {
                 is_begun |= store.with_erasures(|all| {
                     all.entry(by).is_some_and(|entry| entry.erasure.reference == reference)
                 })?;
@@ -180,7 +210,8 @@ impl SplitLine {
                 _ => joined = None,
             }
         }
-        let is_taken = |judge: &FilterJudge| is_begun || judge.takes_any(&self.key, &with_value);
+        let deciding = Vec::from_iter(with_value.iter().copied().filter(decides));
+        let is_taken = |judge: &FilterJudge| is_begun || judge.takes_any(&self.key, &deciding);
         match joined {
             // A position is only its writer's claim. It must not cost another writer's event.
             Some(line) if has_one_author => {
