@@ -16,6 +16,12 @@ pub enum Error {
         rule: String,
         hint: String,
     },
+    /// The command would work with `--row-key` and these fields.
+    NeedsRowKey {
+        rule: String,
+        hints: Vec<String>,
+        fields: String,
+    },
     /// Another process sends under the same name.
     SecondSender,
     Ledger(scribe_client::Error),

@@ -243,9 +243,18 @@ pub(super) fn is_in_place(position: &Position) -> bool {
 
 /// Lists the files that the user has named.
 pub(super) struct Lister {
-    arguments: Vec<PathBuf>,
+    pub(super) arguments: Vec<PathBuf>,
     /// The hash of path and inode of each file in the last listing.
     last: Option<HashSet<u64>>,
+}
+
+/// Whether an argument is standard input, a pipe or a device.
+pub(super) fn is_stream(argument: &Path) -> bool {
+    // A redirection makes /dev/stdin a file, but another one at each start.
+    let descriptors = ["/dev/stdin", "/dev/fd", "/proc/self"];
+    argument.as_os_str() == "-"
+        || descriptors.iter().any(|place| argument.starts_with(place))
+        || argument.metadata().is_ok_and(|about| !about.is_file() && !about.is_dir())
 }
 
 impl Lister {
@@ -260,15 +269,7 @@ impl Lister {
             ));
         }
         for argument in &arguments {
-            let kind = argument.metadata().map(|about| about.file_type());
-            // A redirection makes /dev/stdin a file, but another one at each start.
-            let is_descriptor = ["/dev/stdin", "/dev/fd", "/proc/self"]
-                .iter()
-                .any(|place| argument.starts_with(place));
-            if argument.as_os_str() == "-"
-                || is_descriptor
-                || kind.is_ok_and(|kind| !kind.is_file() && !kind.is_dir())
-            {
+            if is_stream(argument) {
                 let rule = format!(
                     "--source needs files that it can read again, found the pipe or device `{}`",
                     argument.display()

@@ -11,6 +11,7 @@
 //! compares a row only with the stored rows of its key.
 //!
 //! ```text
+//! format.rs     how the files are split, and whether they need a row key; advice.rs is for a command without a source
 //! sender.rs     one pass over the files: in which order, and which gaps; verdicts.rs has the files that it leaves alone
 //! transfer.rs   sends one file; batches.rs makes its transactions
 //! check.rs      --check
@@ -33,6 +34,7 @@
 //! All of it blocks, and runs on a thread of its own.
 
 mod adoption;
+pub mod advice;
 mod batches;
 mod catalog;
 pub mod check;
@@ -42,6 +44,7 @@ mod edits;
 pub mod equality;
 pub mod error;
 mod file_keys;
+mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod handmade;

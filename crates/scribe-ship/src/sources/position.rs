@@ -13,7 +13,7 @@ use super::error::Error;
 pub const PREFIX: &str = names::SOURCES;
 /// The newest version of the records. Only a source with a row key writes it, so that older programs reject that source.
 const VERSION: u32 = 2;
-const NAME_LENGTH_MAX: usize = 64;
+pub(super) const NAME_LENGTH_MAX: usize = 64;
 /// Entries of events in one transaction. A check, a gap and the position take the rest.
 pub(super) const ENTRIES_MAX: usize = TRANSACTION_OPERATIONS_MAX - 3;
 
@@ -27,7 +27,7 @@ pub struct Header {
     /// The stream's key, as `scribe list` prints it.
     pub stream: String,
     /// The flags that decide which events a file has.
-    pub splitting: String,
+    pub(super) splitting: String,
     /// The fields of `--row-key`, sorted by name.
     pub(super) row_key: Vec<String>,
 }
@@ -291,7 +291,7 @@ struct StoredRecord<T> {
 impl Header {
     /// # Errors
     /// The name breaks its rule, or the stream lies among the positions.
-    pub fn new(name: &str, stream: &[u8], splitting: String) -> Result<Header, Error> {
+    pub fn new(name: &str, stream: &[u8]) -> Result<Header, Error> {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         if name.len() > NAME_LENGTH_MAX
             || !name.starts_with(|first: char| first.is_ascii_alphanumeric())
@@ -309,7 +309,12 @@ impl Header {
             let rule = format!("cannot use the stream {shown}: {PREFIX} is reserved for positions");
             return Err(Error::refused(rule, "choose another key, such as audit/app"));
         }
-        Ok(Header { name: name.to_owned(), stream: shown, splitting, row_key: Vec::new() })
+        Ok(Header {
+            name: name.to_owned(),
+            stream: shown,
+            splitting: String::new(),
+            row_key: Vec::new(),
+        })
     }
 
     pub fn prefix(&self) -> String {

@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use bytes::Bytes;
 use scribe_client::limits::TRANSACTION_BYTES_MAX;
+use scribe_client::wire::{MEDIA_JSON, event_content_type};
 use scribe_events::input::{self, Fault, InputFormat};
 use scribe_events::review::InputWarning;
 use scribe_events::text::{self, BUFFER_LENGTH, Scrutiny};
@@ -157,8 +158,10 @@ impl<'a> Events<'a> {
         };
         self.progress.end = Mark { cursor, digest: private_hash((before.digest, &bytes)) };
         self.progress.before_last = Some(before);
-        let may_be_incomplete =
-            ending == EventEnd::File || self.hole.is_some_and(|hole| hole < offset);
+        // A JSON object shows by itself that it is complete.
+        let is_object = || bytes.starts_with(b"{") && event_content_type(&bytes) == MEDIA_JSON;
+        let may_be_incomplete = ending == EventEnd::File && (is_remainder || !is_object())
+            || self.hole.is_some_and(|hole| hole < offset);
         Ok(Some(Event { bytes, ending, is_remainder, may_be_incomplete, after: self.progress }))
     }
 

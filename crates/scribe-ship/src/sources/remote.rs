@@ -54,6 +54,22 @@ pub fn may_pass(error: &ClientError, waits_for_token: bool) -> bool {
 }
 
 impl Remote {
+    /// It verifies nothing, and retries without a limit. Call it inside the runtime.
+    pub fn new(client: Client, stream: Vec<u8>, status: Status) -> Remote {
+        Remote {
+            client,
+            verifying: None,
+            stream,
+            runtime: Handle::current(),
+            retry_for: None,
+            has_token_file: false,
+            has_reached_ledger: Cell::new(false),
+            wait: Cell::new(Wait::Appended),
+            abort: CancellationToken::new(),
+            status,
+        }
+    }
+
     /// Repeats a request while its failure may pass.
     pub fn ask<T>(&self, request: impl AsyncFn() -> Result<T, ClientError>) -> Result<T, Error> {
         let began = Instant::now();

@@ -397,36 +397,39 @@ impl<'a> Sender<'a> {
         Ok(())
     }
 
-    /// The first position fixes a source's splitting permanently. So a single run reads all files before it writes.
+    /// The first position fixes a source's splitting permanently. So a new source reads all files before it writes.
     fn survey_first_files(
         &self,
         files: &[Snapshot],
     ) -> Result<HashMap<PathBuf, SurveyedFile>, Error> {
         let mut surveyed = HashMap::new();
-        if self.source.is_following || self.source.catalog.len() > 0 {
+        if self.source.catalog.len() > 0 {
             return Ok(surveyed);
         }
+        let depth = if self.source.expects_json { Depth::Json } else { Depth::Whole };
         for snapshot in files {
             self.source.status.counts().surveyed_bytes += snapshot.file.stamp.size;
-            let file = self.source.survey(snapshot.clone(), Depth::Whole);
+            let file = self.source.survey(snapshot.clone(), depth);
             let problem = match &file {
                 Ok(file) => file.objection(),
                 Err(Error::File(problem)) => Some(problem),
                 Err(_) => None,
             };
-            if let Some(problem) =
-                problem.filter(|problem| problem.kind == ProblemKind::OtherSplitting)
-            {
-                if self.source.is_dry_run {
-                    self.source.status.say("note: the source is new, so it sends no file while one of them needs other flags");
-                    break;
+            let is_lasting = |it: &&FileProblem| {
+                matches!(it.kind, ProblemKind::OtherSplitting | ProblemKind::Unfit)
+            };
+            match problem.filter(is_lasting) {
+                None => {}
+                Some(_) if self.source.is_dry_run => {
+                    let note = "note: the source is new, so it sends no file while one of them is rejected";
+                    self.source.status.say_once(note, note);
                 }
-                let rule = format!(
-                    "cannot send `{}`: {}; nothing was written",
-                    shown(&snapshot.file.path),
-                    problem.rule
-                );
-                return Err(Error::refused(rule, problem.hint.clone().unwrap_or_default()));
+                Some(FileProblem { rule, hint, .. }) => {
+                    let name = shown(&snapshot.file.path);
+                    let rule = format!("cannot send `{name}`: {rule}; nothing was written");
+                    let hint = hint.as_deref().unwrap_or("mend that file, or leave it out");
+                    return Err(Error::refused(rule, hint));
+                }
             }
             surveyed.extend(file.ok().map(|file| (snapshot.file.path.clone(), file)));
         }

@@ -16,6 +16,7 @@ use scribe_events::input::InputFormat;
 use super::catalog::{Catalog, FirstEvent, KnownPosition};
 use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
 use super::error::{Error, FileProblem, ProblemKind};
+use super::format::splitting;
 use super::ledger::Ledger;
 use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
 use super::position::{Batch, Gap, GapKind, Header, Number, Position, State};
@@ -33,12 +34,14 @@ pub struct Source<'a> {
     pub(super) catalog: Catalog,
     pub(super) keys: KnownKeys,
     pub(super) status: Status,
+    /// The source is new, and neither a flag nor a name says that its files are anything but JSON lines.
+    pub(super) expects_json: bool,
     pub(super) is_following: bool,
     /// Whether `--from-end` still has to give the old files their positions.
     pub(super) is_from_end: bool,
     pub(super) is_dry_run: bool,
     samples: SampleCache,
-    lister: Lister,
+    pub(super) lister: Lister,
 }
 
 pub(super) enum Identity {
@@ -93,11 +96,16 @@ impl<'a> Source<'a> {
         let lister = Lister::new(arguments)?;
         Ok(Source {
             ledger,
-            header: Header { row_key: format.row_key.clone(), ..header },
+            header: Header {
+                row_key: format.row_key.clone(),
+                splitting: splitting(&format),
+                ..header
+            },
             format: InputFormat { keeps_bad_rows: true, ..format },
             catalog: Catalog::default(),
             keys: KnownKeys::default(),
             status,
+            expects_json: false,
             is_following: false,
             is_from_end: false,
             is_dry_run: false,

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use scribe_client::wire::{MEDIA_JSON, event_content_type};
 use scribe_events::input::InputFormat;
 use scribe_events::reader::{list_in_line, opens_json_of_several_lines};
-use scribe_events::review::{InputWarning, csv_warning};
+use scribe_events::review::{InputWarning, excerpt};
 
 use super::error::{Error, FileProblem, ProblemKind};
 use super::file_keys::FileKeys;
+use super::format::has_table_name;
 use super::lines::EventEnd;
 use super::listing::private_hash;
 use super::reading::{Event, Events, Progress, is_document};
@@ -63,6 +65,8 @@ pub(super) enum Depth {
     /// A log is only opened.
     Known,
     Whole,
+    /// As `Whole`, and each line must be JSON.
+    Json,
 }
 
 impl SurveyedFile {
@@ -118,7 +122,7 @@ impl SurveyedFile {
         } else if is_document(format) {
             Some(read_document(&mut events, first, &snapshot, format, is_final)?)
         } else {
-            Some(read_lines(&mut events, first, &snapshot, format, is_final)?)
+            Some(read_lines(&mut events, first, &snapshot, format, depth, is_final)?)
         };
         let is_verbatim = events.is_verbatim && !is_written_once;
         let is_compressed = events.is_compressed;
@@ -213,6 +217,7 @@ fn read_lines(
     first: Option<Event>,
     snapshot: &Snapshot,
     format: &InputFormat,
+    depth: Depth,
     is_final: bool,
 ) -> Result<WholeFile, Error> {
     let mut whole = WholeFile::default();
@@ -221,14 +226,18 @@ fn read_lines(
         Some(FileProblem::new(ProblemKind::OtherSplitting, rule, format!("{hint}; {LINES_HINT}")))
     };
     let guesses = !format.layout.only_lines;
-    let csv = csv_warning(&snapshot.file.path, &first.bytes).filter(|_| guesses);
     // A log's first line may be a list by chance. Each of its lines is not.
     let mut list = list_in_line(&first.bytes).filter(|_| guesses);
     // A line of a log has a line end. An array that a program has saved seldom has one.
     let may_be_log = first.ending == EventEnd::Whole && !snapshot.file.name().contains(".json")
         || snapshot.file.name().contains(".jsonl");
     list.take_if(|path| path == "." && may_be_log && first.bytes.trim_ascii().starts_with(b"["));
-    if guesses
+    if guesses && has_table_name(&snapshot.file.path) {
+        whole.objection = objection(
+            "a source takes each line as one event, found the name of a table",
+            "send tables with a separate --source, and name only them",
+        );
+    } else if guesses
         && first.bytes.contains(&0)
         && first.bytes.iter().any(|byte| matches!(byte, 1..=8 | 0xf8..))
     {
@@ -249,7 +258,11 @@ fn read_lines(
     }
     let mut next = Some(first);
     while let Some(event) = next {
-        if event.may_be_incomplete && !is_final {
+        let is_unfinished = event.may_be_incomplete && !is_final;
+        if depth == Depth::Json && whole.objection.is_none() {
+            whole.objection = objection_unless_json(&event, is_unfinished);
+        }
+        if is_unfinished {
             whole.has_unfinished_line = true;
             break;
         }
@@ -263,12 +276,6 @@ fn read_lines(
             );
             whole.warnings.push(InputWarning::new(rule));
         }
-        if csv.is_some() && memchr::memchr_iter(b'"', &event.bytes).count() % 2 == 1 {
-            whole.objection = objection(
-                "a source takes each line as one event, found CSV with a row of several lines",
-                "--csv stores each row as a JSON object",
-            );
-        }
         next = events.read()?;
     }
     if let Some(path) = list {
@@ -278,6 +285,21 @@ fn read_lines(
         );
     }
     whole.objection = whole.objection.or(whole.keys.finish());
-    whole.warnings.extend(csv);
     Ok(whole)
+}
+
+/// An unfinished line need only begin as a JSON object does.
+fn objection_unless_json(event: &Event, is_unfinished: bool) -> Option<FileProblem> {
+    let (rule, hint) = match event_content_type(&event.bytes) {
+        MEDIA_JSON => return None,
+        _ if is_unfinished && event.bytes.trim_ascii_start().starts_with(b"{") => return None,
+        "" => ("UTF-8", "name the file's encoding, as in --encoding windows-1252"),
+        _ => (
+            "JSON",
+            "for a table, add --csv; for plain text or a log with damaged lines, add --lines",
+        ),
+    };
+    let (line, start) = (event.after.cursor().events, excerpt(&event.bytes));
+    let rule = format!("line {line} is not {rule}: {start}");
+    Some(FileProblem::new(ProblemKind::OtherSplitting, rule, hint))
 }

@@ -1,6 +1,8 @@
 //! `scribe append`: appends the events of files or a pipe to a stream.
 
+mod advice;
 mod batches;
+#[expect(dead_code, reason = "it can still stamp a file, although only pipes reach it")]
 mod inputs;
 mod plain;
 mod runs;
@@ -16,6 +18,7 @@ use scribe_convert::rows;
 use scribe_events::envelope::{PATH_STEPS_MAX, is_path};
 use scribe_events::input::InputFormat;
 use scribe_events::reader::Layout;
+use scribe_ship::sources::advice::needs_source;
 use scribe_ship::sources::preview::{FilePreview, Preview};
 use scribe_ship::sources::status::count_of;
 
@@ -29,15 +32,19 @@ const KNOWN_FILES_SHOWN_MAX: usize = 20;
 
 /// Append events, such as log lines, to a stream (a key with one version per event)
 ///
-/// With --source, each line is delivered exactly once. The ledger records how far each file has been read, so you can
-/// rerun the command to resume after a crash or a log rotation, even on another machine. FILE may then be a directory
-/// or a quoted glob pattern. Each line is one event, unless --events-in or --csv is given. If a file is truncated or
-/// removed before it has been fully read, the gap is recorded and the command exits with code 3.
+/// A file needs --source, and each of its events is then delivered exactly once. The ledger records how far each file
+/// has been read, so you can rerun the command to resume after a crash or a log rotation, even on another machine.
+/// FILE may be a directory or a quoted glob pattern. If a file is truncated or removed before it has been fully read,
+/// the gap is recorded and the command exits with code 3. If a last line still awaits its newline, it exits with code 2.
 ///
-/// Without --source, every run sends its entire input. An event can then be a line of JSON or text, an element of a
-/// JSON array, a multi-line JSON object, an item of a Kubernetes EventList, or an OTLP log record in JSON. Files are
-/// fully validated before the first event is sent. After SIGTERM or Ctrl-C, the command keeps reading from a pipe until
-/// the writer closes it, for up to 30 seconds, and then exits with code 2.
+/// Files named *.csv or *.tsv are tables. Other files must be JSON: one event per line, or one array. Plain text needs
+/// --lines. Tables and lists of events need --row-key. A new source stores nothing unless all of its files parse, and
+/// keeps its format from then on.
+///
+/// Standard input and pipes have no source, so every run sends its entire input. An event can then be a line of JSON or
+/// text, an element of a JSON array, a multi-line JSON object, an item of a Kubernetes EventList, or an OTLP log record
+/// in JSON. After SIGTERM or Ctrl-C, the command keeps reading from a pipe until the writer closes it, for up to 30
+/// seconds, and then exits with code 2.
 ///
 /// Events are stored in order and byte for byte. Identical events are stored as separate versions, and blank lines are
 /// skipped. Files can be of any size, compressed with gzip, zstd, xz or bzip2, or encoded in UTF-16. After a connection
@@ -51,17 +58,17 @@ const KNOWN_FILES_SHOWN_MAX: usize = 20;
   $ scribe append audit/app '/var/log/app/audit.log*' --source web1 --check
 
 Example: read a directory of AWS CloudTrail files
-  $ scribe append audit/aws /srv/cloudtrail/ --events-in Records --source aws
+  $ scribe append audit/aws /srv/cloudtrail/ --events-in Records --source aws --row-key eventID
 
 Example: read overlapping exports whose rows are identified by the id column
-  $ scribe append audit/hr 'exports/*.csv' --csv --source hr --row-key id
+  $ scribe append audit/hr 'exports/*.csv' --source hr --row-key id
 
 To send events directly from a log shipper, see docs/shippers.md."
 )]
 pub(crate) struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
-    /// Files to read; omit or use `-` for stdin. With --source, also directories and glob patterns (oldest file first)
+    /// Files, directories and glob patterns, which need --source and are sent oldest first; omit or use `-` for stdin
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Name of this sender, such as web1. The ledger remembers how much of each file this sender has sent, so each line is stored exactly once
@@ -91,36 +98,33 @@ pub(crate) struct Arguments {
     /// Write nothing; show how each file would be split into events, along with any warnings
     #[arg(long)]
     dry_run: bool,
-    /// Treat each line as one event, even if the input looks like a single JSON value, a list of events or CSV
+    /// Treat each line as one event, whatever it contains. Required for files of plain text
     #[arg(long)]
     lines: bool,
     /// Read the events from the JSON array in this field, such as Records or hits.hits, and discard the other fields.
-    /// Use `.` if the whole file is an array
+    /// --dry-run names them. Use `.` for arrays, OTLP logs and multi-line objects
     #[arg(long, value_name = "FIELD")]
     events_in: Option<String>,
-    /// Read CSV, and store each row as a JSON object whose field names come from the header
+    /// Read CSV, and store each row as a JSON object whose field names come from the header [default for *.csv and *.tsv]
     #[arg(long, conflicts_with_all = ["lines", "events_in"])]
     csv: bool,
     /// Column names for a CSV file without a header, separated by the file's delimiter, such as time,user,action
-    #[arg(long, value_name = "NAMES", requires = "csv")]
+    #[arg(long, value_name = "NAMES", conflicts_with_all = ["lines", "events_in"])]
     header: Option<String>,
     /// CSV field delimiter, or `tab` [default: the comma, semicolon, tab or | found in the header]
-    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter, requires = "csv", hide_short_help = true)]
+    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter, conflicts_with_all = ["lines", "events_in"], hide_short_help = true)]
     delimiter: Option<u8>,
     /// Whether CSV fields may be enclosed in "quotes" [default: yes, unless that appears to merge rows]
     #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
-    #[arg(hide_possible_values = true, requires = "csv", hide_short_help = true)]
+    #[arg(hide_possible_values = true, conflicts_with_all = ["lines", "events_in"], hide_short_help = true)]
     quotes: Option<bool>,
     /// Encoding of a file that is neither UTF-8 nor UTF-16, such as windows-1252; its events are stored as UTF-8
     #[arg(long, value_name = "NAME")]
     encoding: Option<Encoding>,
-    /// Unique ID for a run without --source. Rerunning with the same ID, input and principal within 24 hours does not
+    /// Unique ID for a run that reads a pipe. Rerunning with the same ID, input and principal within 24 hours does not
     /// duplicate events. Lines from a pipe are then buffered until a batch is full
     #[arg(long, value_name = "TEXT", hide_short_help = true)]
     idempotency_key: Option<String>,
-    /// Without --source, continue after a warning without asking for confirmation
-    #[arg(long, hide_short_help = true)]
-    yes: bool,
     /// Give up if the ledger accepts no events for this long. With --follow, this applies only if set explicitly
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     #[arg(default_value = "5m", default_value_if("follow", "true", None))]
@@ -164,11 +168,13 @@ impl Arguments {
         row_key.dedup();
         let options =
             rows::Options { delimiter: self.delimiter, quotes: self.quotes, ..Default::default() };
+        let has_csv_flag =
+            self.header.is_some() || self.delimiter.is_some() || self.quotes.is_some();
         let layout = Layout { only_lines: self.lines, events_in, is_otlp: false };
         Ok(InputFormat {
             encoding: self.encoding,
             layout,
-            csv: self.csv.then_some(options),
+            csv: (self.csv || has_csv_flag).then_some(options),
             csv_header: self.header.clone(),
             keeps_bad_rows: false,
             row_key,
@@ -183,6 +189,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let format = arguments.format()?;
     match arguments.source.clone() {
         Some(name) => source::run(arguments, &name, key, format).await,
+        None if arguments.files.iter().any(|file| needs_source(file)) => {
+            Err(advice::without_source(&arguments, &key, format).await)
+        }
         None => plain::run(&arguments, &key, format).await,
     }
 }

@@ -38,8 +38,6 @@ struct State {
     /// At most one, until the reader is stopped.
     closed: VecDeque<Vec<Bytes>>,
     is_stopped: bool,
-    /// The check of the files has warned of something.
-    has_warnings: bool,
     /// All events so far.
     read: u64,
     end: Option<Result<(), Failure>>,
@@ -110,7 +108,6 @@ impl Batches {
         events_max: usize,
         is_named: bool,
     ) -> Result<Batches, Failure> {
-        let only_full = is_named || inputs.length().is_some();
         let queue = Arc::new(Queue { events_max, ..Queue::default() });
         let stop = inputs.stop.clone();
         let shared = Arc::clone(&queue);
@@ -118,7 +115,6 @@ impl Batches {
         let reader = std::thread::Builder::new().spawn(move || {
             let warnings = &mut Warnings::new(&bar);
             let end = inputs.check(&bar, warnings).and_then(|()| {
-                shared.state.lock().has_warnings = !warnings.is_empty();
                 let end_of_file = &mut || shared.close_batch(&mut shared.state.lock());
                 inputs.read_all(&bar, warnings, &mut |event| shared.push(event), end_of_file)
             });
@@ -127,12 +123,7 @@ impl Batches {
             shared.ended.cancel();
         });
         reader.map_err(Failure::caused("cannot start a thread"))?;
-        Ok(Batches { queue, stop, only_full })
-    }
-
-    /// After the first batch: whether the check of the files has warned of something.
-    pub(super) fn has_warnings(&self) -> bool {
-        self.queue.state.lock().has_warnings
+        Ok(Batches { queue, stop, only_full: is_named })
     }
 
     /// Resolves when the reader has ended.

@@ -1,4 +1,4 @@
-//! `scribe append` without `--source`: sends files and pipes as they are, and keeps no position.
+//! `scribe append` without `--source`: sends pipes as they are, and keeps no position.
 
 use std::io::{self, IsTerminal as _};
 use std::sync::atomic::AtomicU64;
@@ -18,10 +18,10 @@ use serde::Serialize;
 use super::Arguments;
 use super::batches::Batches;
 use super::inputs::Inputs;
-use super::runs::{RunName, was_begun};
+use super::runs::RunName;
 use super::stoppable::Stop;
 use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
-use crate::cli::output::{Failure, ProgressUnit, is_accepted, progress, say, show_key};
+use crate::cli::output::{Failure, ProgressUnit, progress, say, show_key};
 
 /// How long a pipe is read on after a signal. A service that is stopped still logs the requests that it finishes.
 const WRITER_GRACE: Duration = Duration::from_secs(30);
@@ -51,20 +51,16 @@ pub(super) async fn run(
     format: InputFormat,
 ) -> Result<(), Failure> {
     let (stop, output) = (Stop::new(), arguments.client.output());
-    let mut inputs = Inputs::new(&arguments.files, format, stop.clone())?;
+    let inputs = Inputs::new(&arguments.files, format, stop.clone())?;
     if arguments.dry_run {
         return inputs.preview(output).await;
     }
-    let has_pipe = inputs.length().is_none();
-    let may_ask = !has_pipe && !arguments.yes && !output.is_json() && is_interactive();
-    inputs.is_thorough = may_ask;
     let mut signal = std::pin::pin!(stop_signal()?);
     // A pipe ends with its writer, so a hangup need not end this command.
-    let _hangup = has_pipe.then(hangup_signal).transpose()?;
+    let _hangup = hangup_signal()?;
     let client = arguments.client.connect_patiently()?;
     let verifying = arguments.proof.verifying(&client)?;
-    let mut name =
-        RunName::new(arguments.idempotency_key.as_deref(), has_pipe, verifying.is_some())?;
+    let mut name = RunName::new(arguments.idempotency_key.as_deref(), verifying.is_some())?;
     // A wrong address, key or token shows now, and not when a quiet pipe brings its first line.
     let wait = arguments.wait.wait();
     let probe = client.append(key, Vec::<Vec<u8>>::new()).wait(wait);
@@ -77,17 +73,16 @@ pub(super) async fn run(
         sent = send(probe, None, &retries) => drop(sent.map_err(failure_at_start)?),
         () = &mut signal => stop.asked.cancel(),
     }
-    let bar = progress(inputs.length(), ProgressUnit::Bytes);
+    let bar = progress(None, ProgressUnit::Bytes);
     retries.bar = bar.clone();
     retries.waits_for_token = arguments.client.trust.has_token_file();
-    let stamp = inputs.stamp().filter(|_| !name.is_given());
     let batches = Batches::start(inputs, bar.clone(), name.events_max(), name.is_given())?;
     let (mut summary, confirmed) = (Summary::default(), AtomicU64::new(0));
     let interrupted = async {
         stop.asked.run_until_cancelled(signal).await;
         let mut again = std::pin::pin!(stop_signal()?);
         stop.asked.cancel();
-        if has_pipe && !io::stdin().is_terminal() {
+        if !io::stdin().is_terminal() {
             let seconds = WRITER_GRACE.as_secs();
             bar.suspend(|| say(format_args!("stopping: the pipe is read until its writer ends, for at most {seconds} s; a second signal ends that")));
             tokio::select! {
@@ -112,11 +107,6 @@ pub(super) async fn run(
             let Some(events) = batches.next().await? else { break };
             if number == 1 {
                 name.expect_in_time(&client, key, &events[0]).await?;
-                let has_warnings =
-                    warn_of_repetition(&client, key, stamp, &bar).await || batches.has_warnings();
-                if has_warnings && may_ask {
-                    confirm(&bar).await?;
-                }
             }
             let not_utf8 = events.iter().filter(|event| str::from_utf8(event).is_err()).count();
             let count = events.len();
@@ -151,64 +141,29 @@ pub(super) async fn run(
         sent = sent.and(Err(Failure::unexpected(format!("a signal stopped the command {what}"))));
     }
     bar.finish_and_clear();
-    summary.warn(may_ask);
+    summary.warn();
     if let Err(mut failure) = sent {
         // The earlier run has appended more than this one can count.
         if is_other_input {
             return Err(failure);
         }
-        if has_pipe {
-            failure = failure.hint(match batches.stop().await - summary.events {
+        failure = failure.hint(match batches.stop().await - summary.events {
                 0 => "no complete event that was read is missing from the ledger".to_owned(),
                 held => format!("the command held {held} events that the ledger has not confirmed; resend any that are missing, with the rest of the input"),
-            });
-        }
+        });
         if summary.events > 0 {
             failure = failure.hint(format!(
                 "the first {} events of the input are in the ledger",
                 summary.events
             ));
         }
-        return Err(failure.maybe_hint(name.how_to_go_on(has_pipe)));
+        return Err(failure.maybe_hint(name.how_to_go_on()));
     }
     if verifying.is_some() && summary.events > 0 {
         say("verified: the ledger has what was sent");
     }
     let text = summary.show(key);
     output.print(&text, &summary).map_err(|failure| failure.after(text))
-}
-
-fn is_interactive() -> bool {
-    io::stdin().is_terminal() && io::stdout().is_terminal() && io::stderr().is_terminal()
-}
-
-/// Returns whether an earlier run has begun to send the same files.
-async fn warn_of_repetition(
-    client: &Client,
-    key: &[u8],
-    stamp: Option<[u8; 32]>,
-    bar: &ProgressBar,
-) -> bool {
-    let Some(stamp) = stamp else { return false };
-    let is_repeated = was_begun(client, key, &stamp).await;
-    if is_repeated {
-        bar.suspend(|| {
-            say("warning: an earlier run started sending these files to this key; this run appends all their events again");
-            say("hint: with --source NAME, each event is appended once");
-        });
-    }
-    is_repeated
-}
-
-async fn confirm(bar: &ProgressBar) -> Result<(), Failure> {
-    let (sender, answer) = tokio::sync::oneshot::channel();
-    let bar = bar.clone();
-    // Not of the runtime's pool: after a signal, the program must not wait for an answer.
-    std::thread::spawn(move || {
-        let question = "appending cannot be undone; continue despite the warnings?";
-        sender.send(bar.suspend(|| is_accepted(question, io::stdin().lock())))
-    });
-    if answer.await == Ok(true) { Ok(()) } else { Err(Failure::user("nothing was written")) }
 }
 
 /// How long a request is repeated.
@@ -305,11 +260,10 @@ impl Summary {
         self.split += appended.split;
     }
 
-    /// `is_checked` says that the check has warned of the contents already.
-    fn warn(&self, is_checked: bool) {
+    fn warn(&self) {
         let Summary { events, not_json, not_utf8, seems_json, split, .. } = *self;
         let contents = ContentCounts { events, not_json, not_utf8, seems_json };
-        for warning in contents.warnings().iter().filter(|_| !is_checked) {
+        for warning in contents.warnings() {
             format!("warning: {warning}").lines().for_each(say);
         }
         if split > 0 {

@@ -18,10 +18,8 @@ use crate::codec::Hex;
 const NAME_LENGTH_MAX: usize = 200;
 /// The ledger's 24 hours, less a margin for clocks and for the way to the first batch.
 const REPEATABLE_FOR: Duration = Duration::from_secs(24 * 60 * 60 - 5 * 60);
-/// A name that the command has made is this, the second of its making, `-`, and 16 random digits.
+/// A name that a release up to 0.1.5 has made for an interrupted run is this, the second of its making, `-`, and 16 random digits.
 const OWN_NAME_START: &str = "resume-";
-/// An index that no ledger reaches.
-const NO_INDEX: u64 = 1 << 52;
 
 /// Stored for each name that a user has given. It has no hash of an event.
 #[derive(Serialize, Deserialize)]
@@ -32,7 +30,6 @@ struct RunRecord {
 
 pub(super) struct RunName {
     text: Option<String>,
-    is_given: bool,
     is_proved: bool,
     /// The first event of the run that is recorded under this name.
     recorded_index: Option<u64>,
@@ -45,12 +42,7 @@ fn now() -> Duration {
 }
 
 impl RunName {
-    /// Makes a name for files, unless one is given. A proof that the events are new needs keys that no run had before.
-    pub(super) fn new(
-        given: Option<&str>,
-        has_pipe: bool,
-        is_proved: bool,
-    ) -> Result<RunName, Failure> {
+    pub(super) fn new(given: Option<&str>, is_proved: bool) -> Result<RunName, Failure> {
         if let Some(name) = given
             && !((1..=NAME_LENGTH_MAX).contains(&name.len())
                 && name.bytes().all(|byte| byte.is_ascii_graphic()))
@@ -59,19 +51,12 @@ impl RunName {
                 "--idempotency-key has 1 to {NAME_LENGTH_MAX} visible ASCII characters, found `{name}`"
             )));
         }
-        let own = || format!("{OWN_NAME_START}{}-{:016x}", now().as_secs(), rand::random::<u64>());
-        let text = given.map(str::to_owned).or_else(|| (!has_pipe && !is_proved).then(own));
-        Ok(RunName {
-            text,
-            is_given: given.is_some(),
-            is_proved,
-            recorded_index: None,
-            has_begun: false,
-        })
+        let text = given.map(str::to_owned);
+        Ok(RunName { text, is_proved, recorded_index: None, has_begun: false })
     }
 
     pub(super) fn is_given(&self) -> bool {
-        self.is_given
+        self.text.is_some()
     }
 
     /// When the command has made this name, in seconds since 1970.
@@ -82,7 +67,7 @@ impl RunName {
 
     /// Each batch costs a round trip. But a user's name must repeat the batches of earlier versions.
     pub(super) fn events_max(&self) -> usize {
-        let is_short = self.made_at().is_none() && (self.is_given || self.is_proved);
+        let is_short = self.made_at().is_none() && (self.is_given() || self.is_proved);
         if is_short { RECEIPTS_MAX } else { 4 * RECEIPTS_MAX }
     }
 
@@ -161,16 +146,10 @@ impl RunName {
     }
 
     /// The next step after a failure.
-    pub(super) fn how_to_go_on(&self, has_pipe: bool) -> Option<String> {
-        if !self.has_begun {
-            return None;
-        }
-        match &self.text {
-            Some(_) if self.is_given => Some("run the same command again within 24 hours of its first start: it appends only what is missing".to_owned()),
-            Some(name) => Some(format!("to append only the rest, run the same command with --idempotency-key {name} within 24 hours")),
-            None if has_pipe => None,
-            None => Some("the same command would append these events again; with --source NAME, a load can be resumed".to_owned()),
-        }
+    pub(super) fn how_to_go_on(&self) -> Option<&'static str> {
+        (self.has_begun && self.is_given()).then_some(
+            "run the same command again within 24 hours of its first start: it appends only what is missing",
+        )
     }
 }
 
@@ -178,15 +157,4 @@ impl fmt::Display for RunName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.text.as_deref().unwrap_or_default())
     }
-}
-
-/// Whether a run over the files of this stamp has asked the same within 24 hours.
-///
-/// A node has no route to look an idempotency key up. But it refuses a delete whose condition cannot be true with 422
-/// if another request has used the key, and else with 412. That writes no entry, and needs no right to read.
-pub(super) async fn was_begun(client: &Client, stream: &[u8], stamp: &[u8; 32]) -> bool {
-    let name = Sha256::new_with_prefix(stamp).chain_update(stream).finalize();
-    let question = client.delete(stream).if_index(NO_INDEX + u64::from(rand::random::<u32>()));
-    let answer = question.idempotency_key(format!("append-{}", Hex(&name[..16]))).send().await;
-    answer.is_err_and(|error| error.code() == Some(ErrorCode::IdempotencyMismatch))
 }

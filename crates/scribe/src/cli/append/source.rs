@@ -1,6 +1,5 @@
 //! `scribe append --source`: starts the source on a thread, shows its progress, and says what it has done.
 
-use std::cell::Cell;
 use std::io::{self, IsTerminal as _};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -17,9 +16,9 @@ use scribe_ship::sources::row_keys::KeylessRows;
 use scribe_ship::sources::sender::Sender;
 use scribe_ship::sources::source::Source;
 use scribe_ship::sources::status::{Counts, Status, count_of};
-use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+use super::advice::command_with;
 use super::{Arguments, print_preview};
 use crate::cli::common::erasure::erasures::{entries, in_words};
 use crate::cli::common::serving::metrics::serve_metrics_at;
@@ -43,15 +42,14 @@ struct Job {
 }
 
 /// # Errors
-/// Exit 1 for a file that is held back or a refusal, 2 for a ledger that stays away, 3 for a gap or a failed check.
+/// Exit 1 for a file that is held back or a refusal, 2 for a pending line or a ledger that stays away, 3 for a gap or a failed check.
 pub(super) async fn run(
     arguments: Arguments,
     name: &str,
     key: Vec<u8>,
     format: InputFormat,
 ) -> Result<(), Failure> {
-    let header =
-        Header::new(name, &key, splitting(&format)).map_err(|error| failure(error, name))?;
+    let header = Header::new(name, &key).map_err(|error| failure(error, name))?;
     let (is_following, output) = (arguments.follow, arguments.client.output());
     let writes = arguments.writes();
     let mut signal = std::pin::pin!(stop_signal()?);
@@ -75,16 +73,11 @@ pub(super) async fn run(
     let abort = CancellationToken::new();
     let _abort_at_exit = abort.clone().drop_guard();
     let remote = Remote {
-        client,
         verifying,
-        stream: key,
-        runtime: Handle::current(),
         retry_for: arguments.retry_for,
         has_token_file: arguments.client.trust.has_token_file(),
-        has_reached_ledger: Cell::new(false),
-        wait: Cell::new(Wait::Appended),
         abort: abort.clone(),
-        status: status.clone(),
+        ..Remote::new(client, key, status.clone())
     };
     let (stop_sender, stop) = mpsc::channel();
     let (ended_sender, mut ended) = tokio::sync::oneshot::channel();
@@ -120,20 +113,6 @@ pub(super) async fn run(
     }
     let stopped = failure(Error::Stopped, name);
     Err(if writes { with_progress(stopped, &counts) } else { stopped })
-}
-
-/// The flags that decide which events a file has. CSV must be valid text, so its encoding can differ from file to file.
-fn splitting(format: &InputFormat) -> String {
-    let encoding = format.encoding.map(|encoding| encoding.name()).filter(|name| *name != "UTF-8");
-    let encoding = encoding.map(|name| format!(" --encoding {name}")).unwrap_or_default();
-    match &format.layout.events_in {
-        _ if format.csv.is_some() => format
-            .csv_header
-            .as_ref()
-            .map_or_else(|| "--csv".to_owned(), |names| format!("--csv --header {names}")),
-        Some(path) => format!("--events-in {path}{encoding}"),
-        None => format!("--lines{encoding}"),
-    }
 }
 
 /// Never ends.
@@ -183,6 +162,7 @@ impl Job {
         let failed = |error: Error| failure(error, &header.name);
         let source = self.source().map_err(failed)?;
         let daily_limit = remote.expect_rights(header, arguments.writes()).map_err(failed)?;
+        let source = source.with_settled_format().map_err(failed)?;
         if arguments.check {
             return self.check(source);
         }
@@ -238,8 +218,10 @@ impl Job {
                 count_of(counts.held_files, "file")
             )));
         }
+        expect_nothing_pending(counts.unfinished_lines + counts.incomplete_files)?;
         if remote.verifying.is_some() {
-            return self.check(self.source().map_err(failed)?);
+            return self
+                .check(self.source().and_then(Source::with_settled_format).map_err(failed)?);
         }
         Ok(())
     }
@@ -365,10 +347,7 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
         );
         add(counts.known_files, "file", "already sent", "already sent");
     }
-    let pending = match is_following {
-        true => "pending until a newline or 5 minutes of inactivity",
-        false => "pending until a newline or 5 minutes of inactivity; run this command again then",
-    };
+    let pending = "pending until a newline or 5 minutes of inactivity";
     add(counts.unfinished_lines, "incomplete line", pending, pending);
     add(counts.incomplete_files, "incomplete file", "waits", "wait");
     add(counts.held_files, "file", "is held back", "are held back");
@@ -427,6 +406,7 @@ fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result
             count_of(report.unchecked_files, "file")
         )));
     }
+    expect_nothing_pending(report.unfinished_lines)?;
     if is_proved {
         let erased = if erased > 0 {
             "; that the others are erased is unverified; `scribe audit` verifies it"
@@ -438,9 +418,21 @@ fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result
     Ok(())
 }
 
+fn expect_nothing_pending(files: u64) -> Result<(), Failure> {
+    if files == 0 {
+        return Ok(());
+    }
+    Err(Failure::unexpected(format!("the end of {} is not in the ledger yet", count_of(files, "file")))
+        .hint("run the command again later; if a file is complete and only lacks its last newline, add that with `echo >> FILE`"))
+}
+
 fn failure(error: Error, name: &str) -> Failure {
     match error {
         Error::Refused { rule, hint } => Failure::user(rule).hint(hint),
+        Error::NeedsRowKey { rule, hints, fields } => hints
+            .into_iter()
+            .fold(Failure::user(rule), Failure::hint)
+            .hint(format!("run: {}", command_with(&["--row-key", &fields]))),
         Error::Ledger(error) => error.into(),
         Error::SecondSender => Failure::unexpected(format!(
             "source {name} is already in use by another process; no event was duplicated"

@@ -1,0 +1,221 @@
+//! How a source splits its files: as its flags say; else as it has recorded; else by the files' names; else as JSON.
+
+use std::collections::HashSet;
+use std::io::BufRead as _;
+use std::path::Path;
+
+use scribe_convert::rows;
+use scribe_events::compressed_files::without_ending;
+use scribe_events::envelope::is_path;
+use scribe_events::input::InputFormat;
+use scribe_events::text::{self, Scrutiny};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::equality::Fields;
+use super::error::Error;
+use super::ledger::Ledger;
+use super::listing::{ListedFile, private_hash, shown};
+use super::position::Header;
+use super::reading::{Events, Progress, is_document};
+use super::row_keys::fields_of;
+use super::snapshot::Snapshot;
+use super::source::Source;
+
+/// The value of `--row-key` for files that never overlap.
+const NO_ROW_KEY: &str = "none";
+
+/// What each record of a source says about it.
+#[derive(Deserialize)]
+pub(super) struct Recorded {
+    pub(super) stream: String,
+    splitting: String,
+    #[serde(default)]
+    row_key: Vec<String>,
+}
+
+impl Recorded {
+    /// `None` for a new source, and for records that loading the source will reject.
+    pub(super) fn of(ledger: &dyn Ledger, header: &Header) -> Result<Option<Recorded>, Error> {
+        // The keys come first, because a position may be older than the row key.
+        for key in [header.keys_key(), header.position_key(1)] {
+            if let Some(version) = ledger.latest(&[key])?.pop().flatten() {
+                return Ok(version.value.and_then(|value| serde_json::from_slice(&value).ok()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Fills in what the flags leave open. It is the reverse of [`splitting`].
+    fn complete(&self, format: &mut InputFormat) {
+        if let Some(rest) = self.splitting.strip_prefix("--csv") {
+            if !has_flag(format) {
+                format.csv = Some(rows::Options::default());
+            }
+            let header = rest.strip_prefix(" --header ").map(str::to_owned);
+            format.csv_header = format.csv_header.take().or(header);
+            return;
+        }
+        let (flag, encoding) =
+            self.splitting.rsplit_once(" --encoding ").unwrap_or((&self.splitting, ""));
+        format.encoding = format.encoding.or_else(|| encoding.parse().ok());
+        if !has_flag(format) {
+            format.layout.events_in = flag.strip_prefix("--events-in ").map(str::to_owned);
+        }
+    }
+}
+
+fn has_flag(format: &InputFormat) -> bool {
+    is_document(format) || format.layout.only_lines
+}
+
+/// The flags that decide which events a file has. CSV must be valid text, so its encoding can differ from file to file.
+pub(super) fn splitting(format: &InputFormat) -> String {
+    let encoding = format.encoding.map(|encoding| encoding.name()).filter(|name| *name != "UTF-8");
+    let encoding = encoding.map(|name| format!(" --encoding {name}")).unwrap_or_default();
+    match &format.layout.events_in {
+        _ if format.csv.is_some() => format
+            .csv_header
+            .as_ref()
+            .map_or_else(|| "--csv".to_owned(), |names| format!("--csv --header {names}")),
+        Some(path) => format!("--events-in {path}{encoding}"),
+        None => format!("--lines{encoding}"),
+    }
+}
+
+/// Whether a name ends in `.csv` or `.tsv`, in any case, and also before the ending of a compressed file.
+pub(super) fn has_table_name(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    let name = without_ending(name.as_bytes());
+    name.ends_with(b".csv") || name.ends_with(b".tsv")
+}
+
+/// Whether the file is one JSON array. The survey reports a file that cannot be read.
+fn is_one_array(file: &ListedFile, format: &InputFormat) -> bool {
+    let parse = || {
+        let bytes = Snapshot::take(file).ok()?.read_from(0).ok()?;
+        let mut text = text::open(bytes, format.encoding, Scrutiny::File).ok()?.text;
+        text.fill_buf().ok()?.trim_ascii_start().starts_with(b"[").then_some(())?;
+        serde_json::from_reader::<_, IgnoredAny>(text).ok()
+    };
+    parse().is_some()
+}
+
+impl<'a> Source<'a> {
+    /// The same source, with the format and the row key that it will use.
+    ///
+    /// # Errors
+    /// The ledger refuses, or the files are tables or lists and `--row-key` is missing.
+    pub fn with_settled_format(mut self) -> Result<Source<'a>, Error> {
+        let recorded = Recorded::of(self.ledger, &self.header)?;
+        let has_row_key_flag = self.has_row_key();
+        // A source of an earlier release may have a field of that name as its key.
+        if self.format.row_key == [NO_ROW_KEY]
+            && recorded.as_ref().is_none_or(|recorded| recorded.row_key != [NO_ROW_KEY])
+        {
+            self.format.row_key.clear();
+        }
+        match &recorded {
+            Some(recorded) => recorded.complete(&mut self.format),
+            None if has_flag(&self.format) => {}
+            None => self.take_format_of_files(),
+        }
+        self.header.splitting = splitting(&self.format);
+        self.header.row_key.clone_from(&self.format.row_key);
+        match recorded {
+            _ if has_row_key_flag => Ok(self),
+            // Loading the source says what differs.
+            Some(it)
+                if it.stream != self.header.stream || it.splitting != self.header.splitting =>
+            {
+                Ok(self)
+            }
+            Some(Recorded { row_key, .. }) if !row_key.is_empty() => {
+                let fields = scribe_proof::readable::line(&row_key.join(","));
+                let rule = format!("the source {} requires --row-key {fields}", self.header.name);
+                Err(Error::NeedsRowKey { rule, hints: Vec::new(), fields })
+            }
+            _ if is_document(&self.format) => Err(self.demand_for_row_key()),
+            _ => Ok(self),
+        }
+    }
+
+    fn take_format_of_files(&mut self) {
+        let files = self.list().files;
+        // A follower may start before its first file.
+        let are_tables = match files.is_empty() {
+            true => self.lister.arguments.iter().all(|argument| has_table_name(argument)),
+            false => files.iter().all(|file| has_table_name(&file.path)),
+        };
+        if are_tables {
+            self.format.csv = Some(rows::Options::default());
+        } else if files.iter().any(|file| is_one_array(file, &self.format)) {
+            self.format.layout.events_in = Some(".".to_owned());
+        } else {
+            self.expects_json = true;
+        }
+    }
+
+    fn demand_for_row_key(&mut self) -> Error {
+        let files = self.list().files;
+        let columns = |file: &ListedFile| Some((shown(&file.path), self.columns_of(file).ok()??));
+        let (hint, fields) = match files.iter().rev().find_map(columns) {
+            None => (None, "FIELDS".to_owned()),
+            Some((name, Columns { unique, all })) => match unique.first() {
+                Some(first) => {
+                    let hint = format!(
+                        "these columns are unique in {name}: {}; choose an ID, and never a name or an email address",
+                        unique.join(", ")
+                    );
+                    (Some(hint), first.clone())
+                }
+                None => {
+                    let hint = format!(
+                        "no single column is unique in {name}; name several that never change"
+                    );
+                    (Some(hint), all.join(","))
+                }
+            },
+        };
+        let none = "if no row is ever in two files, as in a log, use --row-key none".to_owned();
+        Error::NeedsRowKey {
+            rule: "a source of tables or of lists of events needs --row-key, so that a later export doubles no row and brings no erased one back; nothing was written".to_owned(),
+            hints: hint.into_iter().chain([none]).collect(),
+            fields,
+        }
+    }
+
+    /// `None` if the file has no row with a field that can be a key.
+    fn columns_of(&self, file: &ListedFile) -> Result<Option<Columns>, Error> {
+        let snapshot = Snapshot::take(file)?;
+        let mut events = Events::open(&snapshot, &self.format, Progress::default())?;
+        let mut next = events.read()?;
+        let first = next.as_ref().and_then(|row| serde_json::from_slice(&row.bytes).ok());
+        let Some(Fields(fields)) = first else { return Ok(None) };
+        let is_usable = |name: &String| {
+            let value =
+                next.as_ref().and_then(|row| fields_of(&row.bytes, std::slice::from_ref(name)));
+            is_path(name)
+                && !name.contains(|it: char| it == ',' || it.is_control())
+                && value.is_some()
+        };
+        let all = Vec::from_iter(fields.into_iter().map(|(name, _)| name).filter(is_usable));
+        let mut unique = Vec::from_iter(all.iter().map(|name| (name.clone(), HashSet::new())));
+        while let Some(row) = next.filter(|_| !unique.is_empty()) {
+            unique.retain_mut(|(name, seen)| {
+                fields_of(&row.bytes, std::slice::from_ref(name))
+                    .is_some_and(|value| seen.insert(private_hash(value)))
+            });
+            next = events.read()?;
+        }
+        let unique = unique.into_iter().map(|(name, _)| name).collect();
+        Ok((!all.is_empty()).then_some(Columns { all, unique }))
+    }
+}
+
+/// The fields of a file's first row that can be a part of a row key.
+struct Columns {
+    all: Vec<String>,
+    /// Those that have another value in each row.
+    unique: Vec<String>,
+}
