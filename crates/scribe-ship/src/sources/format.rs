@@ -21,6 +21,7 @@ use super::reading::{Events, Progress, is_document};
 use super::row_keys::fields_of;
 use super::snapshot::Snapshot;
 use super::source::Source;
+use super::survey::Depth;
 
 /// The value of `--row-key` for files that never overlap.
 const NO_ROW_KEY: &str = "none";
@@ -117,7 +118,9 @@ impl<'a> Source<'a> {
         }
         match &recorded {
             Some(recorded) => recorded.complete(&mut self.format),
-            None if has_flag(&self.format) => {}
+            // With `--encoding utf-8`, the user says that other bytes are damage.
+            None if has_flag(&self.format) && self.format.encoding.is_some() => {}
+            None if has_flag(&self.format) => self.first_depth = Depth::Text,
             None => self.take_format_of_files(),
         }
         self.header.splitting = splitting(&self.format);
@@ -152,7 +155,7 @@ impl<'a> Source<'a> {
         } else if files.iter().any(|file| is_one_array(file, &self.format)) {
             self.format.layout.events_in = Some(".".to_owned());
         } else {
-            self.expects_json = true;
+            self.first_depth = Depth::Json;
         }
     }
 

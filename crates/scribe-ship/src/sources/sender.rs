@@ -406,10 +406,9 @@ impl<'a> Sender<'a> {
         if self.source.catalog.len() > 0 {
             return Ok(surveyed);
         }
-        let depth = if self.source.expects_json { Depth::Json } else { Depth::Whole };
         for snapshot in files {
             self.source.status.counts().surveyed_bytes += snapshot.file.stamp.size;
-            let file = self.source.survey(snapshot.clone(), depth);
+            let file = self.source.survey(snapshot.clone(), self.source.first_depth);
             let problem = match &file {
                 Ok(file) => file.objection(),
                 Err(Error::File(problem)) => Some(problem),

@@ -34,8 +34,8 @@ pub struct Source<'a> {
     pub(super) catalog: Catalog,
     pub(super) keys: KnownKeys,
     pub(super) status: Status,
-    /// The source is new, and neither a flag nor a name says that its files are anything but JSON lines.
-    pub(super) expects_json: bool,
+    /// What the files must be while the source is new.
+    pub(super) first_depth: Depth,
     pub(super) is_following: bool,
     /// Whether `--from-end` still has to give the old files their positions.
     pub(super) is_from_end: bool,
@@ -105,7 +105,7 @@ impl<'a> Source<'a> {
             catalog: Catalog::default(),
             keys: KnownKeys::default(),
             status,
-            expects_json: false,
+            first_depth: Depth::Whole,
             is_following: false,
             is_from_end: false,
             is_dry_run: false,

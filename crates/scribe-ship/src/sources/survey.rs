@@ -65,6 +65,8 @@ pub(super) enum Depth {
     /// A log is only opened.
     Known,
     Whole,
+    /// As `Whole`, and each line must be UTF-8.
+    Text,
     /// As `Whole`, and each line must be JSON.
     Json,
 }
@@ -259,8 +261,8 @@ fn read_lines(
     let mut next = Some(first);
     while let Some(event) = next {
         let is_unfinished = event.may_be_incomplete && !is_final;
-        if depth == Depth::Json && whole.objection.is_none() {
-            whole.objection = objection_unless_json(&event, is_unfinished);
+        if matches!(depth, Depth::Text | Depth::Json) && whole.objection.is_none() {
+            whole.objection = objection_to_line(&event, depth, is_unfinished);
         }
         if is_unfinished {
             whole.has_unfinished_line = true;
@@ -288,12 +290,17 @@ fn read_lines(
     Ok(whole)
 }
 
-/// An unfinished line need only begin as a JSON object does.
-fn objection_unless_json(event: &Event, is_unfinished: bool) -> Option<FileProblem> {
+/// A line that is not whole may end inside a character, and need only begin as a JSON object does.
+fn objection_to_line(event: &Event, depth: Depth, is_unfinished: bool) -> Option<FileProblem> {
+    let is_part = is_unfinished || event.is_remainder || event.ending == EventEnd::Limit;
     let (rule, hint) = match event_content_type(&event.bytes) {
         MEDIA_JSON => return None,
+        "" if !is_part => (
+            "UTF-8",
+            "name the file's encoding, as in --encoding windows-1252; if only some lines are damaged, --lines --encoding utf-8 stores their bytes",
+        ),
+        _ if depth == Depth::Text => return None,
         _ if is_unfinished && event.bytes.trim_ascii_start().starts_with(b"{") => return None,
-        "" => ("UTF-8", "name the file's encoding, as in --encoding windows-1252"),
         _ => (
             "JSON",
             "for a table, add --csv; for plain text or a log with damaged lines, add --lines",

@@ -1,4 +1,4 @@
-//! `scribe append`: files as people bring them, a slow pipe, and a node that goes away.
+//! `scribe append`: input as people bring it, a slow pipe, and a node that goes away.
 
 use std::fs;
 use std::io::Write as _;
@@ -47,14 +47,11 @@ fn events_are_found_however_they_were_saved() {
     ];
     for (number, (make, events)) in cases.iter().enumerate() {
         let line =
-            format!("{make} | tee file | scribe append s{number} && scribe append s{number} file");
+            format!("{make} | tee file | scribe append s{number} && scribe append s{number} <file");
         expect(&node, 0, "events appended to s", &line);
         assert_eq!(stored(&node.url, &format!("s{number}")), events.repeat(2), "{make}");
     }
     expect(&node, 0, "2 of 2 events are not JSON", r"printf 'note\n{},\n' | scribe append shreds");
-    let rotated =
-        "echo 1 >r1; echo 2 >r0; mkfifo rp; (exec 3>rp; mv r0 r1) & scribe append rotated rp r1";
-    expect(&node, 2, "as by a rotation", rotated);
     expect(&node, 0, "1 of 2 events are not JSON", r"printf '{}\n{\n' | scribe append mixed");
     expect(&node, 0, "1 event appended", r"printf 'user=eve\ruser=admin' | scribe append return");
     expect(&node, 0, "--encoding", r"printf 'caf\xe9 noir\n' | scribe append bytes");
@@ -72,35 +69,39 @@ fn events_are_found_however_they_were_saved() {
 }
 
 #[test]
-fn a_fault_in_any_file_stops_the_command_before_it_writes() {
+fn file_without_a_source_is_refused_with_the_command_that_works() {
     let node = Served::start();
-    fs::write(node.path("good"), "a\n").unwrap();
+    let obey = |line: &str| format!("eval \"$({line} 2>&1 | sed -n 's/^hint: run: //p')\"");
+    expect(&node, 0, "", r"echo '{}' >'a log'; printf 'id,user\n1,ann\n2,ann\n' >t.csv");
+    for (words, line) in [
+        (
+            "run: scribe append audit/shop 'a log' --source shop\n",
+            "scribe append audit/shop 'a log'",
+        ),
+        ("--write sources/s/ --read sources/s/", "scribe append s . --dry-run"),
+        ("--source s\n", "scribe append s 'a*' --server http://127.0.0.1:21999"),
+        ("t.csv --source hr --row-key id\n", "scribe append hr t.csv"),
+        ("`< FILE`", "scribe append s t.csv --idempotency-key once"),
+    ] {
+        expect(&node, 1, words, line);
+    }
+    assert!(["audit/shop", "s", "hr"].iter().all(|key| stored(&node.url, key).is_empty()));
+    for events in ["1 event appended", "0 events appended"] {
+        expect(&node, 0, events, &obey("scribe append audit/shop 'a log'"));
+    }
+    expect(&node, 1, "--source shop2\n", "scribe append other/shop 'a log'");
+    expect(&node, 0, "2 events appended", "scribe append hr t.csv --source people --row-key id");
+    expect(&node, 1, "--source people --row-key id\n", "scribe append hr t.csv");
+    expect(&node, 0, "0 events appended", &obey("scribe append hr t.csv"));
+}
+
+#[test]
+fn input_that_is_cut_off_says_how_much_is_stored() {
+    let node = Served::start();
     fs::write(node.path("cut"), "[\n{\"a\":1},\n{\"a\"").unwrap();
-    fs::write(node.path("long"), vec![b'x'; 17 << 20]).unwrap();
-    expect(&node, 1, "line 3", "scribe append s good cut");
-    expect(&node, 1, "line 1", "scribe append s good long");
-    expect(
-        &node,
-        1,
-        "a comment before it",
-        r"printf '// March\n[\n1]' >noted; scribe append s noted",
-    );
-    expect(&node, 1, "missing", "scribe append s good missing");
-    expect(&node, 1, "directory", "scribe append s good .");
-    expect(
-        &node,
-        1,
-        "cut off",
-        "seq 9999 | gzip | head -c -4 >cut.gz; scribe append s good cut.gz",
-    );
-    assert!(stored(&node.url, "s").is_empty());
-    expect(
-        &node,
-        1,
-        "the first 1 events of the input are in the ledger",
-        "cat cut | scribe append s",
-    );
-    expect(&node, 0, "3 events appended", "scribe append t cut --lines");
+    expect(&node, 1, "missing", "scribe append s missing");
+    expect(&node, 1, "the first 1 events of the input are in the ledger", "scribe append s <cut");
+    expect(&node, 0, "3 events appended", "scribe append t --lines <cut");
 }
 
 #[test]
@@ -112,7 +113,7 @@ fn named_run_appends_only_what_is_missing() {
         .unwrap();
     let cut = "head -c 12000000 all | scribe append s --idempotency-key run";
     expect(&node, 1, "the first 1000 events", cut);
-    let whole = "scribe append s all --idempotency-key run";
+    let whole = "scribe append s <all --idempotency-key run";
     expect(&node, 0, "1100 events appended to s, 1000 already sent", whole);
     expect(
         &node,
@@ -124,27 +125,25 @@ fn named_run_appends_only_what_is_missing() {
 }
 
 #[test]
-fn repetition_appends_only_new_lines_or_says_that_it_doubles() {
+fn repetition_appends_only_new_lines() {
     let node = Served::start();
     for count in [10, 20, 30, 1_500, 1_700] {
         expect(
             &node,
             0,
             "appended",
-            &format!("seq {count} >log; scribe append s log --idempotency-key log"),
+            &format!("seq {count} >log; scribe append s <log --idempotency-key log"),
         );
         assert_eq!(stored(&node.url, "s").len(), count);
     }
-    expect(&node, 1, "", "scribe append t log 2>&1 | grep -q warning");
-    expect(&node, 0, "this run appends all their events again", "scribe append t log");
-    // A name that the command has made says when.
-    let old = "scribe append u log --idempotency-key resume-1700000000-0123456789abcdef";
+    // A name that an earlier release has made says when.
+    let old = "scribe append u <log --idempotency-key resume-1700000000-0123456789abcdef";
     expect(&node, 1, "began at 2023-11-14", old);
     assert!(stored(&node.url, "u").is_empty());
 }
 
 #[test]
-fn warnings_come_before_anything_is_written() {
+fn dry_run_warns_and_writes_nothing() {
     let node = Served::start();
     for (words, make) in [
         ("--events-in Records", r#"echo '{"Records":[{"a":1},{"a":2}]}' >f; FLAGS="#),
@@ -162,10 +161,8 @@ fn warnings_come_before_anything_is_written() {
             r"printf 'Level,Task Category\n1,2,3\n4,5,6\n' >f; FLAGS=--csv",
         ),
     ] {
-        expect(&node, 0, words, &format!("{make}; scribe append s f --dry-run $FLAGS"));
+        expect(&node, 0, words, &format!("{make}; scribe append s <f --dry-run $FLAGS"));
     }
-    let at_terminal = r#"printf '{}\n{\n' >f; echo n | script -qec 'scribe append s f' /dev/null"#;
-    expect(&node, 1, "despite the warnings? [y/N]", at_terminal);
     assert!(stored(&node.url, "s").is_empty());
 }
 

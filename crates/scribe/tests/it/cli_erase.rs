@@ -102,7 +102,7 @@ fn results_of_a_search_are_erased_and_the_stream_goes_on() {
         "{\"u\":\"ann\"}\n{\"u\":\"bob\"}\n{\"x\":1}\n{\"u\":\"ann\"}\n",
     )
     .unwrap();
-    run(&node, 0, "append log events");
+    node.append_from("log", "events");
     list_results(&node, "ann", "log", "u=ann");
     says(&node, 0, "erase log --indexes-from ann", "would erase 2 values of 1 key");
     says(

@@ -75,9 +75,8 @@ fn each_rule_shows_what_it_covers_and_a_name_that_covers_nothing_gets_a_warning(
 fn request_shows_all_that_its_confirmation_erases() {
     let node = Served::start();
     fs::write(node.path("events"), "{\"u\":\"ann\"}\n".repeat(30)).unwrap();
-    for line in ["append s events", "erasure guard --delay 1h"] {
-        run(&node, 0, line);
-    }
+    node.append_from("s", "events");
+    run(&node, 0, "erasure guard --delay 1h");
     list_results(&node, "ann", "s", "u=ann");
     let (_, outcome, _) = node.run(&["erase", "s", "--indexes-from", "ann", "--yes", "--json"]);
     let request =

@@ -32,7 +32,7 @@ fn with_evidence() -> Served {
         "no JSON",
     ];
     fs::write(served.path("events"), events.join("\n")).unwrap();
-    served.ok(&["append", "log", "events"]);
+    served.append_from("log", "events");
     served.ok(&["index", "add", "log", "user", "--time", "time"]);
     served.ok(&[&["prove", "--out", "march.evidence"], &MARCH[..]].concat());
     served
@@ -174,7 +174,7 @@ fn list_and_history_of_any_length_are_one_file() {
     fs::write(served.path("keys"), lines.collect::<String>()).unwrap();
     served.ok(&["import", "keys", "--format", "bulk"]);
     fs::write(served.path("events"), "event\n".repeat(1_000)).unwrap();
-    served.ok(&["append", "log", "events"]);
+    served.append_from("log", "events");
     served.ok(&["prove", "--prefix", "k/", "--out", "list"]);
     assert!(
         verify(&served, "list", &["--prefix", "k/"])

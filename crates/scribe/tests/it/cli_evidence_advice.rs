@@ -16,7 +16,7 @@ fn ledger(events: &[impl ToString]) -> Served {
     let lines: Vec<String> = events.iter().map(ToString::to_string).collect();
     fs::write(served.path("vkey"), out(&served, "checkpoint --print vkey")).unwrap();
     fs::write(served.path("events"), lines.join("\n")).unwrap();
-    out(&served, "append log events");
+    served.append_from("log", "events");
     out(&served, "index add log user --time at");
     served
 }

@@ -400,7 +400,7 @@ fn other_spelling_is_taken_or_left_as_the_filter_says() {
 
 /// Sends a text as a source does whose file has been quiet, even if the text ends inside a line.
 fn send_quiet(node: &Served, text: &str) {
-    let send = "touch -d '-6 minutes' log; scribe append s log --source web";
+    let send = "touch -d '-6 minutes' log; scribe append s log --source web --lines";
     expect(node, 0, "appended", &format!("printf '{text}' >>log; {send}"));
 }
 
@@ -437,7 +437,7 @@ fn escape_ends_a_word_only_inside_json() {
     let node = Served::start();
     let lines = [r#"app: {"to":"hi\nann \u003cbob\u003e Ren\u00e9 CORP\\tina"}"#, r"CORP\rjones"];
     fs::write(node.path("log"), lines.join("\n")).unwrap();
-    run(&node, 0, "append s log");
+    node.append_from("s", "log");
     for word in ["ann", "bob"] {
         says(&node, 0, &format!("forget T --in s --filter {word}"), "to erase: 1 value");
     }

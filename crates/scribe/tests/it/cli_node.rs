@@ -61,6 +61,13 @@ impl Served {
         stdout
     }
 
+    /// Appends the events of a file as standard input, which needs no source.
+    pub fn append_from(&self, key: &str, file: &str) {
+        let mut append = command(self.dir.path(), &["append", "--server", &self.url, "--", key]);
+        let output = append.stdin(std::fs::File::open(self.path(file)).unwrap()).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+
     /// As [`Served::ok`], for a command that prints one JSON object.
     pub fn json(&self, arguments: &[&str]) -> serde_json::Value {
         serde_json::from_str(&self.ok(&[arguments, &["--output", "json"]].concat())).unwrap()

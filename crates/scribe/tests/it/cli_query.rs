@@ -39,7 +39,7 @@ fn value_of(line: &Value) -> Option<Value> {
 pub fn append(node: &Served, key: &str, events: impl IntoIterator<Item = impl ToString>) {
     let lines: String = events.into_iter().map(|event| event.to_string() + "\n").collect();
     fs::write(node.path("events"), lines).unwrap();
-    node.ok(&["append", "--", key, "events"]);
+    node.append_from(key, "events");
 }
 
 /// The lengths of the lists have no common factor, so the fields vary apart from each other.

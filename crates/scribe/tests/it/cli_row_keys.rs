@@ -18,14 +18,32 @@ fn each_row_arrives_once_and_a_forgotten_one_stays_away() {
     step(&node, 1, "row 1 has no value for --row-key ID", "x 50 >day-1; s --row-key ID");
     step(&node, 1, "invalid field name", "s --row-key id,");
     step(&node, 0, "day-2: 50 rows, 20 new", "x 70 -1 21 >day-2; s --row-key id --dry-run");
-    step(&node, 3, "the ledger is missing 20 keys, the first in row 1", "s --row-key id --check");
-    step(&node, 0, "70 events appended to hr; 30 rows were skipped", "s --row-key id");
+    step(&node, 3, "the ledger is missing 20 rows, the first in row 1", "s --row-key id --check");
+    step(
+        &node,
+        0,
+        "70 events appended to hr; 30 rows were already in the ledger",
+        "s --row-key id",
+    );
     step(&node, 0, "", "scribe forget T-1 --in hr --filter user=u-3 --yes");
-    let changed = "rm day-*; x 72 | sed 's/^5,.*/5,renamed/' >day-3; s --row-key id";
-    step(&node, 0, "2 events appended", changed);
-    let counts = "1 file, 72 events: 65 are there once, 7 are erased, 0 missing, 0 differ; 0 gaps; 1 key with a changed row";
+    let changed = "rm day-*; x 70 | sed 's/^5,.*/5,renamed/' >day-3; s --row-key id --check";
+    step(&node, 3, "the ledger is missing 1 row, the first in row 5", changed);
+    let summary = "1 event appended to hr; 62 rows were already in the ledger; 7 rows were skipped because rows with their keys are erased";
+    step(&node, 0, summary, "s --row-key id");
+    step(
+        &node,
+        0,
+        "2 events appended",
+        r"x 72 | sed -E 's/(.*),(.*)/\2,\1/' >day-3; s --row-key id",
+    );
+    let counts = "1 file, 72 events: 65 are there once, 7 are erased, 0 missing, 0 differ; 0 gaps";
     step(&node, 0, counts, &format!("s --row-key id --check --proved --vkey '{}'", node.vkey));
-    step(&node, 1, "the source hr requires --row-key id", "s");
+    step(
+        &node,
+        1,
+        "requires --row-key id\nhint: run: scribe append hr 'day-*' --csv --source hr --row-key id",
+        "s",
+    );
     step(
         &node,
         1,
@@ -35,46 +53,49 @@ fn each_row_arrives_once_and_a_forgotten_one_stays_away() {
 }
 
 #[test]
-fn held_export_is_sent_with_a_key_also_by_a_token_that_may_not_read_the_stream() {
-    for (rights, said) in
-        [("", "cannot determine the key of 21 earlier rows"), ("--read hr", "found 50 keys")]
-    {
-        let node = Served::start();
-        let add =
-            "scribe access add hr --write hr --write sources/hr/ --read sources/hr/ --keep-open";
-        step(
-            &node,
-            0,
-            "50 events",
-            &format!("{add} {rights} >token; x 50 >day-1; s --token-file token"),
-        );
-        let next = "rm day-1; x 21 70 | sed 's/^50,.*/50,renamed/' >day-2; s --token-file token";
-        step(&node, 1, "hint: add --row-key", next);
-        step(&node, 0, said, "s --token-file token --row-key id --dry-run");
-        step(&node, 0, said, "s --token-file token --row-key id");
-        // Without the stream, the changed row cannot be recognized.
-        assert_eq!(stored(&node.url, "hr").len(), 70 + usize::from(rights.is_empty()));
-    }
+fn changed_row_waits_for_a_token_that_may_read_the_stream() {
+    let node = Served::start();
+    let rights = "hr --write hr --write sources/hr/ --read sources/hr/";
+    let send = "s --token-file token --row-key id";
+    step(&node, 0, "", &format!("scribe access add {rights} --keep-open >token"));
+    let two = "x 50 >day-1; x 21 70 | sed 's/^50,.*/50,renamed/' >day-2";
+    step(&node, 1, "hint: add --read hr", &format!("{two}; {send} --dry-run"));
+    step(&node, 1, "50 events appended to hr; 1 file is held back", send);
+    step(&node, 0, "21 events", &format!("scribe access change {rights} --read hr; {send}"));
+    assert_eq!(stored(&node.url, "hr").len(), 71);
 }
 
 #[test]
-fn summary_and_check_say_when_an_overlap_is_inferred() {
+fn forget_takes_the_cut_last_row_of_an_export_with_the_whole_one() {
     let node = Served::start();
-    step(&node, 0, "50 events appended to hr\n", "x 50 >day-1; s");
     step(
         &node,
-        0,
-        "20 events appended to hr; 1 file already sent; without --row-key",
-        "x 21 70 >day-2; s",
+        2,
+        "1 incomplete line pending",
+        r"printf 'id,user\n1,bob\n2,an' >day-1; s --row-key id",
     );
-    step(&node, 0, "0 gaps; without --row-key", "s --check");
+    step(&node, 2, "not in the ledger yet", "s --row-key id --check");
+    step(&node, 0, "1 event appended", "touch -d '-1 hour' day-1; s --row-key id");
+    step(&node, 0, "2 events appended", r"printf 'id,user\n3,cy\n2,ann\n' >day-2; s --row-key id");
+    step(&node, 0, "to erase: 1 value", "scribe forget T-1 --in hr --filter user=an");
+    step(&node, 0, "", "scribe forget T-2 --in hr --filter user=ann --yes");
+    step(&node, 0, "2 are there once, 2 are erased", "s --row-key id --check");
+}
+
+#[test]
+fn only_a_dry_run_names_the_fields_around_a_list() {
+    let node = Served::start();
+    let send = "scribe append s list --events-in value --source s --row-key id";
+    let list = r#"echo '{"owner":"ann","value":[{"id":1}]}' >list"#;
+    step(&node, 0, "around the list: owner", &format!("{list}; {send} --dry-run"));
+    step(&node, 0, "[1 event appended to s]", &format!("echo \"[$({send} 2>&1)]\""));
 }
 
 #[test]
 fn keys_and_long_rows_fit_a_small_limit_of_the_node() {
     let settings = ["serve", "--http-addr", "127.0.0.1:0", "--value-length-max", "4096"];
     let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &settings);
-    step(&node, 0, "600 events", "x 600 >day-1; s");
+    step(&node, 0, "600 events", "x 600 >day-1; s --row-key none");
     let long = "(x 1200; echo \"0,$(seq -s- 2000)\") >day-2; s --row-key id";
     step(&node, 0, "601 events appended", long);
     step(&node, 0, "1201 are there once, 0 missing, 0 differ; 0 gaps\n", "s --row-key id --check");

@@ -15,7 +15,7 @@ fn ledger(events: impl IntoIterator<Item = Value>) -> Served {
     let lines: Vec<String> = events.into_iter().map(|event| event.to_string()).collect();
     fs::write(served.path("vkey"), out(&served, "checkpoint --print vkey")).unwrap();
     fs::write(served.path("events"), lines.join("\n")).unwrap();
-    out(&served, "append log events");
+    served.append_from("log", "events");
     out(&served, "index add log user --time at");
     served
 }

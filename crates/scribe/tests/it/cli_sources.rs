@@ -9,7 +9,7 @@ use crate::cli_node::Served;
 use crate::processes::{NodeProcess, command, get, ok, ready};
 use crate::test_cluster::eventually;
 
-const SEND: &str = "scribe append s 'log*' --source web1";
+const SEND: &str = "scribe append s 'log*' --source web1 --lines";
 
 /// `n 1 3` prints numbered lines, and `erase_matches KEY FILTER` erases the results of a query.
 const FUNCTIONS: &str = r#"n() { seq -f 'line %06g' "$@"; }
@@ -45,7 +45,7 @@ impl Follower {
     fn start(folder: &std::path::Path, url: &str, flags: &[&str]) -> Follower {
         let mut follow = command(
             folder,
-            &["append", "s", "log*", "--source", "web1", "--follow", "--server", url],
+            &["append", "s", "log*", "--source", "web1", "--follow", "--lines", "--server", url],
         );
         let said =
             fs::File::options().append(true).create(true).open(folder.join("follower")).unwrap();
@@ -87,7 +87,7 @@ fn rotation_and_compression_during_an_outage_lose_nothing() {
     step(&node, 0, "0 events appended to s; 1 file already sent", "SEND");
     // The gzip file is still being written, and may be the rotated log.
     let rotate = "n 1201 1300 >>log; gzip <log >whole; head -c 99 whole >log.2.gz; rm log; SEND";
-    step(&node, 0, "1 incomplete file waits", rotate);
+    step(&node, 2, "1 incomplete file waits", rotate);
     let later = "cat whole >log.2.gz; n 1301 1400 | gzip >log.1.gz; n 1401 1410 >log";
     let size = tree_size(&node.url);
     step(
@@ -140,7 +140,7 @@ fn truncation_and_deletion_each_record_one_gap() {
         (numbered(1..=16), "cut missing".to_owned())
     );
     // A name without a star: the renamed file is still read, but a file between the two is not.
-    let named = "scribe append t one --source other";
+    let named = "scribe append t one --source other --lines";
     step(&node, 0, "1 event", &format!("n 1 >one; {named}"));
     step(&node, 0, "2 events", &format!("n 2 2 >>one; mv one one.1; n 3 3 >one; {named}"));
     step(
@@ -218,7 +218,7 @@ fn cleaned_file_is_known_under_its_rotated_name_without_its_first_line() {
         // Nothing tells whether its last line is new, so it is held back.
         ("masked", "echo bob", "s/bob/REDACTED/", 1),
     ] {
-        let send = format!("scribe append {name} '{name}*' --source {name}");
+        let send = format!("scribe append {name} '{name}*' --source {name} --lines");
         let write = format!("(echo bob; n 20; echo bob; n 21 40; {last}) | gzip >{name}.2.gz");
         let erase = format!("erase_matches {name} bob");
         step(&node, 0, "erased", &format!("{write}; {send}; {erase}"));
@@ -237,7 +237,7 @@ fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
         ("ends", "echo bob; n 300; echo bob"),
         ("small", "n 5; echo bob; n 6 40"),
     ] {
-        let send = format!("scribe append {name} '{name}*' --source {name}");
+        let send = format!("scribe append {name} '{name}*' --source {name} --lines");
         let erase = format!("erase_matches {name} bob");
         step(&node, 0, "erased", &format!("({lines}) | gzip >{name}.1.gz; {send}; {erase}"));
         // The sender meets the temporary file while it is written, when it is whole, and under its last name.
@@ -252,7 +252,7 @@ fn log_that_is_cleaned_beside_its_original_is_not_sent_again() {
         step(&node, 0, " 0 missing, 0 differ", &format!("{send} --check"));
     }
     // The cleaned file has lines that were not sent yet.
-    let send = "scribe append grown 'grown*' --source grown";
+    let send = "scribe append grown 'grown*' --source grown --lines";
     let erase = "erase_matches grown bob";
     step(&node, 0, "erased", &format!("(echo bob; n 50; echo bob) >grown; {send}; {erase}"));
     let clean = "n 51 70 >>grown; sed /bob/d grown >grown.1; rm grown";
@@ -269,7 +269,7 @@ fn cleaned_log_with_other_changes_is_never_sent_twice() {
         ("beside", "s/000001/X/", "ls"),
         ("last", "s/000300/X/", "ls"),
     ] {
-        let send = format!("scribe append {name} '{name}*' --source {name}");
+        let send = format!("scribe append {name} '{name}*' --source {name} --lines");
         let erase = format!("erase_matches {name} bob");
         let write = format!("(n 30; echo bob; n 31 300) | gzip >{name}.1.gz");
         step(&node, 0, "erased", &format!("{write}; {send}; {erase}"));
@@ -305,7 +305,7 @@ fn file_that_a_person_makes_from_a_log_is_held_back() {
     }
     step(&node, 0, "3 events appended", "n 31 33 >log.3; touch -d '2 hours ago' log.3; SEND");
     // This logger renames no file.
-    let send = "scribe append up 'up.log*' --source up";
+    let send = "scribe append up 'up.log*' --source up --lines";
     step(&node, 0, "4 events appended", &format!("n 3 >up.log; {send}; n 4 7 >up.log.1; {send}"));
 }
 
@@ -323,7 +323,8 @@ fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
     let node = Served::start();
     let run = |code: i32, words: &str, name: &str, before: &str| {
         let erase = format!("e() {{ erase_matches {name} \"$1\"; }}");
-        let send = format!("s() {{ scribe append {name} '{name}*' --source {name} \"$@\"; }}");
+        let send =
+            format!("s() {{ scribe append {name} '{name}*' --source {name} --lines \"$@\"; }}");
         step(&node, code, words, &format!("{erase}; {send}; {before}"));
     };
     // The erased lines were the last ones, and others stand in their place.
@@ -369,79 +370,17 @@ fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
 }
 
 #[test]
-fn exports_that_overlap_are_stored_once() {
+fn logs_overlap_only_if_they_share_many_lines() {
     let node = Served::start();
-    let run = |code: i32, words: &str, name: &str, line: &str| {
-        let erase = format!("e() {{ erase_matches {name} \"id=$1\"; }}");
-        let send =
-            format!("s() {{ scribe append {name} '{name}*' --source {name} --csv \"$@\"; }}");
-        step(&node, code, words, &format!("{erase}; {send}; x() {{ echo id; seq $@; }}; {line}"));
-    };
-    let ids = |name: &str| {
-        let id = |row: &String| row.split('"').nth(3).unwrap().parse::<u32>().unwrap();
-        stored(&node.url, name).iter().map(id).collect::<Vec<_>>()
-    };
-    // Oldest first. Two exports share one row, and a row comes late.
-    let three = "x 2500 >a1; x 1201 2600 >a2; x 2600 2700 >a3; s --dry-run";
-    run(0, r#"a2: 1400 rows, 100 new; the first is {"id":"2501"}"#, "a", three);
-    run(0, "a3 overlaps a2 in 1 event; only", "a", "s");
-    let late = "x 2650 2710 | sed '/2680/a 9999' >a4; s --check";
-    run(3, "a4: the ledger lacks 11 events, starting at event 32", "a", late);
-    run(0, "4063 are there once, 0 missing", "a", "s; s --check");
-    assert_eq!(ids("a"), Vec::from_iter((1..=2700).chain([9999]).chain(2701..=2710)));
-    // Newest first, under one name.
-    run(0, "", "b", "for d in 0 1 2; do x $((50+d*20)) -1 $((1+d*20)) >b; s; done; s --check");
-    assert_eq!(
-        ids("b"),
-        Vec::from_iter([1..=50, 51..=70, 71..=90].into_iter().flat_map(Iterator::rev))
-    );
-    // Erased rows stay away, also where an export begins or ends with one.
-    run(0, "5 events appended", "b", "e 60; e 46; x 95 -1 46 >b; s");
-    run(0, "48 are there once, 2 are erased", "b", "s --check");
-    run(0, "3 events appended", "c", "x 9 >c1; s; e 1; e 5; x 5 12 >c2; s");
-    run(1, "may have lines that are erased", "c", "e 12; x 10 15 >c3; s");
-    run(0, "3 events appended", "c", "x 13 15 >c3; s");
-    // Whole tables, from which rows are deleted, and into which rows are sorted.
-    run(0, "2 events appended", "e", "x 9 >e1; s; e 4; x 11 | sed '/^[24]$/d' >e2; s");
-    run(0, "1 event appended", "e", "x 11 | sed '/^[24]$/d; /^5$/a 55' >e3; s");
-    run(
-        0,
-        "changed or repeated ones; it is sent whole",
-        "f",
-        "x 9 >f1; s; x 9 | sed 's/^5$/55/' >f2; s",
-    );
-    // An export that makes up for a missed day has the rows of several.
-    run(0, "g3: 30 rows, 10 new", "g", "x 10 >g1; x 21 30 >g2; x 30 >g3; s --dry-run");
-    run(0, "40 are there once", "g", "s; s --check");
-    assert_eq!(ids("g"), Vec::from_iter([1..=10, 21..=30, 11..=20].into_iter().flatten()));
-    run(1, "row 5 was sent with fewer columns", "h", "x 9 >h1; s; x 5 12 | sed 's/$/,new/' >h2; s");
-    // Rows without an id or a time can be equal and still be two events.
-    let equal = "x 3 >d1; s; (x 3 4; echo 4) >d2; s";
-    run(0, "it is sent whole", "d", equal);
-    assert_eq!(ids("d"), [1, 2, 3, 3, 4, 4]);
-    // So can a few lines of two logs, but not many.
     step(&node, 0, "204 events", "n 2 >log-1; n 2 203 >log-2; SEND");
     step(&node, 0, "7 events", "n 50 210 >log-3; SEND");
     step(&node, 0, "0 events", "sed -i.bak /000077/d log-3; SEND");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn follower_waits_for_the_whole_of_a_new_table() {
-    let node = Served::start();
-    step(&node, 0, "", "(echo id; seq 30) >log-1");
-    let _follower = Follower::start(&node.path("."), &node.url, &["--csv"]);
-    has_said(&node.path("."), "30 events appended").await;
-    // The pauses are the slow writer.
-    step(&node, 0, "", "(echo id; seq 11 20; sleep 2; seq 21 40) >log-2");
-    eventually("the new rows", async || stored(&node.url, "s").last().unwrap().contains("40"))
-        .await;
-    assert_eq!(stored(&node.url, "s").len(), 40);
-}
-
 #[test]
 fn new_source_refuses_the_files_of_another() {
     let node = Served::start();
-    step(&node, 0, "new source web1", "n 3 >log; SEND");
+    step(&node, 0, "3 events", "n 3 >log; SEND");
     let mistyped = "n 4 4 >>log; scribe append s log --source wbe1";
     step(&node, 1, "hint: use --source web1", mistyped);
     step(
@@ -450,11 +389,16 @@ fn new_source_refuses_the_files_of_another() {
         "the source web1 has sent log to s",
         "scribe append s log --source wbe1 --dry-run",
     );
-    step(&node, 0, "4 events", "scribe append t log --source second-stream");
-    step(&node, 0, "4 events were left out", "scribe append s log --source web2 --from-end");
-    let rebuilt = "n 200 >old; scribe append s old --source old1; mkdir new; cp old new; scribe append s new --source old2";
+    step(&node, 0, "4 events", "scribe append t log --lines --source second-stream");
+    step(
+        &node,
+        0,
+        "4 events were left out",
+        "scribe append s log --lines --source web2 --from-end",
+    );
+    let rebuilt = "n 200 >old; scribe append s old --lines --source old1; mkdir new; cp old new; scribe append s new --source old2";
     step(&node, 1, "hint: use --source old1", rebuilt);
-    let damaged = "n 9 | gzip >z.1.gz; n 10 12 >z; scribe append z 'z*' --source z1; truncate -s 30 z.1.gz; touch -d '-1 day' z.1.gz";
+    let damaged = "n 9 | gzip >z.1.gz; n 10 12 >z; scribe append z 'z*' --lines --source z1; truncate -s 30 z.1.gz; touch -d '-1 day' z.1.gz";
     step(
         &node,
         1,
@@ -462,7 +406,7 @@ fn new_source_refuses_the_files_of_another() {
         &format!("{damaged}; scribe append z 'z*' --source z2"),
     );
     // Another machine from the same image.
-    step(&node, 0, "3 events", "n 7 9 >log; scribe append s log --source web3");
+    step(&node, 0, "3 events", "n 7 9 >log; scribe append s log --lines --source web3");
 }
 
 #[test]
@@ -479,12 +423,12 @@ fn only_a_file_that_may_have_grown_leaves_a_gap() {
     // A log for each day of the week, which is overwritten a week later.
     step(&node, 0, "4 events", "n 2 >log-mon; touch -d '-6 days' log-mon; n 3 4 >log-sun; SEND");
     step(&node, 0, "1 event", "n 5 5 >log-mon; SEND");
-    let table = "scribe append t t.csv --csv --header id,user --source table";
+    let table = "scribe append t t.csv --csv --header id,user --source table --row-key none";
     step(&node, 0, "1 event", &format!("echo 1,ann >t.csv; {table}; echo 2,bob >t.csv; {table}"));
     step(&node, 3, "was cut", &format!("echo 3,cy >>t.csv; {table}; echo 4,di >t.csv; {table}"));
     assert_eq!(stored(&node.url, "t")[0], r#"{"id":"1","user":"ann"}"#);
     // A log that has only its start line is rotated.
-    let banner = "scribe append b 'out*' --source banner";
+    let banner = "scribe append b 'out*' --lines --source banner";
     step(
         &node,
         0,
@@ -498,20 +442,20 @@ fn unfinished_line_waits_and_its_remainder_is_noted() {
     let node = Served::start();
     step(
         &node,
-        0,
+        2,
         "1 event appended to s; 1 incomplete line pending",
         r"printf '[{},1]\nha' >log; SEND",
     );
-    step(&node, 0, "0 events", r"printf 'lf\0\0\0' >>log; SEND");
+    step(&node, 2, "0 events", r"printf 'lf\0\0\0' >>log; SEND");
     // NFS fills the zeros in.
     step(
         &node,
-        0,
+        2,
         "1 event appended",
         r"printf '!\r\n' | dd of=log bs=1 seek=11 conv=notrunc; printf 'die' >>log; SEND",
     );
     step(&node, 0, "1 event appended", "touch -d '-6 minutes' log; SEND");
-    step(&node, 0, "is stored as two events", r"printf 'd\nlast' >>log; SEND");
+    step(&node, 2, "is stored as two events", r"printf 'd\nlast' >>log; SEND");
     step(&node, 0, "1 event appended", "gzip log; SEND");
     step(&node, 0, "5 are there once, 0 missing, 0 differ; 1 gap", "SEND --check");
     assert_eq!(stored(&node.url, "s"), ["[{},1]", "half!", "die", "d", "last"]);
@@ -525,7 +469,7 @@ fn folders_links_and_saved_forms_give_the_same_events() {
     let aws = format!(
         "r() {{ {records}; }}; mkdir -p in/a in/b; r 1 2 >in/a/x.gz; r 9 9 >in/.part; ln -s ../a/x.gz in/b/link"
     );
-    let send = "scribe append aws in/ --source aws";
+    let send = "scribe append aws in/ --source aws --row-key none";
     step(&node, 1, "--events-in Records", &format!("{aws}; {send}"));
     step(&node, 0, "2 events appended", &format!("{send} --events-in Records"));
     let more = format!(
@@ -546,12 +490,14 @@ fn folders_links_and_saved_forms_give_the_same_events() {
     .into_iter()
     .enumerate()
     {
-        let send = format!("scribe append hr{number} hr.csv --csv {flags}");
+        let send = format!("scribe append hr{number} {flags}");
         step(
             &node,
             0,
             "2 events",
-            &format!("{make} >hr.csv; {send} --source hr{number} && {send}"),
+            &format!(
+                "{make} >hr.csv; {send} hr.csv --source hr{number} --row-key none && {send} --csv <hr.csv"
+            ),
         );
         assert_eq!(stored(&node.url, &format!("hr{number}")), rows.repeat(2), "{make}");
     }
@@ -586,7 +532,7 @@ fn logs_that_rotation_packs_with_xz_or_bzip2_are_sent_once() {
         step(0, "200 events", "n 200 >log; SEND");
         // Two parts in one file. The second one is still being written.
         let cut = "(PACK <log; n 201 300 | PACK) >whole; rm log; head -c -9 whole >log.3.EXT; SEND";
-        step(0, "0 events appended to s; 1 incomplete file waits", cut);
+        step(2, "0 events appended to s; 1 incomplete file waits", cut);
         let rotated =
             "cat whole >log.3.EXT; PACK </dev/null >log.2.EXT; n 301 400 | PACK >log.1.EXT";
         step(0, "210 events appended to s\n", &format!("{rotated}; n 401 410 >log; SEND"));
@@ -635,7 +581,7 @@ fn refusals_name_their_cause_and_write_nothing() {
         ("sends to s, found t", "scribe append t log --source web1"),
         (
             "splits its files with `--lines` since its first run, and cannot change to `--csv`",
-            "SEND --csv",
+            "scribe append s log --source web1 --csv",
         ),
         ("change to `--lines --encoding windows-1252`", "SEND --encoding latin1"),
         ("found `a/b`", "scribe append s log --source a/b"),
@@ -644,10 +590,10 @@ fn refusals_name_their_cause_and_write_nothing() {
         ("no file matches `lgo`", "scribe append s lgo --source web1"),
         (
             "--events-in Records",
-            r#"echo '{"Records":[{"a":1},{"a":2}]}' >x; scribe append t log x --source new"#,
+            r#"echo '{"Records":[{"a":1},{"a":2}]}' >x; scribe append t x --source new"#,
         ),
         (
-            "--events-in . opens",
+            "x.json --source new --row-key a",
             r#"printf '[{"a":1},{"a":2}]' >x.json; scribe append s x.json --source new"#,
         ),
         (
@@ -655,12 +601,16 @@ fn refusals_name_their_cause_and_write_nothing() {
             r#"printf '[\n {"a":1}\n]\n' >x; scribe append s x --source new"#,
         ),
         (
-            "--csv stores each row",
+            "for a table, add --csv",
             r#"printf 'a,b,c\n1,2,"x\ny"\n' >x; scribe append s x --source new"#,
         ),
         (
             "found a value without it",
-            r#"echo '{"records":[]}' | gzip >x; scribe append s x --events-in Records --source new"#,
+            r#"echo '{"records":[]}' | gzip >x; scribe append s x --events-in Records --source new --row-key none"#,
+        ),
+        (
+            "line 2 is not UTF-8",
+            r"printf 'a\ncaf\xe9\n' >x; scribe append s x --source new --lines",
         ),
         ("found LZ4", r"printf '\x04\x22\x4d\x18\x64\x40\xa7' >x; scribe append s x --source new"),
         (
@@ -671,6 +621,8 @@ fn refusals_name_their_cause_and_write_nothing() {
         step(&node, 1, words, line);
     }
     assert_eq!(tree_size(&node.url), size);
+    let damaged = r"printf 'caf\xe9\n' >x; scribe append x x --source x --lines --encoding utf-8";
+    step(&node, 0, "1 event appended", damaged);
     step(&node, 0, "include positions", "scribe retention set sources/ --after 30d --yes");
     step(&node, 0, "will erase this source's positions", "SEND");
     step(
@@ -715,7 +667,7 @@ fn erased_events_stay_erased_and_no_stored_byte_confirms_one() {
         }
     }
     // A source that has sent other lines of the same lengths stores the same.
-    step(&node, 0, "300 events", "scribe append s log-other --source twin");
+    step(&node, 0, "300 events", "scribe append s log-other --lines --source twin");
     let first = |name: &str| {
         let mut position: serde_json::Value =
             serde_json::from_str(&stored(&node.url, &format!("sources/{name}/1"))[0]).unwrap();
@@ -751,7 +703,7 @@ fn from_end_skips_once_and_knows_its_files_again() {
     );
     assert_eq!(stored(&node.url, "s"), numbered(8..=10));
     // Rotation can give any name.
-    let app = "scribe append t 'app*' --source app --from-end";
+    let app = "scribe append t 'app*' --lines --source app --from-end";
     step(
         &node,
         0,
@@ -809,7 +761,7 @@ async fn follower_outlasts_a_new_token_a_small_limit_and_a_file_that_it_refuses(
         &node,
         0,
         "",
-        r#"mv next token; echo '{"Records":[{"a":1},{"a":2}]}' | gzip >log.gz; touch -d '-1 minute' log.gz; n 303 303 >>log"#,
+        r#"mv next token; printf '\x04\x22\x4d\x18\x64\x40\xa7' >log.gz; touch -d '-1 minute' log.gz; n 303 303 >>log"#,
     );
     has_said(&folder, "log.gz is not sent").await;
     eventually("the lines arrive", async || stored(&node.url, "s") == numbered(1..=303)).await;
@@ -851,50 +803,4 @@ async fn follower_sends_again_what_a_restore_has_taken_back() {
     ready(&url).await;
     eventually("the idle follower notices", async || stored(&url, "s") == numbered(1..=9)).await;
     assert!(gaps(&url).is_empty());
-}
-
-#[test]
-fn short_table_with_a_changed_row_brings_no_erased_row_back() {
-    let node = Served::start();
-    for (erased, changed) in [(1, 2), (2, 3), (2, 4), (3, 1), (4, 2), (4, 3)] {
-        let name = format!("t{erased}{changed}");
-        let send = format!("scribe append {name} {name} --csv --source {name}");
-        let export = format!("mkdir {name}; (echo id,state; seq -f %g,open 4) >{name}/a.csv");
-        let erase = format!("erase_matches {name} id={erased}");
-        step(&node, 0, "1 value erased", &format!("{export}; {send} && {erase}"));
-        let export = format!("sed s/{changed},open/{changed},closed/ {name}/a.csv >{name}/b.csv");
-        step(&node, 1, "may have lines that are erased", &format!("{export}; {send}"));
-    }
-}
-
-#[test]
-fn new_row_that_looks_like_the_erased_last_row_is_named() {
-    let node = Served::start();
-    for (name, next, ids) in [("more", "b", "6 7"), ("same", "b", "6"), ("over", "a", "6 7")] {
-        let send = format!("scribe append {name} {name} --csv --source {name}");
-        let export = |file, ids| format!("printf '%s,open\\n' id 1 2 3 4 {ids} >{name}/{file}.csv");
-        let erase = format!("erase_matches {name} id=5");
-        let first = format!("mkdir {name}; {}; {send} && {erase}", export("a", "5"));
-        step(&node, 0, "1 value erased", &first);
-        let warning = "1 row in the place of erased events, up to row 5";
-        step(&node, 0, warning, &format!("{}; {send}", export(next, ids)));
-    }
-}
-
-#[test]
-fn table_after_an_erasure_loses_no_row_and_brings_none_back() {
-    let node = Served::start();
-    let held = "may have lines that are erased";
-    for (name, erased, edit, exit, said) in [
-        ("neighbour", 50, "/^50,/d; s/^51,open/51,closed/", 1, held),
-        ("top", 1, "s/^1,open/1000,new/", 1, held),
-        ("inside", 50, "2,30d; 180,999d", 0, "Neither compared nor sent: 1 line"),
-    ] {
-        let send = format!("scribe append {name} {name} --csv --source {name}");
-        let export = format!("mkdir {name}; (echo id,state; seq -f %g,open 200) >{name}/a.csv");
-        let erase = format!("erase_matches {name} id={erased}");
-        step(&node, 0, "1 value erased", &format!("{export}; {send} && {erase}"));
-        step(&node, exit, said, &format!("sed '{edit}' {name}/a.csv >{name}/b.csv; {send}"));
-        step(&node, 3 * exit, "missing", &format!("{send} --check"));
-    }
 }

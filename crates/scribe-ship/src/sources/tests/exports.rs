@@ -1,5 +1,5 @@
-//! Draws the daily exports of a table: overlapping windows with shuffled, changed, late and erased rows, files that are
-//! read while they are half written, and senders that are killed.
+//! Draws the daily exports of a table: overlapping windows with shuffled, changed, equal, late and erased rows, reused
+//! IDs, reordered columns, files that are read while they are half written, forgotten flags, and senders that are killed.
 //!
 //! `SOURCE_SEEDS` is how many seeds run, and `SOURCE_SEED` the first one. `tests/releases/exports` replays the same
 //! seeds with a release.
@@ -9,21 +9,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
+use scribe_events::input::InputFormat;
 use scribe_scale::scaled;
 use serde::Serialize;
 
 use super::directory::SeededDirectory;
-use super::outcome::{Command, Outcome, csv};
+use super::outcome::{Command, csv};
 use super::seeds;
 use crate::sources::error::Error;
 
 const COLUMNS: [&str; 4] = ["id", "time", "user", "state"];
 
+/// In the order of [`COLUMNS`].
+type Cells = [String; 4];
+
 #[derive(Clone)]
 struct Row {
     day: usize,
-    /// In the order of [`COLUMNS`].
-    cells: [String; 4],
+    cells: Cells,
 }
 
 #[derive(Serialize)]
@@ -48,9 +51,15 @@ enum Step {
         commit: u32,
         is_appended: bool,
     },
-    /// A run, after which the ledger must have the rows with these IDs.
+    /// A run without `--row-key`, or without the flag of the format, or without both.
+    Forget {
+        row_key: bool,
+        format: bool,
+    },
+    /// A run over an export with these rows. If the export is whole, the ledger must then have them.
     Run {
-        ids: Vec<String>,
+        rows: Vec<Cells>,
+        is_whole: bool,
     },
 }
 
@@ -70,8 +79,10 @@ impl Story {
             [0.5, 0.25, 0.3].map(|p| random.random_bool(p));
         let [swaps, shuffles, changes, has_late_rows, erases, drops_erased, has_halves] =
             [0.25, 0.1, 0.3, 0.3, 0.4, 0.5, 0.3].map(|p| random.random_bool(p));
+        let [reuses_ids, has_equal_rows, moves_columns, forgets] =
+            [0.4, 0.4, 0.3, 0.4].map(|p| random.random_bool(p));
         let (mut table, mut steps) = (Vec::<Row>::new(), Vec::new());
-        let (mut next_id, mut exported) = (0, BTreeSet::new());
+        let mut next_id = 0;
         for day in 0..random.random_range(2..7) {
             for number in 0..random.random_range(rows_per_day / 2..=rows_per_day) {
                 let is_late = has_late_rows && day > 0 && random.random_bool(0.05);
@@ -79,8 +90,11 @@ impl Story {
                 let time = format!("d{day}-{:04}", number / 2);
                 let user = format!("u-{}", random.random_range(0..25));
                 next_id += random.random_range(1..9);
-                table
-                    .push(Row { day, cells: [next_id.to_string(), time, user, "open".to_owned()] });
+                let is_reused = reuses_ids && random.random_bool(0.1);
+                let id = if is_reused { random.random_range(1..=next_id) } else { next_id };
+                let row = Row { day, cells: [id.to_string(), time, user, "open".to_owned()] };
+                table.extend((has_equal_rows && random.random_bool(0.1)).then(|| row.clone()));
+                table.push(row);
             }
             for row in table.iter_mut().filter(|_| changes) {
                 if random.random_bool(0.03) {
@@ -99,7 +113,12 @@ impl Story {
                 rows.shuffle(random);
             }
             let file = if overwrites { "export".to_owned() } else { format!("day-{day}") };
-            let mut text = text_of(&rows, is_csv);
+            let mut columns = [0, 1, 2, 3];
+            if moves_columns {
+                columns.shuffle(random);
+            }
+            let mut text = text_of(&rows, columns, is_csv);
+            let rows = Vec::from_iter(rows.iter().map(|row| row.cells.clone()));
             steps.push(Step::Truncate { file: file.clone() });
             if has_halves && random.random() {
                 let mut cut = random.random_range(text.len() / 4..text.len());
@@ -107,7 +126,7 @@ impl Story {
                     cut += text[cut..].find('\n').unwrap() + 1;
                 }
                 steps.push(Step::Append { file: file.clone(), text: text.drain(..cut).collect() });
-                steps.push(Step::Run { ids: exported.iter().cloned().collect() });
+                steps.push(Step::Run { rows: rows.clone(), is_whole: false });
             }
             steps.push(Step::Append { file, text });
             if random.random_bool(0.3) {
@@ -116,8 +135,10 @@ impl Story {
                     is_appended: random.random(),
                 });
             }
-            exported.extend(rows.iter().map(|row| row.cells[0].clone()));
-            steps.push(Step::Run { ids: exported.iter().cloned().collect() });
+            if forgets && random.random() {
+                steps.push(Step::Forget { row_key: random.random(), format: random.random() });
+            }
+            steps.push(Step::Run { rows, is_whole: true });
             if removes_old && !overwrites {
                 steps.push(Step::Remove { file: format!("day-{day}") });
             }
@@ -130,20 +151,20 @@ impl Story {
         Story { is_csv, steps }
     }
 
-    /// Plays the steps. The source has a row key from the run with the number `key_from` on.
-    fn play(&self, seed: u64, key_from: usize, mut judge: impl FnMut(Verdict<'_>)) {
+    /// Plays the steps, and returns how many rows were stored. The source has a row key from the run `key_from` on.
+    fn play(&self, seed: u64, key_from: usize) -> usize {
         let mut folder = SeededDirectory::new(seed);
         let mut command = Command::new(folder.path(), csv(&[]));
         if !self.is_csv {
             command.format.csv = None;
             command.format.layout.events_in = Some(".".to_owned());
         }
-        let (mut runs, mut said, mut has_guessed) = (0, String::new(), false);
-        let mut before = 0;
+        let (mut runs, mut judge) = (0, Judge::default());
         for step in &self.steps {
             if runs >= key_from {
                 command.format.row_key = vec!["id".to_owned()];
             }
+            let has_key = !command.format.row_key.is_empty();
             match step {
                 Step::Truncate { file } => folder.truncate(&folder.path().join(file)),
                 Step::Remove { file } => folder.remove(&folder.path().join(file)),
@@ -151,7 +172,9 @@ impl Story {
                     drop(folder.append(&folder.path().join(file), text.as_bytes()))
                 }
                 Step::Erase { user } => {
-                    command.ledger.erase(|row| row.contains(&format!("\"{user}\"")))
+                    command.ledger.erase(|row| row.contains(&format!("\"{user}\"")));
+                    let rows = judge.stored.keys().filter(|cells| cells[2] == *user);
+                    judge.erased_ids.extend(rows.map(|cells| cells[0].clone()));
                 }
                 Step::Kill { commit, is_appended } => {
                     command.ledger.kill_at(*commit, *is_appended);
@@ -160,155 +183,124 @@ impl Story {
                     command.ledger.after_commit.take();
                     assert!(
                         matches!(outcome, Ok(_) | Err(Error::Stopped | Error::Refused { .. })),
-                        "seed {seed}: {outcome:?}"
+                        "{outcome:?}"
                     );
-                    // A killed run prints no summary and reports no success, so what it sent is not silent.
-                    has_guessed |= command.ledger.events().len() > before;
-                    said += &command.said();
                 }
-                Step::Run { ids } => {
+                Step::Forget { row_key, format } if has_key => {
+                    forget_flags(&mut command, *row_key, *format)
+                }
+                Step::Forget { .. } => {}
+                Step::Run { rows, is_whole } => {
                     runs += 1;
+                    // A new source rejects the whole run for a malformed file, and so does one that gets a key.
                     let preview = command.source().preview(false);
-                    // A new source rejects the whole run for a malformed file, which its dry run lists as held back.
-                    if matches!(preview, Err(Error::Refused { .. }))
-                        || command.ledger.size() == 0 && preview.unwrap().held_files > 0
-                    {
-                        assert!(matches!(command.try_run(false), Err(Error::Refused { .. })));
-                        continue;
+                    let is_refused = preview.is_err()
+                        || command.ledger.size() == 0 && preview.unwrap().held_files > 0;
+                    if !has_key || is_refused {
+                        let outcome = command.try_run(false);
+                        assert!(!has_key || !is_whole && outcome.is_err(), "{outcome:?}");
+                    } else {
+                        let counts = command.run().counts;
+                        assert!(key_from > 0 || counts.gaps == 0, "{counts:?}");
                     }
-                    let mut outcome = command.run();
-                    outcome.said += &std::mem::take(&mut said);
-                    outcome.counts.guessed_files += u64::from(std::mem::take(&mut has_guessed));
-                    let events = command.ledger.events();
-                    let has_key = !command.format.row_key.is_empty();
-                    judge(Verdict {
-                        outcome,
-                        has_key,
-                        ids,
-                        old: &events[..before],
-                        new: &events[before..],
-                    });
-                    before = events.len();
+                    let unknown = has_key.then(|| command.source().check().ok()?.keyless_rows);
+                    judge.unknown = unknown.flatten().map_or(0, |rows| rows.unknown);
+                    judge.after_run(&command.ledger.events(), rows, has_key, *is_whole);
                 }
             }
         }
+        judge.events
     }
 }
 
-fn text_of(rows: &[&Row], is_csv: bool) -> String {
+/// The run must either be refused without a write, or do what it would have done with all flags.
+fn forget_flags(command: &mut Command, row_key: bool, format: bool) {
+    let (all_flags, size) = (command.format.clone(), command.ledger.size());
+    // Without its flag, a first file of JSON lines would rightly begin another kind of source.
+    if format && (size > 0 || all_flags.csv.is_some()) {
+        command.format = InputFormat { row_key: all_flags.row_key.clone(), ..Default::default() };
+    }
+    if row_key {
+        command.format.row_key.clear();
+    }
+    let outcome = command.run_as_typed();
+    assert_eq!(
+        outcome.is_err(),
+        row_key || size == 0 && command.format.csv.is_some() != all_flags.csv.is_some(),
+        "{outcome:?}"
+    );
+    assert!(outcome.is_ok() || command.ledger.size() == size);
+    command.format = all_flags;
+}
+
+fn text_of(rows: &[&Row], columns: [usize; 4], is_csv: bool) -> String {
     let line = |row: &&Row| match is_csv {
-        true => row.cells.join(",") + "\n",
+        true => columns.map(|column| &*row.cells[column]).join(",") + "\n",
         false => {
-            let [id, time, user, state] = &row.cells;
-            format!(
-                "{{\"id\":{id},\"time\":\"{time}\",\"user\":\"{user}\",\"state\":\"{state}\"}}\n"
-            )
+            let field =
+                |column: usize| format!("\"{}\":\"{}\"", COLUMNS[column], row.cells[column]);
+            format!("{{{}}}\n", columns.map(field).join(","))
         }
     };
-    let header = is_csv.then(|| COLUMNS.join(",") + "\n");
+    let header = is_csv.then(|| columns.map(|column| COLUMNS[column]).join(",") + "\n");
     header.into_iter().chain(rows.iter().map(line)).collect()
 }
 
-/// One run, and the events of the ledger before and from it, erased ones included.
-struct Verdict<'a> {
-    outcome: Outcome,
-    has_key: bool,
-    ids: &'a [String],
-    old: &'a [String],
-    new: &'a [String],
+/// Knows what the exports had and what the ledger has, and nothing of what the source says.
+#[derive(Default)]
+struct Judge {
+    /// How often any one export has had each row.
+    exported: BTreeMap<Cells, usize>,
+    /// How often each row was appended, whether it is erased or not.
+    stored: BTreeMap<Cells, usize>,
+    erased_ids: BTreeSet<String>,
+    events: usize,
+    /// The erased rows that were sent without a key and whose files are gone, and how many of them have returned.
+    unknown: u64,
+    returned: BTreeSet<String>,
 }
 
-fn id_of(event: &str) -> String {
-    event.split([':', ',']).nth(1).unwrap_or_default().trim_matches('"').to_owned()
-}
-
-impl Verdict<'_> {
-    /// The number of new events whose row was already in the ledger.
-    fn doubled(&self) -> usize {
-        let mut seen: BTreeSet<String> = self.old.iter().map(|event| id_of(event)).collect();
-        self.new.iter().filter(|event| !seen.insert(id_of(event))).count()
-    }
-
-    fn missing(&self) -> usize {
-        let stored: BTreeSet<String> =
-            self.old.iter().chain(self.new).map(|event| id_of(event)).collect();
-        self.ids.iter().filter(|id| !stored.contains(*id)).count()
+impl Judge {
+    fn after_run(&mut self, events: &[String], rows: &[Cells], has_key: bool, is_whole: bool) {
+        let mut counts = BTreeMap::<&Cells, usize>::new();
+        for row in rows {
+            let count = *counts.entry(row).and_modify(|count| *count += 1).or_insert(1);
+            let most = self.exported.entry(row.clone()).or_default();
+            *most = count.max(*most);
+        }
+        for event in &events[std::mem::replace(&mut self.events, events.len())..] {
+            let fields: BTreeMap<String, String> = serde_json::from_str(event).unwrap_or_default();
+            let cells = COLUMNS.map(|name| fields.get(name).cloned().unwrap_or_default());
+            let count = *self.stored.entry(cells.clone()).and_modify(|it| *it += 1).or_insert(1);
+            if has_key && self.erased_ids.contains(&cells[0]) {
+                self.returned.insert(cells[0].clone());
+                assert!(self.returned.len() as u64 <= self.unknown, "brought back: {event}");
+            } else if has_key {
+                assert!(self.exported.get(&cells) >= Some(&count), "doubled or cut: {event}");
+            }
+        }
+        for (row, count) in counts.iter().filter(|_| has_key && is_whole) {
+            let is_stored = self.stored.get(*row) >= Some(count);
+            assert!(is_stored || self.erased_ids.contains(&row[0]), "lost: {row:?}");
+        }
     }
 }
 
 fn stories() -> impl Iterator<Item = (u64, Story)> {
-    seeds(scaled(12, 100))
+    seeds(scaled(12, 500))
         .inspect(|seed| println!("seed {seed}"))
         .map(|seed| (seed, Story::draw(seed)))
 }
 
 #[test]
-fn with_a_key_each_row_arrives_once_and_whole() {
-    let mut rows = 0;
-    for (seed, story) in stories() {
-        story.play(seed, 0, |run| {
-            assert_eq!(
-                (run.doubled(), run.missing(), run.outcome.counts.gaps),
-                (0, 0, 0),
-                "{:?}",
-                run.outcome
-            );
-            let is_whole = |row: &String| {
-                row.contains("\"open\"}") || row.contains("\"closed-") && !row.ends_with("-\"}")
-            };
-            assert!(run.new.iter().all(is_whole), "{:?}", run.new);
-            rows += run.new.len();
-        });
-    }
-    println!("with a key: {rows} rows, each once");
+fn no_row_is_lost_doubled_or_brought_back() {
+    let rows = Vec::from_iter(stories().map(|(seed, story)| story.play(seed, 0)));
+    println!("exports: {} seeds, {} rows", rows.len(), rows.iter().sum::<usize>());
 }
 
 #[test]
-fn without_a_key_no_row_is_doubled_in_silence() {
-    let mut tally = BTreeMap::<&str, u64>::new();
-    for (seed, story) in stories() {
-        story.play(seed, usize::MAX, |run| {
-            let Outcome { counts, said } = &run.outcome;
-            assert!(run.doubled() == 0 || counts.guessed_files > 0, "{:?}", run.outcome);
-            assert!(
-                counts.held_files == 0
-                    || said.contains("--row-key")
-                    || said.contains("--lines")
-                    || said.contains("as many fields"),
-                "{said}"
-            );
-            let kind = match run.new.iter().filter(|event| run.old.contains(event)).count() {
-                _ if counts.held_files > 0 => "held back",
-                0 => "no row twice",
-                _ if said.contains("sent whole") || said.contains("from its first line") => {
-                    "sent whole, with a warning"
-                }
-                _ => "some row twice, with the summary's note",
-            };
-            *tally.entry(kind).or_default() += 1;
-        });
-    }
-    println!("runs without a key: {tally:?}");
-}
-
-#[test]
-fn source_that_gets_a_key_doubles_only_rows_that_it_calls_unknown() {
-    for (seed, story) in stories() {
-        let mut unknown = 0;
-        story.play(seed, 1 + seed as usize % 3, |run| {
-            let said = run.outcome.said.split("cannot determine the key of ").nth(1);
-            unknown += said.map_or(0, |rest| rest.split(' ').next().unwrap().parse().unwrap());
-            if run.has_key {
-                assert!(
-                    run.doubled() <= unknown,
-                    "{} of {unknown}: {:?}",
-                    run.doubled(),
-                    run.outcome
-                );
-                unknown -= run.doubled();
-            }
-        });
-    }
+fn source_that_gets_a_key_repeats_only_erased_rows_that_it_calls_unknown() {
+    stories().for_each(|(seed, story)| _ = story.play(seed, 1 + seed as usize % 3));
 }
 
 #[test]

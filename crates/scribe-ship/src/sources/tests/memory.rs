@@ -77,6 +77,13 @@ impl MemoryLedger {
         }
     }
 
+    /// Changes the records of all sources, as to what an earlier release wrote.
+    pub(super) fn rewrite_records(&self, old: &str, new: &str) {
+        for (_, value) in self.entries.borrow_mut().iter_mut().filter(|entry| entry.0 != STREAM) {
+            *value = str::from_utf8(value).unwrap().replace(old, new).into_bytes();
+        }
+    }
+
     pub(super) fn values(&self, key: &str) -> Vec<Vec<u8>> {
         self.entries
             .borrow()
@@ -141,6 +148,12 @@ impl Ledger for MemoryLedger {
         limit: u64,
     ) -> Result<Vec<Version>, Error> {
         self.call_hook(false)?;
+        if key == STREAM && self.hides_events.get() {
+            let problem = r#"{"type":"","title":"","status":403,"code":"forbidden","detail":""}"#;
+            return Err(Error::Ledger(scribe_client::Error::Server(
+                serde_json::from_str(problem).unwrap(),
+            )));
+        }
         let entries = self.entries.borrow();
         if indexes.end > entries.len() as u64 {
             return Err(Error::Outdated);
@@ -148,9 +161,7 @@ impl Ledger for MemoryLedger {
         let boundaries = self.boundaries.borrow();
         let end = boundaries.iter().rfind(|size| **size as u64 <= indexes.end).unwrap_or(&0);
         let own = (indexes.start..*end as u64).filter(|index| entries[*index as usize].0 == key);
-        let is_visible = |index: &u64| {
-            !(key == STREAM && self.hides_events.get() || self.erased.borrow().contains(index))
-        };
+        let is_visible = |index: &u64| !self.erased.borrow().contains(index);
         let value = |index: u64| is_visible(&index).then(|| entries[index as usize].1.clone());
         let mut versions: Vec<_> =
             own.map(|index| Version { index, value: value(index) }).collect();

@@ -6,12 +6,12 @@ pub(super) mod directory;
 mod exports;
 mod memory;
 mod outcome;
-mod overlaps;
 mod repeats;
 mod row_keys;
 mod seeded;
 mod statements;
 mod successors;
+mod tables;
 mod ties;
 
 use std::fs::{self, File};
@@ -28,7 +28,7 @@ use super::source::Source;
 use super::status::Status;
 
 fn header() -> Header {
-    Header::new("web1", b"audit/app", "--lines".to_owned()).unwrap()
+    Header { splitting: "--lines".to_owned(), ..Header::new("web1", b"audit/app").unwrap() }
 }
 
 fn source<'a>(ledger: &'a MemoryLedger, folder: &Path) -> Source<'a> {
@@ -222,41 +222,6 @@ fn run_that_goes_on_among_common_events_brings_no_erased_line_back() {
     ledger.erased.borrow_mut().extend(end - 10..end);
     sender(&ledger, folder.path()).catch_up().unwrap();
     assert_eq!(ledger.events().len(), 1_203);
-}
-
-#[test]
-fn table_that_is_deleted_while_a_follower_waits_for_its_end_leaves_a_gap() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    let mut source = source(&ledger, folder.path());
-    source.format.csv = Some(Default::default());
-    let mut sender = Sender::start(source, false, None).unwrap();
-    let [first, second] = ["audit.log-1", "audit.log-2"].map(|name| folder.path().join(name));
-    append(&first, "id,user\n1,ann\n");
-    File::open(&first).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-    sender.catch_up().unwrap();
-    append(&second, "id,user\n2,bob\n");
-    sender.catch_up().unwrap();
-    fs::remove_file(&second).unwrap();
-    sender.catch_up().unwrap();
-    assert_eq!((ledger.events().len(), ledger.gaps().len()), (1, 1));
-}
-
-#[test]
-fn older_archive_of_the_same_name_hides_no_gap_of_a_deleted_table() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    let mut source = source(&ledger, folder.path());
-    source.format.csv = Some(Default::default());
-    let mut sender = Sender::start(source, false, None).unwrap();
-    let [packed, table] = ["audit.log.gz", "audit.log"].map(|name| folder.path().join(name));
-    let mut gzip = flate2::write::GzEncoder::new(File::create(packed).unwrap(), Default::default());
-    gzip.write_all(b"id,user\n1,ann\n").unwrap();
-    gzip.finish().unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-    sender.catch_up().unwrap();
-    append(&table, "id,user\n2,bob\n");
-    sender.catch_up().unwrap();
-    fs::remove_file(&table).unwrap();
-    sender.catch_up().unwrap();
-    assert_eq!((ledger.events().len(), ledger.gaps().len()), (1, 1));
 }
 
 #[test]

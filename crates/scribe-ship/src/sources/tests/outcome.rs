@@ -20,7 +20,6 @@ pub(super) struct Command {
     pub(super) format: InputFormat,
     pub(super) name: String,
     pub(super) files: Vec<PathBuf>,
-    pub(super) keeps_repeats: bool,
     said: Arc<Mutex<String>>,
 }
 
@@ -49,7 +48,6 @@ impl Command {
             format,
             name: header().name,
             files: vec![folder.to_owned()],
-            keeps_repeats: false,
             said: Arc::default(),
         }
     }
@@ -60,7 +58,7 @@ impl Command {
         let header = Header { name: self.name.clone(), ..header() };
         let source =
             Source::new(&self.ledger, header, self.format.clone(), self.files.clone(), status);
-        source.unwrap().keeping_repeats(self.keeps_repeats)
+        source.unwrap()
     }
 
     pub(super) fn said(&self) -> String {
@@ -72,8 +70,16 @@ impl Command {
     }
 
     pub(super) fn try_run(&self, from_end: bool) -> Result<Outcome, Error> {
+        self.run_source(self.source(), from_end)
+    }
+
+    /// Takes `format` for the flags of a command line, which may leave the format open or lack the row key.
+    pub(super) fn run_as_typed(&self) -> Result<Outcome, Error> {
+        self.run_source(self.source().with_settled_format()?, false)
+    }
+
+    fn run_source(&self, source: Source<'_>, from_end: bool) -> Result<Outcome, Error> {
         self.said.lock().clear();
-        let source = self.source();
         let status = source.status.clone();
         Sender::start(source, from_end, None)?.catch_up()?;
         let counts = status.counts().clone();
@@ -97,13 +103,7 @@ impl Command {
         assert_eq!(has_work(&check), events + held_files + incomplete_files > 0, "{story}");
         assert!(self.format.row_key.is_empty() || check.missing == events, "{story}");
         let later = self.check();
-        let mut unsent_files = held_files + incomplete_files;
-        // A later export of the same run can supply all rows of a file that was held back. The next run must agree.
-        if held_files > 0 && events > 0 && !has_work(&later) {
-            let next = self.try_run(false).unwrap().counts;
-            unsent_files = next.events + next.held_files + next.incomplete_files;
-        }
-        assert_eq!(has_work(&later), unsent_files > 0, "{story}\n{later:#?}");
+        assert_eq!(has_work(&later), held_files + incomplete_files > 0, "{story}\n{later:#?}");
         outcome
     }
 }

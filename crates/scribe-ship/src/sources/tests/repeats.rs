@@ -1,4 +1,4 @@
-//! No row is dropped, doubled or brought back in silence: repeated and respelled keys, other sources, and pending lines.
+//! No row is dropped, doubled or brought back: changed rows, repeated and respelled keys, other sources, and pending lines.
 
 use std::time::UNIX_EPOCH;
 
@@ -6,8 +6,10 @@ use scribe_events::input::InputFormat;
 
 use super::outcome::csv;
 use super::row_keys::{start, table, write};
+use crate::sources::equality::digest_of;
 use crate::sources::error::Error;
 use crate::sources::row_keys::{key_of, numbered};
+use crate::sources::sender::Sender;
 
 #[test]
 fn repeat_has_the_hash_of_its_format() {
@@ -17,21 +19,78 @@ fn repeat_has_the_hash_of_its_format() {
 }
 
 #[test]
-fn obeying_the_warning_recovers_an_equal_row_once() {
-    let (mut folder, mut command) = start(csv(&["id"]));
-    write(&mut folder, "a", table([1, 1, 2]));
-    let outcome = command.run();
-    assert!(outcome.counts.events == 2 && outcome.said.contains("--keep-repeats"), "{outcome:?}");
-    assert!(command.check().findings[0].contains("--keep-repeats"));
-    write(&mut folder, "b", table([2, 2]));
-    assert!(command.run().said.contains("--keep-repeats"));
-    command.keeps_repeats = true;
-    assert_eq!([(); 2].map(|()| command.run().counts.events), [2, 0]);
-    assert_eq!((command.check().once, command.check().findings.len()), (4, 0));
+fn equal_rows_count_as_often_as_any_one_file_has_them() {
+    let (mut folder, command) = start(csv(&["id"]));
+    for (name, ids, sent) in [("a", &[1, 1, 2][..], 3), ("b", &[2, 1, 2], 1), ("c", &[1, 1, 1], 1)]
+    {
+        write(&mut folder, name, table(ids.iter().copied()));
+        assert_eq!(command.run().sent_and_held(), (sent, 0));
+    }
+    assert_eq!((command.check().once, command.check().findings.len()), (5, 0));
 }
 
 #[test]
-fn pending_repeat_is_reported_by_a_later_run_or_as_a_gap() {
+fn only_the_order_and_the_spacing_of_fields_do_not_matter() {
+    let same = |one: &str, other: &str| digest_of(one.as_bytes()) == digest_of(other.as_bytes());
+    assert!(same(r#"{"a":{"b":1,"c":["é"]},"d":2}"#, r#" {"d": 2, "a":{"c":["\u00e9"],"b":1}}"#));
+    for (one, other) in [
+        ("[1,2]", "[2,1]"),
+        ("[1]", r#"["1"]"#),
+        ("[123456789012345678901]", "[123456789012345678902]"),
+        (r#"{"a":1,"a":2}"#, r#"{"a":2}"#),
+        (r#"{"a":null}"#, "{}"),
+    ] {
+        assert!(!same(one, other), "{one}");
+    }
+    let deep = "[".repeat(5_000) + &"]".repeat(5_000);
+    assert!(same(&deep, &deep));
+}
+
+#[test]
+fn only_a_row_whose_bytes_differ_needs_the_right_to_read() {
+    let (mut folder, command) = start(csv(&["id"]));
+    command.ledger.hides_events.set(true);
+    for (name, text, sent_and_held) in [
+        ("a", "id,state\n1,open\n", (1, 0)),
+        ("b", "id,state\n1,open\n1,open\n2,open\n", (2, 0)),
+        ("c", "state,id\nopen,1\napproved,2\nopen,3\n", (0, 1)),
+    ] {
+        write(&mut folder, name, text);
+        assert_eq!(command.run().sent_and_held(), sent_and_held, "{name}");
+    }
+    assert!(command.said().contains("add --read audit/app"), "{}", command.said());
+    command.ledger.hides_events.set(false);
+    assert_eq!(command.check().missing, 2);
+    assert_eq!(command.run().sent_and_held(), (2, 0));
+}
+
+#[test]
+fn file_whose_rows_an_earlier_release_has_skipped_unseen_is_read_once_more() {
+    let (mut folder, command) = start(csv(&["id"]));
+    write(&mut folder, "a", table(0..3));
+    command.run();
+    command.ledger.rewrite_records(r#""compared":true,"#, "");
+    command.ledger.receipts.take();
+    let receipts = [(); 2].map(|()| {
+        assert_eq!(command.try_run(false).unwrap().sent_and_held(), (0, 0));
+        command.ledger.receipts.take()
+    });
+    assert_eq!(receipts, [3, 0]);
+}
+
+#[test]
+fn follower_of_a_growing_file_compares_no_row_again() {
+    let (mut folder, command) = start(csv(&["id"]));
+    write(&mut folder, "a", table(0..100));
+    let mut sender = Sender::start(command.source(), false, None).unwrap();
+    sender.catch_up().unwrap();
+    folder.append(&folder.path().join("a"), b"100,ann\n7,u-0\n");
+    sender.catch_up().unwrap();
+    assert_eq!((command.ledger.events().len(), command.ledger.receipts.get()), (102, 1));
+}
+
+#[test]
+fn pending_repeat_is_sent_by_a_later_run_or_as_a_gap() {
     for is_removed in [false, true] {
         let (mut folder, mut command) = start(csv(&["id"]));
         let [first, second] = ["a", "b"].map(|name| folder.path().join(name));
@@ -45,7 +104,7 @@ fn pending_repeat_is_reported_by_a_later_run_or_as_a_gap() {
         command.files = vec![second];
         let outcome = command.try_run(false).unwrap();
         assert_eq!(
-            (outcome.said.contains("--keep-repeats"), outcome.counts.gaps == 1),
+            (outcome.counts.events == 2, outcome.counts.gaps == 1),
             (!is_removed, is_removed)
         );
     }
@@ -53,14 +112,13 @@ fn pending_repeat_is_reported_by_a_later_run_or_as_a_gap() {
 
 #[test]
 fn stored_row_keeps_its_number_and_an_erased_one_has_no_repeat() {
-    let (mut folder, mut command) = start(csv(&["id"]));
-    command.keeps_repeats = true;
+    let (mut folder, command) = start(csv(&["id"]));
     write(&mut folder, "a", "id,user\n1,bob\n2,cy\n");
     command.run();
     command.ledger.erase(|row| row.contains("cy"));
     write(&mut folder, "b", "id,user\n1,ann\n1,bob\n2,dan\n2,cy\n");
     let outcome = command.run();
-    assert!(outcome.said.contains("1 further row with the --row-key of an erased"), "{outcome:?}");
+    assert_eq!((outcome.counts.known_rows, outcome.counts.erased_rows), (1, 2));
     assert_eq!(command.ledger.events()[2..], [r#"{"id":"1","user":"ann"}"#]);
     write(&mut folder, "c", "id,user\n1,ann\n");
     assert_eq!(command.run().counts.events, 0);
@@ -73,17 +131,15 @@ fn repeats_that_were_sent_without_a_key_are_not_sent_again() {
     command.run();
     command.format = csv(&["id"]);
     assert_eq!(command.run().counts.events, 0);
-    command.keeps_repeats = true;
-    assert_eq!(command.run().counts.events, 0);
 }
 
 #[test]
-fn respelled_key_holds_its_file_back_only_if_that_proves_a_duplicate() {
+fn respelled_key_holds_its_file_back() {
     for (first, second, sent_and_held, words) in [
         ("101,ann", "101.0,ann\n102.0,bob", (0, 1), "already sent"),
         ("101.0,ann", "101,ann\n102,bob", (0, 1), "already sent"),
-        ("101,ann", "101.0,eve", (1, 0), "rows may be doubled"),
-        ("101,gone", "101.0,gone", (1, 0), "erased ones may return"),
+        ("101,ann", "101.0,eve", (0, 1), "already sent"),
+        ("101,gone", "101.0,gone", (0, 1), "already sent"),
         ("101,ann", "1.23457E+11,bob\n1.23457E+11,cy", (0, 1), "has rounded, 1.23457E+11 in row 1"),
         ("101,ann", "1010,ann", (1, 0), ""),
     ] {
@@ -102,14 +158,16 @@ fn respelled_key_holds_its_file_back_only_if_that_proves_a_duplicate() {
     let (mut folder, command) = start(csv(&["id", "user"]));
     write(&mut folder, "a", "id,user\n1.23457E+11,bob\n");
     let outcome = command.run();
-    assert!(outcome.counts.events == 1 && outcome.said.contains("has rounded"), "{outcome:?}");
+    assert!(outcome.counts.events == 0 && outcome.said.contains("has rounded"), "{outcome:?}");
 }
 
 #[test]
 fn new_source_is_rejected_only_for_rows_that_another_has_stored() {
-    for (second, is_rejected) in
-        [(table(5..15), true), (table(5..15).replace("5,u-5", "5,eve"), false)]
-    {
+    for (second, is_rejected) in [
+        (table(5..15).replace("5,u-5", "5,eve"), true),
+        (table([6]), true),
+        (table(7..15).replace("u-", "v-"), false),
+    ] {
         let (mut folder, mut command) = start(csv(&["id"]));
         write(&mut folder, "a", table(0..10));
         command.run();
@@ -118,10 +176,10 @@ fn new_source_is_rejected_only_for_rows_that_another_has_stored() {
         (command.name, command.files) = ("Web1".to_owned(), vec![folder.path().join("b")]);
         match command.try_run(false) {
             Err(Error::Refused { rule, .. }) => {
-                assert!(is_rejected && rule.contains("web1 has sent 5 rows"))
+                assert!(is_rejected && rule.contains("web1 has sent rows"))
             }
             outcome => {
-                assert!(!is_rejected && outcome.unwrap().said.contains("rows may be doubled"))
+                assert!(!is_rejected && outcome.unwrap().said.is_empty())
             }
         }
     }
@@ -155,16 +213,5 @@ fn pending_line_is_sent_by_a_run_that_names_another_file() {
                 "{outcome:?}"
             );
         }
-    }
-}
-
-#[test]
-fn ninth_export_without_a_key_states_the_limit() {
-    let (mut folder, command) = start(csv(&[]));
-    for export in 1..=10 {
-        write(&mut folder, &format!("day-{export}"), table(100 * export..100 * export + 20));
-        let outcome = command.try_run(false).unwrap();
-        assert_eq!(outcome.said.contains("only with the newest eight"), export == 9);
-        assert_eq!(outcome.counts.has_older_exports, export >= 9);
     }
 }

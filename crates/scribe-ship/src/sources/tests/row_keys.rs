@@ -66,26 +66,24 @@ fn key_is_the_same_in_each_form_of_a_table() {
     let (mut folder, mut command) = start(csv(&["id"]));
     write(&mut folder, "a", "id,user\nZoë,ann\n\"x\ny\",bob\n");
     assert_eq!(command.run().sent_and_held(), (2, 0));
-    write(&mut folder, "b", "user;new;id\r\nbob;1;\"x\r\ny\"\r\nann;2;Zoë\r\n");
+    write(&mut folder, "b", "user;id\r\nbob;\"x\r\ny\"\r\nann;Zoë\r\n");
     let utf16 = "\u{feff}id\tuser\rZoë\tann\r".encode_utf16().flat_map(u16::to_le_bytes);
     write(&mut folder, "c", Vec::from_iter(utf16));
     assert_eq!(command.run().sent_and_held(), (0, 0));
-    assert_eq!((command.check().once, command.check().changed), (2, 2));
+    assert_eq!((command.check().once, command.check().missing), (2, 0));
     for name in ["a", "b", "c"] {
         folder.remove(&folder.path().join(name));
     }
     write(&mut folder, "d", b"id,user\nZo\xeb,ann\n3,cy\n3,cy\n");
     command.format.encoding = Some("windows-1252".parse().unwrap());
-    assert_eq!(command.run().sent_and_held(), (1, 0));
+    assert_eq!(command.run().sent_and_held(), (2, 0));
 }
 
 #[test]
-fn file_with_a_missing_or_shared_key_is_held_back_whole() {
-    for (last_row, words) in [
-        (",ann\n", "row 1501 has no value for --row-key id"),
-        ("7,ann\n", "rows 8 and 1501 differ, but have the same --row-key"),
-        ("9,a,b\n", "as many fields"),
-    ] {
+fn file_with_a_missing_key_is_held_back_whole() {
+    for (last_row, words) in
+        [(",ann\n", "row 1501 has no value for --row-key id"), ("9,a,b\n", "as many fields")]
+    {
         let (mut folder, command) = start(csv(&["id"]));
         write(&mut folder, "a", table([9_000]));
         command.run();
@@ -121,8 +119,7 @@ fn last_row_without_a_line_end_waits_and_its_loss_is_a_gap() {
     assert_eq!(command.run().sent_and_held(), (1, 0));
     assert_eq!(command.ledger.events()[3], r#"{"id":"3","user":"u-3"}"#);
     file.set_modified(std::time::UNIX_EPOCH).unwrap();
-    let outcome = command.run();
-    assert!(outcome.counts.events == 1 && outcome.said.contains("no line end"), "{outcome:?}");
+    assert_eq!(command.run().sent_and_held(), (1, 0));
     write(&mut folder, "a", table(5..7) + "7,u");
     assert_eq!(command.run().counts.gaps, 0);
     write(&mut folder, "a", table(100..200));
@@ -130,10 +127,13 @@ fn last_row_without_a_line_end_waits_and_its_loss_is_a_gap() {
 }
 
 #[test]
-fn unterminated_row_is_sent_again_only_if_a_later_row_continues_it() {
-    for (later, is_erased, sent) in
-        [("3,u-3\n", false, 1), ("3,u-3\n", true, 0), ("3,u\n", false, 0), ("3,v-3\n", false, 0)]
-    {
+fn unterminated_row_is_tied_to_a_later_row_that_continues_it() {
+    for (later, is_erased, sent, is_tied) in [
+        ("3,u-3\n", false, 1, true),
+        ("3,u-3\n", true, 0, false),
+        ("3,u\n", false, 0, false),
+        ("3,v-3\n", false, 1, false),
+    ] {
         let (mut folder, command) = start(csv(&["id"]));
         let file = folder.append(&folder.path().join("a"), (table(0..3) + "3,u").as_bytes());
         file.set_modified(std::time::UNIX_EPOCH).unwrap();
@@ -141,12 +141,21 @@ fn unterminated_row_is_sent_again_only_if_a_later_row_continues_it() {
         command.ledger.erase(|row| is_erased && row.contains("\"3\""));
         write(&mut folder, "b", table(1..3) + later);
         write(&mut folder, "c", table(2..3) + later);
-        assert_eq!(command.run().sent_and_held(), (sent, 0), "{later}");
-        assert_eq!(command.check().completed, sent);
-        // The complete row is final, also for a row that would continue it.
-        write(&mut folder, "d", table(0..1) + "3,u-33\n");
-        let is_final = sent == 1 || is_erased;
-        assert_eq!(command.run().sent_and_held(), (u64::from(!is_final), 0), "{later}");
+        assert_eq!(command.try_run(false).unwrap().sent_and_held(), (sent, 0), "{later}");
+        let tied = Vec::from_iter(command.ledger.gaps().iter().map(|gap| gap.shorter_index));
+        assert_eq!(tied, Vec::from_iter(is_tied.then_some(Some(4))), "{later}");
+    }
+}
+
+#[test]
+fn cut_form_of_a_stored_row_is_held_back() {
+    let (mut folder, command) = start(csv(&["id"]));
+    write(&mut folder, "a", table(0..4));
+    command.run();
+    for (text, sent_and_held) in [(table(4..6) + "3,u", (0, 1)), ("-3".to_owned(), (2, 0))] {
+        let file = folder.append(&folder.path().join("b"), text.as_bytes());
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        assert_eq!(command.run().sent_and_held(), sent_and_held);
     }
 }
 
@@ -241,36 +250,21 @@ fn source_gets_a_key_although_it_is_killed_at_any_commit() {
 }
 
 #[test]
-fn source_that_gets_a_key_says_how_many_rows_it_cannot_know() {
-    // With the stream, only the erased row is unknown. Without it, the rows outside the overlap are too.
-    for (hides_events, unknown) in [(false, 1), (true, 20)] {
-        let (mut folder, mut command) = start(csv(&[]));
-        write(&mut folder, "a", table(100..150));
-        command.run();
-        command.ledger.erase(|row| row.contains("\"105\""));
-        command.ledger.hides_events.set(hides_events);
-        write(&mut folder, "a", table(120..160));
-        command.format = csv(&["ID"]);
-        let size = command.ledger.size();
-        assert!(refusal(&command).starts_with("cannot add --row-key to this source"));
-        assert_eq!(command.ledger.size(), size);
-        command.format = csv(&["id"]);
-        let outcome = command.run();
-        assert!(outcome.said.contains(&format!("the key of {unknown} earlier row")), "{outcome:?}");
-        assert_eq!(outcome.sent_and_held(), (10, 0));
-    }
-}
-
-#[test]
-fn source_gets_no_key_that_one_of_its_files_contradicts() {
+fn source_gets_a_key_only_if_it_can_find_its_rows_that_are_not_erased() {
     let (mut folder, mut command) = start(csv(&[]));
-    write(&mut folder, "a", table(0..20));
-    write(&mut folder, "b", table(20..25));
+    write(&mut folder, "a", table(100..150));
     command.run();
+    command.ledger.erase(|row| row.contains("\"105\""));
+    command.ledger.hides_events.set(true);
+    write(&mut folder, "a", table(120..160));
     let size = command.ledger.size();
-    command.format = csv(&["user"]);
-    assert!(refusal(&command).contains("rows 1 and 8 differ"));
-    assert_eq!(command.ledger.size(), size);
-    command.format = csv(&["id"]);
-    assert_eq!(command.run().sent_and_held(), (0, 0));
+    for (key, words) in [("ID", "no value for --row-key ID"), ("id", "may not read audit/app")] {
+        command.format = csv(&[key]);
+        assert!(refusal(&command).contains(words));
+        assert_eq!(command.ledger.size(), size);
+    }
+    command.ledger.hides_events.set(false);
+    let outcome = command.run();
+    assert!(outcome.said.contains("the key of 1 earlier row"), "{outcome:?}");
+    assert_eq!(outcome.sent_and_held(), (10, 0));
 }

@@ -1,7 +1,7 @@
 //! Draws bank statements, which have no ID: keys that repeat, last rows without a line end, and mistyped sources. Each
 //! statement is sent by its name, as by hand. `SOURCE_SEEDS` is how many seeds run, and `SOURCE_SEED` the first one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::UNIX_EPOCH;
 
 use rand::rngs::StdRng;
@@ -21,6 +21,10 @@ fn as_event([day, shop, amount]: &Charge) -> String {
     format!(r#"{{"day":"d{day}","shop":"s{shop}","amount":"{amount}"}}"#)
 }
 
+fn key_in(event: &str) -> String {
+    event.split("amount").next().unwrap().to_owned()
+}
+
 fn counts(events: impl IntoIterator<Item = String>) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     events.into_iter().for_each(|event| *counts.entry(event).or_default() += 1);
@@ -30,8 +34,8 @@ fn counts(events: impl IntoIterator<Item = String>) -> BTreeMap<String, usize> {
 /// Returns how the story has ended.
 fn play(seed: u64) -> &'static str {
     let random = &mut StdRng::seed_from_u64(seed);
-    let [has_flag, obeys, shuffles, omits_line_ends, mistypes, erases, kills] =
-        [0.4, 0.7, 0.3, 0.5, 0.4, 0.3, 0.3].map(|p| random.random_bool(p));
+    let [shuffles, omits_line_ends, mistypes, erases, kills] =
+        [0.3, 0.5, 0.4, 0.3, 0.3].map(|p| random.random_bool(p));
     let (window_days, shops, amounts) = (
         random.random_range(1..4),
         [3, 8, 1_000][random.random_range(0..3)],
@@ -39,8 +43,8 @@ fn play(seed: u64) -> &'static str {
     );
     let mut folder = SeededDirectory::new(seed);
     let mut command = Command::new(folder.path(), csv(&["day", "shop"]));
-    command.keeps_repeats = has_flag;
     let (mut charges, mut said) = (Vec::<Charge>::new(), String::new());
+    let mut erased = BTreeSet::new();
     for day in 0..random.random_range(2..7) {
         for _ in 0..random.random_range(1..8) {
             charges.push([day, random.random_range(0..shops), random.random_range(0..amounts)]);
@@ -71,18 +75,13 @@ fn play(seed: u64) -> &'static str {
             outcome = command.try_run(false);
         }
         said += &outcome.unwrap().said;
-        if obeys && !command.keeps_repeats && said.contains("--keep-repeats") {
-            command.keeps_repeats = true;
-            said += &command.try_run(false).unwrap().said;
-        }
         // The next statement comes much later.
         file.set_modified(UNIX_EPOCH).unwrap();
         if command.name != "web1" {
-            if said.contains("rows may be doubled") {
+            if said.contains("erased rows may return") {
                 return "a second source, with a warning";
             }
             // No row has overlapped, so nothing tells this name from a new account's.
-            assert!(said.contains("new source WEB"), "{said}");
             let known = counts(charges.iter().map(as_event));
             assert!(
                 counts(command.ledger.events()).iter().all(|(row, count)| *count <= known[row])
@@ -92,6 +91,8 @@ fn play(seed: u64) -> &'static str {
         if erases && random.random() {
             let shop = format!("\"s{}\"", random.random_range(0..3));
             command.ledger.erase(|row| row.contains(&shop));
+            let events = command.ledger.events();
+            erased.extend(events.iter().filter(|row| row.contains(&shop)).map(|row| key_in(row)));
         }
     }
     said += &command.try_run(false).unwrap().said;
@@ -100,13 +101,15 @@ fn play(seed: u64) -> &'static str {
     if stored == wanted {
         return "each row once";
     }
-    let reason = if command.keeps_repeats { "of an erased row" } else { "--keep-repeats" };
-    assert!(said.contains(reason), "{stored:?}\n{wanted:?}\n{said}");
-    "rows left out, with a warning"
+    let is_kept = |(row, count): (&String, &usize)| {
+        stored.get(row) == Some(count) || erased.contains(&key_in(row))
+    };
+    assert!(wanted.iter().all(is_kept), "{stored:?}\n{wanted:?}\n{said}");
+    "rows left out whose key is erased"
 }
 
 #[test]
-fn no_charge_is_lost_or_doubled_in_silence() {
+fn no_charge_is_lost_or_doubled() {
     let endings = seeds(scaled(60, 500)).inspect(|seed| println!("seed {seed}")).map(play);
     let endings = counts(endings.map(str::to_owned));
     println!("statements: {endings:?}");

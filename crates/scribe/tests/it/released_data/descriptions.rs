@@ -71,8 +71,7 @@ pub async fn repeats_and_pending_lines(commit: &str) {
     compare_more_entries_than(70, &ledger.node, home).await;
 
     // The release has sent row 7 three times. Its export is deleted, so only its records can tell.
-    let send =
-        "append audit/repeats exports/repeats/ --source repeats --csv --row-key id --keep-repeats";
+    let send = "append audit/repeats exports/repeats/ --source repeats --csv --row-key id";
     ledger.run(send);
     assert_eq!(count_versions(&ledger.node, "audit/repeats"), 72);
     fs::remove_file(home.join("exports/repeats/0.csv")).unwrap();

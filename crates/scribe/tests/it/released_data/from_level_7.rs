@@ -77,6 +77,12 @@ pub async fn sources(commit: &str) {
     let server = format!("--server=http://{}", ledger.server.addr);
     let attempt = |line: &str| outcome(command(home, &[]).args(line.split(' ')).arg(&server));
 
+    let (code, _, refusal) = attempt("append audit/tables logs/tables/ --source tables --csv");
+    assert!(
+        code == 1 && refusal.contains("--csv --server") && refusal.contains("--row-key id"),
+        "{refusal}"
+    );
+
     // Each addition has exactly one new event.
     for (name, flags, file, addition, gap) in [
         ("rotated", "--lines", "log", "today\n", None),
@@ -85,8 +91,14 @@ pub async fn sources(commit: &str) {
         ("cut", "--lines", "log", "today\n", Some("cut")),
         ("split", "--lines", "log", "today\n", Some("split_line")),
         ("missing", "--lines", "log", "today\n", Some("missing")),
-        ("tables", "--csv", "3.csv", "id,user\n77,u77\n78,u78\n79,u79\n80,today\n", None),
-        ("lists", "--events-in Records", "1.json", r#"{"Records":[{"id":"today"}]}"#, None),
+        (
+            "tables",
+            "--csv --row-key id",
+            "3.csv",
+            "id,user\n77,u77\n78,u78\n79,u79\n80,today\n",
+            None,
+        ),
+        ("lists", "--row-key none", "1.json", r#"{"Records":[{"id":"today"}]}"#, None),
     ] {
         let stream = format!("audit/{name}");
         let send = format!("append {stream} logs/{name}/ --source {name} {flags}");
@@ -110,7 +122,8 @@ pub async fn sources(commit: &str) {
     }
 
     // The record of the named run is more than a day old, so a repetition could double its events.
-    let (code, _, refusal) = attempt("append audit/named logs/named --idempotency-key load-1");
+    let mut named = command(home, &["append", "audit/named", "--idempotency-key=load-1", &server]);
+    let (code, _, refusal) = outcome(named.stdin(fs::File::open(home.join("logs/named")).unwrap()));
     assert!(code == 1 && refusal.contains("24 hours"), "{code}: {refusal}");
     assert_eq!(count_versions(&ledger.node, "audit/named"), 20);
     ledger.stop().await;
