@@ -60,9 +60,8 @@ def stream_rate(cluster: Scribe, _: int) -> float:
 
 
 def append_rate(cluster: Scribe, _: int) -> float:
-    file, leader = cluster.work / "lines", cluster.leader()
-    file.write_text(events())
-    return EVENTS / timed(lambda: cluster.command(leader, "append", "events", file))
+    lines, leader = events(), cluster.leader()
+    return EVENTS / timed(lambda: cluster.command(leader, "append", "events", stdin=lines))
 
 
 def stall_cost_mib(cluster: Scribe, seconds: int) -> float:

@@ -223,8 +223,8 @@ class Scribe(Cluster):
         sizes = [f"--connections={clients}", f"--value-bytes={length}"]
         return [self.generator, "bench", "--output=json", f"--server={url}", *keys, *sizes]
 
-    def command(self, node: int, *words: str | Path) -> str:
-        return Binary(Path(self.program)).output(*words, cwd=self.work, SCRIBE_SERVER=self.url(node))
+    def command(self, node: int, *words: str | Path, stdin: str = "") -> str:
+        return Binary(Path(self.program)).output(*words, cwd=self.work, stdin=stdin, SCRIBE_SERVER=self.url(node))
 
     def join(self) -> float:
         """Seconds until a new node is ready. It is removed afterwards."""

@@ -18,11 +18,11 @@ finds() {
 
 cat >cloudtrail/1.json <<'END'
 {"Records":[
-{"eventTime":"2026-03-02T08:00:00Z","eventName":"ConsoleLogin","userIdentity":{"principalId":"AIDA1","userName":"ann"}},
-{"eventTime":"2026-03-02T08:01:00Z","eventName":"DeleteBucket","resources":[{"ARN":"arn:aws:s3:::reports"}],
+{"eventID":"1","eventTime":"2026-03-02T08:00:00Z","eventName":"ConsoleLogin","userIdentity":{"principalId":"AIDA1","userName":"ann"}},
+{"eventID":"2","eventTime":"2026-03-02T08:01:00Z","eventName":"DeleteBucket","resources":[{"ARN":"arn:aws:s3:::reports"}],
  "userIdentity":{"principalId":"AROA1:ann@example.com","arn":"arn:aws:sts::111122223333:assumed-role/admin/ann@example.com"}},
-{"eventTime":"2026-03-02T08:02:00Z","eventName":"AssumeRole","userIdentity":{"invokedBy":"lambda.amazonaws.com"}},
-{"eventTime":"2026-02-02T08:03:00Z","eventCategory":"Insight"}]}
+{"eventID":"3","eventTime":"2026-03-02T08:02:00Z","eventName":"AssumeRole","userIdentity":{"invokedBy":"lambda.amazonaws.com"}},
+{"eventID":"4","eventTime":"2026-02-02T08:03:00Z","eventCategory":"Insight"}]}
 END
 gzip cloudtrail/1.json
 @type 'scribe append audit/aws'
@@ -75,17 +75,17 @@ END
 finds 1 audit/m365 --who ann@example.com
 
 cat >github/1.json <<'END'
-[{"@timestamp":1773000000000,"action":"git.clone","actor":"ann","org":"example","repo":"example/shop"},
- {"@timestamp":1773000060000,"created_at":1773000060000,"action":"org.add_member","actor":"bob","org":"example","user":"ann"}]
+[{"_document_id":"1","@timestamp":1773000000000,"action":"git.clone","actor":"ann","org":"example","repo":"example/shop"},
+ {"_document_id":"2","@timestamp":1773000060000,"created_at":1773000060000,"action":"org.add_member","actor":"bob","org":"example","user":"ann"}]
 END
 @type 'scribe append audit/github'
 finds 1 audit/github --who ann
 
 cat >google/1.json <<'END'
 {"items":[
-{"id":{"time":"2026-03-09T08:00:00.000Z","applicationName":"drive"},"actor":{"email":"ann@example.com","profileId":"101"},"events":[{"name":"edit"},{"name":"rename"}]},
-{"id":{"time":"2026-03-09T08:01:00.000Z","applicationName":"chrome"},"actor":{"profileId":"101"},"events":[{"name":"CHROME_OS_LOGIN_EVENT"}]},
-{"id":{"time":"2026-03-09T08:02:00.000Z","applicationName":"groups"},"actor":{"key":"SYSTEM"},"events":[{"name":"remove_user"}]}]}
+{"id":{"time":"2026-03-09T08:00:00.000Z","uniqueQualifier":"1","applicationName":"drive"},"actor":{"email":"ann@example.com","profileId":"101"},"events":[{"name":"edit"},{"name":"rename"}]},
+{"id":{"time":"2026-03-09T08:01:00.000Z","uniqueQualifier":"2","applicationName":"chrome"},"actor":{"profileId":"101"},"events":[{"name":"CHROME_OS_LOGIN_EVENT"}]},
+{"id":{"time":"2026-03-09T08:02:00.000Z","uniqueQualifier":"3","applicationName":"groups"},"actor":{"key":"SYSTEM"},"events":[{"name":"remove_user"}]}]}
 END
 @type 'scribe append audit/google'
 finds 2 audit/google --who ann@example.com --who 101

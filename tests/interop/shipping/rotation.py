@@ -2,7 +2,6 @@
 
 import json
 import random
-import re
 import signal
 import subprocess
 import sys
@@ -67,12 +66,12 @@ class Log:
         wait_for("all lines arrive", lambda: len(self.values("audit/app")) >= self.written, 300)
         assert [json.loads(event)["n"] for event in self.values("audit/app")] == list(range(self.written))
 
-    def run(self, *arguments: str, days_later: float = 0, status: int = 0) -> str:
+    def run(self, *arguments: str, days_later: float = 0, status: int = 0, stdin: str = "") -> str:
         """Runs a command without a home, and with a clock that is ahead."""
         faketime = Binary(Path("faketime"))
         clock = ["-m", "--exclude-monotonic", "-f", f"+{int(days_later * 86400)}"]
         variables = {"HOME": "/nonexistent", "SCRIBE_SERVER": self.node.url, "NO_FAKE_STAT": "1"}
-        done = faketime.run(*clock, self.scribe.path, *arguments, cwd=self.folder, stdin="", **variables)
+        done = faketime.run(*clock, self.scribe.path, *arguments, cwd=self.folder, stdin=stdin, **variables)
         assert done.returncode == status, done
         return done.stdout + done.stderr
 
@@ -154,21 +153,22 @@ def two_senders(log: Log) -> None:
 
 
 def loads_without_a_source(log: Log) -> None:
-    """An interrupted load goes on under the name that its failure gives, and a late repetition is refused."""
+    """An interrupted load goes on under its name, and a late repetition is refused."""
     log.write(9_000)
     token = log.folder / "token"
     operator = ["--key-dir", "node/scribe-keys"]
     rights = ["app", "--write", "audit/app", *operator]
     token.write_text(log.run("access", "add", *rights, "--write-bytes", "1MiB", "--keep-open"))
-    load = ["append", "audit/app", "audit.log", "--token-file", str(token)]
-    hint = re.search(r"--idempotency-key \S+", log.run(*load, "--retry-for", "1s", status=2))
-    assert hint and 0 < len(log.values("audit/app")) < log.written
+    lines = (log.folder / "audit.log").read_text()
+    load = ["append", "audit/app", "--token-file", str(token), "--idempotency-key", "load"]
+    log.run(*load, "--retry-for", "1s", status=2, stdin=lines)
+    assert 0 < len(log.values("audit/app")) < log.written
     log.run("access", "change", *rights)
-    log.run(*load, *hint[0].split())
+    log.run(*load, stdin=lines)
     log.expect_each_line_once()
-    named = ["append", "audit/old", "audit.log", "--idempotency-key", "old-logs"]
-    log.run(*named)
-    assert "lasts 24 hours" in log.run(*named, days_later=1.1, status=1)
+    named = ["append", "audit/old", "--idempotency-key", "old-logs"]
+    log.run(*named, stdin=lines)
+    assert "lasts 24 hours" in log.run(*named, days_later=1.1, status=1, stdin=lines)
     assert len(log.values("audit/old")) == log.written
 
 

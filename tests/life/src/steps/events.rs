@@ -125,7 +125,7 @@ pub fn source(life: &mut Life<'_>) -> Done {
     let lines: String = (0..=life.below(6)).map(|_| format!("line {}\n", life.fresh())).collect();
     fs::File::options().append(true).create(true).open(&log)?.write_all(lines.as_bytes())?;
     let (n, command) =
-        (life.any_running(), format!("append log {} --source life", folder.display()));
+        (life.any_running(), format!("append log {} --source life --lines", folder.display()));
     life.insist(n, &command)?;
     let n = life.any_running();
     life.insist(n, &format!("{command} --check"))?;

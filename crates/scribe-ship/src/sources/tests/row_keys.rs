@@ -181,6 +181,8 @@ fn waiting_row_is_a_gap_only_if_its_key_does_not_arrive() {
 #[test]
 fn file_that_may_end_inside_a_key_is_held_back() {
     let (mut folder, command) = start(csv(&["id", "user"]));
+    write(&mut folder, "first", table([9]));
+    command.run();
     for (text, sent_and_held) in [(table(0..3) + "3,u", (0, 1)), ("-3\n".to_owned(), (4, 0))] {
         let file = folder.append(&folder.path().join("a"), text.as_bytes());
         file.set_modified(std::time::UNIX_EPOCH).unwrap();

@@ -136,6 +136,7 @@ fn log_that_is_edited_as_its_hint_says_leaves_no_gap() {
     let [log, held] = ["audit.log-1", "audit.log-2"].map(|name| folder.path().join(name));
     let mut follower = sender(&command.ledger, folder.path());
     folder.append(&log, lines(0..5).as_bytes());
+    follower.catch_up().unwrap();
     folder.append(&held, b"[\n {\"a\": 1}\n]\n");
     follower.catch_up().unwrap();
     assert_eq!(follower.held_files(), 1);

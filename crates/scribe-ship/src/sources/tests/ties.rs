@@ -47,8 +47,9 @@ fn neighbour_with_the_same_time_hides_no_gap_of_a_file_that_was_held_back() {
         ["audit.log-a", "audit.log-b", "audit.log-c"].map(|name| folder.path().join(name));
     let binary = "\u{7f}ELF\0\0\0\u{1}\u{2}\n".repeat(100);
     append(&log, &lines(0..5));
-    write_with_time_of(&log, &held, &binary);
     let mut sender = sender(&ledger, folder.path());
+    sender.catch_up().unwrap();
+    write_with_time_of(&log, &held, &binary);
     sender.catch_up().unwrap();
     assert_eq!(sender.held_files(), 1);
     // A file that is copied with its time and then removed is not lost.
