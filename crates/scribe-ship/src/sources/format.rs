@@ -162,23 +162,27 @@ impl<'a> Source<'a> {
     fn demand_for_row_key(&mut self) -> Error {
         let files = self.list().files;
         let columns = |file: &ListedFile| Some((shown(&file.path), self.columns_of(file).ok()??));
+        // This only chooses the example. A hash of a person's name would outlive an erasure.
+        let is_id = |name: &str| name.to_lowercase().ends_with("id");
         let (hint, fields) = match files.iter().rev().find_map(columns) {
             None => (None, "FIELDS".to_owned()),
-            Some((name, Columns { unique, all })) => match unique.first() {
-                Some(first) => {
-                    let hint = format!(
-                        "these columns are unique in {name}: {}; choose an ID, and never a name or an email address",
-                        unique.join(", ")
-                    );
-                    (Some(hint), first.clone())
+            Some((name, Columns { unique, all })) => {
+                match unique.iter().min_by_key(|it| !is_id(it)) {
+                    Some(first) => {
+                        let hint = format!(
+                            "these columns are unique in {name}: {}; choose an ID, and never a name or an email address",
+                            unique.join(", ")
+                        );
+                        (Some(hint), first.clone())
+                    }
+                    None => {
+                        let hint = format!(
+                            "no single column is unique in {name}; name several that never change"
+                        );
+                        (Some(hint), all.join(","))
+                    }
                 }
-                None => {
-                    let hint = format!(
-                        "no single column is unique in {name}; name several that never change"
-                    );
-                    (Some(hint), all.join(","))
-                }
-            },
+            }
         };
         let none = "if no row is ever in two files, as in a log, use --row-key none".to_owned();
         Error::NeedsRowKey {

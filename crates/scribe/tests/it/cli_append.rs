@@ -161,7 +161,7 @@ fn dry_run_warns_and_writes_nothing() {
             r"printf 'Level,Task Category\n1,2,3\n4,5,6\n' >f; FLAGS=--csv",
         ),
     ] {
-        expect(&node, 0, words, &format!("{make}; scribe append s <f --dry-run $FLAGS"));
+        expect(&node, 0, words, &format!("{make}; scribe append s /dev/stdin <f --dry-run $FLAGS"));
     }
     assert!(stored(&node.url, "s").is_empty());
 }

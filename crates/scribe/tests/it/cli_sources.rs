@@ -596,10 +596,7 @@ fn refusals_name_their_cause_and_write_nothing() {
             "x.json --source new --row-key a",
             r#"printf '[{"a":1},{"a":2}]' >x.json; scribe append s x.json --source new"#,
         ),
-        (
-            "JSON of several lines",
-            r#"printf '[\n {"a":1}\n]\n' >x; scribe append s x --source new"#,
-        ),
+        ("JSON of several lines", r#"printf '{\n "a":1\n}\n' >x; scribe append s x --source new"#),
         (
             "for a table, add --csv",
             r#"printf 'a,b,c\n1,2,"x\ny"\n' >x; scribe append s x --source new"#,

@@ -15,7 +15,7 @@ async fn both(server: &TestServer, body: &[u8], list: Option<&str>) -> [(Vec<Vec
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("body"), body).unwrap();
     let (other, url) = (format!("{key}-command"), format!("http://{}", server.addr));
-    let mut append = command(dir.path(), &["append", &other, "--server", &url]);
+    let mut append = command(dir.path(), &["append", &other, "/dev/stdin", "--server", &url]);
     append.stdin(std::fs::File::open(dir.path().join("body")).unwrap());
     append.args(list.map(|list| format!("--events-in={list}")));
     let output = tokio::task::spawn_blocking(move || append.output()).await.unwrap().unwrap();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use scribe_client::client::Append;
 use scribe_client::wire::{MEDIA_JSON, StreamAppended};
-use scribe_client::{Client, Error, ErrorCode, VerifyingClient};
+use scribe_client::{Error, ErrorCode, VerifyingClient};
 use scribe_events::input::InputFormat;
 use scribe_events::review::{ContentCounts, seems_json};
 use scribe_ship::sources::remote::{RETRY_PAUSE, may_pass};
