@@ -615,9 +615,9 @@ impl<'a> Sender<'a> {
     ) -> Result<(), Error> {
         let listed = &file.snapshot.file;
         let has_new_events = file.length().bytes > sent.cursor().bytes && !self.source.is_from_end;
-        for warning in
-            file.whole.iter().filter(|_| has_new_events).flat_map(|whole| &whole.warnings)
-        {
+        let is_dry_run = self.source.is_dry_run;
+        let warnings = file.whole.iter().flat_map(|whole| &whole.warnings);
+        for warning in warnings.filter(|it| has_new_events && (is_dry_run || !it.is_for_dry_run)) {
             self.warn(listed, Some(&warning.rule), &warning.to_string());
         }
         let Sender { source, committer, later_bytes, .. } = self;
