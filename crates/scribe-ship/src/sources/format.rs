@@ -2,10 +2,8 @@
 
 use std::collections::HashSet;
 use std::io::BufRead as _;
-use std::path::Path;
 
 use scribe_convert::rows;
-use scribe_events::compressed_files::without_ending;
 use scribe_events::envelope::is_path;
 use scribe_events::input::InputFormat;
 use scribe_events::text::{self, Scrutiny};
@@ -17,7 +15,7 @@ use super::error::Error;
 use super::ledger::Ledger;
 use super::listing::{ListedFile, private_hash, shown};
 use super::position::Header;
-use super::reading::{Events, Progress, is_document};
+use super::reading::{Events, Progress, has_table_name, is_document, splitting};
 use super::row_keys::fields_of;
 use super::snapshot::Snapshot;
 use super::source::Source;
@@ -68,27 +66,6 @@ impl Recorded {
 
 fn has_flag(format: &InputFormat) -> bool {
     is_document(format) || format.layout.only_lines
-}
-
-/// The flags that decide which events a file has. CSV must be valid text, so its encoding can differ from file to file.
-pub(super) fn splitting(format: &InputFormat) -> String {
-    let encoding = format.encoding.map(|encoding| encoding.name()).filter(|name| *name != "UTF-8");
-    let encoding = encoding.map(|name| format!(" --encoding {name}")).unwrap_or_default();
-    match &format.layout.events_in {
-        _ if format.csv.is_some() => format
-            .csv_header
-            .as_ref()
-            .map_or_else(|| "--csv".to_owned(), |names| format!("--csv --header {names}")),
-        Some(path) => format!("--events-in {path}{encoding}"),
-        None => format!("--lines{encoding}"),
-    }
-}
-
-/// Whether a name ends in `.csv` or `.tsv`, in any case, and also before the ending of a compressed file.
-pub(super) fn has_table_name(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    let name = without_ending(name.as_bytes());
-    name.ends_with(b".csv") || name.ends_with(b".tsv")
 }
 
 /// Whether the file is one JSON array. The survey reports a file that cannot be read.

@@ -2,11 +2,13 @@
 
 use std::cell::Cell;
 use std::io::{self, BufReader, Read};
+use std::path::Path;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use bytes::Bytes;
 use scribe_client::limits::TRANSACTION_BYTES_MAX;
 use scribe_client::wire::{MEDIA_JSON, event_content_type};
+use scribe_events::compressed_files::without_ending;
 use scribe_events::input::{self, Fault, InputFormat};
 use scribe_events::review::InputWarning;
 use scribe_events::text::{self, BUFFER_LENGTH, Scrutiny};
@@ -28,6 +30,27 @@ const WARNINGS_MAX: usize = 16;
 /// Whether files are split by their content, and not at each line end. Such a file is read from its start each time.
 pub(super) fn is_document(format: &InputFormat) -> bool {
     format.csv.is_some() || format.layout.events_in.is_some()
+}
+
+/// The flags that decide which events a file has. CSV must be valid text, so its encoding can differ from file to file.
+pub(super) fn splitting(format: &InputFormat) -> String {
+    let encoding = format.encoding.map(|encoding| encoding.name()).filter(|name| *name != "UTF-8");
+    let encoding = encoding.map(|name| format!(" --encoding {name}")).unwrap_or_default();
+    match &format.layout.events_in {
+        _ if format.csv.is_some() => format
+            .csv_header
+            .as_ref()
+            .map_or_else(|| "--csv".to_owned(), |names| format!("--csv --header {names}")),
+        Some(path) => format!("--events-in {path}{encoding}"),
+        None => format!("--lines{encoding}"),
+    }
+}
+
+/// Whether a name ends in `.csv` or `.tsv`, in any case, and also before the ending of a compressed file.
+pub(super) fn has_table_name(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    let name = without_ending(name.as_bytes());
+    name.ends_with(b".csv") || name.ends_with(b".tsv")
 }
 
 /// A cursor, and a private hash of the events up to it.

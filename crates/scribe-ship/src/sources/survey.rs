@@ -9,10 +9,9 @@ use scribe_events::review::{InputWarning, excerpt};
 
 use super::error::{Error, FileProblem, ProblemKind};
 use super::file_keys::FileKeys;
-use super::format::has_table_name;
 use super::lines::EventEnd;
 use super::listing::private_hash;
-use super::reading::{Event, Events, Progress, is_document};
+use super::reading::{Event, Events, Progress, has_table_name, is_document};
 use super::row_keys::{KeyHash, ends_in_key, key_of};
 use super::snapshot::Snapshot;
 
