@@ -28,8 +28,6 @@ pub(super) struct Inputs {
     files: Vec<Input>,
     format: InputFormat,
     pub(super) stop: Stop,
-    /// The check also parses each event. That takes time, and helps only a user who can still say no.
-    pub(super) is_thorough: bool,
 }
 
 /// Prints each warning once.
@@ -74,7 +72,7 @@ impl Inputs {
         let stdin = [PathBuf::from("-")];
         let paths = if paths.is_empty() { &stdin } else { paths };
         let files = paths.iter().map(measure).collect::<Result<_, Failure>>()?;
-        Ok(Inputs { files, format, stop, is_thorough: false })
+        Ok(Inputs { files, format, stop })
     }
 
     /// `None` if there is a pipe.
@@ -96,17 +94,10 @@ impl Inputs {
         warnings: &mut Warnings<'_>,
     ) -> Result<(), Failure> {
         bar.set_message("checking; nothing is written yet");
-        let mut contents = ContentCounts::default();
         for input in self.files.iter().filter(|(_, about)| about.is_some()) {
-            let take = &mut |event: Bytes| {
-                if self.is_thorough {
-                    contents.add(&event);
-                }
-            };
-            self.read(input, bar, true, take, &mut |warning| warnings.say(warning))
+            self.read(input, bar, true, &mut drop, &mut |warning| warnings.say(warning))
                 .map_err(|failure| failure.hint("nothing was written"))?;
         }
-        contents.warnings().into_iter().for_each(|warning| warnings.say(warning));
         bar.reset();
         bar.set_message("");
         Ok(())
