@@ -108,6 +108,11 @@ pub(super) fn kubernetes_items(object: &[u8]) -> Option<&[u8]> {
     (field(object, "kind")? == b"\"EventList\"").then(|| list_at(object, "items"))?
 }
 
+/// Whether a text is one Kubernetes `EventList`.
+pub fn is_kubernetes_list(text: &[u8]) -> bool {
+    kubernetes_items(text.trim_ascii()).is_some()
+}
+
 /// Whether an object has the one field of OTLP logs, and no other.
 pub(super) fn is_like_otlp(object: &[u8]) -> bool {
     let mut count = 0;

@@ -158,8 +158,8 @@ impl Life<'_> {
             let events = [person, person, person + 1_000];
             let events = events.map(|person| self.new_secret(person, STREAM.to_owned()));
             let lines: Vec<&str> = events.iter().map(|event| &event.value[..]).collect();
-            let request =
-                Message::new(format!("POST /v1/streams/{STREAM}")).with_body(lines.join("\n"));
+            let request = Message::new(format!("POST /v1/streams/{STREAM}?keep_repeats=false"))
+                .with_body(lines.join("\n"));
             self.write_secrets(n, &request, events.into(), |told| &told["first_index"])?;
         }
         self.refuse_secret(n, person)?;

@@ -100,7 +100,7 @@ def streams(number: int, *, with_parts: bool) -> Iterator[Write]:
         for naming in ("with", "without"):
             key = f"stream-{number}-{len(events)}-{naming}"
             headers = LINES | ({"Idempotency-Key": f"import-{number}"} if naming == "with" else {})
-            send = request("POST", f"/v1/streams/{key}", "\n".join(events), headers)
+            send = request("POST", f"/v1/streams/{key}?keep_repeats=false", "\n".join(events), headers)
             yield Write(f"stream of {size} {naming} a key", key, send, 200, len(events))
 
 

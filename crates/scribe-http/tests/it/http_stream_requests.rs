@@ -17,21 +17,40 @@ async fn retry_of_a_batch_that_an_older_node_misread_is_appended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn equal_requests_all_count_if_the_sender_asks() {
+async fn equal_requests_all_count_unless_they_are_known_to_be_retries() {
     let server = TestServer::start().await;
     for event in ["grant", "revoke", "grant"] {
         ok(post(&server, "default", &[], event.as_bytes()).await);
-        ok(post(&server, "all?keep_repeats=true", &[], event.as_bytes()).await);
-        ok(post(
-            &server,
-            "named?keep_repeats=true",
-            &[("idempotency-key", event)],
-            event.as_bytes(),
-        )
-        .await);
+        ok(post(&server, "by-body?keep_repeats=false", &[], event.as_bytes()).await);
+        ok(post(&server, "named", &[("idempotency-key", event)], event.as_bytes()).await);
+        let list = format!(r#"{{"kind":"EventList","items":[{{"auditID":"{event}"}}]}}"#) + "\n";
+        ok(post(&server, "k8s", &[], list.as_bytes()).await);
+        ok(post(&server, "all-k8s?keep_repeats=true", &[], list.as_bytes()).await);
     }
-    assert_eq!(["default", "all", "named"].map(|key| stored(&server.node, key).len()), [2, 3, 2]);
-    assert_metric(&server, "scribe_stream_repeats_dropped_total 1").await;
+    let streams = ["default", "by-body", "named", "k8s", "all-k8s"];
+    assert_eq!(streams.map(|key| stored(&server.node, key).len()), [3, 2, 2, 2, 3]);
+    assert_metric(&server, "scribe_stream_repeats_dropped_total 2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn request_that_cannot_be_retried_is_admitted_whole_or_appends_nothing() {
+    let cluster = crate::test_cluster::TestCluster::new(3).await;
+    let limited = Principal {
+        write: vec!["s".to_owned()],
+        write_bytes_per_day: Some(1_500_000),
+        ..named("shipper")
+    };
+    let (leader, follower) = (cluster.leader().await, cluster.follower().await);
+    let token = admit(cluster.node(leader), 1, limited).await.1;
+    let server = TestServer::over(cluster.node(follower)).await;
+    let bearer = format!("Bearer {}", token.secret());
+    // Each event costs over 256 bytes, and 1,024 make a part.
+    for (events, status, in_all) in [(6_000, 429, 0), (3_000, 200, 3_000), (3_000, 429, 3_000)] {
+        let body = "event\n".repeat(events);
+        let reply = post(&server, "s", &[("authorization", &bearer)], body.as_bytes()).await;
+        assert_eq!(reply.status, status, "{}", reply.text());
+        assert_eq!(stored(cluster.node(leader), "s").len(), in_all, "{}", reply.text());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,7 +54,18 @@ pub enum Job {
         transaction: Transaction,
         /// Whether the sender named the request. Else the idempotency key is derived from the events.
         is_named: bool,
+        /// What the leader judges against the writer's limit and the free space.
+        admission: Admission,
     },
+}
+
+/// A request that cannot be retried without doubling its events is admitted whole, with its first part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Admission {
+    /// This part, and so many bytes of later ones.
+    With(u64),
+    /// Nothing: this part was admitted with the first.
+    Granted,
 }
 
 impl Job {
@@ -184,6 +195,12 @@ pub struct JobMessage {
     /// See [`Attempt::unknown_since`]; 0 if it is not set.
     #[prost(uint64, tag = "13")]
     unknown_since: u64,
+    /// See [`Admission::With`].
+    #[prost(uint64, tag = "14")]
+    later_bytes: u64,
+    /// See [`Admission::Granted`].
+    #[prost(bool, tag = "15")]
+    admitted: bool,
 }
 
 fn has_stream_key(transaction: &Transaction) -> bool {
@@ -377,6 +394,11 @@ impl JobMessage {
                 kind: 2,
                 named: has_stream_key(transaction)
                     && !matches!(job, Job::StreamPart { is_named: false, .. }),
+                later_bytes: match job {
+                    Job::StreamPart { admission: Admission::With(bytes), .. } => *bytes,
+                    _ => 0,
+                },
+                admitted: matches!(job, Job::StreamPart { admission: Admission::Granted, .. }),
                 operations: transaction
                     .operations
                     .iter()
@@ -463,8 +485,12 @@ impl JobMessage {
             2 => {
                 let transaction =
                     Transaction { operations, idempotency_key: self.idempotency_key, writer };
+                let admission = match self.admitted {
+                    true => Admission::Granted,
+                    false => Admission::With(self.later_bytes),
+                };
                 Ok(match has_stream_key(&transaction) {
-                    true => Job::StreamPart { transaction, is_named: self.named },
+                    true => Job::StreamPart { transaction, is_named: self.named, admission },
                     false => Job::Transaction(transaction),
                 })
             }

@@ -500,11 +500,9 @@ impl Task {
                     unconfirmed.push((saw, Unconfirmed { unit, finding: Finding::Refused(error) }));
                 }
                 Verdict::Accept(_) | Verdict::RefuseForGood(_)
-                    if self.disk_room.is_full()
-                        && !unit.changes_rules()
-                        && !(self.disk_room.has_half() && unit.deletes_erased(&self.store)) =>
+                    if let Some(refusal) = self.disk_room.refusal_of(&unit, &self.store) =>
                 {
-                    decline(unit, self.disk_room.refusal());
+                    decline(unit, refusal);
                 }
                 Verdict::Accept(_) if unsure.is_some() => {
                     let reason = unsure.as_deref().unwrap_or_default();

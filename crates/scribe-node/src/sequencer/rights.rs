@@ -8,6 +8,7 @@ use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::error::AppendError;
+use super::job::Admission;
 use super::submission::{Content, Unit};
 use crate::access::changes::{InvalidChange, check_changes};
 use crate::access::rate::Bucket;
@@ -31,7 +32,9 @@ impl Written {
         rules: &Result<Arc<Rules>, AppendError>,
         now_ms: u64,
     ) -> Result<(), AppendError> {
-        self.take(unit.byte_length + ENTRY_LENGTH * unit.leaf_count(), unit, rules, now_ms)
+        let Admission::With(later_bytes) = unit.admission else { return Ok(()) };
+        let own = unit.byte_length + ENTRY_LENGTH * unit.leaf_count();
+        self.take(own.saturating_add(later_bytes as usize), unit, rules, now_ms)
     }
 
     /// Counts a refusal that uses up an idempotency key: the log keeps a record of it.

@@ -3,6 +3,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::error::AppendError;
+use super::job::Admission;
+use super::submission::Unit;
+use crate::store::Store;
 
 /// Free disk space at the last check, and the part of it that writes may not use.
 #[derive(Debug)]
@@ -27,9 +30,16 @@ impl DiskRoom {
         self.free_bytes.load(Ordering::Relaxed) < self.reserve_bytes
     }
 
-    /// Whether half of the reserve is left. The tombstones of an erasure may use the other half.
-    pub(super) fn has_half(&self) -> bool {
-        self.free_bytes.load(Ordering::Relaxed) >= self.reserve_bytes / 2
+    /// Why the leader has no room for a unit, if so.
+    pub(super) fn refusal_of(&self, unit: &Unit, store: &Store) -> Option<AppendError> {
+        let free_bytes = self.free_bytes.load(Ordering::Relaxed);
+        let later_bytes = if let Admission::With(bytes) = unit.admission { bytes } else { 0 };
+        if free_bytes >= self.reserve_bytes.saturating_add(later_bytes) || unit.changes_rules() {
+            return None;
+        }
+        // The rest of an admitted request, and the tombstones of an erasure, may use half of the reserve.
+        let may_use_half = unit.admission == Admission::Granted || unit.deletes_erased(store);
+        (!may_use_half || free_bytes < self.reserve_bytes / 2).then(|| self.refusal())
     }
 
     /// The error for a refused write.

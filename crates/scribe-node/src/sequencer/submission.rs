@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 
 use super::derived::{SHARED_KEY_END, TAG_OFFSET, Tag, import_tag};
 use super::error::{AppendError, Part};
+use super::job::Admission;
 use super::order::Order;
 use crate::access::changes::subtype_of;
 use crate::access::rules::Writer;
@@ -194,6 +195,7 @@ pub(crate) struct Unit {
     pub permit: Option<Permit>,
     /// Whether it was counted against its principal's limit. It may be sequenced several times.
     pub counted: bool,
+    pub admission: Admission,
 }
 
 #[derive(Debug)]
@@ -651,6 +653,7 @@ fn unit(
         byte_length,
         permit: None,
         counted: false,
+        admission: Admission::With(0),
     })
 }
 

@@ -278,7 +278,8 @@ fn no_part_of_a_large_batch_keeps_a_hash_of_an_erased_event() {
     let send = |stream: &str, options: &str, said: &str| {
         let curl =
             "curl -sS --noproxy '*' -H Content-Type:application/x-ndjson --data-binary @batch";
-        let line = format!("{curl} {options} $SCRIBE_SERVER/v1/streams/{stream}");
+        let line =
+            format!("{curl} {options} $SCRIBE_SERVER/v1/streams/{stream}?keep_repeats=false");
         crate::cli_files::expect(&node, 0, said, &line);
     };
     send("s", "", "\"events\":1500");

@@ -150,7 +150,12 @@ fn at_level_6_an_erasure_clears_the_shared_keys_of_its_own_stream_only() {
     fs::write(node.path("batch"), &body).unwrap();
     let curl = "curl -sS --noproxy '*' -H Content-Type:application/x-ndjson --data-binary @batch";
     let send = |said| {
-        crate::cli_files::expect(&node, 0, said, &format!("{curl} $SCRIBE_SERVER/v1/streams/s"))
+        crate::cli_files::expect(
+            &node,
+            0,
+            said,
+            &format!("{curl} $SCRIBE_SERVER/v1/streams/s?keep_repeats=false"),
+        )
     };
     send("\"events\":1500");
     run(&node, 0, "erase other --yes --wait 5m");

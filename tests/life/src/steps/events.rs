@@ -82,7 +82,8 @@ pub fn stream(life: &mut Life<'_>) -> Done {
         ));
     }
     let body: Vec<&str> = events.iter().map(|(.., text)| &text[..]).collect();
-    let request = Message::new(format!("POST /v1/streams/{STREAM}")).with_body(body.join("\n"));
+    let request = Message::new(format!("POST /v1/streams/{STREAM}?keep_repeats=false"))
+        .with_body(body.join("\n"));
     let mut places = Vec::new();
     for _ in 0..2 {
         let n = life.any_running();

@@ -401,7 +401,9 @@ impl Drawing<'_> {
                 Content { value, content_type: "application/json".to_owned(), note: String::new() };
             Step { key: key.clone(), change: Change::Put(content), condition: Condition::None }
         });
-        let repeat = self.repeat(50, Repeat::AfterErasure);
+        let is_known_by_body = self.word(60, "?keep_repeats", &["false"]);
+        let repeat =
+            self.repeat(50, if is_known_by_body { Repeat::AfterErasure } else { Repeat::Appends });
         self.add_write(steps.collect(), repeat);
     }
 }

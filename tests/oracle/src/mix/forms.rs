@@ -17,7 +17,6 @@ const EXCUSED: &[(&str, &str)] = &[
     ("PUT /v1/keys/{key} Scribe-Metadata-Count", "it only refuses a request, before any write"),
     ("POST /v1/streams/{key} ?timeout", "the node ignores it"),
     ("POST /v1/streams/{key} ?events_in", "it only decides how a body is split, before any write"),
-    ("POST /v1/streams/{key} ?keep_repeats", "`just bursts` sends it while the node is killed"),
     (
         "POST /v1/entries Scribe-In-Order",
         "the judge has no rule for it; only tests without faults send it",

@@ -53,7 +53,7 @@ pub(super) enum Repeat {
     IfChanged,
     /// It has an idempotency key.
     Never,
-    /// A stream without such a key: the ledger knows it by its body, until an erasure.
+    /// A stream with `keep_repeats=false`: the ledger knows it by its body, until an erasure.
     AfterErasure,
 }
 

@@ -134,6 +134,11 @@ impl<'a> Query<'a> {
         self.choice(name, false, [("true", true), ("false", false)])
     }
 
+    /// A flag whose default depends on the request.
+    pub(crate) fn optional_flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
+        self.choice(name, None, [("true", Some(true)), ("false", Some(false))])
+    }
+
     /// A parameter that must be there, as text.
     pub(crate) fn required(&self, name: &str) -> Result<&str, ApiError> {
         self.text(name)?.ok_or_else(|| missing(name))

@@ -93,8 +93,8 @@ struct Schemas;
 const BYTES: &str = "application/octet-stream";
 const TOKEN_SCHEME: &str = "token";
 const STREAM_BODY: &str = "One event as JSON, or the bytes of many: lines, or a JSON array. \
-    A request that equals one of the last 24 hours counts as its retry, and appends \
-    nothing. To keep equal requests, give each its own `Idempotency-Key`, or set `keep_repeats`.";
+    Each request is appended, even if it equals an earlier one. To make retries safe, give each \
+    request its own `Idempotency-Key`.";
 
 /// What the document says of a route.
 pub(super) struct Described {

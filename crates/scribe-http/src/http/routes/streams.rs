@@ -12,7 +12,7 @@ use hyper::body::Incoming;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{MEDIA_JSON, MEDIA_NDJSON, Problem, StreamAppended};
 use scribe_events::body::{Events, Format};
-use scribe_events::envelope::{PATH_STEPS_MAX, is_path};
+use scribe_events::envelope::{PATH_STEPS_MAX, is_kubernetes_list, is_path};
 use scribe_events::found::{BODY_LENGTH_MAX, ROOM_MAX, Unreadable};
 use scribe_events::message;
 use scribe_events::packing::Packing;
@@ -31,7 +31,7 @@ use crate::http::request::query::{self, Query, Wait};
 use crate::http::request::{key_path, media_type};
 use crate::limits::MIB;
 use crate::node::base::budget::{BUDGET_UNIT, Portion, shrink};
-use crate::node::writing::stream::{StreamError, StreamRequest};
+use crate::node::writing::stream::{Naming, StreamError, StreamRequest};
 use crate::world::blocking;
 
 pub(crate) const STREAMS_PREFIX: &str = "/v1/streams/";
@@ -48,8 +48,9 @@ struct Head {
     format: Format,
     packing: Option<Packing>,
     layout: Layout,
-    /// The sender's, or a random one if it wants equal requests to count.
     idempotency_key: Option<String>,
+    /// Whether a request with the body of an earlier one is appended, too.
+    keep_repeats: Option<bool>,
     wait: Wait,
     /// Refuse the request where an event would be stored in pieces.
     whole: bool,
@@ -69,13 +70,12 @@ pub(crate) async fn answer(
         let too_large = |found| ApiError::body_too_large(found, limit).hint("send smaller batches");
         let body =
             read_body(&mut body, limit, app.budget.of(caller.id()), watch, too_large).await?;
-        let (events, name, _room) = read_events(app, caller, &head, &body.bytes).await?;
-        let by_body = head.idempotency_key.is_none();
+        let (events, (naming, name), _room) = read_events(app, caller, &head, &body.bytes).await?;
         let request = StreamRequest {
             key: head.key.clone(),
             events: &events.list,
             name,
-            is_named_by_body: by_body,
+            naming,
             value_length_max: app.options.value_length_max,
             whole: head.whole,
             writer: caller.writer(app),
@@ -87,7 +87,7 @@ pub(crate) async fn answer(
         app.metrics.count_events(&appended);
         outcome.map_err(|error| interrupted(error, &appended, events.list.spans.len()))?;
         let unopened = events.unopened.as_ref();
-        let repeats = if by_body { appended.replayed } else { 0 };
+        let repeats = if naming == Naming::ByBody { appended.replayed } else { 0 };
         app.metrics.count_doubts(repeats, unopened.map_or(0, |(_, count)| *count));
         let warning = unopened.map(|(doubt, count)| match doubt {
             Doubt::Unopened(path) => format!("{count} of the events seem to hold a list of events, and each is stored as one; hint: ?events_in={path} opens such a list, and drops all fields around it"),
@@ -162,8 +162,6 @@ impl Head {
                 ApiError::invalid_argument(rule).hint("name the list, as in events_in=Records")
             );
         }
-        let unique =
-            query.flag("keep_repeats")?.then(|| format!("{:032x}", rand::random::<u128>()));
         Ok(Head {
             key,
             format,
@@ -173,7 +171,8 @@ impl Head {
                 events_in: events_in.map(str::to_owned),
                 is_otlp: request.uri().path().ends_with("/v1/logs"),
             },
-            idempotency_key: query::idempotency_key(fields)?.or(unique),
+            idempotency_key: query::idempotency_key(fields)?,
+            keep_repeats: query.optional_flag("keep_repeats")?,
             wait: check_wait(app, query.wait()?)?,
             whole: query.flag("whole")?,
         })
@@ -230,7 +229,7 @@ async fn read_events(
     caller: &Caller,
     head: &Head,
     body: &Bytes,
-) -> Result<(Events, [u8; 32], Portion), ApiError> {
+) -> Result<(Events, (Naming, [u8; 32]), Portion), ApiError> {
     let (format, packing) = (head.format, head.packing);
     let guess = match packing.or(Packing::of(body)) {
         Some(_) => body.len() * 16,
@@ -242,17 +241,23 @@ async fn read_events(
         let mut share = app.answers.of(caller.id()).reserve(room).await?;
         let is_short = room.max(body.len()) <= BUDGET_UNIT;
         let (body, key, given) = (body.clone(), head.key.clone(), head.idempotency_key.clone());
-        let layout = head.layout.clone();
+        let (layout, keep_repeats) = (head.layout.clone(), head.keep_repeats);
         let read = move || {
             let events = Events::read(body, format, packing, &layout, room)?;
             shrink(&mut share, events.room_used);
+            // The events of Kubernetes have IDs, so only a retry has the same body.
+            if given.is_none() && keep_repeats.unwrap_or_else(|| !is_kubernetes_list(events.body()))
+            {
+                return Ok((events, (Naming::Unique, rand::random()), share));
+            }
+            let naming = if given.is_some() { Naming::Given } else { Naming::ByBody };
             let mut name = name_of(&key, given.as_deref(), format, events.body());
             // The same request with other events would get 422, and its sender would drop it.
             if events.is_corrected || layout.events_in.is_some() {
                 let path = layout.events_in.unwrap_or_default();
                 name = bulk_sha256_of(&[b"s", &name, path.as_ref()]).0;
             }
-            Ok((events, name, share))
+            Ok((events, (naming, name), share))
         };
         let read = match is_short {
             true => read(),

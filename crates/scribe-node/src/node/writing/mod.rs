@@ -337,10 +337,13 @@ impl Writing {
         let prepared = match job {
             Job::Write(write) => preparer.write(write, reply),
             Job::Transaction(transaction) => preparer.transaction(transaction, None, reply),
-            Job::StreamPart { transaction, is_named } => {
+            Job::StreamPart { transaction, is_named, admission } => {
                 let key = transaction.idempotency_key.as_deref().filter(|_| !is_named);
                 let tag = key.and_then(stream_tag);
-                preparer.transaction(transaction, tag, reply)
+                preparer.transaction(transaction, tag, reply).map(|mut unit| {
+                    unit.admission = admission;
+                    unit
+                })
             }
             Job::System { subtype, body } => Ok(preparer.system(subtype, body, reply)),
             Job::Access { records, if_epoch, writer } => {

@@ -4,6 +4,8 @@
 //! idempotency key: the request's name and the position of its first version. A key for each event would cost a search
 //! and a record in the key index each. Several parts travel together, and the leader appends none behind one that
 //! failed. So a request that fails has appended its first events and no others, and its repetition appends the rest.
+//!
+//! The repetition of a [unique](Naming::Unique) request would begin again, so the leader admits all of it with the first part.
 
 use std::time::Duration;
 
@@ -23,7 +25,7 @@ use crate::node::base::REQUEST_TIMEOUT;
 use crate::node::base::budget::{Account, NoMemory};
 use crate::sequencer::derived;
 use crate::sequencer::error::AppendError;
-use crate::sequencer::job::Job;
+use crate::sequencer::job::{Admission, Job};
 use crate::sequencer::order::Order;
 use crate::sequencer::{
     Condition, Operation, Transaction, TransactionAppended, UnitAppended, WriteKind,
@@ -52,6 +54,17 @@ fn part_length(part: &[Version]) -> usize {
     }
 }
 
+/// Where the name of a request comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Naming {
+    /// The sender's idempotency key.
+    Given,
+    /// A hash of all events.
+    ByBody,
+    /// Chance, so that no other request counts as its retry.
+    Unique,
+}
+
 /// Events to append as new versions of one key.
 #[derive(Debug)]
 pub struct StreamRequest<'a> {
@@ -61,8 +74,8 @@ pub struct StreamRequest<'a> {
     pub events: &'a EventList,
     /// What makes two requests the same one.
     pub name: [u8; 32],
-    /// Whether the name is a hash of all events.
-    pub is_named_by_body: bool,
+    /// Where the name comes from.
+    pub naming: Naming,
     /// A longer event is stored in pieces.
     pub value_length_max: usize,
     /// Refuses the request where an event would be stored in pieces.
@@ -90,7 +103,7 @@ pub enum StreamError {
         /// The longest value.
         allowed: usize,
     },
-    /// One event is above the principal's whole limit.
+    /// One event, or a unique request, is above the principal's whole limit.
     #[error("{0}")]
     AboveLimit(String),
     /// This node has checked the part, so the leader has other rules.
@@ -212,7 +225,23 @@ impl Stream<'_> {
 
     /// A part of nearly the whole limit would wait until the principal has written nothing for a day.
     fn fits(&self, versions: &[Version]) -> bool {
-        self.request.limit.is_none_or(|limit| self.cost(versions) as u64 <= limit / 4)
+        self.request.naming == Naming::Unique
+            || self.request.limit.is_none_or(|limit| self.cost(versions) as u64 <= limit / 4)
+    }
+
+    /// The cost of all versions.
+    fn whole_cost(&self) -> usize {
+        let beside_value = self.request.key.len() + ENTRY_LENGTH;
+        let of_event = |length: usize| length + length.div_ceil(self.piece_length) * beside_value;
+        self.request.events.lengths().map(of_event).sum()
+    }
+
+    fn admission(&self, position: usize, part: &[Version]) -> Admission {
+        match (self.request.naming, position) {
+            (Naming::Unique, 0) => Admission::With((self.whole_cost() - self.cost(part)) as u64),
+            (Naming::Unique, _) => Admission::Granted,
+            _ => Admission::With(0),
+        }
     }
 
     /// Appends parts of these numbers of versions. Returns the outcomes of some of the first, at least one.
@@ -264,7 +293,7 @@ impl Stream<'_> {
                 return Ok(appended);
             }
         }
-        if !self.request.is_named_by_body {
+        if self.request.naming == Naming::Given {
             let key = self.part_key(position, false);
             let earlier = self.writing.appended_length(&key, &self.request.writer).await;
             if let Some(part) = earlier.and_then(|count| versions.get(..count))
@@ -323,7 +352,7 @@ impl Stream<'_> {
             let position = position + start(place);
             let is_all = part.len() == self.request.events.spans.len()
                 && part.iter().all(|one| one.piece.is_none());
-            let is_shared = self.request.is_named_by_body && !is_all;
+            let is_shared = request.naming == Naming::ByBody && !is_all;
             Ok::<_, LeafError>(Transaction {
                 operations: part
                     .iter()
@@ -334,8 +363,12 @@ impl Stream<'_> {
                 writer: request.writer,
             })
         };
-        let is_named = !request.is_named_by_body;
-        let job = |place| Ok(Job::StreamPart { transaction: transaction(place)?, is_named });
+        let is_named = request.naming != Naming::ByBody;
+        let job = |place| {
+            let part = &versions[start(place)..start(place + 1)];
+            let admission = self.admission(position + start(place), part);
+            Ok(Job::StreamPart { transaction: transaction(place)?, is_named, admission })
+        };
         let jobs = (0..counts.len()).map(job).collect::<Result<_, LeafError>>()?;
         let mut outcomes = writing.append_jobs(jobs, Order::Parts).await;
         if let Some(failed) = outcomes.iter().position(Result::is_err) {
@@ -356,7 +389,9 @@ impl Stream<'_> {
 
     /// Tells apart what an operator can put right.
     fn refusal(&self, error: AppendError, part: &[Version]) -> StreamError {
-        let is_above_limit = self.request.limit.is_some_and(|limit| self.cost(part) as u64 > limit);
+        let is_unique = self.request.naming == Naming::Unique;
+        let cost = if is_unique { self.whole_cost() } else { self.cost(part) };
+        let is_above_limit = self.request.limit.is_some_and(|limit| cost as u64 > limit);
         match error {
             AppendError::NotAllowed(refusal) if is_above_limit && !refusal.unknown_client => {
                 StreamError::AboveLimit(refusal.rule)

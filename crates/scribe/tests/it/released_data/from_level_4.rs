@@ -160,8 +160,9 @@ pub async fn field_indexes(commit: &str) {
 
     // A pause counts as an hour at most, so the ledger still knows the release's idempotency keys.
     let (server, events) = (&ledger.server, text(home, "events"));
-    let again =
-        server.send("POST", "/v1/streams/audit/app", &[LINES], Some(events.as_bytes())).await;
+    let again = server
+        .send("POST", "/v1/streams/audit/app?keep_repeats=false", &[LINES], Some(events.as_bytes()))
+        .await;
     assert_eq!(again.json()["replayed"], 1_101);
     let named = [LINES, ("idempotency-key", "batch-1")];
     let again = server.send("POST", "/v1/streams/audit/named", &named, Some(b"1\n1\n")).await;

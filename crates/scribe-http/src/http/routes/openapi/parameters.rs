@@ -68,7 +68,7 @@ fn describe(operation: &str, name: &str) -> Option<(ValueType, &'static str)> {
         ("described", _) => (Flag, "Takes each event's time, and the roles `@who`, `@what` and `@object`, from its stream's description. Excludes `time`."),
         ("id", _) => (Number, "The node's id."),
         ("index", _) => (Number, "The index of the entry."),
-        ("keep_repeats", _) => (Flag, "Appends the events also if an equal request came before. Then a retry doubles them."),
+        ("keep_repeats", _) => (Flag, "With false, a request that equals one of the last 24 hours counts as its retry. The default is true, except for a Kubernetes EventList."),
         ("key", _) => (Text, "One key. In a path, a slash of the key is sent as `%2F`."),
         ("key_encoding", _) => (Choice(&["percent", "base64url"]), "How keys are written in the URL. `base64url` reaches every key."),
         ("known", _) => (Number, "How many entries the client knows the ledger to have."),
