@@ -92,14 +92,14 @@ pub enum AppendError {
         retry_after_ms: u64,
     },
     /// The disk is nearly full; reads go on.
-    #[error(
-        "the disk is nearly full: {} are free, `disk_reserve` keeps {}", mebibytes(*.free_bytes), mebibytes(*.reserve_bytes)
-    )]
+    #[error("{}", disk_full_text(*.free_bytes, *.reserve_bytes, .full_voters))]
     DiskFull {
         /// Free disk space, bytes.
         free_bytes: u64,
         /// Free space below which writes are refused.
         reserve_bytes: u64,
+        /// If the leader has room, but no majority has: the voters whose disks are full. Otherwise empty.
+        full_voters: String,
     },
     /// The access rules do not allow it. Nothing was written.
     #[error(transparent)]
@@ -126,8 +126,14 @@ pub enum AppendError {
     Unavailable(String),
 }
 
-fn mebibytes(bytes: u64) -> String {
-    format!("{:.1} MiB", bytes as f64 / MIB as f64)
+fn disk_full_text(free_bytes: u64, reserve_bytes: u64, full_voters: &str) -> String {
+    if !full_voters.is_empty() {
+        return format!("the disk is nearly full on too many voters for a majority: {full_voters}");
+    }
+    let [free, reserve] = [free_bytes, reserve_bytes].map(|bytes| bytes as f64 / MIB as f64);
+    format!(
+        "the disk is nearly full: {free:.1} MiB are free, `disk_reserve` keeps {reserve:.1} MiB"
+    )
 }
 
 fn condition_text(current_index: Option<LeafIndex>, deleted: bool) -> String {

@@ -563,8 +563,8 @@ impl ErrorMessage {
             AppendError::Overloaded { retry_after_ms } => {
                 Self { found: *retry_after_ms, ..text(5, "") }
             }
-            AppendError::DiskFull { free_bytes, reserve_bytes } => {
-                Self { found: *free_bytes, allowed: *reserve_bytes, ..text(6, "") }
+            AppendError::DiskFull { free_bytes, reserve_bytes, full_voters } => {
+                Self { found: *free_bytes, allowed: *reserve_bytes, ..text(6, full_voters) }
             }
             AppendError::NotLeader { leader } => Self { hint: leader.clone(), ..text(7, "") },
             AppendError::UnknownOutcome => text(8, ""),
@@ -596,7 +596,11 @@ impl ErrorMessage {
             },
             4 => AppendError::IdempotencyMismatch,
             5 => AppendError::Overloaded { retry_after_ms: self.found },
-            6 => AppendError::DiskFull { free_bytes: self.found, reserve_bytes: self.allowed },
+            6 => AppendError::DiskFull {
+                free_bytes: self.found,
+                reserve_bytes: self.allowed,
+                full_voters: self.text,
+            },
             7 => AppendError::NotLeader { leader: self.hint },
             9 => AppendError::Unavailable(self.text),
             10 => AppendError::NotAllowed(NotAllowed {

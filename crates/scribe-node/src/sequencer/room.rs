@@ -2,9 +2,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
+
 use super::error::AppendError;
 use super::job::Admission;
 use super::submission::Unit;
+use crate::consensus::NodeId;
 use crate::store::Store;
 
 /// Free disk space at the last check, and the part of it that writes may not use.
@@ -12,12 +15,14 @@ use crate::store::Store;
 pub struct DiskRoom {
     free_bytes: AtomicU64,
     reserve_bytes: u64,
+    /// On the leader: the voters whose disks are full, if no majority has room without them.
+    full_voters: Mutex<Vec<NodeId>>,
 }
 
 impl DiskRoom {
     /// Not full, until `set_free` is called.
     pub fn new(reserve_bytes: u64) -> Self {
-        Self { free_bytes: AtomicU64::new(u64::MAX), reserve_bytes }
+        Self { free_bytes: AtomicU64::new(u64::MAX), reserve_bytes, full_voters: Mutex::default() }
     }
 
     /// Notes how much is free.
@@ -25,16 +30,22 @@ impl DiskRoom {
         self.free_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Whether writes are refused.
+    /// Notes the voters that keep a majority from having room. Returns whether that is news.
+    pub(crate) fn set_full_voters(&self, voters: &[NodeId]) -> bool {
+        std::mem::replace(&mut *self.full_voters.lock(), voters.to_vec()) != voters
+    }
+
+    /// Whether this node's disk is too full for writes.
     pub fn is_full(&self) -> bool {
         self.free_bytes.load(Ordering::Relaxed) < self.reserve_bytes
     }
 
-    /// Why the leader has no room for a unit, if so.
+    /// Why the leader or a majority has no room for a unit, if so.
     pub(super) fn refusal_of(&self, unit: &Unit, store: &Store) -> Option<AppendError> {
         let free_bytes = self.free_bytes.load(Ordering::Relaxed);
         let later_bytes = if let Admission::With(bytes) = unit.admission { bytes } else { 0 };
-        if free_bytes >= self.reserve_bytes.saturating_add(later_bytes) || unit.changes_rules() {
+        let has_room = free_bytes >= self.reserve_bytes.saturating_add(later_bytes);
+        if has_room && self.full_voters.lock().is_empty() || unit.changes_rules() {
             return None;
         }
         // The rest of an admitted request, and the tombstones of an erasure, may use half of the reserve.
@@ -47,6 +58,16 @@ impl DiskRoom {
         AppendError::DiskFull {
             free_bytes: self.free_bytes.load(Ordering::Relaxed),
             reserve_bytes: self.reserve_bytes,
+            full_voters: match self.is_full() {
+                true => String::new(),
+                false => self
+                    .full_voters
+                    .lock()
+                    .iter()
+                    .map(NodeId::to_string)
+                    .collect::<Vec<_>>()
+                    .join(", "),
+            },
         }
     }
 }

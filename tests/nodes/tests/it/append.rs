@@ -513,3 +513,24 @@ async fn unfinished_import_is_not_served() {
     std::fs::remove_file(&marker).unwrap();
     Node::start(ledger.options.clone()).await.unwrap().shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_room_takes_a_write_only_if_a_majority_has_room() {
+    let mut cluster = crate::test_cluster::TestCluster::new(3).await;
+    let mut set_reserve = async |id, bytes| {
+        cluster.stop_and_release(id).await;
+        cluster.change(id, |options| options.disk_reserve_bytes = bytes);
+        cluster.start(id).await;
+        let expected = if (id, bytes) == (3, u64::MAX) { Some("2, 3") } else { None };
+        crate::test_cluster::eventually("the leader knows of the disks", async || {
+            match cluster.node(1).append(put("key", "value")).await {
+                Err(AppendError::DiskFull { full_voters, .. }) => Some(&*full_voters) == expected,
+                appended => appended.is_ok() && expected.is_none(),
+            }
+        })
+        .await;
+    };
+    set_reserve(2, u64::MAX).await;
+    set_reserve(3, u64::MAX).await;
+    set_reserve(2, 0).await;
+}

@@ -47,6 +47,24 @@ impl Duty<Node> for WatchSpace {
     }
 }
 
+/// As leader, asks the voters for their free space. A follower takes every entry until its disk refuses, and then stops.
+pub(crate) struct WatchVotersSpace;
+
+impl Duty<Node> for WatchVotersSpace {
+    const NAME: &'static str = "free space of the voters";
+
+    async fn step(&mut self, node: &Node) -> Step {
+        let full = match node.base().leading_term() {
+            Some(_) => node.inner.members.voters_without_room().await,
+            None => Vec::new(),
+        };
+        if node.inner.disk_room.set_full_voters(&full) && !full.is_empty() {
+            tracing::warn!(voters = ?full, "writes are refused until a majority has disk space again");
+        }
+        Ok(node.base().new_leadership().or(Wake::after(2 * DISK_WATCH_INTERVAL)))
+    }
+}
+
 /// The last write that the disk finished, and when.
 #[derive(Debug)]
 struct Progress {

@@ -1,4 +1,4 @@
-//! Whether the cluster can count on this node's disk. While others lead and commit, only a test write shows that.
+//! Whether the cluster can count on the members' disks. While others lead and commit, only a test write shows that.
 
 use std::io;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use futures::future::{FutureExt as _, join_all};
 use tokio::time::Instant;
 
 use super::Members;
+use crate::consensus::NodeId;
 use crate::world::blocking;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -22,6 +23,19 @@ impl Members {
     /// Why this node's disk would fail a write or an election.
     pub(crate) async fn disk_problem(&self) -> Option<String> {
         problem(self.sync_allowed(), || self.probe_disk()).await
+    }
+
+    /// The other voters whose disks are nearly full, unless a majority is known to have room without them.
+    pub(crate) async fn voters_without_room(&self) -> Vec<NodeId> {
+        let asked = self.other_voters().into_iter().map(|id| async move {
+            let status = tokio::time::timeout(ROUND_TRIP_MAX, self.ask_status(id)).await;
+            Some((id, status.ok()?.ok()?.disk_full))
+        });
+        let answers = join_all(asked).await;
+        let with_room = 1 + answers.iter().flatten().filter(|(_, is_full)| !is_full).count();
+        let lacks_majority = 2 * with_room <= answers.len() + 1;
+        let full = answers.into_iter().flatten().filter(|(_, is_full)| *is_full && lacks_majority);
+        full.map(|(id, _)| id).collect()
     }
 
     /// A voter stores its vote with two syncs. They and the round trip must fit into the candidate's wait.

@@ -453,7 +453,7 @@ mod tests {
     }
 
     fn full() -> UnitOutcome {
-        Err(AppendError::DiskFull { free_bytes: 1, reserve_bytes: 2 })
+        Err(AppendError::DiskFull { free_bytes: 1, reserve_bytes: 2, full_voters: String::new() })
     }
 
     #[test]
