@@ -82,6 +82,14 @@ groups:
           summary: A node is not responding.
           description: "Prometheus cannot read the metrics of {{ $labels.instance }}."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribenodedown
+      - alert: ScribeNoFailureTolerated
+        expr: max by (job) (scribe_cluster_failures_tolerated) == 0 and max by (job) (scribe_cluster_voters) > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster cannot tolerate a failure.
+          description: "The loss of one more node of {{ $labels.job }} may stop all writes."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribenofailuretolerated
       - alert: ScribeMemberNotScraped
         expr: max by (job) (scribe_cluster_members) > count by (job) (up)
         for: 10m

@@ -104,6 +104,15 @@ tests:
       - { series: 'up{job="scribe",instance="b"}', values: 1 1 0 0 1 }
     alert_rule_test: [{ alertname: ScribeNodeDown, eval_time: 2m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeNodeDown",alertstate="firing"})', eval_time: 3m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeNoFailureTolerated, not for a sole voter
+    interval: 1m
+    input_series:
+      - { series: 'scribe_cluster_failures_tolerated{job="scribe",instance="a"}', values: 0x15 }
+      - { series: 'scribe_cluster_voters{job="scribe",instance="a"}', values: 3x15 }
+      - { series: 'scribe_cluster_failures_tolerated{job="scribe-sole",instance="b"}', values: 0x15 }
+      - { series: 'scribe_cluster_voters{job="scribe-sole",instance="b"}', values: 1x15 }
+    alert_rule_test: [{ alertname: ScribeNoFailureTolerated, eval_time: 14m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeNoFailureTolerated",alertstate="firing"})', eval_time: 15m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeMemberNotScraped, after ten minutes
     interval: 1m
     input_series:

@@ -349,6 +349,12 @@ fn cluster(out: &mut String, node: &Node) {
         members.len() as u64,
     );
     metric(out, "scribe_cluster_voters Voters this node knows of, itself among them", voters);
+    family(
+        out,
+        "scribe_cluster_failures_tolerated On the leader: voters that may still fail before writes stop",
+        "",
+        node.inner.members.failures_tolerated().map(|tolerated| ("", tolerated)),
+    );
     metric(out, "scribe_cluster_is_member 1 if this node is a member", itself.is_some());
     metric(
         out,

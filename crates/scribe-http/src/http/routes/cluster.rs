@@ -3,7 +3,6 @@
 //! Every node answers: it asks all members for their state, and lets the leader make changes. `operator` decides who
 //! may change the cluster.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
@@ -30,7 +29,7 @@ const MEMBERS_PREFIX: &str = "/v1/cluster/members/";
 
 /// `GET /v1/cluster`
 pub(crate) async fn cluster(State(app): State<App>) -> Reply {
-    let (statuses, dependable) = app.node.rooms().members.dependable_members().await;
+    let (statuses, failures_tolerated) = app.node.rooms().members.dependable_members().await;
     let links = app.node.rooms().members.links(&statuses).await;
     let formats = statuses.iter().filter_map(|status| {
         let known = status.status.as_ref().ok()?.level_max;
@@ -50,7 +49,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
         // A node that is cut off remembers a leader that may be gone.
         leader: node.current_leader.filter(|_| removed || app.node.rooms().members.is_in_touch()),
         node,
-        failures_tolerated: failures_tolerated(voters, in_step(&members, &dependable)),
+        failures_tolerated: if removed { 0 } else { failures_tolerated },
         warning: match app.node.rooms().members.stands_aside() {
             // The other warnings assume that this node's membership is current.
             Some(reason) => Some(reason),
@@ -304,22 +303,7 @@ fn is_empty(member: &Member) -> bool {
 
 /// Number of voters that answer, and have the ledger.
 fn answering(members: &[Member]) -> usize {
-    members.iter().filter(|member| is_answering_voter(member)).count()
-}
-
-/// Number of such voters that writes can count on.
-fn in_step(members: &[Member], dependable: &BTreeSet<u64>) -> usize {
-    let answering = members.iter().filter(|member| is_answering_voter(member));
-    answering.filter(|member| dependable.contains(&member.node_id)).count()
-}
-
-fn is_answering_voter(member: &Member) -> bool {
-    member.role == VOTER && member.reachable && !is_empty(member)
-}
-
-/// How many more voters may fail before the majority is lost.
-fn failures_tolerated(voters: usize, answering: usize) -> u64 {
-    answering.saturating_sub(voters / 2 + 1) as u64
+    members.iter().filter(|one| one.role == VOTER && one.reachable && !is_empty(one)).count()
 }
 
 fn warning(voters: usize, members: &[Member], waiting: &[u64]) -> Option<String> {
@@ -391,22 +375,8 @@ mod tests {
     }
 
     #[test]
-    fn failures_tolerated_leave_a_majority() {
-        for (voters, tolerated) in [(0, 0), (1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (7, 3)] {
-            assert_eq!(failures_tolerated(voters, voters), tolerated, "{voters} voters");
-        }
-        for (voters, answering, tolerated) in
-            [(3, 2, 0), (3, 1, 0), (3, 0, 0), (5, 4, 1), (5, 3, 0), (4, 3, 0)]
-        {
-            let found = failures_tolerated(voters, answering);
-            assert_eq!(found, tolerated, "{answering} of {voters}");
-        }
-    }
-
-    #[test]
     fn voter_without_entries_does_not_count() {
         let members = [voter(1, true, 9, 1), voter(2, true, 9, 1), voter(3, true, 0, 0)];
-        assert_eq!(failures_tolerated(3, answering(&members)), 0);
         assert!(warning(3, &members, &[]).unwrap().contains("node 3 has no entry"));
     }
 

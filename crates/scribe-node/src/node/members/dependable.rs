@@ -3,6 +3,7 @@
 //! To have caught up is not enough. The others must be able to elect a leader among themselves, and to write.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
@@ -14,10 +15,15 @@ use super::{MemberStatus, Members};
 use crate::cluster::messages::{LinksAnswer, StatusAnswer, kind};
 use crate::cluster::peer::{CallError, Lane, Wait};
 use crate::consensus::NodeId;
+use crate::node::base::duty::{Duty, Step, Wake};
+
+/// As often as Prometheus usually asks.
+const COUNT_INTERVAL: Duration = Duration::from_secs(15);
 
 impl Members {
-    /// As `Self::cluster_status`, with the ids of the members that writes can count on. No other member is shown as ready.
-    pub async fn dependable_members(&self) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
+    /// As `Self::cluster_status`, with the number of voters that may still fail. Only a member that writes can count on is shown
+    /// as ready.
+    pub async fn dependable_members(&self) -> (Vec<MemberStatus>, u64) {
         let (mut members, caught_up) = self.caught_up_members().await;
         let mut others = self.other_voters();
         others.retain(|id| caught_up.contains(id));
@@ -36,7 +42,13 @@ impl Members {
         }
         let (unreachable, _) = tokio::join!(join_all(links), join_all(disks));
         let dependable = dependable(&mut members, &caught_up, &BTreeMap::from_iter(unreachable));
-        (members, dependable)
+        let tolerated = failures_tolerated(&members, &dependable);
+        (members, tolerated)
+    }
+
+    /// What [`CountToleratedFailures`] has found last. `None` on a node that does not lead.
+    pub(crate) fn failures_tolerated(&self) -> Option<u64> {
+        *self.state.failures_tolerated.lock()
     }
 
     /// Calls the members again that have answered: the first call may have had to open a connection.
@@ -108,6 +120,37 @@ impl Members {
     }
 }
 
+/// As leader, makes the checks of `scribe cluster status` for a metric. Nothing else shows that two followers cannot reach each
+/// other, or that one of their disks has failed.
+pub(crate) struct CountToleratedFailures;
+
+impl Duty<Members> for CountToleratedFailures {
+    const NAME: &'static str = "count tolerated failures";
+
+    fn first(&self, _: &Members) -> Wake {
+        Wake::after(COUNT_INTERVAL)
+    }
+
+    async fn step(&mut self, members: &Members) -> Step {
+        let tolerated = match members.base.leading_term() {
+            Some(_) => Some(members.dependable_members().await.1),
+            None => None,
+        };
+        *members.state.failures_tolerated.lock() = tolerated;
+        Ok(Wake::after(COUNT_INTERVAL))
+    }
+}
+
+/// How many more voters may fail before the majority is lost. One without entries has lost its data, or has not begun.
+fn failures_tolerated(members: &[MemberStatus], dependable: &BTreeSet<NodeId>) -> u64 {
+    let voters = || members.iter().filter(|member| member.member.voter);
+    let counts = |voter: &&MemberStatus| {
+        dependable.contains(&voter.member.node_id)
+            && voter.status.as_ref().is_ok_and(|said| said.tree_size > 0)
+    };
+    voters().filter(counts).count().saturating_sub(voters().count() / 2 + 1) as u64
+}
+
 /// The members that writes and receipts can count on. Gives each other member, and a leader that can commit nothing, a reason.
 fn dependable(
     members: &mut [MemberStatus],
@@ -154,6 +197,38 @@ fn dependable(
 mod tests {
     use super::*;
     use crate::consensus::{Member, PeerAddress};
+
+    #[test]
+    fn failures_tolerated_leave_a_majority_of_voters_with_entries() {
+        for (voters, dependable, empty, tolerated) in [
+            (1, 1, 0, 0),
+            (2, 2, 0, 0),
+            (3, 3, 0, 1),
+            (4, 4, 0, 1),
+            (7, 7, 0, 3),
+            (3, 2, 0, 0),
+            (3, 0, 0, 0),
+            (5, 4, 0, 1),
+            (3, 3, 3, 0),
+        ] {
+            let status = |node_id| MemberStatus {
+                member: Member {
+                    node_id,
+                    voter: true,
+                    address: PeerAddress::default(),
+                    matched: None,
+                    last_seen: None,
+                },
+                status: Ok(StatusAnswer {
+                    tree_size: u64::from(node_id != empty),
+                    ..Default::default()
+                }),
+            };
+            let members = Vec::from_iter((1..=voters).map(status));
+            let found = failures_tolerated(&members, &(1..=dependable).collect());
+            assert_eq!(found, tolerated, "{dependable} of {voters}");
+        }
+    }
 
     #[test]
     fn follower_with_a_full_disk_is_named_and_not_counted() {

@@ -2,7 +2,7 @@
 
 pub(super) mod caught_up;
 pub(super) mod changes;
-mod dependable;
+pub(super) mod dependable;
 mod disk;
 mod joining;
 mod level;
@@ -106,6 +106,7 @@ struct State {
     changing_level: tokio::sync::Mutex<()>,
     /// When the last test write began, and how long it took. Its thread holds the lock, so a disk that hangs costs one thread.
     probed: Arc<tokio::sync::Mutex<Option<(Instant, Duration)>>>,
+    failures_tolerated: parking_lot::Mutex<Option<u64>>,
 }
 
 impl Members {
@@ -115,8 +116,14 @@ impl Members {
         files: Option<ClusterFiles>,
         tls: Option<Arc<TlsIdentity>>,
     ) -> Self {
-        let state =
-            State { own, files, tls, changing_level: Default::default(), probed: Arc::default() };
+        let state = State {
+            own,
+            files,
+            tls,
+            changing_level: Default::default(),
+            probed: Arc::default(),
+            failures_tolerated: Default::default(),
+        };
         Self { base, state: Arc::new(state) }
     }
 

@@ -425,6 +425,10 @@ impl Node {
             self.start_duty(super::duties::floors::KeepFloors::default());
             self.start_duty(background::WatchReplication::new());
             self.start_duty(background::WatchVotersSpace);
+            self.start_in(
+                |node| &node.inner.members,
+                super::members::dependable::CountToleratedFailures,
+            );
             self.start_in(|node| &node.inner.archiving, reach::ProbeStore);
             self.start_in(|node| &node.inner.writing, super::writing::ProbeLeader);
             self.spawn("close removed peers", upkeep::close_removed_peers);
