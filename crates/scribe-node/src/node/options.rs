@@ -62,6 +62,8 @@ pub struct NodeOptions {
     pub first_level: FormatLevel,
     /// The ledger's archive in an object store, if it has one. The same on every node.
     pub archive: Option<ArchiveOptions>,
+    /// Whether the node may run without [`Self::archive`] although the ledger has recorded one: the operator is ending it.
+    pub ends_archive: bool,
     /// The archive that this node follows, without a vote and without the ledger's keys.
     pub follow: Option<FollowOptions>,
     /// Free bytes below which writes are refused.
@@ -116,6 +118,7 @@ impl Default for NodeOptions {
             test_segments: None,
             first_level: FormatLevel::NEW_LEDGER,
             archive: None,
+            ends_archive: false,
             follow: None,
             disk_reserve_bytes: limits::DISK_RESERVE_BYTES,
             index_cache_bytes: limits::INDEX_CACHE_BYTES,

@@ -45,8 +45,7 @@ enum Verb {
     ///
     /// Afterwards, every member obeys `archive_first`, and a leader configured with a different archive steps down if a
     /// better voter is available. A new ledger records its archive automatically. Run this command once for an older
-    /// ledger, and after removing either setting from every node. It raises the format level to 3, so version 0.1.0 can
-    /// no longer open the ledger.
+    /// ledger, and after setting `archive` to `none` or turning `archive_first` off on every node. It raises the format level to 3.
     #[command(after_help = "Example: run on any node, as the node's user
   $ scribe archive record")]
     Record {

@@ -15,6 +15,10 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
     fill(&ledger, 0..250).await;
     let signed = publish(&ledger.node, "old").await.size;
     ledger.options.archive = None;
+    ledger.node.shutdown().await;
+    let refused = scribe::Node::start(ledger.options.clone()).await.unwrap_err();
+    assert!(refused.to_string().contains("the setting `archive` is missing"), "{refused}");
+    ledger.options.ends_archive = true;
     ledger.restart().await;
     let node = &ledger.node;
     assert_eq!(facts(node), Some((url_of(folder.path()), true)));

@@ -82,3 +82,16 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
         .await;
     assert!(new.path().join("log").exists());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_that_is_started_without_the_recorded_archive_stops() {
+    let objects = store();
+    let mut cluster = TestCluster::with(3, |options| options.archive = archive(&objects)).await;
+    eventually("it is recorded", async || facts(cluster.node(3)).is_some()).await;
+    cluster.stop_and_release(3).await;
+    cluster.change(3, |options| options.archive = None);
+    cluster.start(3).await;
+    let stopped = tokio::time::timeout(std::time::Duration::from_secs(60), cluster.node(3).fatal());
+    let reason = stopped.await.unwrap();
+    assert!(reason.contains("is missing") && reason.contains("`none`"), "{reason}");
+}

@@ -12,6 +12,7 @@ use crate::archive::settings::Settings;
 use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
 use crate::consensus::{Leadership, Proposal, ProposalResult};
 use crate::node::base::duty::{Duty, Step, Wake};
+use crate::node::options::StartError;
 use crate::node::{AdminError, ArchiveFacts, Feature, MemberStatus};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -21,6 +22,8 @@ const SAME_HINT: &str = "give each member the same `archive` and `archive_first`
 pub(crate) struct KeepFacts {
     /// The difference that was logged last.
     said: Option<String>,
+    /// Whether the node has caught up since its start.
+    was_ready: bool,
 }
 
 impl Duty<Archiving> for KeepFacts {
@@ -33,7 +36,16 @@ impl Duty<Archiving> for KeepFacts {
     async fn step(&mut self, archiving: &Archiving) -> Step {
         archiving.keep_archive_facts().await;
         // A node that catches up passes facts of the past.
-        let differs = archiving.differs_from_facts().filter(|_| archiving.members.is_ready());
+        let is_ready = archiving.members.is_ready();
+        // A member may learn of the record only from its leader. A later one must not stop it: others may be restarting.
+        if is_ready
+            && !std::mem::replace(&mut self.was_ready, true)
+            && let Err(error) = archiving.expect_archive_setting()
+        {
+            let hint = error.hint().unwrap_or_default();
+            archiving.base.tasks.stop_node(format!("{error}; hint: {hint}"));
+        }
+        let differs = archiving.differs_from_facts().filter(|_| is_ready);
         if let Some(problem) = differs.as_ref().filter(|_| differs != self.said) {
             tracing::error!("{problem}");
         }
@@ -172,6 +184,19 @@ impl Archiving {
             // After a failure, the next round is the next attempt.
             self.propose_facts(first).await;
         }
+    }
+
+    /// Refuses to run a ledger that has recorded an archive without one: it would look healthy, and archive nothing.
+    pub(crate) fn expect_archive_setting(&self) -> Result<(), StartError> {
+        let options = &self.base.options;
+        let is_missing = options.bucket().is_none() && !options.ends_archive && !options.importing;
+        let Some(facts) = self.archive_facts().filter(|_| is_missing) else { return Ok(()) };
+        Err(StartError::Identity {
+            rule: format!("the ledger's archive is {}, but the setting `archive` is missing", facts.url),
+            hint: "set `archive` to that URL. To stop using the archive, set `archive` to `none` on every node, and then run \
+                   `scribe archive record`"
+                .to_owned(),
+        })
     }
 
     /// Why this member does not keep the archive that the ledger has recorded, if so.

@@ -404,6 +404,10 @@ impl Node {
 
     /// The steps that can fail after the first duties have begun.
     async fn begin_serving(&self, port: Option<RaftPort>) -> Result<(), StartError> {
+        // A member's record may be outdated, so it waits until it has caught up.
+        if port.is_none() {
+            self.inner.archiving.expect_archive_setting()?;
+        }
         self.repeat_erasures().await?;
         // Not earlier: a restored directory has marks whose erasures were only now repeated.
         let (rate, stats) = (self.base().options.scrub_bytes_per_second, &self.inner.scrub);

@@ -157,8 +157,8 @@ settings! {
         witnesses: Vec<WitnessAddress> = witnesses;
     "archive", Kind::Text, "",
         "also keep the entire ledger in an object store, such as s3://BUCKET/FOLDER, gs://…, az://… or file:///FOLDER; \
-         must be the same on every node",
-        archive: Option<String> = optional_text;
+         must be the same on every node; `none` ends the use of an archive",
+        archive: Option<String> = archive;
     "archive_endpoint", Kind::Text, "",
         "URL of an S3-compatible store other than Amazon S3, such as https://s3.example.com",
         archive_endpoint: Option<String> = optional_text;

@@ -130,6 +130,11 @@ impl Config {
 }
 
 impl Config {
+    /// Whether `archive` is `none`, and not merely missing.
+    pub(crate) fn ends_archive(&self) -> bool {
+        self.resolved.iter().any(|it| it.name == "archive" && it.value == values::NO_ARCHIVE)
+    }
+
     /// Refuses a key directory without a ledger key. A node would make new keys, which do not belong to the ledger.
     ///
     /// # Errors

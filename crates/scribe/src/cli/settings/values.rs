@@ -13,6 +13,8 @@ use crate::cluster::address::is_unspecified;
 use crate::cluster::peer::JoinToken;
 use crate::limits;
 
+/// The value of `archive` that ends the use of an archive.
+pub(super) const NO_ARCHIVE: &str = "none";
 /// The `http_tls_cert` that the node makes itself.
 const AUTO: &str = "auto";
 
@@ -77,13 +79,18 @@ impl Values {
         &self.resolved[self.position(name)].value
     }
 
+    /// A URL, unless it is empty or `none`.
+    pub(super) fn archive(&self, name: &'static str) -> Result<Option<String>, ConfigError> {
+        Ok(self.optional_text(name)?.filter(|text| text != NO_ARCHIVE))
+    }
+
     /// A size, or `all`.
     pub(super) fn archive_keep(&self, name: &'static str) -> Result<Option<u64>, ConfigError> {
         let text = self.text(name);
         if text == "all" {
             return Ok(None);
         }
-        if self.text("archive").is_empty() {
+        if self.archive("archive")?.is_none() {
             return Err(self.invalid(name, "without `archive` the disk has the only copy"));
         }
         let bytes = units::parse_bytes(text);
@@ -92,7 +99,7 @@ impl Values {
 
     pub(super) fn archive_scrub_ms(&mut self, name: &'static str) -> Result<u64, ConfigError> {
         let period_ms = self.number(name)?;
-        if period_ms > 0 && self.text("archive").is_empty() {
+        if period_ms > 0 && self.archive("archive")?.is_none() {
             return Err(self.invalid(name, "it needs `archive` as well"));
         }
         Ok(period_ms)

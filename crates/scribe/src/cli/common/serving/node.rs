@@ -26,6 +26,7 @@ pub(crate) fn start_failure(error: &StartError) -> Failure {
 pub(crate) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
     Ok(NodeOptions {
         archive: archive_options(config)?,
+        ends_archive: config.ends_archive(),
         data_dir: config.data_dir.clone(),
         key_dir: config.key_dir.clone(),
         raft_addr: config.raft_addr.clone(),
