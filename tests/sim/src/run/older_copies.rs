@@ -4,6 +4,7 @@
 //! - If the other nodes are a healthy majority, they keep taking writes and publishing them, and a single copy stands aside.
 //! - With an archive, there is no second history: no node signs a tree that the ledger never had, or adds a leaf to one.
 //!   An election does commit the writes that were in flight when an image was taken, even if the ledger discarded them.
+//! - Copies of all machines cannot know while their archive is unreachable, and go on into a later segment. When it returns, they halt.
 //!
 //! Without an archive, a majority of copies can fork, so the judge is dismissed first, and these checks take its place.
 
@@ -17,6 +18,7 @@ use turmoil::Sim;
 
 use super::World;
 use super::history::History;
+use crate::archive::store::Trouble;
 use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::image::Image;
@@ -59,6 +61,8 @@ struct Plan {
     lagging: Option<u64>,
     /// Whether the other machines are down when the copies start.
     others_pause: bool,
+    /// Whether the archive is unreachable until the copies have sealed segments of their own.
+    archive_is_away: bool,
 }
 
 impl Plan {
@@ -73,13 +77,13 @@ impl Plan {
                 let rest =
                     Vec::from_iter(with_images.iter().copied().filter(|id| Some(*id) != lagging));
                 let restored = chance.some(&rest, minority.min(rest.len()), minority);
-                Self { restored, lagging, others_pause: true }
+                Self { restored, lagging, others_pause: true, ..Self::default() }
             }
             2 => Self { restored: with_images.to_vec(), ..Self::default() },
             _ => Self {
                 restored: chance.some(with_images, 1, with_images.len()),
-                lagging: None,
                 others_pause: chance.percent(50),
+                ..Self::default()
             },
         }
     }
@@ -101,6 +105,8 @@ impl World {
             2 * present.filter(|machine| voters.contains(&machine.id)).count() > voters.len()
         };
         plan.lagging = plan.lagging.filter(|id| is_majority_without(&[*id]));
+        let are_all_copied = self.others_than(&plan.restored).is_empty();
+        plan.archive_is_away = are_all_copied && self.archive.is_some() && chance.percent(70);
         self.trace.line(format_args!("older copies: {plan:?}"));
         self.cluster.count("older_copy_seeds");
         self.court.dismiss_judge();
@@ -108,20 +114,22 @@ impl World {
         // Every image becomes older than the ledger and its archive.
         if let Some(id) = plan.lagging {
             self.cluster.kill(sim, id, u64::MAX / 2);
-            // The lagging voter would recognize an earlier image.
-            for id in &plan.restored {
-                images.insert(*id, vec![self.cluster.machine(*id).image()?]);
-            }
-            // The copies will use the next term a second time.
-            if let Some(leader) = self.cluster.leader().filter(|_| chance.percent(50)) {
-                self.cluster.kill(sim, leader, 100);
-            }
+        }
+        // A lagging voter would recognize an earlier image, and an earlier copy would need longer to pass the archive.
+        for id in plan.restored.iter().filter(|_| plan.lagging.is_some() || plan.archive_is_away) {
+            images.insert(*id, vec![self.cluster.machine(*id).image()?]);
+        }
+        // The copies will use the next term a second time.
+        if let Some(leader) = plan.lagging.and(self.cluster.leader()).filter(|_| chance.percent(50))
+        {
+            self.cluster.kill(sim, leader, 100);
         }
         let up = Vec::from_iter(healthy.iter().filter(|one| Some(one.id) != plan.lagging).cloned());
         self.write_and_archive(sim, &up)?;
         let mut history = History::default();
         up.first().and_then(|machine| history.fork_of(machine));
 
+        let sealed = up.iter().filter_map(|one| Some(one.node()?.sealed_segments())).max();
         let (others, mut newest) = (self.others_than(&plan.restored), BTreeMap::new());
         let age = chance.percent(50).then(|| chance.next());
         self.cluster.machines.iter().for_each(|machine| machine.allow_copy_alarms());
@@ -139,7 +147,10 @@ impl World {
             self.cluster.kill(sim, machine.id, chance.between(pause_ms));
         }
         let must_serve = !plan.others_pause && is_majority_without(&plan.restored);
-        self.run_copies(sim, &plan, history, must_serve)?;
+        match plan.archive_is_away {
+            true => self.run_copies_past_their_archive(sim, sealed.unwrap_or(0))?,
+            false => self.run_copies(sim, &plan, history, must_serve)?,
+        }
 
         // The search for erased values must not meet the old files.
         self.cluster.lose_all(sim);
@@ -184,6 +195,53 @@ impl World {
                 self.court.violated(format!("liveness: before the older copies, {waiting}"));
             }
         }
+        Ok(())
+    }
+
+    /// The archive ends in segment `sealed`, and is unreachable until the copies have sealed that one.
+    fn run_copies_past_their_archive(
+        &mut self,
+        sim: &mut Sim<'_>,
+        sealed: usize,
+    ) -> Result<(), Box<dyn Error>> {
+        let Some(store) = self.cluster.store.clone() else { return Ok(()) };
+        store.trouble(Trouble::Refuses { percent: 100 });
+        let (began_ms, options) = (self.trace.now_ms(), self.clients.options.clone());
+        let padding = options.segment_bytes_max as usize / 4;
+        let new_round = |now| Probes::new(Then::Nothing, now, options.writer()).padded(padding);
+        let (mut probes, mut returned_ms) = (new_round(began_ms), None);
+        while self.court.violation().is_none() {
+            self.advance(sim)?;
+            self.cluster.tick(sim);
+            let now = self.trace.now_ms();
+            let leader = self.cluster.leader().map(|id| self.cluster.machine(id));
+            let node = leader.as_ref().and_then(|machine| machine.node());
+            let Some(returned_ms) = returned_ms else {
+                let has_passed = node.is_some_and(|node| node.sealed_segments() > sealed);
+                if has_passed || now > began_ms + SERVE_MS_MAX {
+                    *self.cluster.counts.entry("copies_past_archive").or_default() +=
+                        u64::from(has_passed);
+                    store.heal();
+                    returned_ms = Some(now);
+                } else if leader
+                    .is_some_and(|leader| probes.waiting_for(&leader, &self.court).is_none())
+                {
+                    probes = new_round(now);
+                }
+                continue;
+            };
+            if node.as_ref().is_some_and(|node| node.copy_alarm().is_some()) {
+                break;
+            }
+            if now > returned_ms + 2 * super::RECOVERY_WITH_ARCHIVE_MS_MAX {
+                let Some(leader) = leader else { break };
+                let name = &leader.name;
+                self.court.violated(format!(
+                    "older copies: {name} goes on, although its archive has returned"
+                ));
+            }
+        }
+        *self.cluster.counts.entry("recovery_ms").or_default() += self.trace.now_ms() - began_ms;
         Ok(())
     }
 
