@@ -43,7 +43,7 @@ async fn request_that_cannot_be_retried_is_admitted_whole_or_appends_nothing() {
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let token = admit(cluster.node(leader), 1, limited).await.1;
     let server = TestServer::over(cluster.node(follower)).await;
-    let bearer = format!("Bearer {}", token.secret());
+    let bearer = format!("Bearer {}", token.reveal());
     // Each event costs over 256 bytes, and 1,024 make a part.
     for (events, status, in_all) in [(6_000, 429, 0), (3_000, 200, 3_000), (3_000, 429, 3_000)] {
         let body = "event\n".repeat(events);
