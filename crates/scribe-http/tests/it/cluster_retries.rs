@@ -81,7 +81,8 @@ async fn follower_that_loses_a_response_does_not_bring_an_erased_write_back() {
         lose_responses.send_replace(false);
     };
     let line = follower.append(imported("gone/line", 1));
-    let (status, line, ()) = tokio::join!(post("/v1/streams/gone%2Fstream"), line, erasure);
+    let (status, line, ()) =
+        tokio::join!(post("/v1/streams/gone%2Fstream?keep_repeats=false"), line, erasure);
     leader.base().barrier().await.unwrap();
     assert_eq!(counts(), [1, 1], "{status}, {line:?}");
 }

@@ -164,10 +164,12 @@ async fn repeated_request_doubles_nothing_unless_it_has_another_name() {
     let events = numbered(2_500);
     let body = events.join("\n").into_bytes();
     let (packed, later) = (gzip(&body, 1), gzip(&body, 2));
-    let (one, other) =
-        tokio::join!(post(&server, "s", GZIP, &packed), post(&server, "s", &[], &body));
+    let (one, other) = tokio::join!(
+        post(&server, "s?keep_repeats=false", GZIP, &packed),
+        post(&server, "s?keep_repeats=false", &[], &body)
+    );
     let (one, other) = (ok(one), ok(other));
-    let again = ok(post(&server, "s", &[], &later).await);
+    let again = ok(post(&server, "s?keep_repeats=false", &[], &later).await);
     assert_eq!(stored_text(&server.node, "s"), events);
     assert_eq!(
         (&one["last_index"], &other["last_index"]),
@@ -200,7 +202,7 @@ async fn event_above_the_value_limit_is_stored_in_pieces() {
     let body = format!("before\n{long}\nafter\n");
     post(&server, "s?whole=true", &[], body.as_bytes()).await.problem(413, "value_too_large");
     for _ in 0..2 {
-        let told = ok(post(&server, "s", &[], body.as_bytes()).await);
+        let told = ok(post(&server, "s?keep_repeats=false", &[], body.as_bytes()).await);
         assert_eq!((&told["events"], &told["split"]), (&json!(3), &json!(1)));
         let second = server
             .get(&format!("/v1/keys/s?index={}", told["first_index"].as_u64().unwrap() + 2))
@@ -241,16 +243,18 @@ async fn body_above_the_limit_of_its_writer_passes_in_order_through_a_follower()
     let headers = [("authorization", bearer.as_str())];
     let events = numbered(3_000);
     let body = events.join("\n").into_bytes();
-    post(&server, "audit%2Fa", &[], &body).await.problem(401, "unauthorized");
+    post(&server, "audit%2Fa?keep_repeats=false", &[], &body).await.problem(401, "unauthorized");
     post(&server, "other", &headers, &body).await.problem(403, "forbidden");
 
     // Not even one event fits.
-    post(&server, "audit%2Fa", &headers, &body).await.problem(429, "rate_limited");
+    post(&server, "audit%2Fa?keep_repeats=false", &headers, &body)
+        .await
+        .problem(429, "rate_limited");
     let mut before = 0;
     // Each limit gives parts of another length.
     for limit in [20_000, 300_000] {
         set_limit(Some(limit)).await;
-        let reply = post(&server, "audit%2Fa", &headers, &body).await;
+        let reply = post(&server, "audit%2Fa?keep_repeats=false", &headers, &body).await;
         let problem = reply.problem(429, "rate_limited");
         assert_eq!(reply.header("retry-after"), Some("5"));
         let found = stored_text(cluster.node(leader), "audit/a");
@@ -260,7 +264,7 @@ async fn body_above_the_limit_of_its_writer_passes_in_order_through_a_follower()
         before = found.len();
     }
     set_limit(None).await;
-    let told = ok(post(&server, "audit%2Fa", &headers, &body).await);
+    let told = ok(post(&server, "audit%2Fa?keep_repeats=false", &headers, &body).await);
     assert_eq!((&told["events"], &told["replayed"]), (&json!(3_000), &json!(before)));
     assert_eq!(told["gaps"].as_array().unwrap().len(), 2, "{told}");
     assert_eq!(stored_text(cluster.node(leader), "audit/a"), events);

@@ -68,7 +68,7 @@ async fn named_stream_request_appends_only_what_is_missing_after_an_erasure() {
     let cluster = TestCluster::new(2).await;
     let leader = TestServer::over(cluster.node(cluster.leader().await)).await;
     let follower = TestServer::over(cluster.node(cluster.follower().await)).await;
-    let line = "POST /v1/streams/s";
+    let line = "POST /v1/streams/s?keep_repeats=false";
     // As if the request had failed after its first part.
     let first = send(&follower, line, "logs", &events(1_024)).await.json()["first_index"].clone();
     let unnamed = send(&follower, line, "", "secret\n").await.json()["first_index"].clone();

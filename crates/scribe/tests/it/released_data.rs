@@ -169,6 +169,8 @@ fn options(home: &Path) -> NodeOptions {
         publish_interval_ms: 20,
         // Years may have passed since the node ran.
         clock_is_right: true,
+        // Most tests open a directory without the archive that it has recorded.
+        ends_archive: true,
         ..NodeOptions::default()
     }
 }

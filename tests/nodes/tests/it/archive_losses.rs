@@ -133,7 +133,7 @@ async fn another_archive_must_have_the_evicted_segments() {
     ledger.options.archive = in_folder(&new, None);
     ledger.restart().await;
     eventually("`all` fetches them back", async || evicted(&ledger.node) == 0).await;
-    ledger.options.archive = None;
+    (ledger.options.archive, ledger.options.ends_archive) = (None, true);
     ledger.restart().await;
     ledger.check_log(ledger.node.base().applied_size().get()).await;
 }

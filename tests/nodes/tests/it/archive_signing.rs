@@ -92,7 +92,7 @@ async fn ledger_that_was_cut_signs_only_with_new_keys() {
 async fn keys_that_signed_more_than_the_archive_holds_are_not_trusted() {
     let store = store();
     let mut ledger = archived(&store, 1).await;
-    ledger.options.archive = None;
+    (ledger.options.archive, ledger.options.ends_archive) = (None, true);
     ledger.restart().await;
     publish(&ledger.node, "lost").await;
     ledger.node.shutdown().await;
