@@ -106,7 +106,9 @@ impl World {
         };
         plan.lagging = plan.lagging.filter(|id| is_majority_without(&[*id]));
         let are_all_copied = self.others_than(&plan.restored).is_empty();
-        plan.archive_is_away = are_all_copied && self.archive.is_some() && chance.percent(70);
+        // An image has no key index, and a node needs its evicted segments to rebuild that.
+        let may_start = self.archive.as_ref().is_some_and(|archive| !archive.has_evicted());
+        plan.archive_is_away = are_all_copied && may_start;
         self.trace.line(format_args!("older copies: {plan:?}"));
         self.cluster.count("older_copy_seeds");
         self.court.dismiss_judge();
