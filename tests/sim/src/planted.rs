@@ -8,7 +8,7 @@ use crate::real_time::RealTime;
 use crate::{Outcome, PlantedArgs};
 
 /// Name and effect of each bug in `planted/bugs.patch`.
-const BUGS: [(&str, &str); 69] = [
+const BUGS: [(&str, &str); 70] = [
     ("steps-down-for-any-voter", "a faulty leader hands over to a voter with a worse fault"),
     ("vote-not-synced", "a vote is given before it is on disk"),
     ("ack-before-sync", "entries are acknowledged before they are on disk"),
@@ -69,6 +69,10 @@ const BUGS: [(&str, &str); 69] = [
     ("evicted-unread", "a segment is evicted before it was read back from the archive"),
     ("archived-before-stored", "entries count as archived when they are applied"),
     ("erases-one-too-many", "the erasure of a version also takes the entry behind it"),
+    (
+        "archive-end-not-searched",
+        "an older copy looks for the archive's end only from its own open segment on",
+    ),
     ("fingerprint-left", "an erased write keeps its fingerprint"),
     ("refusal-left", "a refused write keeps its fingerprint"),
     ("erased-value-served", "a node serves an erased value until its file is rewritten"),
@@ -105,8 +109,12 @@ const FAULTS: [(&str, &[Fault]); 13] = [
     ("done-without-a-member", &[Fault::Kill, Fault::Partition]),
 ];
 /// Bugs that need an archive. All others are looked for without one, which is faster.
-const OF_ARCHIVE: [&str; 3] =
-    ["evicted-unread", "archived-before-stored", "done-before-the-archive"];
+const OF_ARCHIVE: [&str; 4] = [
+    "archive-end-not-searched",
+    "evicted-unread",
+    "archived-before-stored",
+    "done-before-the-archive",
+];
 /// Bugs that need an erasure.
 const OF_ERASURE: [&str; 10] = [
     "erased-rows-kept",
@@ -247,6 +255,7 @@ fn hunt(
         shape.faults = kinds.iter().map(|kind| kind.name().to_owned()).collect();
     }
     shape.archive |= OF_ARCHIVE.contains(&bug);
+    shape.older_copies |= bug == "archive-end-not-searched";
     shape.erase |= OF_ERASURE.contains(&bug);
     shape.no_archive = !shape.archive;
     let pass = shape.arguments();
