@@ -59,15 +59,6 @@ pub enum Job {
     },
 }
 
-/// A request that cannot be retried without doubling its events is admitted whole, with its first part.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Admission {
-    /// This part, and so many bytes of later ones.
-    With(u64),
-    /// Nothing: this part was admitted with the first.
-    Granted,
-}
-
 impl Job {
     /// Whether the ledger recognizes a repetition of this job.
     pub(crate) fn has_idempotency_key(&self) -> bool {

@@ -8,8 +8,7 @@ use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::error::AppendError;
-use super::job::Admission;
-use super::submission::{Content, Unit};
+use super::submission::{Admission, Content, Unit};
 use crate::access::changes::{InvalidChange, check_changes};
 use crate::access::rate::Bucket;
 use crate::access::reach::{may_not_write, may_read, may_write};

@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use super::error::AppendError;
-use super::job::Admission;
-use super::submission::Unit;
+use super::submission::{Admission, Unit};
 use crate::consensus::NodeId;
 use crate::store::Store;
 

@@ -17,7 +17,6 @@ use tokio::sync::oneshot;
 
 use super::derived::{SHARED_KEY_END, TAG_OFFSET, Tag, import_tag};
 use super::error::{AppendError, Part};
-use super::job::Admission;
 use super::order::Order;
 use crate::access::changes::subtype_of;
 use crate::access::rules::Writer;
@@ -175,6 +174,15 @@ impl UnitAppended {
 }
 
 pub(crate) type UnitOutcome = Result<UnitAppended, AppendError>;
+
+/// A request that cannot be retried without doubling its events is admitted whole, with its first part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Admission {
+    /// This part, and so many bytes of later ones.
+    With(u64),
+    /// Nothing: this part was admitted with the first.
+    Granted,
+}
 
 /// What goes into a frame whole or not at all: a write, a transaction, or imported entries that belong together.
 #[derive(Debug)]

@@ -25,8 +25,9 @@ use crate::node::base::REQUEST_TIMEOUT;
 use crate::node::base::budget::{Account, NoMemory};
 use crate::sequencer::derived;
 use crate::sequencer::error::AppendError;
-use crate::sequencer::job::{Admission, Job};
+use crate::sequencer::job::Job;
 use crate::sequencer::order::Order;
+use crate::sequencer::submission::Admission;
 use crate::sequencer::{
     Condition, Operation, Transaction, TransactionAppended, UnitAppended, WriteKind,
 };
