@@ -5,6 +5,7 @@ use std::io::{self, BufRead};
 
 use bytes::Bytes;
 use scribe_client::limits::MIB;
+use scribe_client::wire;
 use scribe_client::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
 use scribe_convert::input::{Decoder, ENCODING_HINT, Encoding, without_mark};
 use scribe_convert::rows;
@@ -47,6 +48,27 @@ pub struct InputFormat {
 pub enum Fault {
     Io(io::Error),
     Content { rule: String, hint: String },
+}
+
+/// Refuses a pipe whose first line is no JSON, before any of it is stored. A later line may be damaged, and must not be lost.
+///
+/// # Errors
+/// The input needs `--lines` or `--csv`.
+pub fn expect_json(start: &[u8]) -> Result<(), Fault> {
+    let line = start.trim_ascii_start().split(|byte| *byte == b'\n').next().unwrap_or_default();
+    // A value that opens here may go on in the next lines.
+    if matches!(line, [] | [b'{' | b'[' | 0x1e, ..])
+        || wire::event_content_type(line) == wire::MEDIA_JSON
+    {
+        return Ok(());
+    }
+    Err(Fault::Content {
+        rule: format!(
+            "without a flag, the input must be JSON, found `{}`",
+            super::review::excerpt(line.trim_ascii_end())
+        ),
+        hint: "add --csv for a table, or --lines to store each line of text as an event".to_owned(),
+    })
 }
 
 /// With `is_strict`, content that would be stored badly is a fault. Else it is a warning, because a pipe cannot be

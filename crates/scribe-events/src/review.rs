@@ -1,7 +1,6 @@
 //! Warnings about an input. The user sees them first, because a stored event cannot be changed.
 
 use std::fmt;
-use std::path::Path;
 
 use scribe_client::wire::{MEDIA_JSON, event_content_type};
 use scribe_convert::input::ENCODING_HINT;
@@ -9,7 +8,6 @@ use scribe_proof::readable;
 
 /// Characters of an event that a dry run shows.
 const EXCERPT_LENGTH: usize = 72;
-const COLUMN_NAME_LENGTH_MAX: usize = 64;
 
 /// Something in the input that may not be stored as its writer meant it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -91,35 +89,4 @@ pub fn excerpt(event: &[u8]) -> String {
     let shown: String = start.chars().take(EXCERPT_LENGTH).collect();
     let more = if shown.len() < event.len() { "…" } else { "" };
     format!("{}{more}", readable::line(&shown))
-}
-
-/// Warns if a file that is split into lines has the name or the first line of a table.
-pub fn csv_warning(path: &Path, first_line: &[u8]) -> Option<InputWarning> {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    let name = super::compressed_files::without_ending(name.as_bytes());
-    let has_name = name.ends_with(b".csv") || name.ends_with(b".tsv");
-    (!seems_json(first_line) && (has_name || is_header(first_line))).then(|| {
-        InputWarning::new("the input seems to be CSV, and each of its lines is taken as one event of text")
-            .hint("--csv stores each row as a JSON object, also a row of several lines; --lines says that lines are right")
-    })
-}
-
-fn is_header(line: &[u8]) -> bool {
-    let is_name = |name: &[u8], also: &[u8]| {
-        name.len() <= COLUMN_NAME_LENGTH_MAX
-            && name.first().is_some_and(u8::is_ascii_alphabetic)
-            && name.iter().all(|byte| byte.is_ascii_alphanumeric() || also.contains(byte))
-    };
-    let is_cell = |cell: &[u8]| match cell {
-        [b'"', name @ .., b'"'] => is_name(name, b"_-. "),
-        name => is_name(name, b"_-."),
-    };
-    let has_names = |delimiter: &u8| {
-        let mut cells = line.split(|byte| byte == delimiter);
-        cells.clone().nth(2).is_some() && cells.all(is_cell)
-    };
-    // The first line of Windows PowerShell's Export-Csv, and Excel's way to name the delimiter.
-    line.starts_with(b"#TYPE ")
-        || matches!(line, [b's', b'e', b'p', b'=', _])
-        || b",;\t".iter().any(has_names)
 }

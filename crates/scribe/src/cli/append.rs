@@ -2,7 +2,6 @@
 
 mod advice;
 mod batches;
-#[expect(dead_code, reason = "it can still stamp a file, although only pipes reach it")]
 mod inputs;
 mod plain;
 mod runs;
@@ -41,8 +40,8 @@ const KNOWN_FILES_SHOWN_MAX: usize = 20;
 /// --lines. Tables and lists of events need --row-key. A new source stores nothing unless all of its files parse, and
 /// keeps its format from then on.
 ///
-/// Standard input and pipes have no source, so every run sends its entire input. An event can then be a line of JSON or
-/// text, an element of a JSON array, a multi-line JSON object, an item of a Kubernetes EventList, or an OTLP log record
+/// Standard input and pipes have no source, so every run sends its entire input. An event can then be a line of JSON (or
+/// with --lines, of text), an element of a JSON array, a multi-line JSON object, an item of a Kubernetes EventList, or an OTLP log record
 /// in JSON. After SIGTERM or Ctrl-C, the command keeps reading from a pipe until the writer closes it, for up to 30
 /// seconds, and then exits with code 2.
 ///
@@ -98,7 +97,7 @@ pub(crate) struct Arguments {
     /// Write nothing; show how each file would be split into events, along with any warnings
     #[arg(long)]
     dry_run: bool,
-    /// Treat each line as one event, whatever it contains. Required for files of plain text
+    /// Treat each line as one event, whatever it contains. Required for plain text
     #[arg(long)]
     lines: bool,
     /// Read the events from the JSON array in this field, such as Records or hits.hits, and discard the other fields.
@@ -118,7 +117,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new())]
     #[arg(hide_possible_values = true, conflicts_with_all = ["lines", "events_in"], hide_short_help = true)]
     quotes: Option<bool>,
-    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as windows-1252; its events are stored as UTF-8
+    /// Encoding of a file that is not UTF-8 and has no byte order mark, such as windows-1252; its events are stored as UTF-8
     #[arg(long, value_name = "NAME")]
     encoding: Option<Encoding>,
     /// Unique ID for a run that reads a pipe. Rerunning with the same ID, input and principal within 24 hours does not

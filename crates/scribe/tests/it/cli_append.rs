@@ -33,7 +33,7 @@ fn events_are_found_however_they_were_saved() {
     let node = Served::start();
     let cases: &[(&str, &[&str])] = &[
         (r#"printf '\xef\xbb\xbf{"a":1}\r\n\r\n{"a":1}'"#, &[r#"{"a":1}"#, r#"{"a":1}"#]),
-        (r"printf 'é\nb\n' | iconv -f utf-8 -t utf-16 | gzip", &["é", "b"]),
+        (r"printf '1\né\n' | iconv -f utf-8 -t utf-16 | gzip", &["1", "é"]),
         (r#"printf '{"a":\n{"a":2}\n{"a":3}\n'"#, &[r#"{"a":"#, r#"{"a":2}"#, r#"{"a":3}"#]),
         (r"printf '[INFO] a\n[1]\n'", &["[INFO] a", "[1]"]),
         (r"printf '[1,2]\n[3]\n'", &["[1,2]", "[3]"]),
@@ -41,7 +41,7 @@ fn events_are_found_however_they_were_saved() {
         (r"printf '[\n {\n },\n 2\n]'", &["{\n }", "2"]),
         (r"printf '{\n}\n{\n}\n'", &["{\n}", "{\n}"]),
         (r"printf '[]\n[\n 1,\n 2\n]\n'", &["1", "2"]),
-        (r"printf 'a\n\xef\xbb\xbf{}\n'", &["a", "{}"]),
+        (r"printf '1\n\xef\xbb\xbf{}\n'", &["1", "{}"]),
         (r#"printf '{"a":1}{"a":2}'"#, &[r#"{"a":1}"#, r#"{"a":2}"#]),
         (r#"printf '{"kind":"EventList","items":[{},1]}'"#, &["{}", "1"]),
     ];
@@ -51,15 +51,23 @@ fn events_are_found_however_they_were_saved() {
         expect(&node, 0, "events appended to s", &line);
         assert_eq!(stored(&node.url, &format!("s{number}")), events.repeat(2), "{make}");
     }
-    expect(&node, 0, "2 of 2 events are not JSON", r"printf 'note\n{},\n' | scribe append shreds");
+    for text in [r"note\n{}\n", r"id,user\n1,ann\n", r"\n1,ann\n"] {
+        expect(&node, 1, "add --csv for a table", &format!("printf '{text}' | scribe append text"));
+    }
+    assert!(stored(&node.url, "text").is_empty());
     expect(&node, 0, "1 of 2 events are not JSON", r"printf '{}\n{\n' | scribe append mixed");
-    expect(&node, 0, "1 event appended", r"printf 'user=eve\ruser=admin' | scribe append return");
-    expect(&node, 0, "--encoding", r"printf 'caf\xe9 noir\n' | scribe append bytes");
     expect(
         &node,
         0,
         "1 event appended",
-        r"printf 'caf\xe9\n' | scribe append western --encoding windows-1252",
+        r"printf 'user=eve\ruser=admin' | scribe append return --lines",
+    );
+    expect(&node, 0, "--encoding", r"printf 'caf\xe9 noir\n' | scribe append bytes --lines");
+    expect(
+        &node,
+        0,
+        "1 event appended",
+        r"printf 'caf\xe9\n' | scribe append western --lines --encoding windows-1252",
     );
     assert_eq!(stored(&node.url, "western"), ["café"]);
     expect(&node, 0, "0 events appended", "scribe append empty </dev/null");
@@ -150,10 +158,6 @@ fn dry_run_warns_and_writes_nothing() {
         (
             "around the list: owner, host",
             r#"echo '{"owner":1,"in":{"host":2,"all":[3]}}' >f; FLAGS='--events-in in.all'"#,
-        ),
-        (
-            "seems to be CSV",
-            r#"printf '"Id","Time Created","Message"\r\n"1","2","3"\r\n' >f; FLAGS="#,
         ),
         ("1 of 2 events are not JSON", r"printf '{}\n{\n' >f; FLAGS="),
         (

@@ -538,7 +538,7 @@ fn logs_that_rotation_packs_with_xz_or_bzip2_are_sent_once() {
         step(0, "210 events appended to s\n", &format!("{rotated}; n 401 410 >log; SEND"));
         step(0, "410 are there once, 0 missing, 0 differ; 0 gaps", "SEND --check");
         assert_eq!(stored(&node.url, "s"), numbered(1..=410));
-        step(0, "3 events", "n 3 | PACK | scribe append plain");
+        step(0, "3 events", "n 3 | PACK | scribe append plain --lines");
         let flipped =
             "n 9999 | PACK >x; printf XXXX | dd of=x bs=1 seek=99 conv=notrunc status=none";
         step(

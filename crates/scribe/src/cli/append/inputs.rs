@@ -10,10 +10,9 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use scribe_events::input::{self, Fault, InputFormat};
-use scribe_events::review::{ContentCounts, InputWarning, csv_warning, excerpt};
+use scribe_events::review::{ContentCounts, InputWarning, excerpt};
 use scribe_events::text::{self, Scrutiny};
 use scribe_ship::sources::preview::{FilePreview, Preview};
-use sha2::{Digest as _, Sha256};
 
 use super::stoppable::{Stop, Stoppable};
 use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
@@ -39,10 +38,6 @@ pub(super) struct Warnings<'a> {
 impl<'a> Warnings<'a> {
     pub(super) fn new(bar: &'a ProgressBar) -> Warnings<'a> {
         Warnings { bar, said: HashSet::new() }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.said.is_empty()
     }
 
     fn say(&mut self, warning: InputWarning) {
@@ -78,13 +73,6 @@ impl Inputs {
     /// `None` if there is a pipe.
     pub(super) fn length(&self) -> Option<u64> {
         self.files.iter().map(|(_, about)| about.as_ref().map(Metadata::len)).sum()
-    }
-
-    /// The same for each run that begins with the same unchanged file. It says nothing of the content.
-    pub(super) fn stamp(&self) -> Option<[u8; 32]> {
-        let about = self.files.first()?.1.as_ref()?;
-        let time = about.modified().ok()?;
-        Some(Sha256::digest(format!("{} {time:?} {}", about.ino(), about.len())).into())
     }
 
     /// Reads each file to its end, so that a fault shows before anything is written.
@@ -177,8 +165,7 @@ impl Inputs {
         let read = self.open(input, bar).map_err(Fault::Io).and_then(|mut text| {
             if self.format.csv.is_none() && !self.format.layout.only_lines {
                 let start = text.fill_buf().map_err(Fault::Io)?;
-                let first_line = start.split(|byte| *byte == b'\n').next().unwrap_or_default();
-                csv_warning(path, first_line.trim_ascii_end()).into_iter().for_each(&mut *warn);
+                input::expect_json(start)?;
             }
             input::read(text, &self.format, is_strict, take, warn)
         });
