@@ -143,6 +143,13 @@ async fn copy_behind_its_archive_is_halted_until_the_archive_is_restored() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copy_that_seals_a_segment_during_an_outage_is_halted_when_its_archive_returns() {
+    // The first copy still has fewer entries than the archive, and the second has signed more.
+    for writes in [2, 40] {
+        copy_goes_on_during_an_outage(writes).await;
+    }
+}
+
+async fn copy_goes_on_during_an_outage(writes: usize) {
     let home = tempfile::tempdir().unwrap();
     let (folder, away) = (home.path().join("archive"), home.path().join("away"));
     fs::create_dir(&folder).unwrap();
@@ -151,10 +158,10 @@ async fn copy_that_seals_a_segment_during_an_outage_is_halted_when_its_archive_r
     ledger.options.archive = in_folder(&folder, false);
     fs::rename(&folder, &away).unwrap();
     ledger.restart().await;
-    // One large value ends the segment, and leaves the copy with fewer entries than the archive.
     let large = "x".repeat(ledger.options.segment_bytes_max as usize);
-    for _ in 0..2 {
-        ledger.node.append(put("large", &large)).await.unwrap();
+    for _ in 0..writes {
+        let size = ledger.node.append(put("large", &large)).await.unwrap().tree_size;
+        ledger.node.base().publish(size).await.unwrap();
     }
     eventually("a segment is sealed", async || ledger.node.sealed_segments() > 0).await;
     let _ = fs::remove_dir_all(&folder);

@@ -3,6 +3,7 @@
 //!
 //! A source that has agreed once since the start is never asked again. If it runs ahead later, another node is the copy.
 
+use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -118,6 +119,8 @@ pub(crate) struct CompareWithSources {
     /// Cancelled when the first attempt at each member has ended.
     members_greeted: CancellationToken,
     pauses: Backoff,
+    /// The last agreed tree head when this node first served. A copy signs on while its sources are silent, and may outgrow them.
+    signed_at_start: OnceLock<TreeSize>,
 }
 
 impl Node {
@@ -147,11 +150,21 @@ impl Node {
             greeted.cancel();
         });
         let sources = archive.into_iter().chain(witnesses).collect();
-        self.start_duty(CompareWithSources { sources, members_greeted, pauses: RETRY_PAUSES });
+        self.start_duty(CompareWithSources {
+            sources,
+            members_greeted,
+            pauses: RETRY_PAUSES,
+            signed_at_start: OnceLock::new(),
+        });
     }
 
     /// As the leader of `term`, compares the log with one source. Returns whether that source agrees.
-    async fn compare_with(&self, source: Source, term: u64) -> bool {
+    async fn compare_with(
+        &self,
+        source: Source,
+        term: u64,
+        signed_at_start: &OnceLock<TreeSize>,
+    ) -> bool {
         let Some(end) = source.read(self).await else { return false };
         if end.is_in_log(self).await == Some(true) {
             return true;
@@ -165,7 +178,8 @@ impl Node {
         let (applied, size) = (base.store.applied(), end.size());
         // A copy may end with writes that its ledger never committed, and its election has just committed them. They can
         // outnumber the entries that it lacks, so the source is measured against the last agreed tree head.
-        let is_newer = size > applied.published.0 && end.is_in_log(self).await == Some(false);
+        let signed = signed_at_start.get().copied().unwrap_or(applied.published.0);
+        let is_newer = size > signed && end.is_in_log(self).await == Some(false);
         if is_newer && source.has_agreed(self) != Some(true) {
             let own = applied.tree_size;
             let difference = if size > own { "" } else { ", which end differently" };
@@ -208,6 +222,7 @@ impl Duty<Node> for CompareWithSources {
         };
         self.sources.retain(|source| keeps(source, source.has_agreed(node) == Some(true)));
         let is_first = standing.first_look() != FirstLook::Ended;
+        let note_signed = || *self.signed_at_start.get_or_init(|| base.store.applied().published.0);
         if self.sources.is_empty() && !is_first {
             return Ok(Wake::never());
         }
@@ -217,16 +232,22 @@ impl Duty<Node> for CompareWithSources {
         };
         let due = Vec::from_iter(self.sources.iter().copied().filter(is_due));
         let Some(term) = base.leading_term().filter(|_| is_first || !due.is_empty()) else {
+            if node.inner.members.is_ready() {
+                note_signed();
+            }
             return Ok(new_leadership.or(Wake::after(POLL_INTERVAL)));
         };
         let attempts = async {
-            let agreements =
-                join_all(due.iter().map(|source| node.compare_with(*source, term))).await;
+            let agreements = join_all(
+                due.iter().map(|source| node.compare_with(*source, term, &self.signed_at_start)),
+            )
+            .await;
             self.members_greeted.cancelled().await;
             agreements
         };
         let impatience = async {
             tokio::time::sleep(PROBE_TIMEOUT).await;
+            note_signed();
             node.end_first_look();
             std::future::pending().await
         };
@@ -237,6 +258,7 @@ impl Duty<Node> for CompareWithSources {
             agreements = attempts => agreements,
             never = impatience => never,
         };
+        note_signed();
         node.end_first_look();
         let has_agreed = |source: &Source| {
             due.iter().zip(&agreements).any(|(asked, agrees)| asked == source && *agrees)
