@@ -108,8 +108,7 @@ pub fn csv(
     if table.title_lines > 0 {
         conversion.note(format!("{} lines above the header were left out", table.title_lines));
     }
-    let mut strays =
-        (!options.all_rows).then(|| Strays::new(&table.names, &key_fields, "--all-rows".into()));
+    let mut strays = (!options.all_rows).then(|| Strays::new(&table.names, &key_fields));
     let mut rows = Rows::new(mapping, options.order, conversion)?;
     while let Some(row) = table.read()? {
         if !strays.as_mut().map_or(Ok(true), |strays| strays.is_data(&row))? {

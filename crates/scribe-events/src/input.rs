@@ -36,6 +36,8 @@ pub struct InputFormat {
     pub layout: Layout,
     /// Each row of a table is an event.
     pub csv: Option<rows::Options>,
+    /// Whether a row of a table is an event even if it looks like a total or a header.
+    pub all_rows: bool,
     /// The first line that a table lacks.
     pub csv_header: Option<String>,
     /// Whether a malformed row of a table becomes an event of text, with a warning, instead of ending the input.
@@ -136,6 +138,7 @@ fn read_rows(
     format: &InputFormat,
     events: &mut Fitter<'_>,
 ) -> Result<(), Fault> {
+    let options = &rows::Options { all_rows: format.all_rows, ..options.clone() };
     let objects = CsvObjects::open(text, options, &format.row_key, format.csv_header.is_none());
     let mut objects = objects.map_err(|error| fault_of(error, Some(HEADER_HINT)))?;
     let may_have_summary = format.row_key.is_empty() && format.csv_header.is_none();

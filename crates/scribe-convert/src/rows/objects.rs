@@ -7,7 +7,6 @@ use super::strays::Strays;
 use crate::csv::{Dialect, Header, Table};
 use crate::error::{Error, Result};
 use crate::input::without_mark;
-use crate::shell::shell_word;
 use crate::text::shown;
 
 /// Reads CSV with a header. Each row becomes a JSON object of texts, with the names of the header.
@@ -44,9 +43,8 @@ impl<'a> CsvObjects<'a> {
         if table.title_lines > 0 {
             table.notes.push(format!("{} lines above the header are left out", table.title_lines));
         }
-        let way_out = format!("--header {}", shell_word(header_line(&table)));
         Ok(CsvObjects {
-            strays: Some(Strays::new(&table.names, &[], way_out)),
+            strays: Some(Strays::new(&table.names, &[])),
             table,
             takes_all_rows: options.all_rows || !has_own_header,
             checks_header: has_own_header && row_key.is_empty(),
@@ -121,16 +119,6 @@ impl<'a> CsvObjects<'a> {
     pub fn take_notes(&mut self) -> Vec<String> {
         std::mem::take(&mut self.table.notes)
     }
-}
-
-/// The names as `--header` takes them.
-fn header_line(table: &Table<'_>) -> String {
-    let delimiter = char::from(table.delimiter);
-    let quoted = table.names.iter().map(|name| match name.contains([delimiter, '"']) {
-        true => format!("\"{}\"", name.replace('"', "\"\"")),
-        false => name.clone(),
-    });
-    Vec::from_iter(quoted).join(&delimiter.to_string())
 }
 
 /// Whether a name of the header is a number, a date or a time, as in a file without a header.

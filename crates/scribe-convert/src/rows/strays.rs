@@ -30,20 +30,17 @@ pub(super) struct Strays {
     /// The place and the name of each column of the key.
     key_columns: Vec<(usize, String)>,
     first: bool,
-    /// The option that takes each row as data.
-    way_out: String,
     /// The error if the row before turns out to be the last.
     total: Option<Error>,
 }
 
 impl Strays {
-    pub(super) fn new(names: &[String], key_fields: &[&str], way_out: String) -> Strays {
+    pub(super) fn new(names: &[String], key_fields: &[&str]) -> Strays {
         let columns = names.iter().cloned().enumerate();
         Strays {
             names: names.iter().map(|name| cleaned(name)).collect(),
             key_columns: columns.filter(|(_, name)| key_fields.contains(&name.as_str())).collect(),
             first: true,
-            way_out,
             total: None,
         }
     }
@@ -54,7 +51,7 @@ impl Strays {
         let refused = |rule: String, hint: &str| {
             Error::input(rule)
                 .line(row.line)
-                .hint(format!("{hint}; if the row is data: {}", self.way_out))
+                .hint(format!("{hint}; if the row is data: --all-rows"))
         };
         let filled = || row.cells.iter().map(|cell| cell.trim()).filter(|cell| !cell.is_empty());
         if filled().all(|cell| cell.chars().all(|character| "-=".contains(character))) {

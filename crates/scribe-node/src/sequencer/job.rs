@@ -11,8 +11,8 @@ use scribe_proof::leaf::Metadata;
 use super::derived::stream_tag;
 use super::error::{AppendError, Part};
 use super::{
-    Condition, ErasureWrite, Operation, Planned, Transaction, UnitAppended, UnitOutcome, Write,
-    WriteKind,
+    Admission, Condition, ErasureWrite, Operation, Planned, Transaction, UnitAppended, UnitOutcome,
+    Write, WriteKind,
 };
 use crate::access::rules::{Credential, NotAllowed, Writer};
 use crate::cluster::messages::{MalformedMessage, check_count, malformed};

@@ -63,8 +63,8 @@ pub use crate::ledger::opening::ImportedEntry;
 pub use room::DiskRoom;
 pub(crate) use submission::UnitAppended;
 pub use submission::{
-    Appended, Condition, ErasureWrite, Operation, Transaction, TransactionAppended, Write,
-    WriteKind, check_key,
+    Admission, Appended, Condition, ErasureWrite, Operation, Transaction, TransactionAppended,
+    Write, WriteKind, check_key,
 };
 pub(crate) use submission::{
     Collector, Permit, Planned, Preparer, Reply, Unit, UnitOutcome, key_hash,

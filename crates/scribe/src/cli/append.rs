@@ -110,6 +110,9 @@ pub(crate) struct Arguments {
     /// Column names for a CSV file without a header, separated by the file's delimiter, such as time,user,action
     #[arg(long, value_name = "NAMES", conflicts_with_all = ["lines", "events_in"])]
     header: Option<String>,
+    /// Store every row of a table, even one that looks like a row of totals or a second header
+    #[arg(long, conflicts_with_all = ["lines", "events_in"], hide_short_help = true)]
+    all_rows: bool,
     /// CSV field delimiter, or `tab` [default: the comma, semicolon, tab or | found in the header]
     #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter, conflicts_with_all = ["lines", "events_in"], hide_short_help = true)]
     delimiter: Option<u8>,
@@ -174,6 +177,7 @@ impl Arguments {
             encoding: self.encoding,
             layout,
             csv: (self.csv || has_csv_flag).then_some(options),
+            all_rows: self.all_rows,
             csv_header: self.header.clone(),
             keeps_bad_rows: false,
             row_key,

@@ -23,11 +23,11 @@ use crate::access::rules::Writer;
 use crate::limits;
 use crate::node::base::REQUEST_TIMEOUT;
 use crate::node::base::budget::{Account, NoMemory};
+use crate::sequencer::Admission;
 use crate::sequencer::derived;
 use crate::sequencer::error::AppendError;
 use crate::sequencer::job::Job;
 use crate::sequencer::order::Order;
-use crate::sequencer::submission::Admission;
 use crate::sequencer::{
     Condition, Operation, Transaction, TransactionAppended, UnitAppended, WriteKind,
 };
