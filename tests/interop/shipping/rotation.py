@@ -160,13 +160,13 @@ def loads_without_a_source(log: Log) -> None:
     rights = ["app", "--write", "audit/app", *operator]
     token.write_text(log.run("access", "add", *rights, "--write-bytes", "1MiB", "--keep-open"))
     lines = (log.folder / "audit.log").read_text()
-    load = ["append", "audit/app", "--token-file", str(token), "--idempotency-key", "load"]
+    load = ["append", "audit/app", "--lines", "--token-file", str(token), "--idempotency-key", "load"]
     log.run(*load, "--retry-for", "1s", status=2, stdin=lines)
     assert 0 < len(log.values("audit/app")) < log.written
     log.run("access", "change", *rights)
     log.run(*load, stdin=lines)
     log.expect_each_line_once()
-    named = ["append", "audit/old", "--idempotency-key", "old-logs"]
+    named = ["append", "audit/old", "--lines", "--idempotency-key", "old-logs"]
     log.run(*named, stdin=lines)
     assert "lasts 24 hours" in log.run(*named, days_later=1.1, status=1, stdin=lines)
     assert len(log.values("audit/old")) == log.written

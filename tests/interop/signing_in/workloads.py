@@ -48,7 +48,7 @@ def writers(company: Company, provider: Provider) -> None:
         "python": [sys.executable, "-B", HERE / "writer.py", url],
         "js": ["node", HERE / "writer.mjs", url],
         "go": [home.parent / "writer-go", url],
-        "rust": [company.binary.path, "append", "t/rust"],
+        "rust": [company.binary.path, "append", "t/rust", "--lines"],
         "rust-watch": [company.binary.path, "watch", "t/rust", "--from=0", "--output=json"],
     }
     running = {

@@ -174,8 +174,10 @@ fn dry_run_warns_and_writes_nothing() {
 async fn pipe_outlives_a_signal_to_its_writer_and_takes_a_new_token() {
     let node = Served::start();
     expect(&node, 0, "", "scribe access add app --write s --keep-open >token");
-    let mut append =
-        command(&node.path("."), &["append", "s", "--token-file", "token", "--server", &node.url]);
+    let mut append = command(
+        &node.path("."),
+        &["append", "s", "--lines", "--token-file", "token", "--server", &node.url],
+    );
     let said = fs::File::create(node.path("said")).unwrap();
     let mut child = append.stdin(Stdio::piped()).stderr(said).spawn().unwrap();
     let mut pipe = child.stdin.take().unwrap();
@@ -200,7 +202,7 @@ async fn slow_pipe_is_followed_through_a_killed_node_and_a_full_disk() {
     node.start(&[]);
     ready(&url).await;
     let said = dir.path().join("said");
-    let mut append = command(dir.path(), &["append", "s", "--server", &url]);
+    let mut append = command(dir.path(), &["append", "s", "--lines", "--server", &url]);
     append.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(fs::File::create(&said).unwrap());
     let mut child = append.spawn().unwrap();
     let mut pipe = child.stdin.take().unwrap();
@@ -224,7 +226,7 @@ async fn slow_pipe_is_followed_through_a_killed_node_and_a_full_disk() {
 fn no_line_ends_a_pipe() {
     let node = Served::start();
     let starts =
-        ["{", "[", r#"[{"a":1"#, r#"[{"a":"b"#, "{\n}\n[INFO] a, b", "# note\n{", "{\n \"a\":"];
+        ["{", "[", r#"[{"a":1"#, r#"[{"a":"b"#, "{\n}\n[INFO] a, b", "1\n# note\n{", "{\n \"a\":"];
     for (number, start) in starts.iter().enumerate() {
         let lines = [r#"{"n":1}"#, "text, more", r#"{"n":2}"#].map(str::to_owned);
         fs::write(node.path("log"), format!("{start}\n{}\n", lines.join("\n"))).unwrap();
@@ -233,7 +235,7 @@ fn no_line_ends_a_pipe() {
         assert!(found.ends_with(&lines), "{start}: {found:?}");
     }
     fs::write(node.path("long"), [&vec![b'x'; 17 << 20][..], b"\nlast\n"].concat()).unwrap();
-    expect(&node, 0, "stored as several events", "cat long | scribe append long");
+    expect(&node, 0, "stored as several events", "cat long | scribe append long --lines");
     expect(&node, 0, "last", "scribe get long");
 }
 
@@ -251,7 +253,7 @@ async fn pipe_outlasts_a_late_node_and_a_signal_or_counts_what_it_held() {
     };
     // More than two batches, so that some wait in the reader's buffer.
     let [mut late, mut stopped, mut ended] = ["late", "stopped", "ended"].map(|key| {
-        let mut append = command(dir.path(), &["append", key, "--server", &url]);
+        let mut append = command(dir.path(), &["append", key, "--lines", "--server", &url]);
         let said = fs::File::create(dir.path().join(key)).unwrap();
         let mut child =
             append.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(said).spawn().unwrap();

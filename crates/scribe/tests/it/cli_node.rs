@@ -61,9 +61,10 @@ impl Served {
         stdout
     }
 
-    /// Appends the events of a file as standard input, which needs no source.
+    /// Appends the lines of a file as standard input, which needs no source.
     pub fn append_from(&self, key: &str, file: &str) {
-        let mut append = command(self.dir.path(), &["append", "--server", &self.url, "--", key]);
+        let mut append =
+            command(self.dir.path(), &["append", "--lines", "--server", &self.url, "--", key]);
         let output = append.stdin(std::fs::File::open(self.path(file)).unwrap()).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }

@@ -108,9 +108,9 @@ async fn list_is_opened_by_its_name_or_else_named_in_a_warning() {
 async fn zstd_is_read_to_its_last_frame_and_checked() {
     let server = TestServer::start().await;
     let zstd = |text: &[u8]| compress_to_vec(text, CompressionLevel::Uncompressed);
-    let body = [&b"\x50\x2a\x4d\x18\x01\0\0\0x"[..], &zstd(b"a\n"), &zstd(b"b\n")].concat();
+    let body = [&b"\x50\x2a\x4d\x18\x01\0\0\0x"[..], &zstd(b"1\n"), &zstd(b"b\n")].concat();
     for (events, said) in both(&server, &body, None).await {
-        assert_eq!(events, [b"a", b"b"], "{said}");
+        assert_eq!(events, [b"1", b"b"], "{said}");
     }
     let header = [("content-encoding", "zstd")];
     assert_eq!(ok(post(&server, "named", &header, &body).await)["events"], 2);

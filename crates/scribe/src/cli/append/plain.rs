@@ -148,6 +148,7 @@ pub(super) async fn run(
             return Err(failure);
         }
         failure = failure.hint(match batches.stop().await - summary.events {
+                0 if summary.events == 0 => "no event was appended".to_owned(),
                 0 => "no complete event that was read is missing from the ledger".to_owned(),
                 held => format!("the command held {held} events that the ledger has not confirmed; resend any that are missing, with the rest of the input"),
         });

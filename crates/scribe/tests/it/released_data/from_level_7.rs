@@ -122,7 +122,8 @@ pub async fn sources(commit: &str) {
     }
 
     // The record of the named run is more than a day old, so a repetition could double its events.
-    let mut named = command(home, &["append", "audit/named", "--idempotency-key=load-1", &server]);
+    let mut named =
+        command(home, &["append", "audit/named", "--lines", "--idempotency-key=load-1", &server]);
     let (code, _, refusal) = outcome(named.stdin(fs::File::open(home.join("logs/named")).unwrap()));
     assert!(code == 1 && refusal.contains("24 hours"), "{code}: {refusal}");
     assert_eq!(count_versions(&ledger.node, "audit/named"), 20);
