@@ -38,8 +38,8 @@ class Home:
         self.binary, self.path, self.address = binary, path, free_address()
         self.url = f"http://{self.address}"
 
-    def run(self, *arguments: str) -> str:
-        return Binary(self.binary).output(*arguments, cwd=self.path, SCRIBE_SERVER=self.url)
+    def run(self, *arguments: str, stdin: str = "") -> str:
+        return Binary(self.binary).output(*arguments, cwd=self.path, stdin=stdin, SCRIBE_SERVER=self.url)
 
     def keep(self, name: str, *arguments: str) -> None:
         (self.path / name).write_text(self.run(*arguments))

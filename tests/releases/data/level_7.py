@@ -225,7 +225,7 @@ def sourced(home: Home) -> None:
         send("lists", "--events-in Records")
 
         write("named", lines("named", 0, 20))
-        home.run("append", "audit/named", "--lines", "--idempotency-key", "load-1", stdin=lines("named", 0, 20))
+        home.run("append", "audit/named", "--lines", "--idempotency-key", "load-1", stdin=lines("named", 0, 20).decode())
         home.keep_entries()
 
 
