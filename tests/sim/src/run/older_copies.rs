@@ -92,7 +92,10 @@ impl Plan {
 impl World {
     pub(super) fn start_older_copies(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn Error>> {
         let mut images = std::mem::take(&mut self.images).by_machine;
-        images.retain(|id, _| self.cluster.machine(*id).is_member());
+        // The copy of a broken machine could finish an erasure, which the machine's own files would then undo.
+        images.retain(|id, _| {
+            self.cluster.machine(*id).is_member() && self.cluster.machine(*id).is_healthy()
+        });
         let voters = self.voters();
         if self.court.violation().is_some() || images.is_empty() || voters.is_empty() {
             return Ok(());
