@@ -28,6 +28,14 @@ pub fn needs_source(argument: &Path) -> bool {
     !is_stream(argument) && (argument.exists() || pattern(argument).is_some())
 }
 
+/// Refuses a table or a list of events from a pipe, if a source sends to that stream with a row key.
+///
+/// # Errors
+/// Also if the ledger cannot be asked.
+pub fn expect_no_row_key(ledger: &dyn Ledger, stream: &[u8]) -> Result<(), Error> {
+    Recorded::expect_row_key_of_stream(ledger, &Header::new("pipe", stream)?)
+}
+
 impl Advice {
     /// The advice if the ledger cannot be asked: the last part of the stream's key as the name.
     pub fn for_stream(stream: &[u8]) -> Advice {

@@ -1,11 +1,13 @@
 //! What is done with one file. The run, `--dry-run` and `--check` all ask [`Source::decide`], which writes nothing.
 
+use scribe_events::input::InputFormat;
+
 use super::edits::Relation;
-use super::error::{Error, FileProblem};
+use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::FileListing;
 use super::matching::RowMatches;
 use super::position::Number;
-use super::reading::Progress;
+use super::reading::{Events, Progress};
 use super::source::{Identity, Source};
 use super::survey::SurveyedFile;
 
@@ -55,10 +57,30 @@ impl Source<'_> {
         if is_new && file.length().events == 0 {
             return Ok(Action::Wait.into());
         }
+        if is_new && listing.files.len() > 1 && self.reads_otherwise_as_utf8(file) {
+            let rule = "it is valid UTF-8, and --encoding would give it other letters";
+            let hint = "name only the files that have that encoding; to insist on it for this file, name it alone";
+            return Ok(Action::Hold(FileProblem::new(ProblemKind::Unfit, rule, hint)).into());
+        }
         or_hold(match self.has_row_key() {
             true => self.decide_by_keys(file, identity),
             false => self.decide_by_events(file, identity, listing),
         })
+    }
+
+    /// One table from Windows makes its user add `--encoding`, which then applies to all the others of that folder.
+    fn reads_otherwise_as_utf8(&self, file: &SurveyedFile) -> bool {
+        let compare = || {
+            let as_utf8 = InputFormat { encoding: None, ..self.format.clone() };
+            let mut named = Events::open(&file.snapshot, &self.format, Progress::default())?;
+            let mut plain = Events::open(&file.snapshot, &as_utf8, Progress::default())?;
+            let mut differs = false;
+            while let Some(event) = plain.read()? {
+                differs |= named.read()?.is_none_or(|other| other.bytes != event.bytes);
+            }
+            Ok::<_, Error>(differs)
+        };
+        self.format.csv.is_some() && self.format.encoding.is_some() && compare().unwrap_or(false)
     }
 
     fn decide_by_keys(&self, file: &SurveyedFile, identity: &Identity) -> Result<Decision, Error> {

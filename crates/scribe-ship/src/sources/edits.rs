@@ -7,6 +7,8 @@ use std::collections::HashSet;
 use std::path::Path;
 
 use scribe_client::wire::RECEIPTS_MAX;
+use scribe_events::review::seems_json;
+use scribe_proof::readable;
 
 use super::compare::SHARED_EVENTS_MAX;
 use super::error::{Error, FileProblem, ProblemKind};
@@ -81,7 +83,7 @@ impl Relation {
     pub(super) fn expect_sendable(&self, earlier_name: &str) -> Result<(), Error> {
         let overlap = &self.overlap;
         if overlap.may_renew_erased || !self.is_shared() && overlap.uncompared > 0 {
-            let hint = "remove the erased lines from it, and those that were sent; or continue after it, with a new --source and --from-end";
+            let hint = "for downloads of JSON lines, add --row-key; otherwise remove the erased lines from it, and those that were sent; or continue after it, with a new --source and --from-end";
             let rule = format!(
                 "it has events that were sent from {earlier_name}, and may have lines that are erased in the ledger"
             );
@@ -168,7 +170,8 @@ impl Walker<'_> {
             return Ok(Some(Relation { kinship, earlier: vec![number], overlap }));
         }
         // Tables and lists overlap only if they have a row key.
-        if is_document(self.format) || file.length().events <= SHARED_EVENTS_MAX {
+        let is_short = file.length().events <= SHARED_EVENTS_MAX && !self.has_objects(file)?;
+        if is_document(self.format) || is_short {
             return Ok(None);
         }
         let mut numbers = Vec::from_iter((1..=self.catalog.len()).rev().take(RECENT_POSITIONS));
@@ -177,6 +180,12 @@ impl Walker<'_> {
             numbers.extend((!numbers.contains(&number)).then_some(number));
         }
         self.windows(file, &numbers, listing)
+    }
+
+    /// Whether the file is taken as JSON lines. Unlike a line of text, an object in two files is likely to be one event.
+    fn has_objects(&self, file: &SurveyedFile) -> Result<bool, Error> {
+        let first = Events::open(&file.snapshot, self.format, Progress::default())?.read()?;
+        Ok(!self.format.layout.only_lines && first.is_some_and(|first| seems_json(&first.bytes)))
     }
 
     /// What a file that continues the position `own` shares with the other positions.
@@ -227,19 +236,36 @@ impl Walker<'_> {
             }
         }
         let (mut shared, mut changed) = (None::<Relation>, None);
-        for (number, [first, last]) in numbers.iter().zip(hits) {
+        let has_objects = self.has_objects(file)?;
+        for ((number, [first, last]), ends) in numbers.iter().zip(hits).zip(&ends) {
             // Logs often begin alike.
             let first = first.filter(|line| *line > 1);
             let is_new =
                 |line| shared.as_ref().is_none_or(|it| it.overlap.place_of(line).is_none());
-            if !first.into_iter().chain(last).any(is_new) {
+            // An erased end cannot be looked for, and the file may bring it back.
+            let has_erased_end = has_objects && (ends.first.is_none() || ends.last.is_none());
+            if !has_erased_end && !first.into_iter().chain(last).any(is_new) {
                 continue;
             }
             let overlap = self.overlap(*number, file, true)?;
             if overlap.start == FileStart::Level && self.is_new_log(file, &overlap, listing) {
                 continue;
             }
-            let Some(kinship) = self.as_window(file, &overlap)? else { continue };
+            let Some(kinship) = self.as_window(file, &overlap)? else {
+                if has_objects && overlap.equal > 0 && !self.is_new_log(file, &overlap, listing) {
+                    let earlier = &self.catalog.get(*number).position.file;
+                    return Err(Error::File(FileProblem::new(
+                        ProblemKind::OtherSplitting,
+                        format!(
+                            "it has {} in common with {}",
+                            count_of(overlap.equal, "event"),
+                            readable::line(earlier)
+                        ),
+                        "if these files are downloads that overlap, add --row-key with the field that identifies an event; if equal lines are separate events, add --lines",
+                    )));
+                }
+                continue;
+            };
             let relation = Relation { kinship, earlier: vec![*number], overlap };
             match (kinship, &mut shared) {
                 (Kinship::Overlapping, Some(known)) => known.merge(&relation),

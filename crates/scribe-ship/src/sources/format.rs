@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::io::BufRead as _;
 
+use scribe_client::ErrorCode;
 use scribe_convert::rows;
 use scribe_events::envelope::is_path;
 use scribe_events::input::InputFormat;
@@ -23,6 +24,8 @@ use super::survey::Depth;
 
 /// The value of `--row-key` for files that never overlap.
 const NO_ROW_KEY: &str = "none";
+/// Stands in a suggested command for the fields that the user must choose.
+const ANY_FIELDS: &str = "FIELDS";
 
 /// What each record of a source says about it.
 #[derive(Deserialize)]
@@ -43,6 +46,39 @@ impl Recorded {
             }
         }
         Ok(None)
+    }
+
+    /// Refuses rows for a stream whose source has another row key: they would double its rows, and bring erased ones back.
+    ///
+    /// # Errors
+    /// There is such a source, or the ledger does not answer. A source that this token may not see does not count.
+    pub(super) fn expect_row_key_of_stream(
+        ledger: &dyn Ledger,
+        header: &Header,
+    ) -> Result<(), Error> {
+        for name in ledger.source_names()? {
+            let other = match Recorded::of(ledger, &Header { name: name.clone(), ..header.clone() })
+            {
+                Err(Error::Ledger(error)) if error.code() == Some(ErrorCode::Forbidden) => None,
+                other => other?,
+            };
+            if let Some(Recorded { stream, row_key, .. }) = other
+                && stream == header.stream
+                && !row_key.is_empty()
+                && row_key != header.row_key
+            {
+                let fields = scribe_proof::readable::line(&row_key.join(","));
+                return Err(Error::refused(
+                    format!(
+                        "the source {name} sends rows to {stream} with --row-key {fields}, so no others may come with another key or none; nothing was written"
+                    ),
+                    format!(
+                        "for the same table, name the file and use --source {name} --row-key {fields}; send other events to another stream"
+                    ),
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Fills in what the flags leave open. It is the reverse of [`splitting`].
@@ -102,6 +138,9 @@ impl<'a> Source<'a> {
         }
         self.header.splitting = splitting(&self.format);
         self.header.row_key.clone_from(&self.format.row_key);
+        if recorded.is_none() {
+            Recorded::expect_row_key_of_stream(self.ledger, &self.header)?;
+        }
         match recorded {
             _ if has_row_key_flag => Ok(self),
             // Loading the source says what differs.
@@ -139,26 +178,21 @@ impl<'a> Source<'a> {
     fn demand_for_row_key(&mut self) -> Error {
         let files = self.list().files;
         let columns = |file: &ListedFile| Some((shown(&file.path), self.columns_of(file).ok()??));
-        // This only chooses the example. A hash of a person's name would outlive an erasure.
-        let is_id = |name: &str| name.to_lowercase().ends_with("id");
         let (hint, fields) = match files.iter().rev().find_map(columns) {
-            None => (None, "FIELDS".to_owned()),
-            Some((name, Columns { unique, all })) => {
-                match unique.iter().min_by_key(|it| !is_id(it)) {
-                    Some(first) => {
-                        let hint = format!(
-                            "these columns are unique in {name}: {}; choose an ID, and never a name or an email address",
-                            unique.join(", ")
-                        );
-                        (Some(hint), first.clone())
-                    }
-                    None => {
-                        let hint = format!(
-                            "no single column is unique in {name}; name several that never change"
-                        );
-                        (Some(hint), all.join(","))
-                    }
-                }
+            None => (None, ANY_FIELDS.to_owned()),
+            Some((name, unique)) if unique.is_empty() => {
+                let hint =
+                    format!("no single column is unique in {name}; name several that never change");
+                (Some(hint), ANY_FIELDS.to_owned())
+            }
+            Some((name, unique)) => {
+                let hint = format!(
+                    "these columns are unique in {name}: {}; choose an ID, and never a name or an email address",
+                    unique.join(", ")
+                );
+                // The key is permanent, and a column may be unique in one file by chance. So only a sole ID is filled in.
+                let ids = Vec::from_iter(unique.iter().filter(|name| is_id(name)));
+                (Some(hint), if let [id] = ids[..] { id.clone() } else { ANY_FIELDS.to_owned() })
             }
         };
         let none = "if no row is ever in two files, as in a log, use --row-key none".to_owned();
@@ -169,8 +203,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// `None` if the file has no row with a field that can be a key.
-    fn columns_of(&self, file: &ListedFile) -> Result<Option<Columns>, Error> {
+    /// The fields that have another value in each row. `None` if the file has no row with a field that can be a key.
+    fn columns_of(&self, file: &ListedFile) -> Result<Option<Vec<String>>, Error> {
         let snapshot = Snapshot::take(file)?;
         let mut events = Events::open(&snapshot, &self.format, Progress::default())?;
         let mut next = events.read()?;
@@ -193,13 +227,13 @@ impl<'a> Source<'a> {
             next = events.read()?;
         }
         let unique = unique.into_iter().map(|(name, _)| name).collect();
-        Ok((!all.is_empty()).then_some(Columns { all, unique }))
+        Ok((!all.is_empty()).then_some(unique))
     }
 }
 
-/// The fields of a file's first row that can be a part of a row key.
-struct Columns {
-    all: Vec<String>,
-    /// Those that have another value in each row.
-    unique: Vec<String>,
+/// Whether a name ends in the word ID, as `id`, `event_id` and `RecordId` do, and `Paid` does not.
+fn is_id(name: &str) -> bool {
+    name.ends_with("ID")
+        || name.ends_with("Id")
+        || name.strip_suffix("id").is_some_and(|start| !start.ends_with(char::is_alphabetic))
 }

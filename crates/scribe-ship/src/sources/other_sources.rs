@@ -70,9 +70,13 @@ impl Source<'_> {
                 Ok(Some(found)) => {
                     return Err(Error::refused(
                         format!("{found} to {stream}, and {own} is a new source"),
-                        format!(
-                            "use --source {name}; or continue under the new name with --from-end"
-                        ),
+                        match self.has_row_key() {
+                            // With --from-end, the new rows of this export would never be sent.
+                            true => format!("use --source {name}"),
+                            false => format!(
+                                "use --source {name}; or continue under the new name with --from-end"
+                            ),
+                        },
                     ));
                 }
                 // That source has another stream, splitting or row key, or this token may not look at it.

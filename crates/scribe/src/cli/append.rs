@@ -195,7 +195,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         None if arguments.files.iter().any(|file| needs_source(file)) => {
             Err(advice::without_source(&arguments, &key, format).await)
         }
-        None => plain::run(&arguments, &key, format).await,
+        None => {
+            if arguments.writes() && (format.csv.is_some() || format.layout.events_in.is_some()) {
+                advice::expect_no_keyed_source(&arguments, &key).await?;
+            }
+            plain::run(&arguments, &key, format).await
+        }
     }
 }
 

@@ -593,7 +593,7 @@ fn refusals_name_their_cause_and_write_nothing() {
             r#"echo '{"Records":[{"a":1},{"a":2}]}' >x; scribe append t x --source new"#,
         ),
         (
-            "x.json --source new --row-key a",
+            "x.json --source new --row-key FIELDS",
             r#"printf '[{"a":1},{"a":2}]' >x.json; scribe append s x.json --source new"#,
         ),
         ("JSON of several lines", r#"printf '{\n "a":1\n}\n' >x; scribe append s x --source new"#),

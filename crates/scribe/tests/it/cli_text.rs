@@ -86,3 +86,14 @@ fn describe_takes_the_one_field_that_differs_only_in_case() {
     expect(&node, 0, "ann", "scribe query s --who ann");
     expect(&node, 1, "the closest are op", "scribe describe s --time time --what Op");
 }
+
+#[test]
+fn encoding_for_one_table_does_not_garble_the_others_of_its_folder() {
+    let node = Served::start();
+    let make = r"mkdir in; printf 'id,user\n1,j\xf6rg\n' >in/1.csv; printf 'id,user\n2,j\xc3\xb6rg\n' >in/2.csv";
+    let send = "scribe append s --source a --row-key id";
+    expect(&node, 0, "1 event", &format!("{make}; {send} in/1.csv --encoding windows-1252"));
+    expect(&node, 1, "it is valid UTF-8", &format!("{send} in --encoding windows-1252"));
+    expect(&node, 0, "1 event", &format!("{send} in"));
+    assert!(stored(&node.url, "s").iter().map(|row| row.contains("jörg")).eq([true, true]));
+}

@@ -36,6 +36,7 @@ mod cli_loss;
 mod cli_node;
 mod cli_offline;
 mod cli_operating;
+mod cli_overlaps;
 mod cli_policy;
 mod cli_query;
 mod cli_row_keys;

@@ -2,7 +2,8 @@
 
 use scribe_events::input::InputFormat;
 use scribe_proof::readable::show_key;
-use scribe_ship::sources::advice::Advice;
+use scribe_ship::sources::advice::{Advice, expect_no_row_key};
+use scribe_ship::sources::error::Error;
 use scribe_ship::sources::position::PREFIX;
 use scribe_ship::sources::remote::Remote;
 use scribe_ship::sources::status::Status;
@@ -51,12 +52,27 @@ pub(super) async fn without_source(
     ))
 }
 
+/// Refuses rows from a pipe that could double those of a source. If the ledger cannot tell, the first write reports why.
+pub(super) async fn expect_no_keyed_source(
+    arguments: &Arguments,
+    key: &[u8],
+) -> Result<(), Failure> {
+    let Some(remote) = impatient(arguments, key) else { return Ok(()) };
+    match blocking::run(move || expect_no_row_key(&remote, &remote.stream)).await {
+        Ok(Err(Error::Refused { rule, hint })) => Err(Failure::user(rule).hint(hint)),
+        _ => Ok(()),
+    }
+}
+
 /// `None` if the ledger does not answer at once. The refusal stands either way.
 async fn ask(arguments: &Arguments, key: &[u8], format: InputFormat) -> Option<Advice> {
-    let remote = Remote {
+    let (remote, files) = (impatient(arguments, key)?, arguments.files.clone());
+    blocking::run(move || Advice::ask(&remote, &remote.stream, format, files).ok()).await.ok()?
+}
+
+fn impatient(arguments: &Arguments, key: &[u8]) -> Option<Remote> {
+    Some(Remote {
         retry_for: Some(std::time::Duration::ZERO),
         ..Remote::new(arguments.client.connect().ok()?, key.to_vec(), Status::new(|_| ()))
-    };
-    let files = arguments.files.clone();
-    blocking::run(move || Advice::ask(&remote, &remote.stream, format, files).ok()).await.ok()?
+    })
 }
