@@ -185,7 +185,7 @@ impl Source<'_> {
             let Decision { action, relation, .. } =
                 self.decide(file, own.as_ref().unwrap_or(identity), listing)?;
             let mut first_missing = None;
-            if let Some(relation) = relation.filter(|relation| !relation.is_sent_whole()) {
+            if let Some(relation) = relation {
                 found = if matches!(identity, Identity::New(_)) {
                     Comparison::default()
                 } else {

@@ -36,10 +36,8 @@ pub(super) enum Kinship {
     Edited,
     /// The two are logs of periods that overlap.
     Overlapping,
-    /// The file is the earlier one, with changed lines. It is sent whole.
+    /// The file is the earlier one, with changed lines. It is held back, because its other lines would be doubled.
     Changed,
-    /// As `Changed`, but the earlier file is a log with erased events. It is held back.
-    ChangedAfterErasure,
 }
 
 /// What a new file has in common with an earlier one.
@@ -59,11 +57,6 @@ impl Relation {
     /// Whether the ledger has each of a file's events.
     pub(super) fn covers(&self, file: &SurveyedFile) -> bool {
         self.is_shared() && self.overlap.first_unknown() > file.length().events
-    }
-
-    /// Whether the common events are sent again, unless erased lines would return.
-    pub(super) fn is_sent_whole(&self) -> bool {
-        self.kinship == Kinship::Changed
     }
 
     /// Adds the lines that the file shares with another earlier file.
@@ -89,7 +82,7 @@ impl Relation {
             );
             return Err(Error::unfit(rule, hint));
         }
-        if self.kinship == Kinship::ChangedAfterErasure {
+        if !self.is_shared() {
             return Err(Error::File(FileProblem::new(
                 ProblemKind::Derived,
                 format!("it {}", self.in_words(earlier_name)),
@@ -110,13 +103,9 @@ impl Relation {
             Kinship::Overlapping => {
                 format!("overlaps {earlier_name} in {common}; only its other events are sent")
             }
-            Kinship::Changed => format!(
-                "has {common} in common with what was sent from {earlier_name}, and {} among them; it is a new file, and is sent from its first line",
-                count_of(overlap.changed, "other")
-            ),
-            Kinship::ChangedAfterErasure => format!(
-                "has {common} that were sent from {earlier_name}, where some are erased, but also changed lines"
-            ),
+            Kinship::Changed => {
+                format!("has {common} that were sent from {earlier_name}, but also changed lines")
+            }
         };
         match overlap.uncompared.saturating_sub(overlap.skipped()) {
             0 => words,
@@ -159,11 +148,10 @@ impl Walker<'_> {
             // Beside its original, it may be half written, and end with a changed line.
             let has_changed_end = overlap.parts() && self.catalog.has_its_file(number, listing);
             let kinship = match overlap.changed {
-                0 if overlap.has_erased && has_changed_end => Kinship::ChangedAfterErasure,
+                0 if overlap.has_erased && has_changed_end => Kinship::Changed,
                 0 => Kinship::Edited,
                 _ => match self.as_window(file, &overlap)? {
                     Some(Kinship::Overlapping) => Kinship::Overlapping,
-                    _ if overlap.has_erased => Kinship::ChangedAfterErasure,
                     _ => Kinship::Changed,
                 },
             };
@@ -291,7 +279,7 @@ impl Walker<'_> {
         // Two files that begin alike and then differ are two records, each of which is kept whole.
         if is_level && overlap.changed > 0 || overlap.parts() || overlap.equal <= overlap.late {
             let is_changed = overlap.changed > 0 && is_cleaned(overlap);
-            return Ok(is_changed.then_some(Kinship::ChangedAfterErasure));
+            return Ok(is_changed.then_some(Kinship::Changed));
         }
         // Equal bytes are the same event only where events differ, as lines with an ID or a time do.
         let mut common = HashSet::new();

@@ -203,7 +203,7 @@ pub(super) struct Position {
     /// The positions that have some of the file's events after `cursor`, or may have some if the file grows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) shares_with: Vec<Number>,
-    /// The position of this file before its lines were changed. Their common events are in the ledger twice.
+    /// The position of this file before its lines were changed. Their common events are in the ledger twice. Only 0.1.5 and earlier wrote it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<Number>,
     /// The hash of the row key of the only unsent row, which is waiting for its line end.

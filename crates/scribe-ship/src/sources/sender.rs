@@ -14,7 +14,6 @@ use scribe_events::compressed_files::without_ending;
 use super::batches::{Committer, Update};
 use super::compare::SHARED_EVENTS_MAX;
 use super::decision::{Action, Decision};
-use super::edits::Kinship;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{FileId, FileListing, ListedFile, shown};
 use super::matching::RowMatches;
@@ -548,9 +547,6 @@ impl<'a> Sender<'a> {
             }
         }
         match (relation.as_ref().zip(words), identity) {
-            (Some((relation, words)), _) if !relation.is_shared() => {
-                self.warn(listed, None, &words)
-            }
             (Some((_, words)), _) => {
                 let note = format!("note: {name} {words}");
                 self.source.status.say_once(&note, &note);
@@ -578,14 +574,8 @@ impl<'a> Sender<'a> {
             position.file = listed.name().into_owned();
         }
         let mut shared = Overlap::default();
-        match relation {
-            Some(relation) if relation.is_shared() => {
-                (position.shares_with, shared) = (relation.earlier, relation.overlap)
-            }
-            Some(relation) if relation.kinship == Kinship::Changed => {
-                position.repeats = Some(relation.earlier[0])
-            }
-            _ => {}
+        if let Some(relation) = relation {
+            (position.shares_with, shared) = (relation.earlier, relation.overlap);
         }
         self.send(number, position, file, (sent, shared, matches), listing)
     }

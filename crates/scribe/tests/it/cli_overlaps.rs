@@ -63,3 +63,14 @@ fn downloads_of_json_lines_that_overlap_ask_for_a_row_key() {
         expect(&node, 0, "319", &format!("scribe query {name} id:* 2>/dev/null | wc -l"));
     }
 }
+
+#[test]
+fn log_with_a_changed_line_is_not_sent_again() {
+    let node = Served::start();
+    let send = "scribe append s log --source a --lines";
+    expect(&node, 0, "300 events", &format!("seq -f 'line %g' 300 >log; {send}"));
+    let mask = "sed -i 's/line 150$/masked/' log";
+    // The replaced file may have grown before, so a gap is recorded, too.
+    expect(&node, 3, "but also changed lines", &format!("{mask}; {send}"));
+    assert_eq!(stored(&node.url, "s").len(), 300);
+}
