@@ -38,7 +38,7 @@ pub(super) async fn without_source(
         ask(arguments, key, format).await.unwrap_or_else(|| Advice::for_stream(key));
     let mut flags = vec!["--source", &name];
     flags.extend(row_key.iter().flat_map(|fields| ["--row-key", fields]));
-    let stream = shell_word(&show_key(key));
+    let stream = shell_word(show_key(key));
     let origin = match existing.is_empty() {
         true => "if an earlier command has already appended these files, add --from-end".to_owned(),
         false => format!("these sources already send to {stream}: {}", existing.join(", ")),
