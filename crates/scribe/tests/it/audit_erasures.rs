@@ -130,7 +130,7 @@ async fn erased_values_are_counted_and_must_be_gone_when_done() {
 
     erase_until_done(node).await;
     // Without --values too, and in old partial bundles.
-    run(home, 0, &["export", "--tiles", "tiles", "--server", &url]);
+    run(home, 1, &["export", "--tiles", "tiles", "--server", &url]);
     assert_eq!(with_secret(&home.join("tiles")), []);
     run(home, 0, &["export", "--tiles", "tiles", "--values", "--server", &url]);
     let live = audit(home, 0, &url);

@@ -145,8 +145,8 @@ fn mirror_grows_with_the_ledger() {
 
     fill(&node, "c", 10);
     let (code, _, stderr) = node.run(&export);
-    assert_eq!(code, 0, "{stderr}");
-    assert!(stderr.contains("openings/ was not updated"), "{stderr}");
+    assert_eq!(code, 1, "{stderr}");
+    assert!(stderr.contains("Add --values, or delete its openings/"), "{stderr}");
     check(&mirror, false);
     node.ok(&[&export[..], &["--values"]].concat());
     check(&mirror, true);

@@ -58,6 +58,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         false => Source::Server(arguments.client.connect()?),
         true => Source::of_directory(offline(&arguments.directory).await?).await?,
     };
+    let has_values = directory.has_openings();
     let exported = update_directory(&source, directory, trusted.as_deref(), arguments.values).await;
     source.close().await;
     let exported = exported?;
@@ -73,6 +74,13 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     let output = arguments.client.output();
     if output.is_json() {
         output.print("", &exported)?;
+    }
+    // Only now, because the run must remove erased values, and must not publish others unasked.
+    if has_values && !arguments.values {
+        let problem = format!("`{}` has values, but this run added none", path.display());
+        return Err(Failure::user(problem).hint(
+            "`scribe audit` fails on a directory that has only some values. Add --values, or delete its openings/",
+        ));
     }
     expect_values(exported.missing)
 }
@@ -104,11 +112,6 @@ async fn update_directory(
         let erasures = erased::find(&export.directory, from, size)?;
         export.written += erased::rewrite(&mut export.directory, &erasures, (old, size))?;
         lost = export.missing.lost(&erasures, |_, _| ()).map_err(temporary_failed)?;
-        if !values {
-            say(
-                "warning: openings/ was not updated; --values does. `scribe audit` fails on a directory that has only some values",
-            );
-        }
     }
     export.directory.finish(&note)?;
     Ok(Exported {
