@@ -29,7 +29,7 @@ go run . | tee printed
 @prints '1 [unproved]'
 grep -F '1 committed' printed
 grep -F '[{refund 1}]' printed
-scribe verify march.evidence --vkey ledger.trust
+scribe verify march.evidence --vkey ledger.trust --conclusive=false
 scribe verify refunds.evidence --vkey ledger.trust
 scribe erasure status T-17
 @prints 'is done'

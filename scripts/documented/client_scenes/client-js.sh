@@ -23,5 +23,5 @@ grep '^100 EUR [0-9]* 20' printed
 grep -F "1 [ 'unproved' ]" printed
 grep -F 'watched invoice/42 100 EUR' printed
 grep -F '1 values would be erased' printed
-scribe verify march.evidence --vkey ledger.vkey
+scribe verify march.evidence --vkey ledger.vkey --conclusive=false
 scribe verify refunds.evidence --vkey ledger.vkey

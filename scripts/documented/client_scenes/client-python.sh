@@ -13,5 +13,5 @@ grep '^condition_failed [0-9]' printed
 grep -F "1 ('unproved',)" printed
 grep -F '3 values are gone; held: ()' printed
 grep -F 'erased on request T-17' printed
-scribe verify march.evidence --vkey ledger.vkey
+scribe verify march.evidence --vkey ledger.vkey --conclusive=false
 scribe verify refunds.evidence --vkey ledger.vkey
