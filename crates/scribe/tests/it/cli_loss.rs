@@ -87,6 +87,6 @@ fn loss_is_called_loss() {
     run(&node, 0, "put s d");
     // An export ends at the newest checkpoint.
     run(&node, 0, "prove s --out newest.proof");
-    assert!(run(&node, 0, "export --tiles tiles").contains("`scribe audit` fails"));
+    assert!(run(&node, 1, "export --tiles tiles").contains("`scribe audit` fails"));
     assert!(run(&node, 3, &format!("audit tiles {trust}")).contains("had no --values"));
 }
