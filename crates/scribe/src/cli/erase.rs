@@ -67,7 +67,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     reference: ReferenceArgs,
     /// Only versions with an index below SIZE. Pass the size printed by a dry run to erase no more than it counted
-    #[arg(long, value_name = "SIZE", conflicts_with = "at")]
+    #[arg(long, value_name = "SIZE")]
     below: Option<u64>,
     /// Do not delete a key whose newest version is erased; intended for streams
     #[arg(long)]

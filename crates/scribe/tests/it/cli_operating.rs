@@ -100,12 +100,15 @@ async fn top_shows_the_moments_and_the_members() {
 }
 
 #[test]
-fn bash_completes_commands_and_each_has_a_manual_page() {
+fn shells_complete_commands_and_each_has_a_manual_page() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("script"), ok(&mut command(dir.path(), &["completions", "bash"])))
         .unwrap();
     let typed = ". ./script; COMP_WORDS=(scribe cluster rot); COMP_CWORD=2; _scribe scribe rot cluster; echo $COMPREPLY";
     assert_eq!(ok(Command::new("bash").current_dir(&dir).args(["-c", typed])), "rotate-key\n");
+    for shell in ["zsh", "fish", "elvish", "powershell"] {
+        assert!(ok(&mut command(dir.path(), &["completions", shell])).contains("rotate-key"));
+    }
     ok(&mut command(dir.path(), &["man", "pages"]));
     let page = fs::read_to_string(dir.path().join("pages/scribe-cluster-up.1")).unwrap();
     assert!(page.contains("nodes"), "{page}");
