@@ -414,8 +414,8 @@ def odd_text(page: Page, scribe: str, directory: Path) -> None:
     print("search: a signed result in parts; odd text stays text in page and command; the entries of an index are explained")
 
 
-def erase(page: Page, prefix: str) -> None:
-    body = json.dumps({"action": "erase", "prefix": prefix})
+def erase(page: Page, key: str) -> None:
+    body = json.dumps({"action": "erase", "key": key})
     answer, text = ask(page.port, "POST", "/v1/erasures", body, {"Content-Type": "application/json"})
     expect(f"the success of an erasure ({text[:300]})", answer.status < 300, True)
 
