@@ -203,7 +203,8 @@ def run_command(page: Page, scribe: str, place: Path, prints: str) -> Path:
     variables = os.environ | {"SCRIBE": scribe}
     done = subprocess.run(["bash", "-c", script], cwd=place, env=variables, capture_output=True, text=True)
     said = done.stdout + done.stderr
-    if done.returncode != 0 or not command.isprintable() or set(place.iterdir()) != files or prints not in said:
+    code = 4 if "Inconclusive" in said else 0
+    if done.returncode != code or not command.isprintable() or set(place.iterdir()) != files or prints not in said:
         fail(f"{command!r}: {said}")
     return file
 

@@ -35,8 +35,10 @@ def has_value(shop: Shop, key: str) -> bool:
     return "value" in (shop.ledger.ask("/v1/keys:get", {"keys": [f"{shop.name}/{key}"]})["entries"][0]["entry"] or {})
 
 
-def erase(shop: Shop, prefix: str = "", tombstones: bool = True) -> None:
-    shop.ledger.ask("/v1/erasures", {"action": "erase", "prefix": f"{shop.name}/{prefix}", "tombstones": tombstones})
+def erase(shop: Shop, name: str = "", tombstones: bool = True) -> None:
+    path = f"{shop.name}/{name}"
+    scope = "prefix" if path.endswith("/") else "key"
+    shop.ledger.ask("/v1/erasures", {"action": "erase", scope: path, "tombstones": tombstones})
 
 
 def erased_rows(shop: Shop, *arguments: str, code: int = 0) -> int:

@@ -171,7 +171,8 @@ def test_compare_waits_for_a_node_that_sorts(stack: ExitStack, shop: Shop) -> No
     def sort(request: str, ask: Callable[[], Reply]) -> Reply:
         if "/v1/answer" not in request or time.monotonic() > end:
             return ask()
-        return 503, json.dumps({"type": "", "title": "", "status": 503, "code": "unavailable", "detail": detail}).encode()
+        problem = {"type": "", "title": "", "status": 503, "code": "unavailable", "detail": detail}
+        return 503, json.dumps(problem | ({"not_ready": {"cause": "sorting_keys"}} if "sorting" in detail else {})).encode()
 
     shop.variables["SCRIBE_SERVER"] = shop.ledger.proxy(stack, sort)
     assert "still sorting" in shop.scribe("compare", "--wait=5s").stderr

@@ -23,9 +23,9 @@ TO_UUID = """ALTER TABLE orders ADD uuid uuid NOT NULL DEFAULT gen_random_uuid()
     ALTER TABLE orders DROP CONSTRAINT orders_pkey, ADD PRIMARY KEY (uuid);"""
 
 
-def begin(shop: Shop, script: str) -> None:
+def begin(shop: Shop, script: str, *text_keyed: str) -> None:
     shop.sql(script)
-    shop.setup(flags=("--schema=public",))
+    shop.setup(*text_keyed, flags=("--schema=public",))
     shop.follow()
 
 
