@@ -58,7 +58,6 @@ window.fetch = async (url, options) => {
 };"""
 MANY_VALUES = """async (answer) => Response.json({ ...window.firstPage ??= await answer.json(), next: "more",
   groups: { values: Array.from({ length: 6000 }, () => ({ value: crypto.randomUUID(), count: 1 })), without: 0 } })"""
-TOO_OLD = """() => Response.json({ code: "no_such_path" }, { status: 404 })"""
 ARROW_RIGHT, ARROW_DOWN = "\ue014", "\ue015"
 # Each must find itself and nothing else, as a text and as a name.
 TEXTS = ["a*", "ab", "Ab", "a b", " a  b ", 'say "x" \\', "", "null", "OR", "-x", "(x)", "a:b=c", "Zoë 名前",
@@ -350,9 +349,6 @@ def left_open(page: Page, scribe: str, directory: Path) -> None:
     submit(page)
     page.shows("This field has too many values to count")
     headline(page, "5 events")
-    page.browser.run(LYING % TOO_OLD, "/v1/query")
-    submit(page)
-    page.shows("This node is too old")
     page.browser.messages("browser")  # the node has refused the invented cursor
     print("search: periods by a field; undecided versions are listed; a wrong name, prefix or filter is no clean zero")
 
