@@ -110,7 +110,8 @@ def test_answers_do_not_wait_for_the_secret_of_an_excluded_table(_: ExitStack, s
 def test_answers_of_forget_count_the_versions_in_a_former_partition(stack: ExitStack, shared: Shop) -> None:
     shop = own_ledger(stack, shared)
     begin(shop, """CREATE TABLE orders (id int, state text, customer int, PRIMARY KEY (id, state)) PARTITION BY LIST (state);
-        CREATE TABLE carts PARTITION OF orders FOR VALUES IN ('cart'); CREATE TABLE sold PARTITION OF orders DEFAULT""", "orders")
+        CREATE TABLE carts PARTITION OF orders FOR VALUES IN ('cart'); CREATE TABLE sold PARTITION OF orders DEFAULT
+        """, "orders")
     shop.sql("""INSERT INTO orders VALUES (1, 'cart', NULL), (2, 'cart', NULL);
         UPDATE orders SET customer = 17, state = 'paid' WHERE id = 1;
         DELETE FROM orders WHERE id = 2; INSERT INTO orders VALUES (3, 'paid', 18); DELETE FROM orders""")
