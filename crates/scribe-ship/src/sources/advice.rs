@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use scribe_events::input::InputFormat;
 
 use super::error::Error;
-use super::format::Recorded;
+use super::format::SourceSettings;
 use super::ledger::Ledger;
 use super::listing::{is_stream, pattern};
 use super::position::{Header, NAME_LENGTH_MAX};
@@ -33,7 +33,7 @@ pub fn needs_source(argument: &Path) -> bool {
 /// # Errors
 /// Also if the ledger cannot be asked.
 pub fn expect_no_row_key(ledger: &dyn Ledger, stream: &[u8]) -> Result<(), Error> {
-    Recorded::expect_row_key_of_stream(ledger, &Header::new("pipe", stream)?)
+    SourceSettings::expect_row_key_of_stream(ledger, &Header::new("pipe", stream)?)
 }
 
 impl Advice {
@@ -58,7 +58,8 @@ impl Advice {
         let mut advice = Advice::for_stream(stream);
         let (names, header) = (ledger.source_names()?, Header::new(&advice.name, stream)?);
         for name in &names {
-            let recorded = Recorded::of(ledger, &Header { name: name.clone(), ..header.clone() })?;
+            let recorded =
+                SourceSettings::of(ledger, &Header { name: name.clone(), ..header.clone() })?;
             let is_of_stream = recorded.is_some_and(|recorded| recorded.stream == header.stream);
             advice.existing.extend(is_of_stream.then(|| name.clone()));
         }

@@ -29,16 +29,19 @@ const ANY_FIELDS: &str = "FIELDS";
 
 /// What each record of a source says about it.
 #[derive(Deserialize)]
-pub(super) struct Recorded {
+pub(super) struct SourceSettings {
     pub(super) stream: String,
     splitting: String,
     #[serde(default)]
     row_key: Vec<String>,
 }
 
-impl Recorded {
+impl SourceSettings {
     /// `None` for a new source, and for records that loading the source will reject.
-    pub(super) fn of(ledger: &dyn Ledger, header: &Header) -> Result<Option<Recorded>, Error> {
+    pub(super) fn of(
+        ledger: &dyn Ledger,
+        header: &Header,
+    ) -> Result<Option<SourceSettings>, Error> {
         // The keys come first, because a position may be older than the row key.
         for key in [header.keys_key(), header.position_key(1)] {
             if let Some(version) = ledger.latest(&[key])?.pop().flatten() {
@@ -57,12 +60,14 @@ impl Recorded {
         header: &Header,
     ) -> Result<(), Error> {
         for name in ledger.source_names()? {
-            let other = match Recorded::of(ledger, &Header { name: name.clone(), ..header.clone() })
-            {
+            let other = match SourceSettings::of(
+                ledger,
+                &Header { name: name.clone(), ..header.clone() },
+            ) {
                 Err(Error::Ledger(error)) if error.code() == Some(ErrorCode::Forbidden) => None,
                 other => other?,
             };
-            if let Some(Recorded { stream, row_key, .. }) = other
+            if let Some(SourceSettings { stream, row_key, .. }) = other
                 && stream == header.stream
                 && !row_key.is_empty()
                 && row_key != header.row_key
@@ -121,7 +126,7 @@ impl<'a> Source<'a> {
     /// # Errors
     /// The ledger refuses, or the files are tables or lists and `--row-key` is missing.
     pub fn with_settled_format(mut self) -> Result<Source<'a>, Error> {
-        let recorded = Recorded::of(self.ledger, &self.header)?;
+        let recorded = SourceSettings::of(self.ledger, &self.header)?;
         let has_row_key_flag = self.has_row_key();
         // A source of an earlier release may have a field of that name as its key.
         if self.format.row_key == [NO_ROW_KEY]
@@ -139,7 +144,7 @@ impl<'a> Source<'a> {
         self.header.splitting = splitting(&self.format);
         self.header.row_key.clone_from(&self.format.row_key);
         if recorded.is_none() {
-            Recorded::expect_row_key_of_stream(self.ledger, &self.header)?;
+            SourceSettings::expect_row_key_of_stream(self.ledger, &self.header)?;
         }
         match recorded {
             _ if has_row_key_flag => Ok(self),
@@ -149,7 +154,7 @@ impl<'a> Source<'a> {
             {
                 Ok(self)
             }
-            Some(Recorded { row_key, .. }) if !row_key.is_empty() => {
+            Some(SourceSettings { row_key, .. }) if !row_key.is_empty() => {
                 let fields = scribe_proof::readable::line(&row_key.join(","));
                 let rule = format!("the source {} requires --row-key {fields}", self.header.name);
                 Err(Error::NeedsRowKey { rule, hints: Vec::new(), fields })

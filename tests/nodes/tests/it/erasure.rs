@@ -250,7 +250,7 @@ async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
         key: "events".into(),
         events: &EventList { body, made: Default::default(), spans },
         name: [0xab; 32],
-        naming: scribe_node::node::writing::stream::Naming::ByBody,
+        naming: scribe_node::node::writing::stream::RequestNameSource::ByBody,
         value_length_max: 1_024,
         whole: true,
         writer: Writer::Anyone,

@@ -31,7 +31,7 @@ use crate::http::request::query::{self, Query, Wait};
 use crate::http::request::{key_path, media_type};
 use crate::limits::MIB;
 use crate::node::base::budget::{BUDGET_UNIT, Portion, shrink};
-use crate::node::writing::stream::{Naming, StreamError, StreamRequest};
+use crate::node::writing::stream::{RequestNameSource, StreamError, StreamRequest};
 use crate::world::blocking;
 
 pub(crate) const STREAMS_PREFIX: &str = "/v1/streams/";
@@ -87,7 +87,7 @@ pub(crate) async fn answer(
         app.metrics.count_events(&appended);
         outcome.map_err(|error| interrupted(error, &appended, events.list.spans.len()))?;
         let unopened = events.unopened.as_ref();
-        let repeats = if naming == Naming::ByBody { appended.replayed } else { 0 };
+        let repeats = if naming == RequestNameSource::ByBody { appended.replayed } else { 0 };
         app.metrics.count_doubts(repeats, unopened.map_or(0, |(_, count)| *count));
         let warning = unopened.map(|(doubt, count)| match doubt {
             Doubt::Unopened(path) => format!("{count} of the events seem to hold a list of events, and each is stored as one; hint: ?events_in={path} opens such a list, and drops all fields around it"),
@@ -229,7 +229,7 @@ async fn read_events(
     caller: &Caller,
     head: &Head,
     body: &Bytes,
-) -> Result<(Events, (Naming, [u8; 32]), Portion), ApiError> {
+) -> Result<(Events, (RequestNameSource, [u8; 32]), Portion), ApiError> {
     let (format, packing) = (head.format, head.packing);
     let guess = match packing.or(Packing::of(body)) {
         Some(_) => body.len() * 16,
@@ -248,9 +248,10 @@ async fn read_events(
             // The events of Kubernetes have IDs, so only a retry has the same body.
             if given.is_none() && keep_repeats.unwrap_or_else(|| !is_kubernetes_list(events.body()))
             {
-                return Ok((events, (Naming::Unique, rand::random()), share));
+                return Ok((events, (RequestNameSource::Unique, rand::random()), share));
             }
-            let naming = if given.is_some() { Naming::Given } else { Naming::ByBody };
+            let naming =
+                if given.is_some() { RequestNameSource::Given } else { RequestNameSource::ByBody };
             let mut name = name_of(&key, given.as_deref(), format, events.body());
             // The same request with other events would get 422, and its sender would drop it.
             if events.is_corrected || layout.events_in.is_some() {

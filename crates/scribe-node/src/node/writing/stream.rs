@@ -5,7 +5,7 @@
 //! and a record in the key index each. Several parts travel together, and the leader appends none behind one that
 //! failed. So a request that fails has appended its first events and no others, and its repetition appends the rest.
 //!
-//! The repetition of a [unique](Naming::Unique) request would begin again, so the leader admits all of it with the first part.
+//! The repetition of a [unique](RequestNameSource::Unique) request would begin again, so the leader admits all of it with the first part.
 
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ fn part_length(part: &[Version]) -> usize {
 
 /// Where the name of a request comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Naming {
+pub enum RequestNameSource {
     /// The sender's idempotency key.
     Given,
     /// A hash of all events.
@@ -76,7 +76,7 @@ pub struct StreamRequest<'a> {
     /// What makes two requests the same one.
     pub name: [u8; 32],
     /// Where the name comes from.
-    pub naming: Naming,
+    pub naming: RequestNameSource,
     /// A longer event is stored in pieces.
     pub value_length_max: usize,
     /// Refuses the request where an event would be stored in pieces.
@@ -226,7 +226,7 @@ impl Stream<'_> {
 
     /// A part of nearly the whole limit would wait until the principal has written nothing for a day.
     fn fits(&self, versions: &[Version]) -> bool {
-        self.request.naming == Naming::Unique
+        self.request.naming == RequestNameSource::Unique
             || self.request.limit.is_none_or(|limit| self.cost(versions) as u64 <= limit / 4)
     }
 
@@ -239,8 +239,10 @@ impl Stream<'_> {
 
     fn admission(&self, position: usize, part: &[Version]) -> Admission {
         match (self.request.naming, position) {
-            (Naming::Unique, 0) => Admission::With((self.whole_cost() - self.cost(part)) as u64),
-            (Naming::Unique, _) => Admission::Granted,
+            (RequestNameSource::Unique, 0) => {
+                Admission::With((self.whole_cost() - self.cost(part)) as u64)
+            }
+            (RequestNameSource::Unique, _) => Admission::Granted,
             _ => Admission::With(0),
         }
     }
@@ -294,7 +296,7 @@ impl Stream<'_> {
                 return Ok(appended);
             }
         }
-        if self.request.naming == Naming::Given {
+        if self.request.naming == RequestNameSource::Given {
             let key = self.part_key(position, false);
             let earlier = self.writing.appended_length(&key, &self.request.writer).await;
             if let Some(part) = earlier.and_then(|count| versions.get(..count))
@@ -353,7 +355,7 @@ impl Stream<'_> {
             let position = position + start(place);
             let is_all = part.len() == self.request.events.spans.len()
                 && part.iter().all(|one| one.piece.is_none());
-            let is_shared = request.naming == Naming::ByBody && !is_all;
+            let is_shared = request.naming == RequestNameSource::ByBody && !is_all;
             Ok::<_, LeafError>(Transaction {
                 operations: part
                     .iter()
@@ -364,7 +366,7 @@ impl Stream<'_> {
                 writer: request.writer,
             })
         };
-        let is_named = request.naming != Naming::ByBody;
+        let is_named = request.naming != RequestNameSource::ByBody;
         let job = |place| {
             let part = &versions[start(place)..start(place + 1)];
             let admission = self.admission(position + start(place), part);
@@ -390,7 +392,7 @@ impl Stream<'_> {
 
     /// Tells apart what an operator can put right.
     fn refusal(&self, error: AppendError, part: &[Version]) -> StreamError {
-        let is_unique = self.request.naming == Naming::Unique;
+        let is_unique = self.request.naming == RequestNameSource::Unique;
         let cost = if is_unique { self.whole_cost() } else { self.cost(part) };
         let is_above_limit = self.request.limit.is_some_and(|limit| cost as u64 > limit);
         match error {
