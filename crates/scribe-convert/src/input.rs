@@ -221,7 +221,7 @@ impl Decoder {
         Decoder { decoder, line: 1, has_ended: false, malformed: None }
     }
 
-    /// For a text that [`Text`] has passed unchecked.
+    /// A decoder for input that [`Text`] passed through without validating it.
     pub fn utf8() -> Decoder {
         Decoder::new(UTF_8)
     }
@@ -251,7 +251,7 @@ impl Decoder {
     }
 }
 
-/// One record of a text that [`Text`] has passed unchecked. The caller knows its line.
+/// Decodes one record that [`Text`] passed through without validating it. The caller knows the line number.
 ///
 /// # Errors
 /// It is not UTF-8.

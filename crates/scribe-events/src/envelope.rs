@@ -108,7 +108,7 @@ pub(super) fn kubernetes_items(object: &[u8]) -> Option<&[u8]> {
     (field(object, "kind")? == b"\"EventList\"").then(|| list_at(object, "items"))?
 }
 
-/// Whether a text is one Kubernetes `EventList`.
+/// Whether `text` is a single Kubernetes `EventList`.
 pub fn is_kubernetes_list(text: &[u8]) -> bool {
     kubernetes_items(text.trim_ascii()).is_some()
 }

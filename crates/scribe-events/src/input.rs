@@ -52,13 +52,13 @@ pub enum Fault {
     Content { rule: String, hint: String },
 }
 
-/// Refuses a pipe whose first line is no JSON, before any of it is stored. A later line may be damaged, and must not be lost.
+/// Rejects a pipe whose first line is not JSON, before anything is stored. Later lines are stored even if they are damaged.
 ///
 /// # Errors
 /// The input needs `--lines` or `--csv`.
 pub fn expect_json(start: &[u8]) -> Result<(), Fault> {
     let line = start.trim_ascii_start().split(|byte| *byte == b'\n').next().unwrap_or_default();
-    // A value that opens here may go on in the next lines.
+    // An object or array may span several lines.
     if matches!(line, [] | [b'{' | b'[' | 0x1e, ..])
         || wire::event_content_type(line) == wire::MEDIA_JSON
     {

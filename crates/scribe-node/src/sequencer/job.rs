@@ -54,7 +54,7 @@ pub enum Job {
         transaction: Transaction,
         /// Whether the sender named the request. Else the idempotency key is derived from the events.
         is_named: bool,
-        /// What the leader judges against the writer's limit and the free space.
+        /// What the leader checks against the writer's limit and the free space.
         admission: Admission,
     },
 }

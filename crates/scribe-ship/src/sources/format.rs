@@ -54,7 +54,7 @@ impl SourceSettings {
     /// Refuses rows for a stream whose source has another row key: they would double its rows, and bring erased ones back.
     ///
     /// # Errors
-    /// There is such a source, or the ledger does not answer. A source that this token may not see does not count.
+    /// Such a source exists, or the ledger is unreachable. Sources that this token cannot read are ignored.
     pub(super) fn expect_row_key_of_stream(
         ledger: &dyn Ledger,
         header: &Header,
