@@ -64,6 +64,7 @@ pub mod code;
 pub mod event_list;
 #[doc(hidden)]
 pub mod limits;
+#[cfg(feature = "metrics")]
 #[doc(hidden)]
 pub mod metrics;
 #[doc(hidden)]

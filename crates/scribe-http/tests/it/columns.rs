@@ -80,7 +80,7 @@ async fn answers(node: &Node) -> Vec<Answer> {
 }
 
 fn column_metric(node: &Node, name: &str) -> usize {
-    let (text, name) = (metrics::render(node), format!("scribe_column_{name} "));
+    let (text, name) = (metrics::scrape(node).into_text(), format!("scribe_column_{name} "));
     text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).unwrap()
 }
 

@@ -124,7 +124,7 @@ async fn checkpoint_gains_cosignatures_without_waiting_for_them() {
     assert_eq!(origin, node.ledger().origin);
     assert!(cosigned >= size, "{cosigned} of {size}");
     let value = |name: &str, witness: &str| {
-        let metrics = scribe_node::node::metrics::render(node);
+        let metrics = scribe_node::node::metrics::scrape(node).into_text();
         let line =
             format!("scribe_outside_witness_{name}{{witness=\"witness.example/{witness}\"}} ");
         let found = metrics.lines().find_map(|found| found.strip_prefix(&line));
@@ -166,7 +166,7 @@ async fn stopped_or_silent_witness_delays_no_checkpoint() {
     for id in cluster.ids() {
         wait_for_cosignature(cluster.node(id), overtaken, &key).await;
     }
-    let stats = scribe_node::node::metrics::render(node);
+    let stats = scribe_node::node::metrics::scrape(node).into_text();
     assert!(
         stats.contains("scribe_outside_witness_failing{witness=\"witness.example/a\"} 0"),
         "{stats}"
@@ -361,7 +361,7 @@ async fn leader_without_a_majority_calls_a_larger_tree_no_fork() {
         stage.load(Ordering::SeqCst) > 2
     })
     .await;
-    let metrics = scribe_node::node::metrics::render(cluster.node(leader));
+    let metrics = scribe_node::node::metrics::scrape(cluster.node(leader)).into_text();
     assert!(metrics.contains("forks_total{witness=\"witness.example/ahead\"} 0\n"), "{metrics}");
 }
 

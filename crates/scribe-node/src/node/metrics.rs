@@ -1,62 +1,53 @@
-//! All metrics of a node, as Prometheus text.
+//! All metrics of a node.
 //!
 //! Values are read on request, so they cost a write nothing. Names end in their unit; counters in `_total`.
 
-use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use scribe_client::metrics::Scrape;
 
 use super::health::Ability;
 use super::{Node, OutsideStats};
 use crate::cluster::peer::{PeerStats, ServerStats};
 
-/// Renders every metric of a node.
-pub fn render(node: &Node) -> String {
-    let mut text = String::with_capacity(16_384);
-    let out = &mut text;
+/// Reads every metric of a node.
+pub fn scrape(node: &Node) -> Scrape {
+    let mut scrape = Scrape::default();
+    let out = &mut scrape;
     let health = node.health();
     let published = node.checkpoint().map_or(0, |published| published.size.get());
     let last_log_index = health.last_log_index.map_or(0, |index| index.0);
     let last_applied = health.last_applied.map_or(0, |index| index.0);
-    metric(
-        out,
+    out.add(
         "scribe_tree_size_leaves Leaves applied on this node",
         node.base().applied_size().get(),
     );
-    metric(out, "scribe_published_size_leaves Leaves covered by the newest checkpoint", published);
-    metric(out, "scribe_format_level Format level of the ledger", node.base().format_level().get());
+    out.add("scribe_published_size_leaves Leaves covered by the newest checkpoint", published);
+    out.add("scribe_format_level Format level of the ledger", node.base().format_level().get());
     let known = super::FormatLevel::KNOWN.get();
-    metric(out, "scribe_format_level_max Highest format level that this node knows", known);
-    metric(out, "scribe_raft_term Current Raft term", health.current_term);
-    metric(out, "scribe_raft_is_leader 1 if this node believes it leads", health.is_leader);
-    metric(out, "scribe_raft_last_log_index Last Raft log index in the log", last_log_index);
-    metric(out, "scribe_raft_last_applied_log_index Last Raft log index applied", last_applied);
+    out.add("scribe_format_level_max Highest format level that this node knows", known);
+    out.add("scribe_raft_term Current Raft term", health.current_term);
+    out.add("scribe_raft_is_leader 1 if this node believes it leads", health.is_leader);
+    out.add("scribe_raft_last_log_index Last Raft log index in the log", last_log_index);
+    out.add("scribe_raft_last_applied_log_index Last Raft log index applied", last_applied);
     let assessment = node.assessment();
-    metric(
-        out,
-        "scribe_ready 1 if the node should be sent traffic",
-        assessment.not_ready().is_none(),
-    );
+    out.add("scribe_ready 1 if the node should be sent traffic", assessment.not_ready().is_none());
     let abilities = Ability::ALL.into_iter().filter(|(ability, _)| match ability {
         Ability::Serve => true,
         Ability::Commit | Ability::Sign => !node.base().follows_archive(),
         Ability::Archive => node.inner.archiving.has_archive() && !node.base().follows_archive(),
     });
     let can = abilities.map(|(ability, name)| (name, assessment.cannot(ability).is_none()));
-    family(
-        out,
+    out.add_each(
         "scribe_can 1 if the node knows of nothing that keeps it from this work",
         "what",
         can,
     );
     let log = node.log_stats();
-    metric(out, "scribe_log_written_bytes_total Bytes written to the log", log.bytes_written);
-    metric(out, "scribe_log_frames_total Frames written to the log", log.frames_written);
-    metric(out, "scribe_log_syncs_total Syncs of the log", log.syncs);
-    metric(
-        out,
-        "scribe_log_sync_microseconds_total Time spent in syncs of the log",
-        log.sync_us_total,
-    );
+    out.add("scribe_log_written_bytes_total Bytes written to the log", log.bytes_written);
+    out.add("scribe_log_frames_total Frames written to the log", log.frames_written);
+    out.add("scribe_log_syncs_total Syncs of the log", log.syncs);
+    out.add("scribe_log_sync_microseconds_total Time spent in syncs of the log", log.sync_us_total);
     let sequencer = node.sequencer_stats();
     for (head, counter) in [
         ("scribe_sequencer_frames_total Frames proposed", &sequencer.frames),
@@ -69,83 +60,69 @@ pub fn render(node: &Node) -> String {
         ("scribe_sequencer_refusals_total Writes whose condition failed", &sequencer.refusals),
         ("scribe_sequencer_replays_total Outcomes replayed by idempotency key", &sequencer.replays),
     ] {
-        metric(out, head, load(counter));
+        out.add(head, load(counter));
     }
-    metric(
-        out,
+    out.add(
         "scribe_sequencer_waiting_bytes Bytes of writes admitted and not answered",
         node.admitted_bytes() as u64,
     );
-    metric(out, "scribe_sealed_segments Sealed segments", node.sealed_segments() as u64);
-    metric(
-        out,
-        "scribe_result_disagreements_total Pages of signed results for which another voter found something else",
+    out.add("scribe_sealed_segments Sealed segments", node.sealed_segments() as u64);
+    out.add("scribe_result_disagreements_total Pages of signed results for which another voter found something else",
         node.inner.proofs.result_disagreements(),
     );
     sealed_bytes(out, node);
     repairs(out, node);
     let head = "scribe_duty_failures_total Steps of a background task that failed, and are retried";
-    family(out, head, "duty", node.base().tasks.failures());
-    metric(
-        out,
+    out.add_each(head, "duty", node.base().tasks.failures());
+    out.add(
         "scribe_restoring 1 while this node resyncs the lost end of its log, and does not vote",
         node.consensus().restoring().is_some(),
     );
-    metric(
-        out,
+    out.add(
         "scribe_votes_withheld_total Votes and leadership that this node refused meanwhile",
         load(node.consensus().votes_withheld()),
     );
-    metric(
-        out,
+    out.add(
         "scribe_disk_free_bytes Free bytes on the data directory's file system",
         node.free_bytes(),
     );
-    metric(out, "scribe_disk_full 1 while writes are refused for lack of space", node.disk_full());
+    out.add("scribe_disk_full 1 while writes are refused for lack of space", node.disk_full());
     let columns = node.base().store.column_stats();
-    metric(
-        out,
+    out.add(
         "scribe_column_segments Sealed segments that have columns for queries",
         columns.segments,
     );
-    metric(out, "scribe_column_bytes Size of those columns", columns.bytes);
-    metric(
-        out,
-        "scribe_column_missing_segments Sealed segments that have no columns yet, so that queries scan them",
+    out.add("scribe_column_bytes Size of those columns", columns.bytes);
+    out.add("scribe_column_missing_segments Sealed segments that have no columns yet, so that queries scan them",
         columns.missing,
     );
-    metric(
-        out,
-        "scribe_column_evicted_bytes Size of the evicted segments that building columns may have to read from the archive",
+    out.add("scribe_column_evicted_bytes Size of the evicted segments that building columns may have to read from the archive",
         node.base().store.evicted_bytes_for_columns(),
     );
     archive(out, node);
     erasures(out, node);
-    metric(
-        out,
+    out.add(
         "scribe_clock_ahead_seconds This machine's clock minus the ledger's time",
         node.clock_ahead_ms() / 1_000,
     );
-    metric(
-        out,
-        "scribe_entries_ahead_seconds Time of the newest entry minus the ledger's time, if it is later: a clock was wrong \
+    out.add("scribe_entries_ahead_seconds Time of the newest entry minus the ledger's time, if it is later: a clock was wrong \
          once",
         node.entries_ahead_ms() / 1_000,
     );
     cluster(out, node);
     outside_witnesses(out, node);
-    text
+    scrape
 }
 
-fn sealed_bytes(out: &mut String, node: &Node) {
+fn sealed_bytes(out: &mut Scrape, node: &Node) {
     let log = node.base().store.log();
     let plain = log.plain_bytes_here();
     let stored = log.sealed_bytes_here();
-    metric(out, "scribe_sealed_stored_bytes Bytes that sealed segments take on this disk", stored);
-    metric(out, "scribe_sealed_plain_bytes Bytes of the same segments without packing", plain);
+    out.add("scribe_sealed_stored_bytes Bytes that sealed segments take on this disk", stored);
+    out.add("scribe_sealed_plain_bytes Bytes of the same segments without packing", plain);
 }
 
-fn erasures(out: &mut String, node: &Node) {
+fn erasures(out: &mut Scrape, node: &Node) {
     let stats = node.inner.erasing.erasure_stats();
     for (head, value) in [
         (
@@ -173,12 +150,12 @@ fn erasures(out: &mut String, node: &Node) {
             node.inner.erasing.retention_problem().is_some().into(),
         ),
     ] {
-        metric(out, head, value);
+        out.add(head, value);
     }
 }
 
 /// Damage found, and what became of it.
-fn repairs(out: &mut String, node: &Node) {
+fn repairs(out: &mut Scrape, node: &Node) {
     let (scrub, repaired) = (node.scrub_stats(), node.repair_stats());
     for (head, counter) in [
         ("scribe_scrub_bytes_total Bytes of sealed segments checked by the scrubber", &scrub.bytes),
@@ -203,28 +180,20 @@ fn repairs(out: &mut String, node: &Node) {
             &repaired.indexes_repaired,
         ),
     ] {
-        metric(out, head, load(counter));
+        out.add(head, load(counter));
     }
-    metric(
-        out,
-        "scribe_index_damaged 1 while the key index is damaged or lacks segments, and is being repaired",
+    out.add("scribe_index_damaged 1 while the key index is damaged or lacks segments, and is being repaired",
         node.index_is_damaged(),
     );
     let (done, total) = repaired.progress();
-    metric(
-        out,
-        "scribe_mending_done_bytes Bytes repaired of the segments that are damaged now",
-        done,
-    );
-    metric(out, "scribe_mending_bytes Bytes of the segments that are damaged now", total);
+    out.add("scribe_mending_done_bytes Bytes repaired of the segments that are damaged now", done);
+    out.add("scribe_mending_bytes Bytes of the segments that are damaged now", total);
 }
 
 /// Metrics of the archive; none without one.
-fn archive(out: &mut String, node: &Node) {
+fn archive(out: &mut Scrape, node: &Node) {
     if node.inner.archiving.archive_facts().is_some() {
-        metric(
-            out,
-            "scribe_archive_setting_differs 1 while this node's `archive` is not the place that the ledger has recorded",
+        out.add("scribe_archive_setting_differs 1 while this node's `archive` is not the place that the ledger has recorded",
             u64::from(node.inner.archiving.differs_from_facts().is_some()),
         );
     }
@@ -250,12 +219,11 @@ fn archive(out: &mut String, node: &Node) {
                 load(&reads.reads_us),
             ),
         ] {
-            metric(out, head, value);
+            out.add(head, value);
         }
     }
     if let Some(age) = node.inner.archiving.follow_age() {
-        metric(
-            out,
+        out.add(
             "scribe_copy_age_seconds How long ago this read replica last had all of the archive",
             age.as_secs(),
         );
@@ -296,23 +264,23 @@ fn archive(out: &mut String, node: &Node) {
             load(&stats.received_bytes),
         ),
     ] {
-        metric(out, head, value);
+        out.add(head, value);
     }
     if let Some((stored, plain)) = node.inner.archiving.archive_bytes() {
-        metric(out, "scribe_archive_stored_bytes Bytes that the log takes in the archive", stored);
-        metric(out, "scribe_archive_plain_bytes The same before packing and encryption", plain);
+        out.add("scribe_archive_stored_bytes Bytes that the log takes in the archive", stored);
+        out.add("scribe_archive_plain_bytes The same before packing and encryption", plain);
     }
     let requests = [("put", &stats.puts), ("get", &stats.gets), ("list", &stats.lists)];
     let requests = requests.map(|(kind, counter)| (kind, load(counter)));
-    family(out, "scribe_archive_requests_total Requests to the object store", "kind", requests);
+    out.add_each("scribe_archive_requests_total Requests to the object store", "kind", requests);
 }
 
 /// Metrics of outside witnesses. Only the leader submits checkpoints, so only it has all values.
-fn outside_witnesses(out: &mut String, node: &Node) {
-    let mut each = |head: &str, read: fn(&OutsideStats) -> u64| {
+fn outside_witnesses(out: &mut Scrape, node: &Node) {
+    let mut each = |head: &'static str, read: fn(&OutsideStats) -> u64| {
         let witnesses = node.outside_witnesses();
-        let values = witnesses.map(|(witness, stats)| (label(witness.name()), read(stats)));
-        family(out, head, "witness", values);
+        let values = witnesses.map(|(witness, stats)| (witness.name(), read(stats)));
+        out.add_each(head, "witness", values);
     };
     each(
         "scribe_outside_witness_cosigned_size_leaves Largest tree size that a witness cosigned",
@@ -336,38 +304,31 @@ fn outside_witnesses(out: &mut String, node: &Node) {
     );
 }
 
-fn cluster(out: &mut String, node: &Node) {
+fn cluster(out: &mut Scrape, node: &Node) {
     let consensus = node.consensus();
     let own = consensus.node_id();
     let members = consensus.members();
     let voters = members.iter().filter(|member| member.voter).count() as u64;
     let itself = members.iter().find(|member| member.node_id == own);
     let (fetched, to_fetch) = consensus.catch_up().bytes();
-    metric(
-        out,
+    out.add(
         "scribe_cluster_members Members this node knows of, itself among them",
         members.len() as u64,
     );
-    metric(out, "scribe_cluster_voters Voters this node knows of, itself among them", voters);
-    family(
-        out,
-        "scribe_cluster_failures_tolerated On the leader: voters that may still fail before writes stop",
-        "",
-        node.inner.members.failures_tolerated().map(|tolerated| ("", tolerated)),
-    );
-    metric(out, "scribe_cluster_is_member 1 if this node is a member", itself.is_some());
-    metric(
-        out,
+    out.add("scribe_cluster_voters Voters this node knows of, itself among them", voters);
+    if let Some(tolerated) = node.inner.members.failures_tolerated() {
+        out.add("scribe_cluster_failures_tolerated On the leader: voters that may still fail before writes stop", tolerated);
+    }
+    out.add("scribe_cluster_is_member 1 if this node is a member", itself.is_some());
+    out.add(
         "scribe_cluster_is_voter 1 if this node is a voter",
         itself.is_some_and(|member| member.voter),
     );
-    metric(
-        out,
+    out.add(
         "scribe_catch_up_fetched_bytes Bytes of segments fetched in the current or last transfer",
         fetched,
     );
-    metric(
-        out,
+    out.add(
         "scribe_catch_up_bytes Bytes of segments to fetch in the current or last transfer",
         to_fetch,
     );
@@ -375,8 +336,7 @@ fn cluster(out: &mut String, node: &Node) {
         .iter()
         .filter(|member| member.node_id != own)
         .filter_map(|member| Some((member.node_id, member.matched?.0)));
-    family(
-        out,
+    out.add_each(
         "scribe_peer_matched_log_index Last log index a peer is known to have; on the leader alone",
         "peer",
         matched,
@@ -388,9 +348,9 @@ fn cluster(out: &mut String, node: &Node) {
 }
 
 /// Connections from this node to its peers.
-fn calls(out: &mut String, peers: &[PeerStats]) {
-    let mut each = |head: &str, read: fn(&PeerStats) -> u64| {
-        family(out, head, "peer", peers.iter().map(|peer| (peer.target, read(peer))));
+fn calls(out: &mut Scrape, peers: &[PeerStats]) {
+    let mut each = |head: &'static str, read: fn(&PeerStats) -> u64| {
+        out.add_each(head, "peer", peers.iter().map(|peer| (peer.target, read(peer))));
     };
     each("scribe_peer_connections_opened_total Connections ever opened to a peer", |peer| {
         peer.connections_opened
@@ -413,7 +373,7 @@ fn calls(out: &mut String, peers: &[PeerStats]) {
 }
 
 /// Connections from other nodes to this one.
-fn answers(out: &mut String, stats: &ServerStats) {
+fn answers(out: &mut Scrape, stats: &ServerStats) {
     for (head, value) in [
         (
             "scribe_peer_server_connections_accepted_total Connections accepted from other nodes",
@@ -435,11 +395,10 @@ fn answers(out: &mut String, stats: &ServerStats) {
             stats.bytes_sent,
         ),
     ] {
-        metric(out, head, value);
+        out.add(head, value);
     }
     let refused = stats.refused.iter().map(|(code, count)| (code.name(), *count));
-    family(
-        out,
+    out.add_each(
         "scribe_peer_server_refused_total Connections refused, by reason",
         "reason",
         refused,
@@ -448,40 +407,6 @@ fn answers(out: &mut String, stats: &ServerStats) {
 
 fn load(counter: &AtomicU64) -> u64 {
     counter.load(Ordering::Relaxed)
-}
-
-/// Escapes the value of a label.
-pub fn label(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
-}
-
-/// Writes a metric without labels. `head` is its name, a space and its help text, as in the output.
-pub fn metric(out: &mut String, head: &str, value: impl Into<i128>) {
-    family(out, head, "", [("", value)]);
-}
-
-/// Writes one metric: a line for each value of a label, or one line if the label has no name. Nothing without values.
-pub fn family<T: std::fmt::Display>(
-    out: &mut String,
-    head: &str,
-    label: &str,
-    values: impl IntoIterator<Item = (T, impl Into<i128>)>,
-) {
-    let mut values = values.into_iter().peekable();
-    if values.peek().is_none() {
-        return;
-    }
-    let name = head.split(' ').next().unwrap_or_default();
-    let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-    // Writing to a String cannot fail.
-    let _ = writeln!(out, "# HELP {head}\n# TYPE {name} {kind}");
-    for (which, value) in values {
-        let value: i128 = value.into();
-        let _ = match label {
-            "" => writeln!(out, "{name} {value}"),
-            label => writeln!(out, "{name}{{{label}=\"{which}\"}} {value}"),
-        };
-    }
 }
 
 #[cfg(test)]
@@ -500,14 +425,14 @@ mod tests {
             bytes_received: 0,
             last_rtt_us: 0,
         };
-        let mut out = String::new();
+        let mut out = Scrape::default();
         calls(&mut out, &[peer(2, 7), peer(3, 9)]);
-        assert!(out.contains(
+        assert!(out.into_text().contains(
             "# HELP scribe_peer_calls_total Calls to a peer\n# TYPE scribe_peer_calls_total counter\n\
              scribe_peer_calls_total{peer=\"2\"} 7\nscribe_peer_calls_total{peer=\"3\"} 9\n"
         ));
-        let mut none = String::new();
+        let mut none = Scrape::default();
         calls(&mut none, &[]);
-        assert_eq!(none, "");
+        assert_eq!(none.into_text(), "");
     }
 }

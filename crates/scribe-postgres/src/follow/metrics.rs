@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use scribe_client::metrics::metric_text;
+use scribe_client::metrics::Scrape;
 
 use crate::name::Name;
 
@@ -72,81 +72,53 @@ impl Metrics {
         // A comparison from a timer must not end the alert before a person has seen it.
         let is_suspected = new_findings > counts.findings_to_decide
             || (counts.suspected_us.is_some() && age(counts.suspected_us) < 3_600.0);
-        let metrics = [
-            (
-                "scribe_postgres_following",
-                "1 while the follower has the slot and the ledger",
-                f64::from(counts.is_following),
-            ),
-            (
-                "scribe_postgres_lag_seconds",
-                "The ledger has each commit that is older than this",
-                lag,
-            ),
-            (
-                "scribe_postgres_lag_bytes",
-                "WAL that the follower has not read",
-                counts.lag_bytes as f64,
-            ),
-            (
-                "scribe_postgres_kept_bytes",
-                "WAL that the slot keeps on the database's disk",
-                counts.kept_bytes as f64,
-            ),
-            (
-                "scribe_postgres_migrated_rows_total",
-                "Rows that were written again after a migration",
-                counts.migrated as f64,
-            ),
-            (
-                "scribe_postgres_unfollowed_names",
-                "Tables and columns that are expected, and not followed",
-                counts.unfollowed as f64,
-            ),
-            (
-                "scribe_postgres_compared_age_seconds",
-                "Time since the last comparison in the ledger, or without one since the start",
-                age(counts.compared_us),
-            ),
-            (
-                "scribe_postgres_changes_total",
-                "Inserts, updates and deletes that were read",
-                counts.changes as f64,
-            ),
-            (
-                "scribe_postgres_copied_rows_total",
-                "Rows that a copy or a repair has read",
-                counts.copied as f64,
-            ),
-            (
-                "scribe_postgres_uncopied_tables",
-                "Published tables that wait for their copy",
-                counts.uncopied_tables as f64,
-            ),
-            ("scribe_postgres_findings_total", "Findings in the ledger", counts.findings as f64),
-            (
-                "scribe_postgres_new_findings",
-                "Findings since the last comparison in the ledger",
-                new_findings as f64,
-            ),
-            (
-                "scribe_postgres_differing_rows",
-                "Rows that differed in that comparison",
-                counts.differing as f64,
-            ),
-            (
-                "scribe_postgres_dropped_rows",
-                "Those of them whose table was dropped",
-                counts.dropped as f64,
-            ),
-            (
-                "scribe_postgres_hidden_change",
-                "1 if a finding that is new, or of the last hour, points to a hidden change",
-                f64::from(is_suspected),
-            ),
-        ];
-        let labels = format!("{{name=\"{name}\"}}");
-        let text = |(metric, help, value)| metric_text(metric, &format!("{help}."), &labels, value);
-        metrics.map(text).concat()
+        let mut scrape = Scrape::with_label("name", name);
+        scrape.add(
+            "scribe_postgres_following 1 while the follower has the slot and the ledger.",
+            counts.is_following,
+        );
+        scrape.add(
+            "scribe_postgres_lag_seconds The ledger has each commit that is older than this.",
+            lag,
+        );
+        scrape
+            .add("scribe_postgres_lag_bytes WAL that the follower has not read.", counts.lag_bytes);
+        scrape.add(
+            "scribe_postgres_kept_bytes WAL that the slot keeps on the database's disk.",
+            counts.kept_bytes,
+        );
+        scrape.add(
+            "scribe_postgres_migrated_rows_total Rows that were written again after a migration.",
+            counts.migrated,
+        );
+        scrape.add("scribe_postgres_unfollowed_names Tables and columns that are expected, and not followed.", counts.unfollowed);
+        scrape.add("scribe_postgres_compared_age_seconds Time since the last comparison in the ledger, or without one since the start.", age(counts.compared_us));
+        scrape.add(
+            "scribe_postgres_changes_total Inserts, updates and deletes that were read.",
+            counts.changes,
+        );
+        scrape.add(
+            "scribe_postgres_copied_rows_total Rows that a copy or a repair has read.",
+            counts.copied,
+        );
+        scrape.add(
+            "scribe_postgres_uncopied_tables Published tables that wait for their copy.",
+            counts.uncopied_tables,
+        );
+        scrape.add("scribe_postgres_findings_total Findings in the ledger.", counts.findings);
+        scrape.add(
+            "scribe_postgres_new_findings Findings since the last comparison in the ledger.",
+            new_findings,
+        );
+        scrape.add(
+            "scribe_postgres_differing_rows Rows that differed in that comparison.",
+            counts.differing,
+        );
+        scrape.add(
+            "scribe_postgres_dropped_rows Those of them whose table was dropped.",
+            counts.dropped,
+        );
+        scrape.add("scribe_postgres_hidden_change 1 if a finding that is new, or of the last hour, points to a hidden change.", is_suspected);
+        scrape.into_text()
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use scribe_client::metrics::Scrape;
 use scribe_proof::query::{counted, grouped};
 use serde::Serialize;
 
@@ -36,12 +37,15 @@ impl Progress {
 
     /// The body of `/metrics`.
     pub fn metrics(&self) -> String {
-        let (lag, events) = (self.complete_at.elapsed().as_secs_f64(), self.events);
-        format!(
-            "# HELP scribe_forward_lag_seconds Time since the receiver last had all events, or since the start\n\
-             # TYPE scribe_forward_lag_seconds gauge\nscribe_forward_lag_seconds {lag}\n\
-             # HELP scribe_forward_events_total Events that the receiver has accepted from this process\n\
-             # TYPE scribe_forward_events_total counter\nscribe_forward_events_total {events}\n"
-        )
+        let mut scrape = Scrape::default();
+        scrape.add(
+            "scribe_forward_lag_seconds Time since the receiver last had all events, or since the start",
+            self.complete_at.elapsed().as_secs_f64(),
+        );
+        scrape.add(
+            "scribe_forward_events_total Events that the receiver has accepted from this process",
+            self.events,
+        );
+        scrape.into_text()
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
-use scribe_client::metrics::metric_text;
+use scribe_client::metrics::Scrape;
 use serde::Serialize;
 
 /// So many messages are remembered, so that a follower does not repeat them each second.
@@ -107,45 +107,29 @@ impl Status {
         }
     }
 
-    /// The body of `/metrics`. A source's name needs no escapes.
+    /// The body of `/metrics`.
     pub fn metrics(&self, source: &str) -> String {
         let counts = self.counts().clone();
         let lag = counts.complete_at.unwrap_or(self.began).elapsed().as_secs_f64();
-        let metrics = [
-            (
-                "scribe_source_lag_seconds",
-                "Each whole line that is older than this is in the ledger, unless its file is held or incomplete",
-                lag,
-            ),
-            (
-                "scribe_source_lag_bytes",
-                "Bytes of files that were seen and are not read yet",
-                counts.unread_bytes as f64,
-            ),
-            (
-                "scribe_source_events_total",
-                "Events that this process has appended",
-                counts.events as f64,
-            ),
-            (
-                "scribe_source_gaps_total",
-                "Gaps that this process has recorded, except for idle files that were deleted",
-                (counts.gaps - counts.idle_gaps) as f64,
-            ),
-            ("scribe_source_files", "Files that the source reads", counts.files as f64),
-            (
-                "scribe_source_incomplete_files",
-                "Files that wait until they are complete",
-                counts.incomplete_files as f64,
-            ),
-            (
-                "scribe_source_held_files",
-                "Files and folders that are not sent before a person acts",
-                counts.held_files as f64,
-            ),
-        ];
-        let labels = format!("{{source=\"{source}\"}}");
-        metrics.map(|(name, help, value)| metric_text(name, help, &labels, value)).concat()
+        let mut scrape = Scrape::with_label("source", source);
+        scrape.add("scribe_source_lag_seconds Each whole line that is older than this is in the ledger, unless its file is held or incomplete", lag);
+        scrape.add(
+            "scribe_source_lag_bytes Bytes of files that were seen and are not read yet",
+            counts.unread_bytes,
+        );
+        scrape
+            .add("scribe_source_events_total Events that this process has appended", counts.events);
+        scrape.add("scribe_source_gaps_total Gaps that this process has recorded, except for idle files that were deleted", counts.gaps - counts.idle_gaps);
+        scrape.add("scribe_source_files Files that the source reads", counts.files);
+        scrape.add(
+            "scribe_source_incomplete_files Files that wait until they are complete",
+            counts.incomplete_files,
+        );
+        scrape.add(
+            "scribe_source_held_files Files and folders that are not sent before a person acts",
+            counts.held_files,
+        );
+        scrape.into_text()
     }
 }
 

@@ -215,15 +215,16 @@ fn chart(rates: &[f64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use scribe_client::metrics::Scrape;
     use scribe_http::http::server::counters::{HttpMetrics, Route};
 
     #[test]
     fn rates_and_p99_are_those_since_the_last_view() {
         let (metrics, start) = (HttpMetrics::default(), Instant::now());
         let sample = |metrics: &HttpMetrics, seconds| {
-            let mut text = String::new();
-            metrics.render(&mut text);
-            Sample::parse(&text, start + Duration::from_secs(seconds))
+            let mut scrape = Scrape::default();
+            metrics.add_to(&mut scrape);
+            Sample::parse(&scrape.into_text(), start + Duration::from_secs(seconds))
         };
         let record = |count, route, status, ms| {
             (0..count).for_each(|_| metrics.record(route, status, Duration::from_millis(ms)));

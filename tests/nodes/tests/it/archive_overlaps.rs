@@ -62,7 +62,7 @@ impl Replaced {
 }
 
 fn scrubbed(node: &Node) -> u64 {
-    let metrics = scribe_node::node::metrics::render(node);
+    let metrics = scribe_node::node::metrics::scrape(node).into_text();
     let count = metrics
         .lines()
         .find_map(|line| line.strip_prefix("scribe_archive_scrubbed_segments_total "));

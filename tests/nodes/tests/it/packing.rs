@@ -18,7 +18,7 @@ use crate::test_ledger::{TestLedger, check_log, options};
 
 /// Stored and plain bytes, by the metrics.
 fn sealed_bytes(node: &Node) -> [u64; 2] {
-    let text = scribe_node::node::metrics::render(node);
+    let text = scribe_node::node::metrics::scrape(node).into_text();
     ["scribe_sealed_stored_bytes ", "scribe_sealed_plain_bytes "]
         .map(|name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap().parse().unwrap())
 }

@@ -5,29 +5,27 @@ use std::sync::atomic::Ordering::Relaxed;
 use axum::extract::State;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
+use scribe_client::metrics::{MEDIA_METRICS, Scrape};
 
 use crate::http::app::App;
 use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::Reply;
-use crate::node::metrics::{family, metric};
 use crate::world::blocking;
 use crate::world::process::Usage;
 
 /// When the certificates in use expire, in seconds since 1970.
-fn render_certificates(text: &mut String, app: &App) {
+fn add_certificates(out: &mut Scrape, app: &App) {
     let node = app.options.node_certificate_expires_ms.load(Relaxed);
     let http = app.options.tls.as_ref().map_or(0, |tls| tls.expires_ms());
     let used = [("node", node / 1_000), ("http", http / 1_000)];
-    family(
-        text,
-        "scribe_certificate_expires_timestamp_seconds When the certificate in use towards nodes or clients ends",
+    out.add_each("scribe_certificate_expires_timestamp_seconds When the certificate in use towards nodes or clients ends",
         "certificate",
         used.into_iter().filter(|(_, expires_s)| *expires_s > 0),
     );
 }
 
 /// When each principal's last token expires. The label is its id: the right to read metrics does not show names.
-async fn render_tokens(text: &mut String, app: &App) {
+async fn add_tokens(out: &mut Scrape, app: &App) {
     let Ok(rules) = app.node.base().access().await else { return };
     let principals = rules.to_wire().principals;
     let ends = principals.iter().filter_map(|known| {
@@ -36,14 +34,13 @@ async fn render_tokens(text: &mut String, app: &App) {
         (last_ms > 0).then(|| (format!("p{}", known.id), last_ms / 1_000))
     });
     let head = "scribe_token_expires_timestamp_seconds When the last token of a principal ends, if all its tokens end";
-    family(text, head, "principal", ends);
+    out.add_each(head, "principal", ends);
 }
 
 /// The version, and the metrics of the process under the names that all Prometheus libraries use.
-async fn render_process(text: &mut String) {
-    let version = [(env!("CARGO_PKG_VERSION"), 1)];
-    family(
-        text,
+async fn add_process(out: &mut Scrape) {
+    let version = [(env!("CARGO_PKG_VERSION"), 1_u64)];
+    out.add_each(
         "scribe_build_info Always 1; the label is the program's version",
         "version",
         version,
@@ -57,31 +54,24 @@ async fn render_process(text: &mut String) {
         ("process_threads Threads", usage.threads),
         ("process_start_time_seconds When the process started, since 1970", usage.started_s),
     ] {
-        metric(text, head, value);
+        out.add(head, value);
     }
-    // The only counter with a fraction.
-    let (name, cpu_s) = ("process_cpu_seconds_total", usage.cpu_s);
-    *text += &format!("# HELP {name} Processor time\n# TYPE {name} counter\n{name} {cpu_s}\n");
+    out.add("process_cpu_seconds_total Processor time", usage.cpu_s);
 }
 
 pub(crate) async fn metrics(State(app): State<App>) -> Reply {
-    let mut text = crate::node::metrics::render(&app.node);
-    if !text.is_empty() && !text.ends_with('\n') {
-        text.push('\n');
-    }
-    app.metrics.render(&mut text);
-    render_certificates(&mut text, &app);
-    render_tokens(&mut text, &app).await;
-    render_process(&mut text).await;
-    Ok(metrics_reply(text))
+    let mut scrape = crate::node::metrics::scrape(&app.node);
+    app.metrics.add_to(&mut scrape);
+    add_certificates(&mut scrape, &app);
+    add_tokens(&mut scrape, &app).await;
+    add_process(&mut scrape).await;
+    Ok(metrics_reply(scrape.into_text()))
 }
 
 /// A reply in the Prometheus text format.
 pub(crate) fn metrics_reply(text: String) -> Response<ReplyBody> {
     let mut reply = Response::new(ReplyBody::full(text));
-    reply
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8"));
+    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_METRICS));
     reply
 }
 
@@ -89,6 +79,7 @@ pub(crate) fn metrics_reply(text: String) -> Response<ReplyBody> {
 mod tests {
     use crate::http::server::counters::HttpMetrics;
     use crate::http::server::counters::Route;
+    use scribe_client::metrics::Scrape;
     use std::time::Duration;
 
     #[test]
@@ -104,8 +95,9 @@ mod tests {
         metrics.record(Route::Put, 201, Duration::from_micros(100));
         metrics.record(Route::Put, 201, Duration::from_micros(101));
         metrics.record(Route::Put, 412, Duration::from_secs(60));
-        let mut text = String::new();
-        metrics.render(&mut text);
+        let mut scrape = Scrape::default();
+        metrics.add_to(&mut scrape);
+        let text = scrape.into_text();
         for line in [
             "scribe_http_requests_total{route=\"put\",status=\"2xx\"} 2",
             "scribe_http_requests_total{route=\"put\",status=\"4xx\"} 1",

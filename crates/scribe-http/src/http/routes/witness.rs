@@ -12,6 +12,7 @@ use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL, CONTENT_TYPE, RET
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 use scribe_client::code::ErrorCode;
+use scribe_client::metrics::Scrape;
 use scribe_proof::witness::{REQUEST_LENGTH_MAX, SIZE_MEDIA_TYPE, size_text};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -28,7 +29,6 @@ use crate::http::server::counters::HttpMetrics;
 use crate::http::{HttpTls, Listener, check_head};
 use crate::limits;
 use crate::node::base::budget::Budget;
-use crate::node::metrics::{family, label, metric};
 use crate::observers::witness::{Outcome, Refused, Witness};
 
 /// Serves a witness until `shutdown` resolves. Then requests have [`limits::HTTP_DRAIN_TIMEOUT_MS`] to finish. The
@@ -183,7 +183,7 @@ impl Inner {
     }
 
     fn render(&self) -> String {
-        let mut out = String::new();
+        let mut out = Scrape::default();
         let stats = self.witness.stats();
         for (head, counter) in [
             ("scribe_witness_cosigned_total Cosignatures given", &stats.cosigned),
@@ -201,13 +201,12 @@ impl Inner {
                 &stats.failed,
             ),
         ] {
-            metric(&mut out, head, counter.load(Relaxed));
+            out.add(head, counter.load(Relaxed));
         }
-        let sizes =
-            self.witness.sizes().into_iter().map(|(origin, size)| (label(&origin), size.get()));
-        family(&mut out, "scribe_witness_log_size_leaves Size cosigned last, by log", "log", sizes);
-        self.metrics.render(&mut out);
-        out
+        let sizes = self.witness.sizes().into_iter().map(|(origin, size)| (origin, size.get()));
+        out.add_each("scribe_witness_log_size_leaves Size cosigned last, by log", "log", sizes);
+        self.metrics.add_to(&mut out);
+        out.into_text()
     }
 }
 

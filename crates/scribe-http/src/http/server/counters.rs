@@ -1,16 +1,14 @@
 //! Counts requests and connections.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use scribe_client::code::ErrorCode;
+use scribe_client::metrics::{Histogram, Scrape};
 use scribe_client::wire::StreamAppended;
-
-use crate::node::metrics::{family, metric};
 
 /// The kind of a request, as a metrics label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,6 +94,18 @@ struct RouteCounters {
     sum_us: AtomicU64,
 }
 
+impl RouteCounters {
+    fn latency(&self) -> Histogram {
+        let seconds = |us: u64| us as f64 / 1e6;
+        let counts = self.buckets.each_ref().map(|bucket| bucket.load(Relaxed));
+        Histogram {
+            buckets: BUCKETS_US.into_iter().map(seconds).zip(counts).collect(),
+            count: counts.iter().sum(),
+            sum: seconds(self.sum_us.load(Relaxed)),
+        }
+    }
+}
+
 /// The counters of one server.
 #[derive(Debug, Default)]
 pub struct HttpMetrics {
@@ -162,52 +172,24 @@ impl HttpMetrics {
         *self.bulk_lines_refused.lock().entry(code).or_default() += 1;
     }
 
-    /// Appends the counters in the Prometheus text format.
-    pub fn render(&self, out: &mut String) {
-        // Writing into a String cannot fail.
-        let _ = self.try_render(out);
-    }
-
-    fn try_render(&self, out: &mut String) -> std::fmt::Result {
-        out.push_str("# HELP scribe_http_requests_total Answers by route and status class.\n");
-        out.push_str("# TYPE scribe_http_requests_total counter\n");
-        for (counters, (_, route)) in self.routes.iter().zip(Route::ALL) {
-            for (count, class) in counters.classes.iter().zip(CLASSES) {
-                let count = count.load(Relaxed);
-                if count > 0 {
-                    writeln!(
-                        out,
-                        "scribe_http_requests_total{{route=\"{route}\",status=\"{class}\"}} {count}"
-                    )?;
-                }
-            }
-        }
-        out.push_str(
-            "# HELP scribe_http_request_seconds Time from the request's head to the answer's.\n",
+    /// Adds the current values of the counters. A route is omitted until it has had a request.
+    pub fn add_to(&self, out: &mut Scrape) {
+        let routes = || Route::ALL.into_iter().map(|(_, route)| route).zip(&self.routes);
+        let answers = routes().flat_map(|(route, counters)| {
+            let classes = CLASSES.into_iter().zip(&counters.classes);
+            classes.map(move |(class, count)| ([route, class], count.load(Relaxed)))
+        });
+        out.add_table(
+            "scribe_http_requests_total Answers by route and status class.",
+            ["route", "status"],
+            answers.filter(|(_, count)| *count > 0),
         );
-        out.push_str("# TYPE scribe_http_request_seconds histogram\n");
-        for (counters, (_, route)) in self.routes.iter().zip(Route::ALL) {
-            let total: u64 = counters.buckets.iter().map(|bucket| bucket.load(Relaxed)).sum();
-            if total == 0 {
-                continue;
-            }
-            let mut below = 0;
-            for (bucket, bound) in counters.buckets.iter().zip(BUCKETS_US) {
-                below += bucket.load(Relaxed);
-                let bound = bound as f64 / 1e6;
-                writeln!(
-                    out,
-                    "scribe_http_request_seconds_bucket{{route=\"{route}\",le=\"{bound}\"}} {below}"
-                )?;
-            }
-            let sum = counters.sum_us.load(Relaxed) as f64 / 1e6;
-            writeln!(
-                out,
-                "scribe_http_request_seconds_bucket{{route=\"{route}\",le=\"+Inf\"}} {total}\n\
-                 scribe_http_request_seconds_sum{{route=\"{route}\"}} {sum}\n\
-                 scribe_http_request_seconds_count{{route=\"{route}\"}} {total}"
-            )?;
-        }
+        let latencies = routes().map(|(route, counters)| (route, counters.latency()));
+        out.add_histograms(
+            "scribe_http_request_seconds Time from the request's head to the answer's.",
+            "route",
+            latencies.filter(|(_, latency)| latency.count > 0),
+        );
         for (head, value) in [
             ("scribe_http_connections Connections open now.", &self.connections),
             ("scribe_http_watchers Watchers connected now.", &self.watchers),
@@ -246,13 +228,12 @@ impl HttpMetrics {
                 &self.stream_lists_unopened,
             ),
         ] {
-            metric(out, head, value.load(Relaxed));
+            out.add(head, value.load(Relaxed));
         }
         let head = "scribe_stream_requests_refused_total Batches that got a refusal which shippers do not repeat.";
         let counts = self.stream_requests_refused.iter().map(|count| count.load(Relaxed));
-        family(out, head, "status", BATCH_REFUSALS.into_iter().zip(counts));
+        out.add_each(head, "status", BATCH_REFUSALS.into_iter().zip(counts));
         let head = "scribe_bulk_lines_refused_total Lines of bulk uploads that were refused.";
-        family(out, head, "code", self.bulk_lines_refused.lock().clone());
-        Ok(())
+        out.add_each(head, "code", self.bulk_lines_refused.lock().clone());
     }
 }

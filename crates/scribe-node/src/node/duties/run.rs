@@ -127,7 +127,11 @@ mod tests {
         for expected in [None, Some("failure 1"), Some("failure 2"), None] {
             assert_eq!(problems.try_recv().unwrap().as_deref(), expected);
         }
-        assert!(metrics::render(&node).contains("scribe_duty_failures_total{duty=\"sweep\"} 2\n"));
+        assert!(
+            metrics::scrape(&node)
+                .into_text()
+                .contains("scribe_duty_failures_total{duty=\"sweep\"} 2\n")
+        );
         node.shutdown().await;
     }
 
