@@ -8,6 +8,7 @@ use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{BufRead as _, BufReader, BufWriter, Seek as _, Write};
 
+use data_encoding::HEXLOWER;
 use scribe_proof::{KEY_LENGTH_MAX, Metadata};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
@@ -276,7 +277,7 @@ fn changed(found: &str) -> Error {
 }
 
 fn id_of(hasher: Sha256) -> String {
-    hasher.finalize().iter().take(ID_LENGTH / 2).map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&hasher.finalize()[..ID_LENGTH / 2])
 }
 
 fn opening_key(id: &str) -> String {

@@ -7,6 +7,7 @@ use std::io::{self, Write};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 
 use super::extent::{Malformed, is_json};
 use super::found::{Found, Unreadable};
@@ -184,7 +185,7 @@ impl Json {
         for (name, id) in [("trace_id", trace), ("span_id", span)] {
             let hex = match id {
                 Some(Message::Protobuf(id)) if id.len() > 16 => return Err(Malformed.into()),
-                Some(Message::Protobuf(id)) => id.iter().map(|one| format!("{one:02x}")).collect(),
+                Some(Message::Protobuf(id)) => HEXLOWER.encode(id),
                 Some(id) => match id.text()? {
                     id if id.bytes().all(|digit| digit.is_ascii_hexdigit()) => id.to_lowercase(),
                     id => id.into_owned(),

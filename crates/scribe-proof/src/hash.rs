@@ -8,6 +8,7 @@ use core::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use sha2::block_api::compress256;
 use sha2::{Digest as _, Sha256};
 
@@ -62,7 +63,7 @@ impl Hash {
 
     /// 64 lowercase hexadecimal digits.
     pub fn to_hex(&self) -> String {
-        hex_encode(&self.0)
+        HEXLOWER.encode(&self.0)
     }
 
     /// Standard base64 with padding, 44 characters, as in checkpoints and receipts.
@@ -89,17 +90,7 @@ impl Hash {
     /// # Errors
     /// [`HashError::Hex`] for any other text.
     pub fn from_hex(text: &str) -> Result<Hash, HashError> {
-        let mut bytes = [0_u8; 32];
-        if text.len() != 64 {
-            return Err(HashError::Hex);
-        }
-        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
-            match (hex_digit(pair[0]), hex_digit(pair[1])) {
-                (Some(high), Some(low)) => *byte = high << 4 | low,
-                _ => return Err(HashError::Hex),
-            }
-        }
-        Ok(Hash(bytes))
+        decode_hex(text).map(Hash).ok_or(HashError::Hex)
     }
 }
 
@@ -128,10 +119,7 @@ impl AsRef<[u8]> for Hash {
 
 impl fmt::Display for Hash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for byte in self.0 {
-            write!(f, "{byte:02x}")?;
-        }
-        Ok(())
+        HEXLOWER.encode_write(&self.0, f)
     }
 }
 
@@ -234,22 +222,15 @@ pub fn sha256(bytes: &[u8]) -> Hash {
     Hash(Sha256::digest(bytes).into())
 }
 
-pub(crate) fn hex_encode(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        text.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        text.push(char::from(DIGITS[usize::from(byte & 15)]));
+/// Decodes exactly `N` bytes from lowercase hexadecimal digits.
+pub(crate) fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
+    // `decode_mut` panics if the lengths do not correspond.
+    if text.len() != HEXLOWER.encode_len(N) {
+        return None;
     }
-    text
-}
-
-pub(crate) fn hex_digit(digit: u8) -> Option<u8> {
-    match digit {
-        b'0'..=b'9' => Some(digit - b'0'),
-        b'a'..=b'f' => Some(digit - b'a' + 10),
-        _ => None,
-    }
+    let mut bytes = [0; N];
+    HEXLOWER.decode_mut(text.as_bytes(), &mut bytes).ok()?;
+    Some(bytes)
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::Signer as _;
 
-use crate::hash::{hex_digit, sha256};
+use crate::hash::{decode_hex, sha256};
 use crate::note::{NoteError, Signature};
 
 /// Longest key name, in bytes.
@@ -285,13 +285,7 @@ fn parse_key<'a>(
     let (name, rest) = text.split_once('+').ok_or_else(malformed)?;
     let (id, encoded) = rest.split_once('+').ok_or_else(malformed)?;
     check_name(name)?;
-    if id.len() != 8 {
-        return Err(malformed());
-    }
-    let mut key_id = 0_u32;
-    for digit in id.bytes() {
-        key_id = key_id << 4 | u32::from(hex_digit(digit).ok_or_else(malformed)?);
-    }
+    let key_id = u32::from_be_bytes(decode_hex(id).ok_or_else(malformed)?);
     // Keys of other algorithms are longer; 4 KiB of base64 holds any that is specified.
     if encoded.len() > 4096 {
         return Err(malformed());

@@ -286,7 +286,7 @@ mod tests {
         // The vector of the format's description.
         let expected = "010000000000000004\
                         6f056e5320750d7d710179d6544ae79249981838edec9ab99e40e3cb44285b7a";
-        assert_eq!(crate::hash::hex_encode(&state.to_body()), expected);
+        assert_eq!(data_encoding::HEXLOWER.encode(&state.to_body()), expected);
         assert_eq!(State::parse(&state.to_body(), LeafIndex::new(4)), Ok(state.clone()));
         assert!(matches!(
             State::parse(&state.to_body(), LeafIndex::new(3)),

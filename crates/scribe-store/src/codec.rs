@@ -2,31 +2,31 @@
 
 use std::fmt;
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
+
 /// Bytes that print as hexadecimal.
 #[derive(Debug, Clone, Copy)]
 pub struct Hex<'a>(pub &'a [u8]);
 
 impl fmt::Display for Hex<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        HEXLOWER.encode_write(self.0, f)
     }
 }
 
 /// The text of [`Hex`].
 pub fn hex(bytes: &[u8]) -> String {
-    Hex(bytes).to_string()
+    HEXLOWER.encode(bytes)
 }
 
-/// Reads exactly `N` bytes written as hexadecimal digits.
+/// Reads exactly `N` bytes written as hexadecimal digits of either case.
 pub fn parse_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
-    // Only digits: `from_str_radix` also reads a plus sign.
-    if text.len() != 2 * N || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+    // `decode_mut` panics if the lengths do not correspond.
+    if text.len() != 2 * N {
         return None;
     }
     let mut bytes = [0; N];
-    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
-        *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-    }
+    HEXLOWER_PERMISSIVE.decode_mut(text.as_bytes(), &mut bytes).ok()?;
     Some(bytes)
 }
 

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use scribe_proof::readable;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
@@ -32,19 +33,6 @@ pub(super) fn maybe_one_line<'de, D: Deserializer<'de>>(
 )]
 pub struct HexHash(pub [u8; 32]);
 
-const DIGITS: &[u8; 16] = b"0123456789abcdef";
-
-impl HexHash {
-    fn digits(&self) -> [u8; 64] {
-        let mut digits = [0; 64];
-        for (pair, byte) in digits.as_chunks_mut::<2>().0.iter_mut().zip(self.0) {
-            pair[0] = DIGITS[usize::from(byte >> 4)];
-            pair[1] = DIGITS[usize::from(byte & 15)];
-        }
-        digits
-    }
-}
-
 impl From<scribe_proof::Hash> for HexHash {
     fn from(hash: scribe_proof::Hash) -> HexHash {
         HexHash(hash.0)
@@ -59,8 +47,7 @@ impl From<HexHash> for scribe_proof::Hash {
 
 impl fmt::Display for HexHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The digits are ASCII, so this never falls back.
-        f.write_str(std::str::from_utf8(&self.digits()).unwrap_or_default())
+        HEXLOWER.encode_write(&self.0, f)
     }
 }
 
@@ -82,27 +69,15 @@ impl FromStr for HexHash {
     type Err = NotAHash;
 
     fn from_str(text: &str) -> Result<HexHash, NotAHash> {
-        let refused = NotAHash { found: text.len() };
-        if text.len() != 64 {
-            return Err(refused);
-        }
-        // Without branches: the digits of a hash cannot be predicted.
-        let mut is_hex = true;
-        let mut digit = |byte: u8| {
-            is_hex &= byte.is_ascii_digit() | (b'a'..=b'f').contains(&byte);
-            ((byte & 15) + 9 * (byte >> 6)) & 15
-        };
-        let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
-            *byte = digit(pair[0]) << 4 | digit(pair[1]);
-        }
-        is_hex.then_some(HexHash(bytes)).ok_or(refused)
+        let hash =
+            scribe_proof::Hash::from_hex(text).map_err(|_| NotAHash { found: text.len() })?;
+        Ok(hash.into())
     }
 }
 
 impl Serialize for HexHash {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(std::str::from_utf8(&self.digits()).unwrap_or_default())
+        serializer.serialize_str(HEXLOWER.encode_mut_str(&self.0, &mut [0; 64]))
     }
 }
 

@@ -3,6 +3,8 @@
 //! PostgreSQL stores bytes that have no Unicode character, and then fails to convert them. That would stop the stream
 //! for good. So rows are read unconverted, and converted here by the server's own table.
 
+use data_encoding::HEXLOWER;
+
 use crate::error::{Error, Result};
 
 /// The byte `b` without a character becomes this plus `b`. No such encoding has a character there.
@@ -57,8 +59,7 @@ impl Charset {
     pub(super) fn utf8_sql(&self, text: &str) -> String {
         let (mut bytes, mut cases) = (Vec::new(), String::new());
         for (byte, character) in (128..).zip(self.0).filter(|(_, one)| is_stand_in(*one)) {
-            let hex: String =
-                character.to_string().bytes().map(|one| format!("{one:02x}")).collect();
+            let hex = HEXLOWER.encode(character.to_string().as_bytes());
             bytes.push(format!("chr({byte})"));
             cases += &format!(" WHEN {byte} THEN decode('{hex}', 'hex')");
         }

@@ -1,5 +1,6 @@
 //! The id of a request. It is in the answer, in a refusal's body and in the log, so that one leads to the others.
 
+use data_encoding::HEXLOWER;
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::rare;
@@ -19,9 +20,8 @@ pub(crate) fn given_id(fields: &HeaderMap, trace_id: Option<&str>) -> Option<Hea
 
 /// 16 random hexadecimal digits.
 pub(crate) fn random_id() -> HeaderValue {
-    let random = rand::random::<u64>();
-    let digits: [u8; 16] =
-        std::array::from_fn(|at| b"0123456789abcdef"[(random >> (4 * at)) as usize & 15]);
+    let mut digits = [0; 16];
+    HEXLOWER.encode_mut(&rand::random::<u64>().to_le_bytes(), &mut digits);
     HeaderValue::from_bytes(&digits).unwrap_or(HeaderValue::from_static("-"))
 }
 

@@ -1,6 +1,7 @@
 //! Converts between the node's types and the wire types. Decides nothing about the ledger.
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use scribe_client::wire::bytes::{to_base64, to_members};
 use scribe_client::wire::{
     self, EntryView, HexHash, Kind, PrevView, TransactionEntry, TransactionPlace, Version,
@@ -167,9 +168,9 @@ pub(crate) fn write_number(out: &mut Vec<u8>, mut number: u64) {
 }
 
 pub(crate) fn write_hex(out: &mut Vec<u8>, hash: &Hash) {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let pair = |byte: u8| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
-    out.extend_from_slice(hash.as_bytes().map(pair).as_flattened());
+    let mut digits = [0; 2 * Hash::LENGTH];
+    HEXLOWER.encode_mut(hash.as_bytes(), &mut digits);
+    out.extend_from_slice(&digits);
 }
 
 pub(crate) fn transaction_response(appended: &TransactionAppended) -> wire::TransactionResponse {
