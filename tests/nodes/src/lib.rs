@@ -9,5 +9,6 @@ pub mod namespaces;
 pub mod packing_support;
 pub mod peer_support;
 pub mod publishing;
+pub mod slow_disk;
 pub mod test_cluster;
 pub mod test_ledger;

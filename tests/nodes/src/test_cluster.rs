@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use scribe_node::cluster::files::{ClusterFiles, create_cluster};
@@ -13,7 +14,10 @@ use scribe_node::node::{Change, Node};
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 pub use scribe_rig::lasting_address as free_address;
+use scribe_store::store::view::index::IndexKind;
 use scribe_store::world::World;
+use scribe_store::world::disk::Disk;
+use scribe_store::world::disk::real::RealDisk;
 use tempfile::TempDir;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -28,6 +32,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct TestCluster {
     nodes: BTreeMap<u64, Node>,
     options: BTreeMap<u64, NodeOptions>,
+    /// The disk of each node that starts from now on.
+    pub disk: Arc<dyn Disk>,
     directory: TempDir,
 }
 
@@ -95,7 +101,12 @@ impl TestCluster {
         let root = directory.path().to_owned();
         let home = |id: u64| root.join(format!("node-{id}"));
         create_cluster(&members, None, &World::real(), |id| home(id).join("keys")).unwrap();
-        let mut cluster = Self { nodes: BTreeMap::new(), options: BTreeMap::new(), directory };
+        let mut cluster = Self {
+            nodes: BTreeMap::new(),
+            options: BTreeMap::new(),
+            disk: Arc::new(RealDisk),
+            directory,
+        };
         for (id, address) in members {
             let mut options = cluster.options_for(home(id), &address.raft_addr);
             change(&mut options);
@@ -192,7 +203,8 @@ impl TestCluster {
 
     /// Starts a node that may refuse to start.
     pub async fn try_start(&mut self, id: u64) -> Result<(), StartError> {
-        let node = Node::start(self.options[&id].clone()).await?;
+        let node =
+            Node::start_on(self.options[&id].clone(), self.disk.clone(), IndexKind::Fjall).await?;
         self.nodes.insert(id, node);
         Ok(())
     }

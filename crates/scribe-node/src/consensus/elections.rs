@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use openraft::ServerState;
-use openraft::error::RaftError;
+use openraft::errors::RaftError;
 use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::type_config::alias::VoteOf;
 use prost::Message as _;
@@ -151,18 +151,27 @@ impl ConsensusNode {
         }
     }
 
+    /// Whether this node ignores the lease. openraft renews the lease at each start, for the sake of reads that rely on it.
+    /// Ours do not, so a cluster that restarts need not wait.
     fn has_lost_leader(&self) -> bool {
-        let is_gone = self.elections.timer().is_leader_gone();
-        is_gone && !self.is_leader()
+        let has_none = {
+            let timer = self.elections.timer();
+            timer.is_leader_gone() || timer.messages() == 0
+        };
+        has_none && !self.is_leader()
     }
 
     pub(super) async fn answer_vote(
         &self,
         sender: NodeId,
         mut request: VoteRequest<TypeConfig>,
+        is_successor: bool,
     ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
-        // With this flag, the core ignores the lease, and still compares terms and logs.
-        request.leadership_transfer |= self.has_lost_leader() && self.voters().contains(&sender);
+        if is_successor || self.has_lost_leader() && self.voters().contains(&sender) {
+            // The core then ignores the lease of this vote, and still compares terms and logs. If it has adopted a later vote
+            // meanwhile, that vote's lease applies.
+            request.leadership_transfer_from = Some(self.core_metrics().vote);
+        }
         let began = Instant::now();
         let answer = self.raft.vote(request).await?;
         if answer.vote_granted {

@@ -48,8 +48,14 @@ pub fn raft_message(data: &[u8]) {
     };
     match kind % 9 {
         0 => {
-            let (decode, encode) = (messages::decode_vote_request, messages::encode_vote_request);
-            if let Some(request) = again(body, decode, encode)
+            let encode = |candidacy: &messages::Candidacy| {
+                let mut request = candidacy.request.clone();
+                request.leadership_transfer_from =
+                    candidacy.claims_hand_over.then_some(request.vote);
+                messages::encode_vote_request(&request)
+            };
+            if let Some(messages::Candidacy { request, .. }) =
+                again(body, messages::decode_vote_request, encode)
                 && JUDGE.vote_request(&request).is_ok()
             {
                 assert_eq!(request.vote.leader_id.voted_for, JUDGE.sender);
@@ -164,14 +170,14 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     use std::collections::{BTreeMap, BTreeSet};
 
     use openraft::raft::{
-        AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
-        VoteRequest, VoteResponse,
+        AppendEntriesRequest, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
     };
     use openraft::type_config::alias::VoteOf;
     use openraft::{Membership, StoredMembership};
     use scribe_proof::hash::Hash;
     use scribe_proof::index::{LeafIndex, TreeSize};
 
+    use super::peers::messages::AppendResponse;
     use super::raft::log_store::to_raft_id;
     use super::raft::type_config::{TypeConfig, leader_of};
     use crate::cluster::address::PeerAddress;
@@ -198,10 +204,10 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         message(3, messages::encode_transfer_response(&refused)),
     );
     for (name, answer) in [
-        ("appended", AppendEntriesResponse::Success),
-        ("partly", AppendEntriesResponse::PartialSuccess(id(5, 4))),
-        ("conflict", AppendEntriesResponse::Conflict),
-        ("higher", AppendEntriesResponse::HigherVote(vote)),
+        ("appended", AppendResponse::Success),
+        ("partly", AppendResponse::PartialSuccess(id(5, 4))),
+        ("conflict", AppendResponse::Conflict),
+        ("higher", AppendResponse::HigherVote(vote)),
     ] {
         add("raft_message", name, message(4, messages::encode_append_response(&answer)));
     }

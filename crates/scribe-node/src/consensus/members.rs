@@ -24,6 +24,8 @@ use crate::world::task::spawn;
 const WAITS_FOR_SECOND: &str = "a second voter is never added automatically: this node becomes a voter together with the next \
                                 node that joins";
 
+pub(super) const NO_COMMIT_YET: &str = "the leader has not committed an entry of its term yet";
+
 /// How long a change of the membership waits for a new leader to commit the first entry of its term.
 const FIRST_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -360,7 +362,7 @@ impl ConsensusNode {
     ///
     /// Before that commit, an earlier leader's change that this node never saw can still win. Say the joint membership of
     /// the voters A and B is committed, and a lost leader has appended B alone. If this leader commits A alone, a
-    /// majority of B can elect the lost leader again, and overwrite it. openraft does not wait by itself.
+    /// majority of B can elect the lost leader again, and overwrite it. openraft rejects such an early change instead of waiting.
     pub(super) async fn propose_change(
         &self,
         change: ChangeMembers<NodeId, PeerAddress>,
@@ -373,9 +375,7 @@ impl ConsensusNode {
         };
         let waiting = self.raft.wait(Some(FIRST_COMMIT_TIMEOUT));
         let Ok(metrics) = waiting.metrics(is_decided, "the first commit of a term").await else {
-            return Err(ConsensusError::Unavailable(
-                "the leader has not committed an entry of its term yet".to_owned(),
-            ));
+            return Err(ConsensusError::Unavailable(NO_COMMIT_YET.to_owned()));
         };
         metrics.running_state.as_ref().map_err(stopped)?;
         if metrics.state != ServerState::Leader {

@@ -42,7 +42,7 @@ impl ConsensusMetrics {
             purged: core.purged.map(|id| id.index),
             membership_config: MembershipConfig {
                 voters: membership.voter_ids().collect(),
-                learners: membership.learner_ids().collect(),
+                learners: membership.non_write_voter_ids().collect(),
             },
         }
     }

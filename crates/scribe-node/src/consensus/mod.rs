@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use addresses::Addresses;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::error::{
+use openraft::errors::{
     ChangeMembershipError, ClientWriteError, ForwardToLeader, InitializeError,
     LinearizableReadError, RaftError,
 };
@@ -42,7 +42,6 @@ use tokio::sync::{Mutex, oneshot, watch};
 
 use self::peers::floors::HelloFloors;
 use self::raft::acknowledged::Acknowledged;
-use self::raft::pipeline::WaitingReads;
 
 pub use self::peers::fetch::CatchUp;
 pub(crate) use self::peers::fetch::DiskBound;
@@ -74,8 +73,7 @@ use crate::world::task::spawn;
 /// The log target of openraft.
 pub const LOG_TARGET: &str = "openraft";
 
-/// Timers of the Raft core, in milliseconds. The defaults fit a local network and SSDs. They must exceed the 99th
-/// percentile of a sync plus a round trip; the election timeout must be ten times that.
+/// Timers of the Raft core, in milliseconds. The defaults support round trips of up to 300 ms.
 #[derive(Debug, Clone, Copy)]
 pub struct ConsensusOptions {
     /// Time between two heartbeats of a leader.
@@ -102,25 +100,14 @@ impl Default for ConsensusOptions {
 }
 
 impl ConsensusOptions {
-    /// How long a candidate waits for a vote, which takes the voter two syncs.
-    ///
-    /// openraft has one setting for this and for its shortest election timeout. Elections begin earlier in `elections.rs`.
-    pub(crate) fn vote_timeout_ms(&self) -> u64 {
+    /// The shortest timeout of openraft's own election timer, which is only a fallback for that of `elections.rs`.
+    fn fallback_timeout_ms(&self) -> u64 {
         self.election_timeout_min_ms.max(self.election_timeout_max_ms / 10 * 9)
     }
 
     /// A follower that has answered a younger message gets no heartbeat.
     fn heartbeat_gap_min_ms(&self) -> u64 {
         self.heartbeat_interval_ms * 4 / 5
-    }
-
-    /// How long a leader waits for the response to a heartbeat: 440 ms by default.
-    ///
-    /// openraft has one setting for this and for the interval, so [`ConsensusNode::send_heartbeats`] keeps the interval.
-    /// openraft demands that the gap and about 1.2 timeouts fit into the shortest election timeout.
-    fn heartbeat_timeout_ms(&self) -> u64 {
-        let room = self.election_timeout_min_ms.saturating_sub(self.heartbeat_gap_min_ms());
-        (room / 5 * 4).clamp(self.heartbeat_interval_ms, 2 * self.heartbeat_interval_ms)
     }
 }
 
@@ -221,7 +208,6 @@ pub struct ConsensusNode {
     resync: Resync,
     votes_withheld: Arc<AtomicU64>,
     acknowledged: Acknowledged,
-    reads: WaitingReads,
     /// `None` inside a `Node`, which owns the server and the store.
     own_server: Arc<Mutex<Option<Server>>>,
 }
@@ -382,9 +368,7 @@ impl ConsensusNode {
 
     /// Stops the Raft core. A node that was started by itself also closes its port and its data directory.
     pub async fn shutdown(&self) -> io::Result<()> {
-        // In a task of its own: if the caller dropped openraft's shutdown half way, later calls to the core would panic.
-        let raft = self.raft.clone();
-        let stopped = spawn(async move { raft.shutdown().await }).await;
+        let stopped = self.raft.shutdown().await;
         if let Some(server) = self.own_server.lock().await.take() {
             server.shutdown().await;
             let store = self.store.clone();
@@ -392,7 +376,7 @@ impl ConsensusNode {
                 .await
                 .map_err(io::Error::other)?;
         }
-        stopped.map_err(io::Error::other)?.map_err(|error| io::Error::other(error.to_string()))
+        stopped.map_err(|error| io::Error::other(error.to_string()))
     }
 }
 
@@ -410,9 +394,9 @@ impl ConsensusNode {
             // A log that lost what it acknowledged must not lead.
             enable_elect: !restoring,
             cluster_name: "scribe".to_owned(),
-            heartbeat_interval: options.heartbeat_timeout_ms(),
+            heartbeat_interval: options.heartbeat_interval_ms,
             heartbeat_min_interval: Some(options.heartbeat_gap_min_ms()),
-            election_timeout_min: options.vote_timeout_ms(),
+            election_timeout_min: options.fallback_timeout_ms(),
             election_timeout_max: options.election_timeout_max_ms,
             // Snapshots are lists of sealed segments, and a purge only moves a watermark. This node triggers both.
             snapshot_policy: SnapshotPolicy::Never,
@@ -420,14 +404,11 @@ impl ConsensusNode {
             install_snapshot_timeout: 60_000,
             max_payload_entries: 256,
             api_channel_size: Some(1_024),
-            // Ticks pile up here while the core waits for the state machine. A full queue would deadlock the two.
-            // The queue takes memory only for what it holds.
-            notification_channel_size: Some(1 << 28),
             purge_batch_size: 256,
             enable_pre_vote: Some(true),
-            // A leader without a majority stops its heartbeats, so that followers it still reaches can elect another.
+            // A leader without a majority stops sending, so that followers it still reaches can elect another.
             quorum_loss_probe_interval: Some(2 * options.election_timeout_max_ms),
-            backoff: "100ms 200ms 400ms ...5s".to_owned(),
+            backoff: Some("100ms 200ms 400ms ...5s".to_owned()),
             // `raft::acknowledged` judges first: the core hears only of a shorter log that resyncs. A permission for one answer
             // could be used up by an answer that was on its way.
             allow_log_reversion: Some(true),
@@ -442,7 +423,7 @@ impl ConsensusNode {
         let addresses = Addresses::default();
         let network =
             NetworkFactory::new(node_id, transport.clone(), addresses.clone(), store.log().clone());
-        let (acknowledged, reads) = (network.acknowledged(), network.reads());
+        let acknowledged = network.acknowledged();
         let stored = store.clone();
         let floors = crate::world::blocking::run(move || stored.load_floors()).await;
         for (id, floor) in floors.unwrap_or_default() {
@@ -483,7 +464,6 @@ impl ConsensusNode {
             resync,
             votes_withheld: Arc::default(),
             acknowledged,
-            reads,
             own_server: Arc::default(),
         };
         // The only voter need not wait for another leader's lease.
@@ -602,7 +582,6 @@ impl ConsensusNode {
         if let Some(reason) = self.standing().aside() {
             return Err(ConsensusError::Refused(reason));
         }
-        let _waiting = self.reads.begin();
         match self.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
             Ok((read, _)) => Ok(raft::log_store::to_store_id(read.log_id())),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
@@ -653,10 +632,10 @@ impl ConsensusNode {
         self.raft.trigger().purge_log(index.0).await.map_err(stopped)
     }
 
-    /// As leader: sends a heartbeat to each follower that has not answered lately.
-    pub(crate) async fn send_heartbeats(&self) {
-        // A core that has stopped says so through `fatal`.
-        let _ = self.raft.trigger().heartbeat().await;
+    /// How long a candidate waits for a vote, which takes the voter two syncs.
+    pub(crate) fn vote_timeout(&self) -> Duration {
+        self.transport
+            .control_timeout(Duration::from_millis(self.raft.config().election_timeout_min))
     }
 
     /// Follows whether this node leads.
@@ -822,6 +801,9 @@ fn write_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Co
                 leader: forward.leader_id,
             }
         }
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(
+            ChangeMembershipError::UncommittedLeaderLog(_),
+        )) => ConsensusError::Unavailable(members::NO_COMMIT_YET.to_owned()),
         // Two administrators at once: the second one waits.
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
             ChangeMembershipError::InProgress(_),

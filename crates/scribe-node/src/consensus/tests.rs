@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
-use openraft::error::RPCError;
+use openraft::errors::RPCError;
 use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use openraft::raft::AppendEntriesRequest;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
@@ -22,7 +22,7 @@ use scribe_proof::leaf::Leaf;
 use tempfile::TempDir;
 
 use super::raft::log_store::{entry_of, frame_of, to_raft_id};
-use super::raft::type_config::leader_of;
+use super::raft::type_config::{Payload, leader_of};
 use super::{LogStore, Proposal, StateMachine, TypeConfig};
 use crate::ledger::EntriesFrame;
 use crate::ledger::batch::BatchBuilder;
@@ -69,11 +69,7 @@ async fn the_conformance_suite_passes() {
         .unwrap();
 }
 
-fn entries_proposal(
-    term: u64,
-    first: u64,
-    keys: &[&str],
-) -> EntryPayload<Proposal, u64, super::PeerAddress> {
+fn entries_proposal(term: u64, first: u64, keys: &[&str]) -> Payload {
     let mut builder = BatchBuilder::new();
     for key in keys {
         let leaf = Leaf {
@@ -95,11 +91,7 @@ fn entries_proposal(
     }))
 }
 
-fn entry(
-    term: u64,
-    index: u64,
-    payload: EntryPayload<Proposal, u64, super::PeerAddress>,
-) -> EntryOf<TypeConfig> {
+fn entry(term: u64, index: u64, payload: Payload) -> EntryOf<TypeConfig> {
     EntryOf::<TypeConfig>::new(openraft::LogId::new(leader_of(term), index), payload)
 }
 
@@ -474,7 +466,7 @@ async fn the_core_installs_a_snapshot_and_goes_on_with_entries() {
             entries: entries[next..].to_vec(),
             leader_commit: entries.last().map(|entry| entry.log_id()),
         };
-        raft.append_entries(request).await.unwrap();
+        raft.append_entries(request).await.unwrap().unwrap();
         let mut applied = store.watch_applied();
         let end = leader.applied();
         applied.wait_for(|applied| *applied == end).await.unwrap();

@@ -115,22 +115,6 @@ impl Duty<Node> for StepDown {
     }
 }
 
-/// Sends a leader's heartbeats. The Raft core's own timer is slower, so that it waits for distant followers.
-pub(super) struct Heartbeats;
-
-impl Duty<Node> for Heartbeats {
-    const NAME: &'static str = "heartbeats";
-
-    async fn step(&mut self, node: &Node) -> Step {
-        let inner = &node.inner;
-        if !leads(&inner.base.leadership.borrow()) {
-            return Ok(Wake::once(inner.base.leadership.clone(), leads));
-        }
-        inner.base.consensus.send_heartbeats().await;
-        Ok(Wake::after(Duration::from_millis(inner.base.options.consensus.heartbeat_interval_ms)))
-    }
-}
-
 /// Stands for election when the leader is lost.
 pub(super) struct Elect;
 

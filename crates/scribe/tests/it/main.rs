@@ -56,7 +56,6 @@ mod export_erasures;
 mod export_gaps;
 mod format_later;
 mod format_level;
-mod hand_over;
 mod http_stream_bodies;
 mod kill;
 mod member;

@@ -20,6 +20,7 @@ mod cluster_full_disk;
 mod cluster_removed;
 mod cluster_repair;
 mod cluster_resync;
+mod cluster_slow_disks;
 mod cluster_stop;
 mod crash;
 mod damage;
@@ -27,6 +28,7 @@ mod damaged_tree;
 mod erasure;
 mod erasure_lasting;
 mod floors;
+mod hand_over;
 mod old_ledger;
 mod older_copies;
 mod packing;
@@ -37,5 +39,5 @@ mod rotation;
 
 use scribe_nodes::{
     archive_erasure_support, archive_support, clocks, erasure_support, files, namespaces,
-    packing_support, peer_support, publishing, test_cluster, test_ledger,
+    packing_support, peer_support, publishing, slow_disk, test_cluster, test_ledger,
 };

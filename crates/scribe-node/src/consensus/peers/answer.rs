@@ -7,11 +7,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesResponse, VoteRequest};
+use openraft::raft::VoteRequest;
 use prost::Message as _;
 
 use super::judge::{AnswerError, Judge, failed};
-use super::messages::{self, LogIdMessage, ReadIndexAnswer, SegmentRequest, kind};
+use super::messages::{
+    self, AppendRange, AppendResponse, Candidacy, LogIdMessage, ReadIndexAnswer, SegmentRequest,
+    kind,
+};
 use super::resync::Appended;
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{CallError, Lane, ProgressHandle, Wait};
@@ -73,13 +76,13 @@ impl ConsensusNode {
                 if request.vote.leader_id.term >= judge.term {
                     self.note_leader_message(sender);
                 }
-                let appended = Appended::of(&request);
+                let (appended, range) = (Appended::of(&request), AppendRange::of(&request));
                 let committed = request.leader_commit.as_ref().map_or(0, |id| id.index);
                 // Appends that wait together share a sync. Tokio must not pause this one before the core has it.
                 progress.let_next_begin();
                 let answer = tokio::task::unconstrained(self.raft.append_entries(request)).await;
-                let answer = answer.map_err(failed)?;
-                if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+                let answer = AppendResponse::from_result(answer.map_err(failed)?, range);
+                if !matches!(answer, AppendResponse::HigherVote(_)) {
                     self.contact.heard();
                     self.hear_committed(committed);
                     self.transport.heard_leader();
@@ -91,7 +94,7 @@ impl ConsensusNode {
                 Ok(parts)
             }
             kind::VOTE | kind::PRE_VOTE => {
-                let mut request = messages::decode_vote_request(&body)?;
+                let Candidacy { request, claims_hand_over } = messages::decode_vote_request(&body)?;
                 judge.vote_request(&request)?;
                 // The request may only be late, so it is no proof of a rollback.
                 if let Some(floor) =
@@ -111,9 +114,9 @@ impl ConsensusNode {
                         "the candidate lacks log entry {committed}, which is committed"
                     )));
                 }
-                request.leadership_transfer &= self.may_skip_lease(&judge, &request);
                 let answer = if kind == kind::VOTE {
-                    self.answer_vote(sender, request).await
+                    let is_successor = claims_hand_over && self.is_successor(&judge, &request);
+                    self.answer_vote(sender, request, is_successor).await
                 } else {
                     self.answer_pre_vote(sender, request).await
                 };
@@ -146,10 +149,10 @@ impl ConsensusNode {
     }
 
     /// Whether the sender of a vote request was handed leadership, so that the current lease does not count.
-    fn may_skip_lease(&self, judge: &Judge, request: &VoteRequest<TypeConfig>) -> bool {
+    fn is_successor(&self, judge: &Judge, request: &VoteRequest<TypeConfig>) -> bool {
         let allowed =
             self.hand_over.allows(judge, request) && self.voters().contains(&judge.sender);
-        if request.leadership_transfer && !allowed {
+        if !allowed {
             tracing::warn!(
                 sender = judge.sender,
                 term = request.vote.leader_id.term,

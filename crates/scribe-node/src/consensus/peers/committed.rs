@@ -1,6 +1,6 @@
 //! Committed frames that come from an archive, not from a leader.
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::VoteOf;
 
 use crate::consensus::raft::log_store::{entry_of, to_raft_id};
@@ -29,11 +29,8 @@ impl ConsensusNode {
             entries: entries.map_err(stopped)?,
             leader_commit: Some(to_raft_id(newest)),
         });
-        match answer.await.map_err(stopped)? {
-            AppendEntriesResponse::Success => Ok(()),
-            other => {
-                Err(ConsensusError::Refused(format!("the frames do not follow the log: {other}")))
-            }
-        }
+        answer.await.map_err(stopped)?.map(drop).map_err(|error| {
+            ConsensusError::Refused(format!("the frames do not follow the log: {error}"))
+        })
     }
 }

@@ -11,8 +11,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use openraft::raft::AppendEntriesRequest;
-use openraft::type_config::alias::VoteOf;
 use prost::Message as _;
 use tokio::time::Instant;
 
@@ -20,8 +18,7 @@ use super::judge::{AnswerError, Judge, failed};
 use super::messages::{self, SegmentRequest, SnapshotPageRequest, kind};
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{Lane, ProgressHandle};
-use crate::consensus::raft::log_store::to_raft_id;
-use crate::consensus::{ConsensusNode, NodeId, SnapshotManifest, TypeConfig};
+use crate::consensus::{ConsensusNode, NodeId, SnapshotManifest};
 use crate::limits;
 use crate::progress_log::ProgressLog;
 use crate::store::Missing;
@@ -161,7 +158,6 @@ impl ConsensusNode {
             }
             // More may have been committed during the fetch, and openraft stops the node for a snapshot older than that.
             judge.snapshot(&vote, list, self.core_metrics().local_committed)?;
-            ticking(progress, self.commit_own_entries(vote, list)).await?;
             let manifest = SnapshotManifest { segments: Arc::new(list.to_vec()) };
             let snapshot =
                 openraft::Snapshot { meta: manifest.meta().map_err(failed)?, snapshot: manifest };
@@ -233,30 +229,6 @@ impl ConsensusNode {
         Ok(messages::encode_snapshot_page(
             &rest[..rest.len().min(messages::SNAPSHOT_PAGE_SEGMENTS)],
         ))
-    }
-
-    /// If the log has the last entry of a snapshot, commits up to that entry as a heartbeat would, and waits for the sync.
-    /// openraft then has nothing to install.
-    ///
-    /// To install such a snapshot, openraft would move its own record of the log's end back to the end of the snapshot.
-    /// Later entries would then not be applied until the next write.
-    async fn commit_own_entries(
-        &self,
-        vote: VoteOf<TypeConfig>,
-        list: &[SealedSegment],
-    ) -> Result<(), AnswerError> {
-        if !self.has_end_of(list) {
-            return Ok(());
-        }
-        let last = list.last().map(|segment| to_raft_id(segment.last_log_id));
-        let heartbeat = AppendEntriesRequest {
-            vote,
-            prev_log_id: last,
-            entries: Vec::new(),
-            leader_commit: last,
-        };
-        // If the core knows a later leader, its response to the snapshot says so.
-        self.raft.append_entries(heartbeat).await.map(drop).map_err(failed)
     }
 
     /// A log that has the last entry of a snapshot has everything before it.

@@ -65,15 +65,14 @@ pub(crate) fn is_plausible_term(term: u64, known: u64) -> bool {
     term <= TERM_MAX && (known == 0 || term <= known.saturating_add(TERM_STEP_MAX))
 }
 
-/// Refuses an append whose commit has a later term than its vote. Both the sender and the receiver check this.
+/// Refuses an append whose commit has a later term than its vote.
 ///
 /// A follower commits all that it has from the sender, up to the commit. That is right only if the commit is in the log
-/// that the sender had in that term. But openraft reads the vote and the commit of an append at different moments. If the
-/// leader of term 1 is elected again in term 3 in between, it sends the vote of term 1 with a commit of term 3. A follower
-/// that is still in term 1 then applies entries that term 2 has overwritten.
+/// that the sender had in that term. If the leader of term 1 is elected again in term 3, and sent the vote of term 1 with a
+/// commit of term 3, a follower that is still in term 1 would apply entries that term 2 has overwritten.
 ///
 /// A term has one leader, and a log id names only the term. So it is enough to compare terms.
-pub(crate) fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Judged {
+fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Judged {
     let term = request.vote.leader_id.term;
     match request.leader_commit {
         Some(commit) if commit.leader_id.term > term => {

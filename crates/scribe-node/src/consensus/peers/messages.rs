@@ -5,7 +5,7 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{LogIdOf, VoteOf};
@@ -167,6 +167,69 @@ struct AppendResponseMessage {
     vote: Option<VoteMessage>,
 }
 
+/// A follower's response to an append. Unlike openraft's result, it does not repeat the log IDs of the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AppendResponse {
+    Success,
+    /// The follower has accepted the entries up to this one.
+    PartialSuccess(Option<LogIdOf<TypeConfig>>),
+    /// The follower does not have the entry that precedes those of the request.
+    Conflict,
+    HigherVote(VoteOf<TypeConfig>),
+}
+
+/// The log IDs before and at the end of an append. They are equal if it has no entries.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct AppendRange {
+    previous: Option<LogIdOf<TypeConfig>>,
+    pub last: Option<LogIdOf<TypeConfig>>,
+}
+
+impl AppendRange {
+    pub(crate) fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        let previous = request.prev_log_id;
+        Self { previous, last: request.entries.last().map(|entry| entry.log_id).or(previous) }
+    }
+}
+
+impl AppendResponse {
+    /// The protocol has no field for openraft's hint about a conflict.
+    pub(crate) fn from_result(result: AppendResult<TypeConfig>, range: AppendRange) -> Self {
+        match result {
+            Ok(matching) if matching == range.last => Self::Success,
+            Ok(matching) => Self::PartialSuccess(matching),
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+
+    /// # Errors
+    /// The response reports a conflict before the first log entry, where no two logs can differ.
+    pub(crate) fn into_result(
+        self,
+        range: AppendRange,
+    ) -> Result<AppendResult<TypeConfig>, MalformedMessage> {
+        Ok(match (self, range.previous) {
+            (Self::Success, _) => Ok(range.last),
+            (Self::PartialSuccess(matching), _) => Ok(matching),
+            (Self::Conflict, Some(log_id)) => Err(AppendError::Conflict { log_id, hint: None }),
+            (Self::Conflict, None) => {
+                return Err(malformed("a conflict before the first log entry"));
+            }
+            (Self::HigherVote(vote), _) => Err(AppendError::HigherVote(vote)),
+        })
+    }
+}
+
+/// A request for a vote, as it arrives.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Candidacy {
+    /// Never overrides the lease. The receiver decides that.
+    pub request: VoteRequest<TypeConfig>,
+    /// Whether the sender says that the leader has handed over to it.
+    pub claims_hand_over: bool,
+}
+
 /// A further field of the response to an append, which the Raft core does not know.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AppendAbilities {
@@ -279,17 +342,14 @@ pub(crate) fn encode_vote_request(request: &VoteRequest<TypeConfig>) -> Vec<Byte
     parts(&VoteRequestMessage {
         vote: vote_message(&request.vote),
         last_log_id: log_ids(&request.last_log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     })
 }
 
-pub(crate) fn decode_vote_request(
-    body: &[u8],
-) -> Result<VoteRequest<TypeConfig>, MalformedMessage> {
+pub(crate) fn decode_vote_request(body: &[u8]) -> Result<Candidacy, MalformedMessage> {
     let message = VoteRequestMessage::decode(body)?;
-    let mut request = VoteRequest::new(to_vote(&message.vote), message.last_log_id.map(to_log_id));
-    request.leadership_transfer = message.leadership_transfer;
-    Ok(request)
+    let request = VoteRequest::new(to_vote(&message.vote), message.last_log_id.map(to_log_id));
+    Ok(Candidacy { request, claims_hand_over: message.leadership_transfer })
 }
 
 pub(crate) fn encode_vote_response(response: &VoteResponse<TypeConfig>) -> Vec<Bytes> {
@@ -470,16 +530,16 @@ pub(crate) fn decode_append(
     Ok((request, AppendExtras { prev_chain: head.prev_chain, is_halted: head.is_halted }))
 }
 
-pub(crate) fn encode_append_response(response: &AppendEntriesResponse<TypeConfig>) -> Vec<Bytes> {
+pub(crate) fn encode_append_response(response: &AppendResponse) -> Vec<Bytes> {
     let mut message = AppendResponseMessage::default();
     match response {
-        AppendEntriesResponse::Success => {}
-        AppendEntriesResponse::PartialSuccess(id) => {
+        AppendResponse::Success => {}
+        AppendResponse::PartialSuccess(id) => {
             message.outcome = 1;
             message.partial = log_ids(id);
         }
-        AppendEntriesResponse::Conflict => message.outcome = 2,
-        AppendEntriesResponse::HigherVote(vote) => {
+        AppendResponse::Conflict => message.outcome = 2,
+        AppendResponse::HigherVote(vote) => {
             message.outcome = 3;
             message.vote = Some(vote_message(vote));
         }
@@ -487,15 +547,13 @@ pub(crate) fn encode_append_response(response: &AppendEntriesResponse<TypeConfig
     parts(&message)
 }
 
-pub(crate) fn decode_append_response(
-    body: &[u8],
-) -> Result<AppendEntriesResponse<TypeConfig>, MalformedMessage> {
+pub(crate) fn decode_append_response(body: &[u8]) -> Result<AppendResponse, MalformedMessage> {
     let message = AppendResponseMessage::decode(body)?;
     Ok(match (message.outcome, message.vote) {
-        (0, _) => AppendEntriesResponse::Success,
-        (1, _) => AppendEntriesResponse::PartialSuccess(message.partial.map(to_log_id)),
-        (2, _) => AppendEntriesResponse::Conflict,
-        (3, Some(vote)) => AppendEntriesResponse::HigherVote(to_vote(&vote)),
+        (0, _) => AppendResponse::Success,
+        (1, _) => AppendResponse::PartialSuccess(message.partial.map(to_log_id)),
+        (2, _) => AppendResponse::Conflict,
+        (3, Some(vote)) => AppendResponse::HigherVote(to_vote(&vote)),
         (other, _) => return Err(malformed(format!("append outcome {other}"))),
     })
 }

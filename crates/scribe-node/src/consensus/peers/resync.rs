@@ -10,11 +10,11 @@
 use std::time::Duration;
 
 use openraft::ServerState;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use prost::Message as _;
 
 use super::judge::{AnswerError, failed};
-use super::messages::{RestoreAnswer, kind};
+use super::messages::{AppendResponse, RestoreAnswer, kind};
 use crate::cluster::peer::Lane;
 use crate::consensus::raft::membership::{decode, decode_stored};
 use crate::consensus::{ConsensusNode, NodeId, TypeConfig};
@@ -125,17 +125,11 @@ impl ConsensusNode {
         Ok(RestoreAnswer { term: after.current_term, end })
     }
 
-    pub(crate) fn note_acknowledged(
-        &self,
-        request: Appended,
-        response: &AppendEntriesResponse<TypeConfig>,
-    ) {
+    pub(crate) fn note_acknowledged(&self, request: Appended, response: &AppendResponse) {
         let end = match response {
-            AppendEntriesResponse::Success => request.end,
-            AppendEntriesResponse::PartialSuccess(matching) => {
-                matching.map_or(0, |id| id.index + 1)
-            }
-            AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => return,
+            AppendResponse::Success => request.end,
+            AppendResponse::PartialSuccess(matching) => matching.map_or(0, |id| id.index + 1),
+            AppendResponse::Conflict | AppendResponse::HigherVote(_) => return,
         };
         self.resync.acknowledged(request.term, end);
     }

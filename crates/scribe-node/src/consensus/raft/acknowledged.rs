@@ -11,12 +11,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::LogIdOf;
 use parking_lot::Mutex;
 
 use super::log_store::to_store_id;
 use super::type_config::TypeConfig;
+use crate::consensus::peers::messages::{AppendRange, AppendResponse};
 use crate::ledger::system::NodeId;
 use crate::store::floors::Floors;
 use crate::store::segment::frame::LogId;
@@ -87,7 +88,7 @@ impl Acknowledged {
         &self,
         target: NodeId,
         request: &AppendEntriesRequest<TypeConfig>,
-        response: &AppendEntriesResponse<TypeConfig>,
+        response: &AppendResponse,
     ) -> Result<(), String> {
         let term = request.vote.leader_id.term;
         let before = request.prev_log_id.map_or(0, |id| id.index + 1);
@@ -95,14 +96,12 @@ impl Acknowledged {
         let progress = all.entry(target).or_default();
         *progress = progress.in_term(term);
         let last = match response {
-            AppendEntriesResponse::Success => {
-                request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id)
-            }
-            AppendEntriesResponse::PartialSuccess(matching) => *matching,
-            AppendEntriesResponse::Conflict if before > 0 && before <= progress.end => {
+            AppendResponse::Success => AppendRange::of(request).last,
+            AppendResponse::PartialSuccess(matching) => *matching,
+            AppendResponse::Conflict if before > 0 && before <= progress.end => {
                 return Err(progress.report_loss(target, before - 1));
             }
-            AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => None,
+            AppendResponse::Conflict | AppendResponse::HigherVote(_) => None,
         };
         if let Some(last) = last {
             progress.end = progress.end.max(last.index + 1);
@@ -199,20 +198,19 @@ pub(super) mod tests {
     #[test]
     fn follower_may_lack_only_entries_it_never_acknowledged() {
         let acknowledged = Acknowledged::default();
-        let conflict = |term, prev| {
-            acknowledged.judge(2, &request(term, prev, 0), &AppendEntriesResponse::Conflict)
-        };
+        let conflict =
+            |term, prev| acknowledged.judge(2, &request(term, prev, 0), &AppendResponse::Conflict);
         conflict(3, 9).unwrap();
-        acknowledged.judge(2, &request(3, 4, 3), &AppendEntriesResponse::Success).unwrap();
+        acknowledged.judge(2, &request(3, 4, 3), &AppendResponse::Success).unwrap();
         conflict(3, 8).unwrap();
         let lost = conflict(3, 7).unwrap_err();
         assert!(lost.contains("node 2 has lost log entry 7"), "{lost}");
         conflict(3, 2).unwrap_err();
         // Each follower counts for itself.
-        acknowledged.judge(3, &request(3, 7, 0), &AppendEntriesResponse::Conflict).unwrap();
+        acknowledged.judge(3, &request(3, 7, 0), &AppendResponse::Conflict).unwrap();
         // Another leader may have cut uncommitted entries in between.
         conflict(5, 7).unwrap();
-        let part = AppendEntriesResponse::PartialSuccess(Some(to_raft_id(LogId::new(1, 5))));
+        let part = AppendResponse::PartialSuccess(Some(to_raft_id(LogId::new(1, 5))));
         acknowledged.judge(2, &request(5, 4, 9), &part).unwrap();
         conflict(5, 6).unwrap();
         conflict(5, 5).unwrap_err();
@@ -226,7 +224,7 @@ pub(super) mod tests {
                 leader_commit: Some(to_raft_id(id(committed))),
                 ..request(term, prev, 2)
             };
-            acknowledged.judge(2, &request, &AppendEntriesResponse::Success).unwrap();
+            acknowledged.judge(2, &request, &AppendResponse::Success).unwrap();
             acknowledged.floor(2)
         };
         assert_eq!([succeed(3, 4, 5), succeed(3, 6, 20)], [Some(id(5)), Some(id(8))]);

@@ -36,6 +36,8 @@ pub struct LogStore {
     log: Log,
     /// The last entry that openraft purged. The log keeps its bytes.
     purged: Arc<Mutex<Option<LogIdOf<TypeConfig>>>>,
+    /// The last vote that openraft saved. Its mark "committed" may not be on disk yet.
+    vote: Arc<Mutex<Option<frame::Vote>>>,
     /// The last log id of each term in the readable sealed segments, which openraft asks for at start.
     sealed_terms: Arc<[frame::LogId]>,
 }
@@ -72,6 +74,7 @@ impl LogStore {
             }
         };
         Self {
+            vote: Arc::new(Mutex::new(log.vote())),
             log,
             purged: Arc::new(Mutex::new(purged.map(to_raft_id))),
             sealed_terms: sealed_terms.into(),
@@ -287,7 +290,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<VoteOf<TypeConfig>>, io::Error> {
-        Ok(self.log.vote().map(|vote| {
+        Ok(self.vote.lock().map(|vote| {
             if vote.committed {
                 VoteOf::<TypeConfig>::new_committed(vote.term, vote.node_id)
             } else {
@@ -354,17 +357,27 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<TypeConfig>) -> Result<(), io::Error> {
-        // Crash here: the old vote is on disk. No other node has been answered.
-        let (done, synced) = oneshot::channel();
         let vote = frame::Vote {
             term: vote.leader_id.term,
             node_id: vote.leader_id.voted_for,
             committed: vote.committed,
         };
-        self.log.save_vote(vote, Flushed::new(move |result| drop(done.send(result))))?;
-        synced.await.unwrap_or_else(|_| {
-            Err(io::Error::other("the writer stopped before the vote was synced"))
-        })
+        // Learning that its candidate has won adds no promise to a vote that is on disk, and the writer still saves the mark
+        // before any entry of that leader. To wait would delay the first heartbeat by two syncs on each side. On slow disks,
+        // the new leader's lease would then end before it had begun.
+        if vote.committed && self.log.vote() == Some(frame::Vote { committed: false, ..vote }) {
+            // Crash here: this node has only voted for that leader, which is how a restarted leader treats its own vote.
+            self.log.save_vote(vote, Flushed::ignore())?;
+        } else {
+            // Crash here: the old vote is on disk. No other node has been answered.
+            let (done, synced) = oneshot::channel();
+            self.log.save_vote(vote, Flushed::new(move |result| drop(done.send(result))))?;
+            synced.await.unwrap_or_else(|_| {
+                Err(io::Error::other("the writer stopped before the vote was synced"))
+            })?;
+        }
+        *self.vote.lock() = Some(vote);
+        Ok(())
     }
 
     async fn save_committed(

@@ -10,9 +10,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use openraft::type_config::alias::StoredMembershipOf;
 use openraft::{LogId, Membership, StoredMembership};
 
-use super::type_config::{CommittedLeaderId, leader_of};
+use super::type_config::{TypeConfig, leader_of};
 use crate::cluster::address::PeerAddress;
 use crate::ledger::system::NodeId;
 
@@ -99,9 +100,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Membership<NodeId, PeerAddress>, Me
 }
 
 /// Encodes a membership with the log id of the frame that set it.
-pub(crate) fn encode_stored(
-    stored: &StoredMembership<CommittedLeaderId, NodeId, PeerAddress>,
-) -> Bytes {
+pub(crate) fn encode_stored(stored: &StoredMembershipOf<TypeConfig>) -> Bytes {
     let mut out = BytesMut::new();
     match stored.log_id() {
         Some(id) => {
@@ -118,7 +117,7 @@ pub(crate) fn encode_stored(
 /// Decodes what [`encode_stored`] wrote. No bytes mean no membership yet.
 pub(crate) fn decode_stored(
     bytes: &[u8],
-) -> Result<StoredMembership<CommittedLeaderId, NodeId, PeerAddress>, MembershipError> {
+) -> Result<StoredMembershipOf<TypeConfig>, MembershipError> {
     if bytes.is_empty() {
         return Ok(StoredMembership::default());
     }
@@ -202,7 +201,7 @@ impl Reader<'_> {
 mod tests {
     use super::*;
 
-    fn sample() -> StoredMembership<CommittedLeaderId, NodeId, PeerAddress> {
+    fn sample() -> StoredMembershipOf<TypeConfig> {
         let address = |n: u64| PeerAddress {
             raft_addr: format!("10.0.0.{n}:9001"),
             http_addr: format!("10.0.0.{n}:8001"),

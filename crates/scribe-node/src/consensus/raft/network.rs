@@ -17,12 +17,12 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::stream::{BoxStream, Stream, StreamExt as _};
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::error::{
+use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf, WatchReceiverOf};
@@ -32,7 +32,7 @@ use prost::Message as _;
 
 use super::acknowledged::{Acknowledged, missed_floor};
 use super::chain::find_chain;
-use super::pipeline::{Outcome, Pipeline, Reply, WaitingReads};
+use super::pipeline::{Outcome, Pipeline, Reply};
 use super::state_machine::SnapshotManifest;
 use super::type_config::TypeConfig;
 use crate::cluster::address::PeerAddress;
@@ -40,7 +40,9 @@ use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{CallError, ConnectionPool, Lane, PeerTimeouts, RefusalCode, Wait};
 use crate::consensus::addresses::Addresses;
 use crate::consensus::peers::judge;
-use crate::consensus::peers::messages::{self, AppendAbilities, AppendExtras, kind};
+use crate::consensus::peers::messages::{
+    self, AppendAbilities, AppendExtras, AppendRange, AppendResponse, kind,
+};
 use crate::consensus::standing::OlderCopyState;
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
@@ -106,6 +108,11 @@ impl Transport {
         Wait::Deadline(self.timeouts().request())
     }
 
+    /// How long to wait for the response to a heartbeat or a vote request. openraft accepts one after its own `timeout`.
+    pub(crate) fn control_timeout(&self, timeout: Duration) -> Duration {
+        timeout.max(self.timeouts().request())
+    }
+
     fn timeouts(&self) -> PeerTimeouts {
         let pool = self.pool.as_ref();
         pool.map_or_else(PeerTimeouts::default, |pool| pool.timeouts().clone())
@@ -146,7 +153,6 @@ pub struct NetworkFactory {
     addresses: Addresses,
     log: Log,
     acknowledged: Acknowledged,
-    reads: WaitingReads,
 }
 
 /// The connection to one peer for one purpose.
@@ -165,18 +171,7 @@ impl NetworkFactory {
         addresses: Addresses,
         log: Log,
     ) -> Self {
-        Self {
-            node_id,
-            transport,
-            addresses,
-            log,
-            acknowledged: Acknowledged::default(),
-            reads: WaitingReads::default(),
-        }
-    }
-
-    pub(crate) fn reads(&self) -> WaitingReads {
-        self.reads.clone()
+        Self { node_id, transport, addresses, log, acknowledged: Acknowledged::default() }
     }
 
     pub(crate) fn acknowledged(&self) -> Acknowledged {
@@ -307,9 +302,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let parts = self.encode(&request);
-        Ok(self.append(request, parts, option.hard_ttl(), false).await?.response)
+        Ok(self.append(request, parts, option.hard_ttl(), false).await?.result)
     }
 
     fn stream_append<'s, S>(
@@ -322,7 +317,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
     {
         let (this, timeout): (&'s Self, _) = (self, option.hard_ttl());
         let mut is_first = true;
-        let results = Pipeline::new(input, this.factory.reads(), move |request, overlaps| {
+        let results = Pipeline::new(input, move |request, overlaps| {
             let parts = this.encode(&request);
             let bytes = parts.iter().map(Bytes::len).sum();
             match std::mem::take(&mut is_first) && this.lane == Lane::Replication {
@@ -346,11 +341,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let mut response = self.call_vote(kind::PRE_VOTE, &request, option.hard_ttl()).await?;
-        // A peer may name the leader that this node has only voted for. If it says that this leader was elected, openraft
-        // takes that for a newer vote, and drops the whole round with the grants that are on their way.
-        response.vote.committed = false;
-        Ok(response)
+        self.call_vote(kind::PRE_VOTE, &request, option.hard_ttl()).await
     }
 
     async fn full_snapshot(
@@ -480,7 +471,7 @@ impl Network {
             self.check_floor(vote, floor).await?;
         }
         let reply = self.send_append(request, parts, timeout, overlaps).await?;
-        let is_conflict = reply.response == AppendEntriesResponse::Conflict;
+        let is_conflict = matches!(reply.result, Err(AppendError::Conflict { .. }));
         self.check_floor(vote, acknowledged.floor_to_check(self.target, is_conflict)).await?;
         Ok(reply)
     }
@@ -499,7 +490,7 @@ impl Network {
             (self.encode(&check), Network { lane: Lane::Control, ..self.clone() });
         let wait = self.factory.transport.timeouts().request();
         let reply = Box::pin(control.send_append(check, parts, wait, false)).await?;
-        if reply.response == AppendEntriesResponse::Conflict {
+        if matches!(reply.result, Err(AppendError::Conflict { .. })) {
             let text = self.factory.acknowledged.note_rollback(self.target, floor);
             return Err(RPCError::Unreachable(Unreachable::from_string(text)));
         }
@@ -513,13 +504,9 @@ impl Network {
         timeout: Duration,
         overlaps: bool,
     ) -> Result<Reply, RPCError<TypeConfig>> {
-        // Every append and heartbeat passes here. A follower of an older release would not refuse this one.
-        if let Err(refused) = judge::check_commit(&request) {
-            return Err(RPCError::Unreachable(Unreachable::from_string(refused.to_string())));
-        }
-        // A late heartbeat is useless. Entries get their time: a deadline would never let a large value through.
+        // Entries have no deadline, because it would never let a large value through.
         let wait = match self.lane {
-            Lane::Control => Wait::Deadline(timeout),
+            Lane::Control => Wait::Deadline(self.factory.transport.control_timeout(timeout)),
             _ => self.factory.transport.progress(),
         };
         // No entries although some were asked for: a sealed entry is damaged. The error lets the core send a
@@ -540,27 +527,24 @@ impl Network {
             })
             .and_then(|body| Ok(messages::decode_append_response(&body)?))
             .and_then(|response| match &response {
-                AppendEntriesResponse::HigherVote(vote) => {
+                AppendResponse::HigherVote(vote) => {
                     self.check_vote(vote, request.vote)?;
                     Ok(response)
                 }
                 // It may have overtaken an earlier append, on a new connection. That says nothing about the follower's log.
-                AppendEntriesResponse::Conflict if overlaps => {
+                AppendResponse::Conflict if overlaps => {
                     let text = "an append arrived without the one before it".to_owned();
                     Err(Failure::Call(CallError::Lost { text }))
-                }
-                // No entry before the first one can differ.
-                AppendEntriesResponse::Conflict if request.prev_log_id.is_none() => {
-                    Err(MalformedMessage("a conflict before the first log entry".to_owned()).into())
                 }
                 _ => Ok(response),
             })
             .and_then(|response| {
+                let result = response.into_result(AppendRange::of(&request))?;
                 let judged = self.factory.acknowledged.judge(self.target, &request, &response);
                 judged.map_err(MalformedMessage)?;
-                Ok(response)
+                Ok(result)
             })
-            .map(|response| Reply { response, pipelines })
+            .map(|result| Reply { result, pipelines })
             .map_err(|failure| self.error(failure, RPCTypes::AppendEntries, timeout))
     }
 
@@ -576,7 +560,7 @@ impl Network {
             Lane::Control,
             kind,
             messages::encode_vote_request(request),
-            Wait::Deadline(timeout),
+            Wait::Deadline(self.factory.transport.control_timeout(timeout)),
         )
         .await
         .and_then(|body| Ok(messages::decode_vote_response(&body)?))

@@ -5,17 +5,16 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesOrdered, Stream, StreamExt as _};
-use openraft::error::RPCError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+use openraft::errors::RPCError;
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use openraft::type_config::alias::LogIdOf;
 
 use super::type_config::TypeConfig;
+use crate::consensus::peers::messages::AppendRange;
 use crate::limits::MIB;
 
 const APPENDS_MAX: usize = 128;
@@ -23,42 +22,17 @@ const APPENDS_MAX: usize = 128;
 const BYTES_MAX: usize = 16 * MIB;
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type Position = Option<LogIdOf<TypeConfig>>;
-pub(super) type Outcome = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+pub(super) type Outcome = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 pub(super) type Call<'a> = BoxFuture<'a, Result<Reply, RPCError<TypeConfig>>>;
 
 pub(super) struct Reply {
-    pub response: AppendEntriesResponse<TypeConfig>,
+    pub result: AppendResult<TypeConfig>,
     /// Whether the follower takes further appends while it syncs one.
     pub pipelines: bool,
 }
 
-/// Counts the reads that wait for a majority to confirm this leader.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct WaitingReads(Arc<AtomicUsize>);
-
-pub(crate) struct WaitingRead<'a>(&'a AtomicUsize);
-
-impl WaitingReads {
-    pub(crate) fn begin(&self) -> WaitingRead<'_> {
-        self.0.fetch_add(1, Ordering::SeqCst);
-        WaitingRead(&self.0)
-    }
-
-    fn any(&self) -> bool {
-        self.0.load(Ordering::SeqCst) > 0
-    }
-}
-
-impl Drop for WaitingRead<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::SeqCst);
-    }
-}
-
-struct Sent {
-    previous: Position,
-    last: Position,
+struct PendingAppend {
+    last: Option<LogIdOf<TypeConfig>>,
     bytes: usize,
 }
 
@@ -66,9 +40,8 @@ pub(super) struct Pipeline<'a, S, F> {
     /// `None` when no further append is sent.
     requests: Option<S>,
     send: F,
-    reads: WaitingReads,
     calls: FuturesOrdered<Call<'a>>,
-    sent: VecDeque<Sent>,
+    sent: VecDeque<PendingAppend>,
     pipelines: bool,
 }
 
@@ -77,9 +50,9 @@ where
     F: FnMut(Request, bool) -> (usize, Call<'a>),
 {
     /// `send` is told whether earlier appends are unanswered. It returns the length of the message, and the call.
-    pub(super) fn new(requests: S, reads: WaitingReads, send: F) -> Self {
+    pub(super) fn new(requests: S, send: F) -> Self {
         let (calls, sent) = (FuturesOrdered::new(), VecDeque::new());
-        Self { requests: Some(requests), send, reads, calls, sent, pipelines: false }
+        Self { requests: Some(requests), send, calls, sent, pipelines: false }
     }
 
     fn has_room(&self) -> bool {
@@ -88,26 +61,22 @@ where
     }
 
     fn begin(&mut self, request: Request) {
-        let previous = request.prev_log_id;
-        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        let last = AppendRange::of(&request).last;
         let (bytes, call) = (self.send)(request, !self.sent.is_empty());
-        self.sent.push_back(Sent { previous, last, bytes });
+        self.sent.push_back(PendingAppend { last, bytes });
         self.calls.push_back(call);
     }
 
-    /// What openraft hears of the oldest append. `None` if the next result will speak for it.
-    fn finish(&mut self, reply: Result<Reply, RPCError<TypeConfig>>) -> Option<Outcome> {
-        let Sent { previous, last, .. } = self.sent.pop_front()?;
+    /// Returns the outcome of the oldest append.
+    fn finish(&mut self, reply: Result<Reply, RPCError<TypeConfig>>) -> Outcome {
+        let last = self.sent.pop_front().and_then(|append| append.last);
         self.pipelines = reply.as_ref().is_ok_and(|reply| reply.pipelines);
-        let outcome = reply.map(|reply| reply.response.into_stream_result(previous, last));
+        let outcome = reply.map(|reply| reply.result);
         if !matches!(&outcome, Ok(Ok(matching)) if *matching == last) {
             (self.requests, self.calls) = (None, FuturesOrdered::new());
             self.sent.clear();
         }
-        // openraft matches responses by the last entry, so it would take this one for the next append's, too. It would then
-        // confirm a read that began after this append was sent. Another node may have become the leader by then.
-        let answers_next = self.sent.front().is_some_and(|next| next.last == last);
-        (!(answers_next && self.reads.any())).then_some(outcome)
+        outcome
     }
 }
 
@@ -122,10 +91,8 @@ where
         let this = self.get_mut();
         loop {
             // This also sends the newest append, before the next one is read.
-            while let Poll::Ready(Some(reply)) = this.calls.poll_next_unpin(context) {
-                if let Some(outcome) = this.finish(reply) {
-                    return Poll::Ready(Some(outcome));
-                }
+            if let Poll::Ready(Some(reply)) = this.calls.poll_next_unpin(context) {
+                return Poll::Ready(Some(this.finish(reply)));
             }
             let has_room = this.has_room();
             match &mut this.requests {
@@ -144,18 +111,20 @@ where
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use futures::FutureExt as _;
     use futures::channel::oneshot;
     use futures::stream::{self, BoxStream};
     use parking_lot::Mutex;
 
     use super::*;
+    use crate::consensus::peers::messages::AppendResponse;
     use crate::consensus::raft::acknowledged::tests::request;
 
     struct Link {
         results: BoxStream<'static, Outcome>,
-        unanswered: Arc<Mutex<VecDeque<oneshot::Sender<Reply>>>>,
-        reads: WaitingReads,
+        unanswered: Arc<Mutex<VecDeque<oneshot::Sender<(AppendResponse, bool)>>>>,
     }
 
     impl Link {
@@ -163,22 +132,26 @@ mod tests {
         fn new(counts: &[u64], bytes: usize) -> Link {
             let at = |at: usize| request(1, counts[..at].iter().sum(), counts[at]);
             let requests = stream::iter((0..counts.len()).map(at).collect::<Vec<_>>());
-            let (unanswered, reads) =
-                (Arc::<Mutex<VecDeque<_>>>::default(), WaitingReads::default());
+            let unanswered = Arc::<Mutex<VecDeque<_>>>::default();
             let queue = Arc::clone(&unanswered);
-            let results = Pipeline::new(requests, reads.clone(), move |_, _| {
+            let results = Pipeline::new(requests, move |request, _| {
                 let (sender, reply) = oneshot::channel();
                 queue.lock().push_back(sender);
-                (bytes, reply.map(|reply| Ok(reply.unwrap())).boxed())
+                let range = AppendRange::of(&request);
+                let call = reply.map(move |reply| {
+                    let (response, pipelines): (AppendResponse, _) = reply.unwrap();
+                    Ok(Reply { result: response.into_result(range).unwrap(), pipelines })
+                });
+                (bytes, call.boxed())
             });
-            let mut link = Link { results: results.boxed(), unanswered, reads };
+            let mut link = Link { results: results.boxed(), unanswered };
             assert!(link.results.next().now_or_never().is_none());
             link
         }
 
         /// Acknowledges one of the unanswered appends. Returns the log indexes that openraft then hears.
         fn acknowledge(&mut self, which: usize, pipelines: bool) -> Vec<u64> {
-            let reply = Reply { response: AppendEntriesResponse::Success, pipelines };
+            let reply = (AppendResponse::Success, pipelines);
             assert!(self.unanswered.lock().remove(which).unwrap().send(reply).is_ok());
             let ready = std::iter::from_fn(|| self.results.next().now_or_never().flatten());
             ready.map(|outcome| outcome.unwrap().unwrap().unwrap().index).collect()
@@ -204,21 +177,9 @@ mod tests {
         assert!(link.acknowledge(1, true).is_empty());
         assert_eq!(link.acknowledge(0, true), [2, 3]);
         assert!(link.acknowledge(1, true).is_empty());
-        let conflict = Reply { response: AppendEntriesResponse::Conflict, pipelines: true };
+        let conflict = (AppendResponse::Conflict, true);
         assert!(link.unanswered.lock().pop_front().unwrap().send(conflict).is_ok());
         let rest: Vec<_> = link.results.collect().now_or_never().unwrap();
         assert!(matches!(rest[..], [Ok(Err(_))]));
-    }
-
-    #[test]
-    fn older_response_confirms_no_read_in_the_name_of_a_later_append() {
-        let mut link = Link::new(&[1, 1, 0, 1, 0], 1);
-        link.acknowledge(0, true);
-        let reads = link.reads.clone();
-        let read = reads.begin();
-        assert!(link.acknowledge(0, true).is_empty());
-        assert_eq!(link.acknowledge(0, true), [2]);
-        drop(read);
-        assert_eq!(link.acknowledge(0, true), [3]);
     }
 }

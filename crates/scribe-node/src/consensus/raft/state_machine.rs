@@ -16,7 +16,7 @@ use scribe_proof::index::TreeSize;
 
 use super::log_store::{entry_of, frame_of, to_raft_id, to_store_id};
 use super::membership;
-use super::type_config::{AppliedOutcome, Proposal, TypeConfig};
+use super::type_config::{AppliedOutcome, Payload, Proposal, TypeConfig};
 use crate::ledger::{self, LedgerState, Outcome};
 use crate::store::damage::{corrupt, is_damage};
 use crate::store::segment::format::SealedSegment;
@@ -114,11 +114,7 @@ impl StateMachine {
         }
     }
 
-    fn apply_frame(
-        &self,
-        frame: &Frame,
-        payload: &EntryPayload<Proposal, u64, crate::consensus::PeerAddress>,
-    ) -> io::Result<AppliedOutcome> {
+    fn apply_frame(&self, frame: &Frame, payload: &Payload) -> io::Result<AppliedOutcome> {
         let applied = self.store.applied();
         let (effects, outcome) = match payload {
             EntryPayload::Blank | EntryPayload::Normal(Proposal::Roll) => {

@@ -8,7 +8,7 @@ use std::fmt;
 use openraft::impls::{
     BoxedErrorSource, InlineBatch, OneshotResponder, TokioRuntime, leader_id_std,
 };
-use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
+use openraft::{ChangeMembers, EntryPayload, Membership, OptionalSend, RaftTypeConfig};
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
@@ -30,7 +30,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, NodeId>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Proposal, NodeId, PeerAddress>;
+    type Membership = Membership<NodeId, PeerAddress>;
+    type MembershipEdit = ChangeMembers<NodeId, PeerAddress>;
+    type Payload = Payload;
     type Entry =
         openraft::Entry<<Self::LeaderId as openraft::vote::RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = TokioRuntime;
@@ -45,10 +47,12 @@ impl RaftTypeConfig for TypeConfig {
     type ErrorSource = BoxedErrorSource;
 }
 
+/// The content of a log entry.
+pub(crate) type Payload = EntryPayload<Proposal, Membership<NodeId, PeerAddress>>;
+
 /// What a leader proposes. Cloning counts references; the bytes are encoded once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proposal {
-    /// A batch of entries from the sequencer of `sequencing_term`.
     /// A frame of entries, as its sequencer made it.
     Entries(EntriesFrame),
     /// A tree head that a majority of voters agreed on.
@@ -107,7 +111,7 @@ pub enum AppliedOutcome {
 }
 
 /// openraft's id of a term's committed leader: the term itself.
-pub(crate) type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;
+type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;
 
 pub(crate) fn leader_of(term: u64) -> CommittedLeaderId {
     CommittedLeaderId::new(term)

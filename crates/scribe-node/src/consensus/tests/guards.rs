@@ -1,4 +1,4 @@
-//! The guards against known faults of the pinned openraft (decision 1). Node 1 is real, and the test plays its peers.
+//! What we rely on in openraft, and our checks around it (decision 1). Node 1 is real, and the test plays its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use openraft::storage::RaftLogStorage as _;
 use openraft::type_config::alias::{EntryOf, LogIdOf, VoteOf};
 use openraft::{EntryPayload, Membership, RaftSnapshotBuilder as _};
-use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::{a_leader, a_long_log, append, apply, entries_proposal, entry, open, open_small};
@@ -21,15 +21,16 @@ use crate::cluster::peer::{
     CallError, ConnectionPool, Handler, Lane, PeerOptions, PeerTimeouts, RefusalCode, RemoteError,
     Request, Response, Security, Server, Wait,
 };
-use crate::consensus::peers::messages::{self, AppendAbilities, kind};
+use crate::consensus::peers::messages::{self, AppendAbilities, AppendResponse, kind};
 use crate::consensus::raft::log_store::to_raft_id;
 use crate::consensus::raft::network::NetworkFactory;
 use crate::consensus::{
-    ConsensusError, ConsensusNode, ConsensusOptions, LogStore, NodeId, PeerAddress, StateMachine,
-    Transport, TypeConfig,
+    ConsensusError, ConsensusNode, ConsensusOptions, LogStore, NodeId, PeerAddress, Proposal,
+    ProposalResult, StateMachine, Transport, TypeConfig,
 };
 use crate::limits;
 use crate::store::Store;
+use crate::store::log::Flushed;
 use crate::store::segment::frame::LogId;
 use crate::world::net::TcpListener;
 
@@ -121,7 +122,7 @@ where
 }
 
 fn success() -> Vec<Bytes> {
-    let mut parts = messages::encode_append_response(&AppendEntriesResponse::Success);
+    let mut parts = messages::encode_append_response(&AppendResponse::Success);
     parts.extend(messages::parts(&AppendAbilities { pipelines: true }));
     parts
 }
@@ -164,7 +165,7 @@ impl Follower {
             Default::default(),
         );
         let body = self.call(Lane::Replication, kind::APPEND, parts).await?;
-        assert!(messages::decode_append_response(&body).unwrap().is_success());
+        assert_eq!(messages::decode_append_response(&body).unwrap(), AppendResponse::Success);
         Ok(())
     }
 
@@ -212,52 +213,11 @@ async fn follower_applies_no_overwritten_entry_for_a_commit_of_a_later_term() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commit_of_a_later_term_is_sent_on_no_path() {
-    // A follower of an older release: it takes every append.
-    let commits = Arc::new(Mutex::new(Vec::new()));
-    let received = Arc::clone(&commits);
-    let respond = move |request: Request| {
-        received.lock().push(messages::decode_append(request.body).unwrap().0.leader_commit);
-        Some(success())
-    };
-    let (_server, address) = serve(2, MockPeer { delay: Duration::ZERO, respond }).await;
-    let directory = tempfile::tempdir().unwrap();
-    let store = open(directory.path());
-    let mut factory = NetworkFactory::new(1, transport(), Default::default(), store.log().clone());
-    let mut replication = factory.new_client(2, &address).await;
-    let mut heartbeat = factory.new_heartbeat_client(2, &address).await;
-
-    let request = |entries: Vec<EntryOf<TypeConfig>>, leader_commit| Append {
-        vote: Vote::new_committed(2, 1),
-        prev_log_id: id(1, 0),
-        entries,
-        leader_commit,
-    };
-    let valid = || request(Vec::new(), id(2, 5));
-    let stale = || request(Vec::new(), id(3, 6));
-    // So long that it is first sent without its entries of earlier terms.
-    let long = request(vec![entry(1, 1, entries_proposal(1, 0, &["key"; 200]))], id(3, 6));
-    let option = || RPCOption::new(TIMEOUT);
-
-    let mut sent = vec![replication.append_entries(stale(), option()).await.is_ok()];
-    for requests in [vec![valid(), valid(), stale()], vec![long]] {
-        let outcomes = replication.stream_append(stream::iter(requests), option()).await.unwrap();
-        sent.extend(outcomes.map(|outcome| outcome.is_ok()).collect::<Vec<_>>().await);
-    }
-    let outcomes = heartbeat.stream_append(stream::iter([stale()]), option()).await.unwrap();
-    sent.extend(outcomes.map(|outcome| outcome.is_ok()).collect::<Vec<_>>().await);
-
-    assert_eq!(*commits.lock(), [id(2, 5), id(2, 5)]);
-    assert_eq!(sent, [false, true, true, false, false, false]);
-    store.shutdown();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn membership_stays_until_the_leader_has_committed_in_its_term() {
     // This voter elects node 1 and responds to its heartbeats, but takes no entries.
     let respond = |request: Request| {
         if request.kind == kind::VOTE {
-            let vote = messages::decode_vote_request(&request.body).unwrap().vote;
+            let vote = messages::decode_vote_request(&request.body).unwrap().request.vote;
             return Some(vote_response(vote, true));
         }
         messages::decode_append(request.body).unwrap().0.entries.is_empty().then(success)
@@ -359,6 +319,173 @@ async fn snapshot_that_ends_inside_the_log_holds_up_no_later_entry() {
     leader.shutdown();
 }
 
+/// Keeps the log's writer from syncing anything further, until the result is dropped.
+async fn hold_writer(store: &Store) -> std::sync::mpsc::Sender<()> {
+    let ((release, released), (holds, held)) = (std::sync::mpsc::channel(), oneshot::channel());
+    let wait = Flushed::new(move |_| {
+        holds.send(()).unwrap();
+        released.recv().unwrap_err();
+    });
+    store.log().save_vote(store.log().vote().unwrap(), wait).unwrap();
+    held.await.unwrap();
+    release
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn snapshot_of_entries_in_the_log_is_confirmed_only_after_their_sync() {
+    let entries = a_long_log();
+    let leader_directory = tempfile::tempdir().unwrap();
+    let (leader, mut leading) = a_leader(leader_directory.path(), &entries).await;
+    let built = leading.build_snapshot().await.unwrap();
+    let end = built.meta.last_log_id.unwrap();
+    let (synced, unsynced) = entries.split_at(end.index as usize);
+    // openraft installs nothing if the follower knows that the entries are committed.
+    for committed in [None, Some(end)] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open_small(directory.path());
+        let follower = Follower::start(&store).await;
+        follower.append(3, None, synced.to_vec(), None).await.unwrap();
+        let held = hold_writer(&store).await;
+
+        let previous = synced.last().map(|entry| entry.log_id);
+        let appended = follower.append(3, previous, unsynced.to_vec(), committed);
+        let offered = async {
+            let waiting = follower.node.raft.wait(Some(TIMEOUT));
+            waiting.log_index_at_least(Some(end.index), "the append").await.unwrap();
+            let vote = Vote::new_committed(3, 2);
+            let offer = messages::encode_snapshot_offer(&vote, "", &built.snapshot.segments);
+            follower.call(Lane::Bulk, kind::SNAPSHOT, offer).await.unwrap();
+            store.log().flushed().map(to_raft_id)
+        };
+        // Time passes here so that a response that does not wait for the sync can arrive.
+        let released = tokio::time::sleep(Duration::from_millis(500)).map(|()| drop(held));
+        let (appended, flushed, ()) = tokio::join!(appended, offered, released);
+        appended.unwrap();
+        assert!(flushed >= Some(end), "{flushed:?} with {committed:?} committed");
+        follower.stop().await;
+        store.shutdown();
+    }
+    leader.shutdown();
+}
+
+/// A voter that grants each vote, and passes each append to the test, which decides when it succeeds.
+struct HeldVoter(mpsc::UnboundedSender<HeldAppend>);
+
+struct HeldAppend {
+    lane: Lane,
+    request: Append,
+    release: oneshot::Sender<()>,
+}
+
+impl Handler for HeldVoter {
+    fn admit(&self, _: NodeId) -> Result<(), (RefusalCode, String)> {
+        Ok(())
+    }
+
+    fn handle(&self, message: Request) -> BoxFuture<'static, Result<Response, RemoteError>> {
+        if message.kind == kind::VOTE {
+            let vote = messages::decode_vote_request(&message.body).unwrap().request.vote;
+            return Box::pin(std::future::ready(Ok(Response { parts: vote_response(vote, true) })));
+        }
+        let (release, released) = oneshot::channel();
+        let request = messages::decode_append(message.body).unwrap().0;
+        drop(self.0.send(HeldAppend { lane: message.lane, request, release }));
+        Box::pin(async move {
+            message.progress.let_next_begin();
+            let not_now = |_| RemoteError { code: code::UNAVAILABLE, text: "not now".to_owned() };
+            released.await.map(|()| Response { parts: success() }).map_err(not_now)
+        })
+    }
+
+    fn body_length_max(&self, _: Lane, _: u8) -> usize {
+        limits::MIB
+    }
+}
+
+/// The next append of the replication stream. The heartbeats before it fail.
+async fn next_append(appends: &mut mpsc::UnboundedReceiver<HeldAppend>) -> HeldAppend {
+    loop {
+        let append = timeout(TIMEOUT, appends.recv()).await.unwrap().unwrap();
+        if append.lane == Lane::Replication {
+            return append;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_response_confirms_no_read_in_the_name_of_a_later_append() {
+    let (sender, mut appends) = mpsc::unbounded_channel();
+    let (_server, address) = serve(2, HeldVoter(sender)).await;
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    commit_voters(&store, &[(2, &address)]).await;
+    let node = start(&store, transport()).await;
+    node.raft.trigger().elect(false).await.unwrap();
+    loop {
+        let append = next_append(&mut appends).await;
+        append.release.send(()).unwrap();
+        if append.request.leader_commit == id(1, 1) {
+            break;
+        }
+    }
+
+    // Two appends are in flight when the read begins.
+    let mut in_flight = Vec::new();
+    let mut proposals = Vec::new();
+    for _ in 0..2 {
+        proposals.push(node.propose(Proposal::Roll, 1).await);
+        in_flight.push(next_append(&mut appends).await);
+        assert_eq!(in_flight.last().unwrap().request.entries.len(), 1);
+    }
+    let mut read = Box::pin(node.read_index());
+    assert!((&mut read).now_or_never().is_none());
+    node.raft.with_raft_state(|_| ()).await.unwrap();
+
+    // The commit of the first is sent in a third append, which ends with the same log ID as the second.
+    in_flight.remove(0).release.send(()).unwrap();
+    let third = next_append(&mut appends).await;
+    assert_eq!((third.request.prev_log_id, third.request.entries.len()), (id(1, 3), 0));
+    in_flight.remove(0).release.send(()).unwrap();
+    assert!(matches!(proposals[1].result().await, ProposalResult::Applied(_)));
+    node.raft.with_raft_state(|_| ()).await.unwrap();
+    assert!(
+        (&mut read).now_or_never().is_none(),
+        "the voter has not responded since the read began"
+    );
+
+    drop(third);
+    let respond = async {
+        while let Some(append) = appends.recv().await {
+            let _ = append.release.send(());
+        }
+    };
+    tokio::select! {
+        confirmed = timeout(TIMEOUT, read) => drop(confirmed.unwrap().unwrap()),
+        () = respond => unreachable!("the voter is running"),
+    }
+    node.shutdown().await.unwrap();
+    store.shutdown();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_vote_that_promises_more_waits_for_its_sync() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let mut log = LogStore::new(store.log().clone());
+    log.save_vote(&Vote::new(2, 3)).await.unwrap();
+    let held = hold_writer(&store).await;
+    for (vote, waits) in [
+        (Vote::new_committed(2, 3), false),
+        (Vote::new_committed(2, 4), true),
+        (Vote::new(3, 3), true),
+        (Vote::new_committed(4, 3), true),
+    ] {
+        assert_eq!(log.save_vote(&vote).now_or_never().is_none(), waits, "{vote}");
+    }
+    drop(held);
+    store.shutdown();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pre_vote_outlasts_a_refusal_that_names_the_last_leader() {
     // Node 3 won term 2, and has restarted since. Node 2 still follows it. Node 1 voted for it, and heard no more.
@@ -392,19 +519,6 @@ async fn call_after_a_dropped_shutdown_fails_without_a_panic() {
     assert!(node.shutdown().now_or_never().is_none());
     timeout(TIMEOUT, node.fatal()).await.unwrap();
     assert!(matches!(node.is_initialized().await, Err(ConsensusError::Stopped(_))));
-    node.shutdown().await.unwrap();
-    store.shutdown();
-}
-
-#[tokio::test]
-async fn core_has_room_for_a_month_of_ticks() {
-    let directory = tempfile::tempdir().unwrap();
-    let store = open(directory.path());
-    let node = start(&store, Transport::default()).await;
-    let config = node.raft.config();
-    // openraft ticks about five times in a heartbeat interval.
-    let ticks = 30 * 86_400_000 / config.heartbeat_interval * 5;
-    assert!(config.notification_channel_size >= Some(ticks));
     node.shutdown().await.unwrap();
     store.shutdown();
 }

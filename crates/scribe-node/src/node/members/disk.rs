@@ -48,7 +48,7 @@ impl Members {
         let Some(round_trip) = join_all(asked).await.into_iter().max() else {
             return Duration::MAX;
         };
-        let timeout = Duration::from_millis(self.base.options.consensus.vote_timeout_ms());
+        let timeout = self.base.consensus.vote_timeout();
         FAST_SYNC.max(timeout.saturating_sub(round_trip) / 2)
     }
 
@@ -85,7 +85,7 @@ async fn problem<F: Future<Output = io::Result<Duration>>>(
                     return None;
                 }
                 format!(
-                    "its disk takes {} ms for a sync, and at its distance an election allows {} ms: use a faster disk, or raise `election_timeout_*`",
+                    "its disk takes {} ms for a sync, and at its distance an election allows {} ms: use a faster disk, or raise `peer_request_timeout`",
                     took.as_millis(),
                     allowed.as_millis()
                 )

@@ -424,7 +424,6 @@ impl Node {
             self.start_duty(waiting::Report::default());
             self.start_in(|node| &node.inner.rotation, rotation::FetchKeys::default());
             self.start_duty(leading::StepDown::default());
-            self.start_duty(leading::Heartbeats);
             self.start_duty(leading::Elect);
             self.start_duty(super::duties::floors::KeepFloors::default());
             self.start_duty(background::WatchReplication::new());

@@ -1,6 +1,4 @@
-//! A leader names its successor, which has just died. The Raft library cannot cancel a hand-over (decision 1).
-
-use std::time::Duration;
+//! A leader names its successor, which has just died.
 
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{publish, put};
@@ -31,7 +29,7 @@ async fn other_voter_takes_over_from_a_dead_successor() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restart_of_the_old_leader_ends_a_hand_over_that_no_voter_takes() {
+async fn old_leader_resumes_after_a_hand_over_that_no_voter_takes() {
     let mut cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
     let [successor, other] = cluster.all_but(leader)[..] else { panic!("three voters") };
@@ -43,12 +41,6 @@ async fn restart_of_the_old_leader_ends_a_hand_over_that_no_voter_takes() {
     });
     cluster.start(other).await;
     hand_over_to_dead_node(&mut cluster, leader, successor).await;
-
-    // The passage of time is tested: the old leader does not resume after its own timers have expired.
-    let write = cluster.node(leader).append(put("during", "value"));
-    let outcome = tokio::time::timeout(Duration::from_secs(5), write).await;
-    assert!(!matches!(outcome, Ok(Ok(_))), "{outcome:?}");
-    cluster.stop(leader).await;
-    cluster.start(leader).await;
     expect_writes(&cluster, leader).await;
+    assert!(cluster.node(leader).health().is_leader);
 }
