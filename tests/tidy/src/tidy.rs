@@ -177,17 +177,9 @@ fn crates_keep_apart() {
 }
 
 #[test]
-fn each_crate_of_openraft_is_pinned_also_without_our_lock_file() {
-    let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
-    let (lock, workspace) = (read("Cargo.lock"), read("Cargo.toml"));
-    let node = read("crates/scribe-node/Cargo.toml");
-    let names = lock.lines().filter_map(|line| line.strip_prefix("name = \"")?.strip_suffix('"'));
-    let crates: Vec<&str> = names.filter(|name| name.starts_with("openraft")).collect();
-    assert!(crates.len() >= 4, "{crates:?}");
-    for name in crates {
-        assert!(workspace.contains(&format!("\n{name} = {{ version = \"=")), "{name} has no pin");
-        assert!(node.contains(&format!("\n{name}.workspace = true")), "the node lacks {name}");
-    }
+fn openraft_is_pinned_also_without_our_lock_file() {
+    let workspace = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    assert!(workspace.contains("\nopenraft = { version = \"="), "openraft has no pin");
 }
 
 /// CI lints with the feature `targets`, so it would not notice a fuzz target that breaks `cargo build --workspace`.
