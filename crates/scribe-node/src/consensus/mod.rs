@@ -91,9 +91,9 @@ impl Default for ConsensusOptions {
     fn default() -> Self {
         Self {
             heartbeat_interval_ms: 250,
-            // An election begins after 1.5 s of silence. Even after a split vote, writes go on within 5 s.
+            // An election begins after 1 s of silence. Even after a split vote, writes go on within 5 s.
             election_timeout_min_ms: 750,
-            election_timeout_max_ms: 1_500,
+            election_timeout_max_ms: 1_000,
             snapshot_bytes_per_second: 0,
         }
     }

@@ -122,12 +122,11 @@ settings! {
     "heartbeat_interval", Kind::Duration(10, 60_000), "250ms", tuning = true,
         "interval between the leader's heartbeats",
         heartbeat_interval_ms: u64 = number;
-    // An election begins when the leader has been silent for its lease, or for both timeouts if a timer is set.
-    // Shorter ones would make elections of the half-second syncs that shared disks have.
+    // Heartbeats can be 450 ms apart, so a shorter lease would leave little room for a round trip of 300 ms.
     "election_timeout_min", Kind::Duration(20, HOUR_MS), "750ms", tuning = true,
         "time that an election may take before another one begins; it doubles after a failure",
         election_timeout_min_ms: u64 = election_timeout_min;
-    "election_timeout_max", Kind::Duration(20, HOUR_MS), "1500ms", tuning = true,
+    "election_timeout_max", Kind::Duration(20, HOUR_MS), "1s", tuning = true,
         "length of the lease: how long followers wait for an unresponsive leader before they elect another",
         election_timeout_max_ms: u64 = election_timeout_max;
     "peer_connect_timeout", Kind::Duration(50, 60_000), "2s", tuning = true,
