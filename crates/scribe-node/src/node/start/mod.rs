@@ -80,6 +80,62 @@ struct RaftPort {
     options: PeerOptions,
 }
 
+/// The state of the directories before this start has written to the log.
+#[derive(Clone, Copy)]
+struct StartConditions {
+    is_alone: bool,
+    /// The log is empty, and the node has not joined an existing cluster.
+    began_ledger: bool,
+    was_restored: bool,
+}
+
+impl StartConditions {
+    fn of(options: &NodeOptions, Opened { store, files, .. }: &Opened) -> Self {
+        let is_new = store.log().last().is_none() && store.applied().last_log_id.is_none();
+        Self {
+            is_alone: files.is_none(),
+            began_ledger: is_new && files.as_ref().is_none_or(|files| !files.joined),
+            was_restored: restore::is_pending(options),
+        }
+    }
+}
+
+/// The archives to which this node may evict segments.
+struct Archives {
+    /// The archive that this node uploads to. `None` if it has none, or only reads it.
+    own: Option<Arc<Archive>>,
+    /// The archive that a read replica follows.
+    followed: Option<Arc<Archive>>,
+}
+
+impl Archives {
+    fn new(options: &NodeOptions, background: &Arc<Background>) -> Self {
+        let new_archive = |options| Arc::new(Archive::new(options, Arc::clone(background)));
+        let own = match &options.archive {
+            // An offline command, and a restored node that may not write yet, only read the archive.
+            Some(archive) if !options.importing && !restore::is_pending(options) => {
+                Some(new_archive(archive.clone()))
+            }
+            _ => None,
+        };
+        // A read replica also evicts segments. Everything that it has came from the archive.
+        let followed =
+            options.follow.as_ref().and_then(|follow| options.archive_at(&follow.bucket));
+        let followed = followed.cloned().map(new_archive);
+        followed.iter().for_each(|archive| archive.reached(TreeSize::new(u64::MAX)));
+        Self { own, followed }
+    }
+}
+
+/// The running parts from which a node is assembled.
+struct Core {
+    base: Arc<Base>,
+    disk_room: Arc<DiskRoom>,
+    archives: Archives,
+    /// Whether the node compares its log with its peers, its archive and its witnesses after the start.
+    takes_first_look: bool,
+}
+
 impl Node {
     /// Starts a node. If it runs alone, it then leads and has written the first entries. A member then listens to its
     /// peers.
@@ -176,118 +232,54 @@ impl Node {
         consensus: ConsensusNode,
         port: Option<RaftPort>,
     ) -> Result<Self, StartError> {
-        let Opened { remote, store, open_report, node_id, keys, key_lock, files } = opened;
-        let own_address = PeerAddress {
-            raft_addr: options.raft_addr.clone(),
-            http_addr: options.http_addr.clone(),
-        };
-        let alone = files.is_none();
+        let (store, keys) = (opened.store.clone(), Arc::clone(&opened.keys));
         let owner =
             Owner { origin: keys.origin.clone(), cluster_id: store.log().identity().cluster_id };
-        let follow = options.follow.clone();
-        let is_new = store.log().last().is_none() && store.applied().last_log_id.is_none();
-        let was_restored = restore::is_pending(&options);
-        let began_ledger = is_new && files.as_ref().is_none_or(|files| !files.joined);
-        if alone && follow.is_none() {
-            if !consensus.is_initialized().await? {
-                let members = BTreeMap::from([(node_id, own_address.clone())]);
-                consensus.initialize(members).await?;
-            }
-            let voters = consensus.voters();
-            // Empty in a new group.
-            if voters.iter().any(|id| *id != node_id) {
-                return Err(StartError::Identity {
-                    rule: format!(
-                        "`{}` holds the data of node {node_id} of a cluster with the voters {voters:?}, but `{}` is not \
-                         that node's key directory",
-                        options.data_dir.display(),
-                        options.key_dir.display()
-                    ),
-                    hint: "a copy of a member's data is no node: join with empty directories and a token, or begin a new \
-                           ledger with it (`scribe export`, then `scribe import`)"
-                        .to_owned(),
-                });
-            }
-            // A leader that has applied an entry of its own term has applied everything before.
-            consensus.wait_leading(RECOVERY_TIMEOUT).await?;
-            // An import is checked at its end.
-            if !options.importing && !check_keys(&options, &store, &keys)? {
-                keys.withhold_without_record(&options.key_dir);
-            }
+        let conditions = StartConditions::of(&options, &opened);
+        if conditions.is_alone && options.follow.is_none() {
+            lead_alone(&options, opened.node_id, &store, &keys, &consensus).await?;
         }
         restore::take_over_archive(&options, &store, &consensus, &keys, &owner).await?;
-        let disk_room = Arc::new(DiskRoom::new(options.disk_reserve_bytes));
-        let time = LedgerTime::new(options.world.clone());
-        let rules = CurrentRules::new(store.clone());
-        let (sequencer, sequencer_task) = Sequencer::start(
-            consensus.clone(),
-            store.clone(),
-            time.clone(),
-            Arc::clone(&disk_room),
-            rules.clone(),
-        );
-        let preparer = Preparer::new(options.world.clone(), options.value_length_max);
-        let background = Arc::new(Background::start().map_err(StartError::Thread)?);
-        let new_archive = |options| Arc::new(Archive::new(options, Arc::clone(&background)));
-        // An offline command, and a restored node that may not write yet, only read the archive.
-        let keeps_archive = |_: &_| !options.importing && !restore::is_pending(&options);
-        let archive = options.archive.clone().filter(keeps_archive).map(new_archive);
-        // A copy for reading evicts, too. All that it has came from the archive.
-        let followed = follow.as_ref().and_then(|follow| options.archive_at(&follow.bucket));
-        let followed = followed.cloned().map(new_archive);
-        followed.iter().for_each(|archive| archive.reached(TreeSize::new(u64::MAX)));
-        let has_sources = !alone || archive.is_some() || !options.witnesses.is_empty();
-        let takes_first_look = has_sources && !options.importing && follow.is_none();
-        // A node that begins its own ledger has no history to be a copy of, so its writes need not wait.
-        if takes_first_look && !(alone && began_ledger) {
-            consensus.standing().set_first_look(FirstLook::Expected);
+        let core = start_core(options, store, keys, consensus, conditions)?;
+        let remote = opened.remote.clone();
+        let node = Self::assemble(&core, opened, conditions, port.as_ref());
+        node.start_storage_duties(&core.archives, remote, owner);
+        if let Err(error) = node.begin_serving(port).await {
+            // A duty holds the node during its step, so dropping the handle would leave the key directory locked.
+            node.close().await;
+            return Err(error);
         }
-        let (publisher, publisher_task) = Publisher::start(
-            consensus.clone(),
-            store.clone(),
-            Arc::clone(&keys),
-            options.key_dir.clone(),
-            options.world.with_clock(Arc::new(time.clone())),
-            Duration::from_millis(options.publish_interval_ms),
-            options.witnesses.clone(),
-            LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size),
-            ArchiveRule::new(archive.clone(), options.importing),
-            Sorting::new(store.clone(), background, options.disk_reserve_bytes),
-        );
-        let tasks = Tasks::default();
-        tasks.adopt("sequencer", sequencer_task);
-        tasks.adopt("publisher", publisher_task);
-        let tls = port.as_ref().and_then(|port| match &port.options.security {
+        if core.takes_first_look {
+            node.start_first_look();
+        }
+        node.start_remaining_duties(core.archives.own);
+        Ok(node)
+    }
+
+    /// Builds the node's components, each after those that it depends on.
+    fn assemble(
+        core: &Core,
+        opened: Opened,
+        conditions: StartConditions,
+        port: Option<&RaftPort>,
+    ) -> Self {
+        let Core { base, disk_room, archives, .. } = core;
+        let Opened { remote, open_report, key_lock, files, .. } = opened;
+        let tls = port.and_then(|port| match &port.options.security {
             Security::Tls(identity) => Some(Arc::clone(identity)),
             Security::Plain => None,
         });
-        let base = Arc::new(Base {
-            barrier: ReadBarrier::start(consensus.clone()),
-            leadership: consensus.leadership(),
-            store,
-            consensus,
-            sequencer,
-            preparer,
-            publisher,
-            rules,
-            lease: Lease::new(),
-            keys,
-            time,
-            tasks,
-            options,
-            is_alone: alone,
-        });
         let inner = Arc::new_cyclic(|own: &Weak<Inner>| {
-            let base = || Arc::clone(&base);
+            let base = || Arc::clone(base);
             let members = Members::new(base(), Weak::<Inner>::clone(own), files, tls);
             let reading = Reading::new(base(), members.clone());
             let archiving = Archiving::new(
                 base(),
                 members.clone(),
-                archive.clone(),
-                remote.clone(),
-                began_ledger,
-                was_restored,
+                archives.own.clone(),
+                remote,
+                conditions.began_ledger,
+                conditions.was_restored,
             );
             let proofs = Proofs::new(base(), members.clone(), reading.clone());
             let writing = Writing::new(base(), proofs.clone());
@@ -314,7 +306,7 @@ impl Node {
                 packing,
                 key_lock: Mutex::new(Some(key_lock)),
                 open_report,
-                disk_room,
+                disk_room: Arc::clone(disk_room),
                 is_disk_stalled: AtomicBool::new(false),
                 saving_floors: Arc::default(),
                 stalled_for: Mutex::default(),
@@ -326,80 +318,81 @@ impl Node {
                 raft_server: Mutex::new(None),
             }
         });
-        let node = Self { inner };
-        node.start_duty(background::WatchSpace);
-        node.start_duty(background::Purge);
-        if !node.base().options.importing {
+        Self { inner }
+    }
+
+    /// Starts the duties that must be running before peers can reach this node.
+    fn start_storage_duties(&self, archives: &Archives, remote: Option<Arc<Remote>>, owner: Owner) {
+        self.start_duty(background::WatchSpace);
+        self.start_duty(background::Purge);
+        if !self.base().options.importing {
             // Before any eviction, which asks whether a segment keeps its columns.
-            let columns = KeepColumns::new(&node.inner.reading);
-            node.start_in(|node| &node.inner.reading, columns);
+            let columns = KeepColumns::new(&self.inner.reading);
+            self.start_in(|node| &node.inner.reading, columns);
         }
-        if let Some(archive) = &archive {
-            node.start_in(|node| &node.inner.archiving, upload::NoteWaits(Arc::clone(archive)));
-            node.start_in(
+        if let Some(archive) = &archives.own {
+            self.start_in(|node| &node.inner.archiving, upload::NoteWaits(Arc::clone(archive)));
+            self.start_in(
                 |node| &node.inner.archiving,
                 upload::Upload::new(Arc::clone(archive), owner),
             );
         }
-        if let (Some(archive), Some(remote)) = (archive.clone().or(followed), remote) {
-            node.start_in(
+        if let (Some(archive), Some(remote)) =
+            (archives.own.clone().or(archives.followed.clone()), remote)
+        {
+            self.start_in(
                 |node| &node.inner.archiving,
-                evict::Evict::new(&node.inner.archiving, archive, remote),
+                evict::Evict::new(&self.inner.archiving, archive, remote),
             );
         }
-        if !node.base().options.importing {
+        if !self.base().options.importing {
             // After the eviction, and before a leader can offer a snapshot.
-            node.start_in(
+            self.start_in(
                 |node| &node.inner.packing,
-                packing::PackSegments::new(&node.inner.packing),
+                packing::PackSegments::new(&self.inner.packing),
             );
         }
-        if let Err(error) = node.begin_serving(port).await {
-            // A duty holds the node during its step, so dropping the handle would leave the key directory locked.
-            node.close().await;
-            return Err(error);
-        }
-        if takes_first_look {
-            node.start_first_look();
-        }
-        match follow {
+    }
+
+    /// Starts the duties that must wait for [`Self::begin_serving`].
+    fn start_remaining_duties(&self, archive: Option<Arc<Archive>>) {
+        match self.base().options.follow.clone() {
             Some(options) => {
-                node.start_in(|node| &node.inner.archiving, follow::Follow::new(options))
+                self.start_in(|node| &node.inner.archiving, follow::Follow::new(options))
             }
-            None => node.start_duty(upkeep::Upkeep),
+            None => self.start_duty(upkeep::Upkeep),
         }
         if let Some(archive) = archive.filter(|archive| archive.options.tiles != Some(false)) {
             let tiles = mirror::SendTiles::new(archive);
-            node.spawn_at_low_priority(mirror::SendTiles::NAME, |inner| {
+            self.spawn_at_low_priority(mirror::SendTiles::NAME, |inner| {
                 run::run(inner, |node| &node.inner.archiving, tiles)
             });
         }
-        node.start_in(|node| &node.inner.access, admission::CatchUp);
-        if !node.base().options.importing {
-            node.start_in(|node| &node.inner.access, sign_in::FetchIssuerKeys);
+        self.start_in(|node| &node.inner.access, admission::CatchUp);
+        if !self.base().options.importing {
+            self.start_in(|node| &node.inner.access, sign_in::FetchIssuerKeys);
         }
-        node.start_in(|node| &node.inner.archiving, facts::KeepFacts::default());
-        node.start_in(|node| &node.inner.archiving, keys::ChooseKey);
-        node.start_in(|node| &node.inner.clock, clock::SetClock);
-        node.start_duty(background::WatchWrites::new());
-        node.spawn_at_low_priority("sort", async |inner| {
+        self.start_in(|node| &node.inner.archiving, facts::KeepFacts::default());
+        self.start_in(|node| &node.inner.archiving, keys::ChooseKey);
+        self.start_in(|node| &node.inner.clock, clock::SetClock);
+        self.start_duty(background::WatchWrites::new());
+        self.spawn_at_low_priority("sort", async |inner| {
             sort::run(Arc::new(move || Some(inner.upgrade()?.proofs.clone()))).await;
         });
-        node.start_duty(repair::RepairSegments::default());
-        node.start_duty(repair::RepairIndex);
-        node.spawn("resync", repair::resync);
-        if !node.base().options.importing {
-            node.start_in(|node| &node.inner.erasing, erase::EraseInFiles);
-            node.start_in(|node| &node.inner.erasing, erase::EraseInArchive);
-            node.start_in(|node| &node.inner.erasing, finish::FinishErasures);
-            node.start_in(|node| &node.inner.packing, packing::PackRuns);
-            node.start_in(|node| &node.inner.erasing, retain::Retain::default());
-            let period = Duration::from_millis(node.base().options.archive_scrub_ms);
-            if !period.is_zero() && node.inner.archiving.evicted().is_some() {
-                node.start_in(|node| &node.inner.archiving, ScrubArchive::new(period));
+        self.start_duty(repair::RepairSegments::default());
+        self.start_duty(repair::RepairIndex);
+        self.spawn("resync", repair::resync);
+        if !self.base().options.importing {
+            self.start_in(|node| &node.inner.erasing, erase::EraseInFiles);
+            self.start_in(|node| &node.inner.erasing, erase::EraseInArchive);
+            self.start_in(|node| &node.inner.erasing, finish::FinishErasures);
+            self.start_in(|node| &node.inner.packing, packing::PackRuns);
+            self.start_in(|node| &node.inner.erasing, retain::Retain::default());
+            let period = Duration::from_millis(self.base().options.archive_scrub_ms);
+            if !period.is_zero() && self.inner.archiving.evicted().is_some() {
+                self.start_in(|node| &node.inner.archiving, ScrubArchive::new(period));
             }
         }
-        Ok(node)
     }
 
     /// The steps that can fail after the first duties have begun.
@@ -471,6 +464,106 @@ impl Node {
         }
         self.hand_over().await;
     }
+}
+
+/// Makes a standalone node the leader of its own Raft group, and checks its keys against the whole log.
+async fn lead_alone(
+    options: &NodeOptions,
+    node_id: NodeId,
+    store: &Store,
+    keys: &Keys,
+    consensus: &ConsensusNode,
+) -> Result<(), StartError> {
+    let own_address =
+        PeerAddress { raft_addr: options.raft_addr.clone(), http_addr: options.http_addr.clone() };
+    if !consensus.is_initialized().await? {
+        let members = BTreeMap::from([(node_id, own_address)]);
+        consensus.initialize(members).await?;
+    }
+    let voters = consensus.voters();
+    // Empty in a new group.
+    if voters.iter().any(|id| *id != node_id) {
+        return Err(StartError::Identity {
+                    rule: format!(
+                        "`{}` holds the data of node {node_id} of a cluster with the voters {voters:?}, but `{}` is not \
+                         that node's key directory",
+                        options.data_dir.display(),
+                        options.key_dir.display()
+                    ),
+                    hint: "a copy of a member's data is no node: join with empty directories and a token, or begin a new \
+                           ledger with it (`scribe export`, then `scribe import`)"
+                        .to_owned(),
+                });
+    }
+    // A leader that has applied an entry of its own term has applied everything before.
+    consensus.wait_leading(RECOVERY_TIMEOUT).await?;
+    // An import is checked at its end.
+    if !options.importing && !check_keys(options, store, keys)? {
+        keys.withhold_without_record(&options.key_dir);
+    }
+    Ok(())
+}
+
+/// Starts the sequencer, the publisher and the read barrier.
+fn start_core(
+    options: NodeOptions,
+    store: Store,
+    keys: Arc<Keys>,
+    consensus: ConsensusNode,
+    conditions: StartConditions,
+) -> Result<Core, StartError> {
+    let StartConditions { is_alone, began_ledger, .. } = conditions;
+    let disk_room = Arc::new(DiskRoom::new(options.disk_reserve_bytes));
+    let time = LedgerTime::new(options.world.clone());
+    let rules = CurrentRules::new(store.clone());
+    let (sequencer, sequencer_task) = Sequencer::start(
+        consensus.clone(),
+        store.clone(),
+        time.clone(),
+        Arc::clone(&disk_room),
+        rules.clone(),
+    );
+    let preparer = Preparer::new(options.world.clone(), options.value_length_max);
+    let background = Arc::new(Background::start().map_err(StartError::Thread)?);
+    let archives = Archives::new(&options, &background);
+    let has_sources = !is_alone || archives.own.is_some() || !options.witnesses.is_empty();
+    let takes_first_look = has_sources && !options.importing && options.follow.is_none();
+    // A node that begins its own ledger has no history to be a copy of, so its writes need not wait.
+    if takes_first_look && !(is_alone && began_ledger) {
+        consensus.standing().set_first_look(FirstLook::Expected);
+    }
+    let (publisher, publisher_task) = Publisher::start(
+        consensus.clone(),
+        store.clone(),
+        Arc::clone(&keys),
+        options.key_dir.clone(),
+        options.world.with_clock(Arc::new(time.clone())),
+        Duration::from_millis(options.publish_interval_ms),
+        options.witnesses.clone(),
+        LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size),
+        ArchiveRule::new(archives.own.clone(), options.importing),
+        Sorting::new(store.clone(), background, options.disk_reserve_bytes),
+    );
+    let tasks = Tasks::default();
+    tasks.adopt("sequencer", sequencer_task);
+    tasks.adopt("publisher", publisher_task);
+    let base = Arc::new(Base {
+        barrier: ReadBarrier::start(consensus.clone()),
+        leadership: consensus.leadership(),
+        store,
+        consensus,
+        sequencer,
+        preparer,
+        publisher,
+        rules,
+        lease: Lease::new(),
+        keys,
+        time,
+        tasks,
+        options,
+        is_alone,
+    });
+    Ok(Core { base, disk_room, archives, takes_first_look })
 }
 
 /// Binds the Raft port of a member. Puts the chosen port into the member's address.
