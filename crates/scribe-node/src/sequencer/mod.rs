@@ -33,6 +33,7 @@ pub(crate) mod forward;
 pub mod job;
 pub(crate) mod order;
 mod overlay;
+mod proposing;
 mod repeated;
 mod response;
 pub(crate) mod rights;
@@ -48,7 +49,6 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use clock::LedgerTime;
-use draft::Draft;
 use overlay::{InFlightState, Overlay};
 use response::{Commit, Finding, Placed, Recorded, Unconfirmed, decline, refuse_for_good};
 use scribe_proof::index::LeafIndex;
@@ -78,10 +78,8 @@ use self::rights::{Written, judge_writer};
 use crate::access::rules::Rules;
 use crate::consensus::standing::FirstLook;
 use crate::consensus::{
-    AppliedOutcome, ConsensusNode, Leadership, PendingProposal, Proposal, ProposalResult,
+    AppliedOutcome, ConsensusNode, Leadership, PendingProposal, ProposalResult,
 };
-use crate::ledger::EntriesFrame;
-use crate::ledger::batch::{BatchBuilder, IdempotencyDigest, REFUSALS_TERM};
 use crate::limits;
 use crate::store::Store;
 use crate::world::task::spawn;
@@ -432,184 +430,9 @@ impl Task {
         let time_marks = Arc::clone(&self.time_marks);
         // Held until the frame is proposed.
         let floor = time_marks.floor(term).await;
-        let number = overlay.next_frame;
-        // Refusals that use up their keys go into a second frame, after this one.
-        let refusals_frame = number + 1;
-        let first = overlay.next_index;
-        let expected = self.pending.len().min(limits::FRAME_OPERATIONS_MAX);
-        let bytes: usize = self.pending.range(..expected).map(|unit| unit.byte_length).sum();
-        let mut draft = Draft {
-            builder: BatchBuilder::with_capacity(expected, bytes.min(limits::FRAME_BYTES_TARGET)),
-            first,
-            last_timestamp_ms: overlay.last_timestamp_ms,
-            now_ms: self.time.now_ms().unwrap_or_default().max(floor.earliest_ms),
-            leaves: Vec::new(),
-            ends: Vec::new(),
-        };
-        let unsure = self.time.unsure();
-        let mut units: Vec<Placed> = Vec::with_capacity(expected);
-        // Each with the frame in flight that it rests on.
-        let mut unconfirmed: Vec<(Option<u64>, Unconfirmed)> = Vec::new();
-        let mut used_up: Vec<IdempotencyDigest> = Vec::new();
-        while let Some(unit) = self.pending.front()
-            && used_up.len() < limits::FRAME_OPERATIONS_MAX
-        {
-            let leaves = unit.leaf_count();
-            let full = draft.builder.count() + leaves > limits::FRAME_OPERATIONS_MAX
-                || draft.builder.byte_length() + unit.byte_length > limits::FRAME_BYTES_TARGET;
-            if full && draft.builder.count() > 0 {
-                break;
-            }
-            let Some(mut unit) = self.pending.pop_front() else {
-                break;
-            };
-            let now_ms = draft.now_ms.max(draft.last_timestamp_ms);
-            let verdict = match self.judge(&unit, &rules, now_ms, overlay, &units) {
-                Ok(verdict) => verdict,
-                Err(error) => {
-                    decline(unit, AppendError::Unavailable(error.to_string()));
-                    continue;
-                }
-            };
-            if let Verdict::Refuse { error, .. } | Verdict::RefuseForGood(error) = &verdict {
-                unit.note_refusal(error);
-            }
-            match verdict {
-                Verdict::Replay(outcome) => {
-                    self.stats.replays.fetch_add(1, Ordering::Relaxed);
-                    outcome.replay(unit);
-                }
-                Verdict::Repeat { finding, saw } => {
-                    self.stats.replays.fetch_add(1, Ordering::Relaxed);
-                    unconfirmed.push((saw, Unconfirmed { unit, finding }));
-                }
-                Verdict::Join { frame, unit: position } => {
-                    let target = if frame == number {
-                        units.get_mut(position)
-                    } else {
-                        overlay.frame_mut(frame).and_then(|frame| frame.units.get_mut(position))
-                    };
-                    if let Some(placed) = target {
-                        placed.unit.replies.append(&mut unit.replies);
-                    } else {
-                        decline(unit, AppendError::UnknownOutcome);
-                    }
-                }
-                Verdict::Refuse { error, saw } => {
-                    self.stats.refusals.fetch_add(1, Ordering::Relaxed);
-                    unconfirmed.push((saw, Unconfirmed { unit, finding: Finding::Refused(error) }));
-                }
-                Verdict::Accept(_) | Verdict::RefuseForGood(_)
-                    if let Some(refusal) = self.disk_room.refusal_of(&unit, &self.store) =>
-                {
-                    decline(unit, refusal);
-                }
-                Verdict::Accept(_) if unsure.is_some() => {
-                    let reason = unsure.as_deref().unwrap_or_default();
-                    decline(unit, AppendError::Unavailable(reason.to_owned()));
-                }
-                Verdict::RefuseForGood(error) => {
-                    if let Err(error) = self.written.count_refusal(&mut unit, &rules, now_ms) {
-                        decline(unit, error);
-                        continue;
-                    }
-                    self.stats.refusals.fetch_add(1, Ordering::Relaxed);
-                    if let Some(idempotency) = unit.idempotency {
-                        overlay.refuse(idempotency, refusals_frame, &error);
-                        used_up.push(IdempotencyDigest {
-                            first: draft.builder.count() as u16,
-                            count: 0,
-                            key_hash: idempotency.key_hash,
-                            fingerprint: idempotency.fingerprint,
-                        });
-                    }
-                    let finding = Finding::Refused(error);
-                    unconfirmed.push((Some(refusals_frame), Unconfirmed { unit, finding }));
-                }
-                Verdict::Accept(prevs) => {
-                    if !unit.deletes_erased(&self.store)
-                        && let Err(error) = self.written.count(&mut unit, &rules, now_ms)
-                    {
-                        decline(unit, error);
-                        continue;
-                    }
-                    let start = draft.builder.count();
-                    let timestamp_ms = match draft.push_unit(&unit, &prevs) {
-                        Ok(timestamp_ms) => timestamp_ms,
-                        Err(error) => {
-                            decline(unit, error);
-                            continue;
-                        }
-                    };
-                    overlay.place(&unit, number, units.len());
-                    if let Some(Idempotency { key_hash, fingerprint, .. }) = unit.idempotency {
-                        draft.builder.push_digest(IdempotencyDigest {
-                            first: start as u16,
-                            count: leaves as u16,
-                            key_hash,
-                            fingerprint,
-                        });
-                    }
-                    let changes_rules = unit.changes_rules();
-                    units.push(Placed { unit, start, count: leaves, timestamp_ms });
-                    if changes_rules {
-                        break;
-                    }
-                }
-            }
-        }
-        let (mut applied, mut waiting, mut refused_for_good) = (Vec::new(), Vec::new(), Vec::new());
-        for (saw, response) in unconfirmed {
-            match saw.and_then(|frame| overlay.frame_mut(frame)) {
-                Some(frame) => frame.waiting.push(response),
-                None if saw == Some(number) && !units.is_empty() => waiting.push(response),
-                None if saw == Some(refusals_frame) => refused_for_good.push(response),
-                None => applied.push(response),
-            }
-        }
-        response::after_barrier(&self.consensus, term, applied);
-        overlay.next_frame = refusals_frame + 1;
-        let count = draft.builder.count();
-        if !units.is_empty() {
-            let (public, private) = draft.builder.finish();
-            let proposal = Proposal::Entries(EntriesFrame {
-                sequencing_term: term,
-                first_leaf: first,
-                count: count as u32,
-                public,
-                private,
-            });
-            // Crash here: the frame is lost. No client has been answered.
-            let pending = self.consensus.propose(proposal, term).await;
-            overlay.last_timestamp_ms = draft.last_timestamp_ms;
-            overlay.frames.push_back(InFlight { number, pending, first, units, waiting });
-            self.stats.frames.fetch_add(1, Ordering::Relaxed);
-            self.stats.leaves.fetch_add(count as u64, Ordering::Relaxed);
-        }
-        if used_up.is_empty() {
-            return;
-        }
-        let mut builder = BatchBuilder::new();
-        for digest in used_up {
-            builder.push_digest(IdempotencyDigest { first: count as u16 - digest.first, ..digest });
-        }
-        let (public, private) = builder.finish();
-        let proposal = Proposal::Entries(EntriesFrame {
-            sequencing_term: REFUSALS_TERM,
-            first_leaf: overlay.next_index,
-            count: 0,
-            public,
-            private,
-        });
-        // Crash here: the keys are not used up. No client has been told of a refusal.
-        let pending = self.consensus.propose(proposal, term).await;
-        overlay.frames.push_back(InFlight {
-            number: refusals_frame,
-            pending,
-            first: overlay.next_index,
-            units: Vec::new(),
-            waiting: refused_for_good,
-        });
+        let mut frame = self.begin_frame(overlay, floor.earliest_ms);
+        self.fill_frame(&mut frame, &rules, overlay);
+        self.propose(frame, term, overlay).await;
     }
 
     /// `placed` are the units of the frame being built.
