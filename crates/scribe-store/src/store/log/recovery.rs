@@ -106,11 +106,7 @@ pub(crate) fn recover(
         names.iter().filter_map(|name| parse_file_name(name)).collect();
     segments.sort_unstable();
 
-    let mut has_log = !segments.is_empty();
-    for name in [MANIFEST_NAME, WATERMARKS_NAME] {
-        let path = dir.join(name);
-        has_log |= disk.exists(&path).context("look for", &path)?;
-    }
+    let has_log = has_log(disk, dir, &segments)?;
     let vote = open_vote(disk, dir, identity, has_log)?;
     let identity = vote.identity();
     let mut marks = WatermarksFile::open(disk, dir)?;
@@ -138,56 +134,13 @@ pub(crate) fn recover(
     let first_unsealed = sealed.last().map(|last| last.last_log_id.index.next());
     segments.retain(|first| first_unsealed.is_none_or(|unsealed| *first >= unsealed));
 
-    let mut scan = Scan {
-        disk,
-        log_dir: &log_dir,
-        options,
-        cluster_id: identity.cluster_id,
-        expected: None,
-        next_number: sealed.last().map_or(0, |last| last.number + 1),
-        last: sealed.last().map(|last| last.last_log_id),
-        open: VecDeque::new(),
-        newest: None,
-        reach: sealed.last().map_or(TreeSize::EMPTY, |last| last.footer.end_size),
-        membership: None,
-        level: FormatLevel::BASE,
-        stop: None,
-    };
-    if let Some(last) = sealed.last() {
-        scan.expected = Some(Expected::after(last.last_log_id, last.last_chain));
-    }
+    let mut scan = Scan::after(sealed.last(), disk, &log_dir, options, identity.cluster_id);
     scan.run(&segments)?;
 
     // The last frame that was known to be on disk. The file may say less than the truth, never more.
     let known = marks.marks().known();
     let short = known.map(|id| id.index) > scan.last.map(|id| id.index);
-    let mut damage = None;
-    if let Some(stop) = &scan.stop {
-        let problem = match &stop.end {
-            End::Damaged(reason) => Some(reason.clone()),
-            End::Torn if short => Some(format!(
-                "{}, and the log was known to be on disk up to {}",
-                stop.problem,
-                show(known)
-            )),
-            _ => None,
-        };
-        if let Some(problem) = problem {
-            damage = Some(StoreError::damaged(&stop.path, stop.offset, problem));
-        }
-    }
-    if short && damage.is_none() {
-        let (path, offset) = match scan.open.back() {
-            Some(open) => (file_path(&log_dir, open.first), u64::from(open.end())),
-            None => (log_dir.clone(), 0),
-        };
-        let reason = format!(
-            "the log ends at {}, it was known to be on disk up to {}",
-            show(scan.last),
-            show(known)
-        );
-        damage = Some(StoreError::damaged(&path, offset, reason));
-    }
+    let damage = scan.damage(known, short);
     let accepted_damage = damage.as_ref().map(ToString::to_string);
     if let Some(error) = damage {
         match loss {
@@ -197,18 +150,7 @@ pub(crate) fn recover(
                 let membership = known_membership(scan.membership.as_deref(), sealed.last());
                 let others_lead =
                     membership.is_some_and(|known| (rule.others_can_lead)(known, identity.node_id));
-                // An earlier start proved for this tree that the log reached it; its cut may have removed the proof.
-                let marked = lost_end::is_marked(disk, dir)?;
-                let shown = lost_end::marked_size(disk, dir)? == Some(rule.signed);
-                if !others_lead || !shown && scan.reach_with_lost()? < rule.signed {
-                    return Err(error);
-                }
-                if let Some(first) = scan.stopped_in() {
-                    lost_end::copy_to_damaged(disk, dir, &log_dir, first, marked)?;
-                }
-                // Crash here: the log is as it was, and `damaged/` has a copy of its end.
-                lost_end::mark(disk, dir, rule.signed, &error.to_string())?;
-                // Crash here: the log is as it was, and the node does not vote until a leader has confirmed it.
+                scan.mark_lost_end(dir, rule.signed, others_lead, error)?;
             }
         }
     }
@@ -219,12 +161,7 @@ pub(crate) fn recover(
     manifest.raise(scan.level)?;
     if short {
         // Before the cut: after a crash the watermarks must not be beyond the end of the log.
-        let mut lowered = marks.marks();
-        lowered.flushed = scan.last;
-        lowered.committed = super::state::at_most(lowered.committed, scan.last);
-        lowered.purged = super::state::at_most(lowered.purged, scan.last);
-        marks.write(lowered)?;
-        marks.sync()?;
+        lower_watermarks(&mut marks, scan.last)?;
     }
     let (cut_bytes, removed) = scan.cut()?;
     scan.write_again(known)?;
@@ -247,6 +184,27 @@ pub(crate) fn recover(
         evicted,
         warnings,
     })
+}
+
+/// Whether the directory has any file that is created after the vote file.
+fn has_log(disk: &dyn Disk, dir: &Path, segments: &[LogIndex]) -> Result<bool, StoreError> {
+    let mut has_log = !segments.is_empty();
+    for name in [MANIFEST_NAME, WATERMARKS_NAME] {
+        let path = dir.join(name);
+        has_log |= disk.exists(&path).context("look for", &path)?;
+    }
+    Ok(has_log)
+}
+
+/// Durably lowers every watermark that is beyond `last`.
+fn lower_watermarks(marks: &mut WatermarksFile, last: Option<LogId>) -> Result<(), StoreError> {
+    let mut lowered = marks.marks();
+    lowered.flushed = last;
+    lowered.committed = super::state::at_most(lowered.committed, last);
+    lowered.purged = super::state::at_most(lowered.purged, last);
+    marks.write(lowered)?;
+    marks.sync()?;
+    Ok(())
 }
 
 fn known_membership<'a>(
@@ -342,7 +300,91 @@ struct Scan<'a> {
     stop: Option<Stop>,
 }
 
-impl Scan<'_> {
+impl<'a> Scan<'a> {
+    /// A scan that begins after the last sealed segment, or at the start of the log if there is none.
+    fn after(
+        sealed: Option<&SealedSegment>,
+        disk: &'a dyn Disk,
+        log_dir: &'a Path,
+        options: &'a LogOptions,
+        cluster_id: [u8; 16],
+    ) -> Self {
+        Scan {
+            disk,
+            log_dir,
+            options,
+            cluster_id,
+            expected: sealed.map(|last| Expected::after(last.last_log_id, last.last_chain)),
+            next_number: sealed.map_or(0, |last| last.number + 1),
+            last: sealed.map(|last| last.last_log_id),
+            open: VecDeque::new(),
+            newest: None,
+            reach: sealed.map_or(TreeSize::EMPTY, |last| last.footer.end_size),
+            membership: None,
+            level: FormatLevel::BASE,
+            stop: None,
+        }
+    }
+
+    /// The damage that the scan has found, if any. A torn end counts as damage only if the log is `short`: it ends
+    /// before `known`, the last frame that was known to be on disk.
+    fn damage(&self, known: Option<LogId>, short: bool) -> Option<StoreError> {
+        if let Some(stop) = &self.stop {
+            let damaged = |problem| Some(StoreError::damaged(&stop.path, stop.offset, problem));
+            match &stop.end {
+                End::Damaged(reason) => return damaged(reason.clone()),
+                End::Torn if short => {
+                    return damaged(format!(
+                        "{}, and the log was known to be on disk up to {}",
+                        stop.problem,
+                        show(known)
+                    ));
+                }
+                _ => {}
+            }
+        }
+        if !short {
+            return None;
+        }
+        let (path, offset) = match self.open.back() {
+            Some(open) => (file_path(self.log_dir, open.first), u64::from(open.end())),
+            None => (self.log_dir.to_path_buf(), 0),
+        };
+        let reason = format!(
+            "the log ends at {}, it was known to be on disk up to {}",
+            show(self.last),
+            show(known)
+        );
+        Some(StoreError::damaged(&path, offset, reason))
+    }
+
+    /// Prepares to cut a damaged end that a leader will send again: keeps a copy of it, and marks the directory.
+    ///
+    /// # Errors
+    /// Returns `error` if the other members cannot elect a leader, or if the log never reached the `signed` size.
+    fn mark_lost_end(
+        &self,
+        dir: &Path,
+        signed: TreeSize,
+        others_lead: bool,
+        error: StoreError,
+    ) -> Result<(), StoreError> {
+        let disk = self.disk;
+        // An earlier start proved for this tree that the log reached it; its cut may have removed the proof.
+        let marked = lost_end::is_marked(disk, dir)?;
+        let shown = lost_end::marked_size(disk, dir)? == Some(signed);
+        if !others_lead || !shown && self.reach_with_lost()? < signed {
+            return Err(error);
+        }
+        if let Some(first) = self.stopped_in() {
+            lost_end::copy_to_damaged(disk, dir, self.log_dir, first, marked)?;
+        }
+        // Crash here: the log is as it was, and `damaged/` has a copy of its end.
+        lost_end::mark(disk, dir, signed, &error.to_string())?;
+        // Crash here: the log is as it was, and the node does not vote until a leader has confirmed it.
+        Ok(())
+    }
+
     fn run(&mut self, segments: &[LogIndex]) -> Result<(), StoreError> {
         for (i, first) in segments.iter().enumerate() {
             let next = segments.get(i + 1).copied();
