@@ -6,6 +6,7 @@
 #![warn(unreachable_pub)]
 #![warn(clippy::unwrap_used)]
 
+mod backoff;
 pub mod cluster;
 pub mod consensus;
 pub mod node;

@@ -13,9 +13,10 @@ use crate::access::changes::{issuers_of, sign_in_rules};
 use crate::access::jwt::Jwt;
 use crate::access::rules::Rules;
 use crate::access::sign_in::{JwtRefusal, RefusalCause, SignedIn, sign_in};
+use crate::backoff::Backoff;
 use crate::ledger::level::FormatLevel;
 use crate::node::ReadError;
-use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Duty, Step, Wake};
 
 /// How often the node looks for issuers whose keys are old or missing.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);

@@ -18,9 +18,10 @@ use tokio::time::{Instant, sleep_until};
 use super::Archiving;
 use crate::archive::bucket::{CHECKPOINT, PublicFile};
 use crate::archive::progress::Archive;
+use crate::backoff::Backoff;
 use crate::consensus::Leadership;
 use crate::node::Published;
-use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Duty, Step, Wake};
 use crate::world::blocking;
 
 /// The checkpoint is replaced once in so many intervals of the archive: each one costs a few partial tiles.

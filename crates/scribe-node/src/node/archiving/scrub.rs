@@ -10,7 +10,8 @@ use scribe_proof::index::TreeSize;
 use tokio::time::Instant;
 
 use super::Archiving;
-use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::backoff::Backoff;
+use crate::node::base::duty::{Duty, Step, Wake};
 use crate::store::damage::is_damage;
 
 /// The scrub waits this long if the archive has no entry yet. It also waits this long before it confirms damage.

@@ -4,9 +4,9 @@ use std::io::Read as _;
 use std::time::Duration;
 
 use crate::archive::Bucket;
+use crate::backoff::Backoff;
 use crate::keys::put_private;
 use crate::limits::MIB;
-use crate::node::base::duty::Backoff;
 use crate::store::Store;
 use crate::world::blocking;
 

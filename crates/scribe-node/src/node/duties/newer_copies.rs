@@ -14,12 +14,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::archive::bucket::Owner;
 use crate::archive::past_gaps::ArchiveEnd;
+use crate::backoff::Backoff;
 use crate::cluster::messages::kind;
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::standing::{FirstLook, MANUAL};
 use crate::node::Node;
 use crate::node::archiving::reach::PROBE_TIMEOUT;
-use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Duty, Step, Wake};
 use crate::world::blocking;
 
 /// How often the node looks whether a source has begun to agree or to disagree.

@@ -12,8 +12,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::archive::remote::Remote;
+use crate::backoff::Backoff;
 use crate::consensus::ConsensusNode;
-use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Duty, Step, Wake};
 use crate::node::stats::RepairStats;
 use crate::node::{Inner, Node};
 use crate::store::{Store, Verdict};

@@ -84,7 +84,8 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::node::base::duty::{Backoff, Step};
+    use crate::backoff::Backoff;
+    use crate::node::base::duty::Step;
     use crate::node::{NodeOptions, metrics};
 
     const PATIENCE: Duration = Duration::from_secs(60);

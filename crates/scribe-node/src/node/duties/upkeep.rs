@@ -11,11 +11,12 @@ use scribe_client::Client;
 use scribe_proof::leaf::SystemKind;
 use tokio::time::Instant;
 
+use crate::backoff::Backoff;
 use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{Leadership, NodeId, PeerAddress};
 use crate::ledger::system::key_body;
-use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Duty, Step, Wake};
 use crate::node::options::StartError;
 use crate::node::start::beginning::FirstEntries;
 use crate::node::{Inner, Node};

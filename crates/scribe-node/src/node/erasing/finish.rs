@@ -9,10 +9,11 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use super::Erasing;
 use super::erase::{BACKOFF, IDLE_PAUSE, first_erasure, text};
 use super::progress::{LEADER_LACKS_ARCHIVE, has_archive};
+use crate::backoff::Backoff;
 use crate::consensus::Proposal;
 use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::level::FormatLevel;
-use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Duty, Step, Wake};
 
 pub(crate) struct FinishErasures;
 

@@ -10,8 +10,8 @@ use futures::stream::FuturesUnordered;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::Proofs;
+use crate::backoff::Backoff;
 use crate::limits;
-use crate::node::base::duty::Backoff;
 use crate::publisher::sorting::Subject;
 use crate::store::order::{Erasing, Leaves, Merge, Sorter, Superseded, TakeLeaf};
 use crate::store::{Applied, Store};
