@@ -14,11 +14,12 @@ use tokio::time::Instant;
 
 use super::agree::{self, Asked, Asks};
 use super::{Published, Shared};
+use crate::backoff::Backoff;
 use crate::consensus::{Leadership, NodeId};
 use crate::world::task::spawn;
 
-/// First and longest pause before voters without a cosignature are asked again, while the checkpoint is the newest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+/// Pauses before voters without a cosignature are asked again, while the checkpoint is the newest.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 
 /// Asks the `missing` voters again and adds late cosignatures, while the checkpoint is the newest and this node
 /// leads.
@@ -30,7 +31,7 @@ async fn collect(
     mut missing: Vec<NodeId>,
     agreed_at: Instant,
 ) {
-    let mut pause = PAUSES.0;
+    let mut backoff = BACKOFF;
     loop {
         while let Some((id, answer)) = asked.next().await {
             match answer {
@@ -58,10 +59,9 @@ async fn collect(
         if missing.is_empty() {
             return;
         }
-        if shared.is_over(size, pause).await {
+        if shared.is_over(size, backoff.next_pause()).await {
             return;
         }
-        pause = (pause * 2).min(PAUSES.1);
         let voters = shared.consensus.voters();
         missing.retain(|id| voters.contains(id));
         asked = agree::ask(&shared.consensus, missing.drain(..), size, Asks::TreeHead);

@@ -24,9 +24,15 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Published, Publisher, Shared};
+use crate::backoff::Backoff;
 use crate::consensus::{ConsensusNode, Leadership};
 use crate::limits;
 
+/// Pauses after a witness has failed.
+const BACKOFF: Backoff = Backoff::new(
+    Duration::from_millis(limits::WITNESS_BACKOFF_MIN_MS),
+    Duration::from_millis(limits::WITNESS_BACKOFF_MAX_MS),
+);
 /// A witness that has kept proofs waiting for so long is away. No proof waits for it until it cosigns again.
 const AWAY_AFTER: Duration = Duration::from_secs(6);
 const WITNESS_LOOK: Duration = Duration::from_millis(5);
@@ -238,7 +244,7 @@ async fn attend(shared: &Shared, outside: &Outside, mut leadership: watch::Recei
     let mut newest = shared.newest.subscribe();
     // The size that the witness cosigned last, as far as this node knows. The witness corrects it.
     let mut remembered = TreeSize::EMPTY;
-    let mut failures: u32 = 0;
+    let (mut backoff, mut has_failed) = (BACKOFF, false);
     loop {
         let leading = match *leadership.borrow_and_update() {
             Leadership::Leading { .. } => true,
@@ -256,11 +262,12 @@ async fn attend(shared: &Shared, outside: &Outside, mut leadership: watch::Recei
         };
         // Not after a failure: a state that the witness refuses must not hold up all later checkpoints.
         let state = next_state(shared, remembered.max(outside.cosigned_size()))
-            .filter(|state| failures == 0 && state.size < published.size);
+            .filter(|state| !has_failed && state.size < published.size);
         let (is_newest, published) = (state.is_none(), state.unwrap_or(published));
         match submit(shared, outside, &published, &mut remembered).await {
             Ok(cosignature) => {
-                failures = 0;
+                backoff.reset();
+                has_failed = false;
                 outside.recovered();
                 shared.add_cosignature(&published, cosignature);
             }
@@ -275,20 +282,14 @@ async fn attend(shared: &Shared, outside: &Outside, mut leadership: watch::Recei
             }
             Err(problem) => {
                 outside.failed(&problem);
-                failures = failures.saturating_add(1);
+                has_failed = true;
                 tokio::select! {
-                    () = tokio::time::sleep(pause(failures)) => {}
+                    () = tokio::time::sleep(backoff.next_pause()) => {}
                     changed = leadership.changed() => if changed.is_err() { return },
                 }
             }
         }
     }
-}
-
-fn pause(failures: u32) -> Duration {
-    let doubled =
-        limits::WITNESS_BACKOFF_MIN_MS.saturating_mul(1 << failures.saturating_sub(1).min(20));
-    Duration::from_millis(doubled.min(limits::WITNESS_BACKOFF_MAX_MS))
 }
 
 fn lacks(published: &Published, key: &VerifierKey) -> bool {
@@ -370,10 +371,9 @@ mod tests {
 
     #[test]
     fn pauses_double_up_to_a_minute() {
-        let pauses: Vec<u64> = [1, 2, 3, 8, 9, 40, u32::MAX]
-            .into_iter()
-            .map(|failures| pause(failures).as_millis() as u64)
-            .collect();
+        let mut backoff = BACKOFF;
+        let all = [(); 1_000].map(|()| backoff.next_pause().as_millis());
+        let pauses = [1, 2, 3, 8, 9, 40, 1_000].map(|failures| all[failures - 1]);
         assert_eq!(pauses, [500, 1_000, 2_000, 60_000, 60_000, 60_000, 60_000]);
     }
 }

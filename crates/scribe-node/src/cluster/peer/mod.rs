@@ -38,6 +38,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
+use crate::backoff::Backoff;
 use crate::ledger::system::NodeId;
 use crate::limits;
 
@@ -141,10 +142,9 @@ impl Default for PeerTimeouts {
 }
 
 impl PeerTimeouts {
-    pub(crate) fn backoff(&self, failures: u32) -> Duration {
-        let doubled =
-            self.backoff_first_ms.saturating_mul(1_u64 << failures.saturating_sub(1).min(20));
-        Duration::from_millis(doubled.min(self.backoff_max_ms))
+    pub(crate) fn backoff(&self) -> Backoff {
+        let longest = Duration::from_millis(self.backoff_max_ms);
+        Backoff::new(Duration::from_millis(self.backoff_first_ms).min(longest), longest)
     }
 
     pub(crate) fn connect(&self) -> Duration {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use crate::world::task::spawn;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -13,6 +12,8 @@ use tokio::time::Instant;
 use super::connection::{Connection, Dial, Patience};
 use super::frame::Totals;
 use super::{CallError, Lane, RefusalCode, release};
+use crate::backoff::Backoff;
+use crate::world::task::spawn;
 
 #[derive(Debug)]
 enum State {
@@ -34,14 +35,22 @@ pub(crate) struct Slot {
 #[derive(Debug)]
 struct Inner {
     state: State,
-    failures: u32,
+    /// `None` unless the last attempt to connect has failed.
+    backoff: Option<Backoff>,
+}
+
+impl Inner {
+    /// Counts a failed attempt, and returns when the next one may begin.
+    fn back_off(&mut self, dial: &Dial) -> Instant {
+        Instant::now() + self.backoff.get_or_insert_with(|| dial.timeouts.backoff()).next_pause()
+    }
 }
 
 impl Slot {
     pub(crate) fn new(address: &str) -> Slot {
         Slot {
             address: address.to_owned(),
-            inner: Mutex::new(Inner { state: State::Empty, failures: 0 }),
+            inner: Mutex::new(Inner { state: State::Empty, backoff: None }),
         }
     }
 
@@ -109,12 +118,11 @@ impl Slot {
                 let dial = dial();
                 if !connection.proved(dial.timeouts.connect()) {
                     let error = CallError::unreachable(connection.reason());
-                    inner.failures += 1;
-                    let until = Instant::now() + dial.timeouts.backoff(inner.failures);
+                    let until = inner.back_off(&dial);
                     inner.state = State::Pausing(until, error.clone());
                     return Err(error);
                 }
-                inner.failures = 0;
+                inner.backoff = None;
             }
             State::Empty | State::Pausing(..) => {}
         }
@@ -146,8 +154,7 @@ impl Slot {
                 State::Open(connection)
             }
             Err(error) => {
-                inner.failures += 1;
-                let until = Instant::now() + dial.timeouts.backoff(inner.failures);
+                let until = inner.back_off(dial);
                 if let CallError::Refused { code: RefusalCode::Protocol, text } = &error
                     && !target.is_incompatible.swap(true, Relaxed)
                 {
@@ -164,7 +171,7 @@ impl Slot {
         let mut inner = self.inner.lock();
         if matches!(inner.state, State::Pausing(..)) {
             inner.state = State::Empty;
-            inner.failures = 0;
+            inner.backoff = None;
         }
     }
 

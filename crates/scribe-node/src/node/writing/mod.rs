@@ -22,6 +22,7 @@ use super::base::duty::{Duty, Step, Wake};
 use super::base::{Base, REQUEST_TIMEOUT, outcome};
 use super::proving::Proofs;
 use super::{Appended, ImportedEntry, Transaction, TransactionAppended, Write};
+use crate::backoff::Backoff;
 use crate::consensus::{Leadership, NodeId};
 use crate::limits;
 use crate::sequencer::Unit;
@@ -32,10 +33,11 @@ use crate::sequencer::job::{Attempt, Job};
 use crate::sequencer::order::Order;
 use crate::sequencer::{Collector, Reply, UnitAppended, UnitOutcome};
 
-/// First and longest pause before a retry.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(400));
-/// Pause after a change of leadership: a follower learns of a new leader before that leader takes writes.
-const PAUSE_AFTER_CHANGE: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(400);
+/// Pauses before a retry.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), PAUSE_MAX);
+/// Pauses after a change of leadership: a follower learns of a new leader before that leader takes writes.
+const BACKOFF_AFTER_CHANGE: Backoff = Backoff::new(Duration::from_millis(10), PAUSE_MAX);
 
 /// Jobs of one call whose key's newest value is read at once, to compare it.
 const READS_IN_FLIGHT: usize = 16;
@@ -116,7 +118,7 @@ impl Writing {
         let mut results: Vec<UnitOutcome> = Vec::with_capacity(jobs.len());
         // For each job: whether an earlier attempt had an unknown outcome.
         let mut unknown = vec![false; jobs.len()];
-        let mut pause = PAUSES.0;
+        let mut backoff = BACKOFF;
         let size = self.base.applied_size();
         loop {
             let attempts = jobs.iter().zip(&unknown).map(|(job, unknown)| Attempt {
@@ -132,7 +134,7 @@ impl Writing {
             let stops = |one: &UnitOutcome| one.as_ref().is_err_and(|error| order.stops_at(error));
             let is_stopped = order != Order::Each && outcomes[..settled].iter().any(stops);
             let goes_on =
-                settled < jobs.len() && !is_stopped && self.pause(&mut pause, deadline).await;
+                settled < jobs.len() && !is_stopped && self.pause(&mut backoff, deadline).await;
             if !goes_on {
                 results.extend(outcomes);
                 break;
@@ -195,7 +197,7 @@ impl Writing {
             return Err(AppendError::Unavailable(removed));
         }
         let deadline = Instant::now() + REQUEST_TIMEOUT;
-        let mut pause = PAUSES.0;
+        let mut backoff = BACKOFF;
         let mut unknown = false;
         let size = self.base.applied_size();
         loop {
@@ -205,7 +207,8 @@ impl Writing {
                 .await
                 .unwrap_or(Err(AppendError::UnknownOutcome));
             remember_unknown(&mut outcome, &mut unknown);
-            if !self.is_worth_another_try(&job, &outcome) || !self.pause(&mut pause, deadline).await
+            if !self.is_worth_another_try(&job, &outcome)
+                || !self.pause(&mut backoff, deadline).await
             {
                 return outcome;
             }
@@ -378,16 +381,17 @@ impl Writing {
     }
 
     /// Waits for a moment or for a change of leadership. Returns `false` if the deadline would pass.
-    async fn pause(&self, pause: &mut Duration, deadline: Instant) -> bool {
-        if Instant::now() + *pause >= deadline {
+    async fn pause(&self, backoff: &mut Backoff, deadline: Instant) -> bool {
+        let pause = backoff.next_pause();
+        if Instant::now() + pause >= deadline {
             return false;
         }
         let mut leadership = self.base.leadership.clone();
         leadership.borrow_and_update();
         tokio::select! {
-            () = tokio::time::sleep(*pause) => *pause = (*pause * 2).min(PAUSES.1),
+            () = tokio::time::sleep(pause) => {}
             // Fails at once if consensus has stopped; then the sleep goes on.
-            Ok(()) = leadership.changed() => *pause = PAUSE_AFTER_CHANGE,
+            Ok(()) = leadership.changed() => *backoff = BACKOFF_AFTER_CHANGE,
         }
         true
     }
