@@ -158,7 +158,9 @@ async fn use_own_clock(clock: &Clock) {
     let (world, clocks) = (&base.options.world, &clock.state);
     let (wall_ms, steady_ms) = (world.now_ms(), world.steady_ms());
     if base.time.now_ms().is_none() {
-        let seen_ms = seen(&base.options.key_dir);
+        let key_dir = base.options.key_dir.clone();
+        // The read fails only while the process stops. The clock must not be trusted without it.
+        let Ok(seen_ms) = crate::world::blocking::run(move || seen(&key_dir)).await else { return };
         let newest_ms = seen_ms.map(|seen| seen.max(base.store.applied().last_timestamp_ms));
         let trusted = base.options.clock_is_right || base.options.importing;
         match newest_ms {

@@ -29,6 +29,7 @@ use crate::store::floors::has_floors;
 use crate::store::lock::DirLock;
 use crate::store::log::files::vote::read_identity;
 use crate::store::log::recovery::repair_accept_loss;
+use crate::store::system_entries::KeyEntryList;
 use crate::store::{CheckError, Store};
 use crate::world::disk::real::RealDisk;
 use crate::world::disk::{Disk, is_unreadable};
@@ -267,7 +268,7 @@ pub fn trust_checkpoint(
 
 /// A warning for each key that signs for the ledger and is missing, as from a backup that predates a rotation.
 fn describe_missing_keys(options: &NodeOptions, store: &Store, keys: &Keys) -> String {
-    let named = announced::ledger_keys(store, &keys.origin).unwrap_or_default();
+    let named = announced::ledger_keys(KeyEntryList::read(store), &keys.origin).unwrap_or_default();
     // Under new keys, the keys that the entries name sign no more.
     let Some(named) = named.filter(|named| named.names(keys.ledger.first())) else {
         return String::new();
@@ -339,7 +340,7 @@ fn compare_with(
     signed: &SignedCheckpoint,
 ) -> Result<LastSigned, TrustError> {
     let failed = |error| TrustError::Start(StoreError::io("read", store.directory(), error).into());
-    let named = announced::ledger_keys(store, &keys.origin).map_err(failed)?;
+    let named = announced::ledger_keys(KeyEntryList::read(store), &keys.origin).map_err(failed)?;
     // Older data may not name this directory's key yet; then the checkpoint has more entries.
     let mut known = named.iter().flat_map(LedgerKeys::all).chain([keys.ledger.first()]);
     let verified = known.find_map(|key| signed.verify(key).ok());

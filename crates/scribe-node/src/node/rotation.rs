@@ -21,6 +21,7 @@ use crate::node::base::duty::{Duty, Step, Wake};
 use crate::publisher::announced;
 use crate::sequencer::Reply;
 use crate::sequencer::error::AppendError;
+use crate::store::system_entries::KeyEntryList;
 
 const DELIVERY: Wait = Wait::Deadline(Duration::from_secs(5));
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -111,13 +112,13 @@ impl KeyRotation {
         // Crash here, up to the entry: key files that no entry names are on some disks. They never sign.
         self.deliver(vec![new.to_text()]).await?;
         // Another leader may have rotated the key meanwhile.
-        let old = self.newest_key()?;
+        let old = self.newest_key().await?;
         let delivered = unused.take();
         let (sender, receiver) = oneshot::channel();
         let unit = base.preparer.rotation(old, Arc::clone(&new), Reply::One(sender));
         base.sequencer.submit(unit);
         match outcome(receiver).await {
-            Ok(_) if self.newest_key()?.verifier_key() != new.verifier_key() => {
+            Ok(_) if self.newest_key().await?.verifier_key() != new.verifier_key() => {
                 Err(refused(&"another rotation came first, and its key counts"))
             }
             Ok(appended) => {
@@ -135,9 +136,9 @@ impl KeyRotation {
         }
     }
 
-    fn newest_key(&self) -> Result<Arc<SigningKey>, ConsensusError> {
+    async fn newest_key(&self) -> Result<Arc<SigningKey>, ConsensusError> {
         let (store, keys) = (&self.base.store, &self.base.keys);
-        let named = announced::ledger_keys(store, &keys.origin)
+        let named = announced::ledger_keys(KeyEntryList::load(store).await, &keys.origin)
             .map_err(|error| ConsensusError::Refused(error.to_string()))?
             .ok_or_else(|| {
                 ConsensusError::Refused("no entry names the ledger's key yet".to_owned())
@@ -212,9 +213,10 @@ impl KeyRotation {
         Ok(LedgerKeysMessage { keys: wanted.collect(), wanted: Vec::new() })
     }
 
-    fn lacking(&self) -> Vec<VerifierKey> {
+    async fn lacking(&self) -> Vec<VerifierKey> {
         let (store, keys) = (&self.base.store, &self.base.keys);
-        let Ok(Some(named)) = announced::ledger_keys(store, &keys.origin) else {
+        let Ok(Some(named)) = announced::ledger_keys(KeyEntryList::load(store).await, &keys.origin)
+        else {
             return Vec::new();
         };
         let now_ms = store.applied().last_timestamp_ms;
@@ -252,7 +254,7 @@ impl KeyRotation {
                     Err(error) => tracing::warn!(%error, "a key of the ledger cannot be kept"),
                 }
             }
-            if self.lacking().is_empty() {
+            if self.lacking().await.is_empty() {
                 return;
             }
         }
@@ -272,7 +274,7 @@ impl Duty<KeyRotation> for FetchKeys {
     async fn step(&mut self, rotation: &KeyRotation) -> Step {
         let size = Some(rotation.base.applied_size());
         if self.complete_at != size {
-            match rotation.lacking() {
+            match rotation.lacking().await {
                 lacking if lacking.is_empty() => self.complete_at = size,
                 lacking => rotation.fetch(&lacking).await,
             }

@@ -17,6 +17,7 @@ use crate::publisher::announced::ledger_keys;
 use crate::store::error::IoContext as _;
 use crate::store::log::files::vote::read_identity;
 use crate::store::segment::frame::LogId;
+use crate::store::system_entries::KeyEntryList;
 use crate::store::{Entry, Store};
 use crate::world::disk::real::RealDisk;
 
@@ -91,7 +92,7 @@ impl SurvivorLog {
     /// The ledger's keys or its tree cannot be read.
     pub fn has_entries_of(&self, signed: &SignedCheckpoint) -> Result<Option<bool>, ReadError> {
         let checkpoint = signed.checkpoint();
-        let keys = ledger_keys(&self.store, &self.origin)?;
+        let keys = ledger_keys(KeyEntryList::read(&self.store), &self.origin)?;
         let is_signed = keys.is_some_and(|keys| signed.verify(keys.newest()).is_ok());
         if !is_signed || checkpoint.origin != self.origin {
             return Ok(None);

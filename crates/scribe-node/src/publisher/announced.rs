@@ -13,22 +13,24 @@ use scribe_proof::rotation::{LedgerKeys, Rotation};
 
 use crate::consensus::NodeId;
 use crate::ledger::system::{parse_ledger_key, parse_node_key};
-use crate::store::Store;
-use crate::store::system_entries::key_entries;
+use crate::store::system_entries::KeyEntryList;
 
 /// The newest announced cosigning key of each node.
-pub(crate) fn node_keys(store: &Store, origin: &str) -> io::Result<BTreeMap<NodeId, VerifierKey>> {
-    let announced = announcements(store, origin)?;
+pub(crate) fn node_keys(
+    entries: KeyEntryList,
+    origin: &str,
+) -> io::Result<BTreeMap<NodeId, VerifierKey>> {
+    let announced = announcements(entries, origin)?;
     Ok(announced.into_iter().map(|(id, (key, _))| (id, key)).collect())
 }
 
 /// The newest announced cosigning key of each node, with the leaf index of the entry that announces it.
 pub(crate) fn announcements(
-    store: &Store,
+    entries: KeyEntryList,
     origin: &str,
 ) -> io::Result<BTreeMap<NodeId, (VerifierKey, LeafIndex)>> {
     let mut keys = BTreeMap::new();
-    key_entries(store, |entry| {
+    entries.visit(|entry| {
         if entry.subtype == SystemKind::NodeKey as u16
             && let Some((node_id, public_key)) = parse_node_key(entry.body)
         {
@@ -44,10 +46,10 @@ pub(crate) fn announcements(
 
 /// The ledger's keys since it was begun, or restored under another key; `None` if no entry names one yet. Invalid
 /// rotations are skipped.
-pub(crate) fn ledger_keys(store: &Store, origin: &str) -> io::Result<Option<LedgerKeys>> {
+pub(crate) fn ledger_keys(entries: KeyEntryList, origin: &str) -> io::Result<Option<LedgerKeys>> {
     let mut begin = None;
     let mut rotations = Vec::new();
-    key_entries(store, |entry| {
+    entries.visit(|entry| {
         if entry.subtype != SystemKind::LedgerKey as u16 {
             return false;
         }

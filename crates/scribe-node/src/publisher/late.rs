@@ -39,9 +39,10 @@ async fn collect(
                     if agreed_at.elapsed() <= shared.late_voters.wait(id) {
                         shared.late_voters.note(id, false);
                     }
-                    let added = found
-                        .signature
-                        .is_some_and(|signature| shared.add(size, root, id, signature));
+                    let added = match found.signature {
+                        Some(signature) => shared.add(size, root, id, signature).await,
+                        None => false,
+                    };
                     if !added {
                         tracing::debug!(node = id, %size, "a late cosignature was not added");
                     }
@@ -86,11 +87,11 @@ impl Shared {
 
     /// If the voters are no longer `seen`, asks those that have not cosigned the newest checkpoint. A promotion appends
     /// no leaf, so a quiet ledger would otherwise not satisfy its own new policy.
-    pub(super) fn ask_new_voters(self: &Arc<Self>, seen: &mut Vec<NodeId>) {
+    pub(super) async fn ask_new_voters(self: &Arc<Self>, seen: &mut Vec<NodeId>) {
         let voters = Vec::from_iter(self.consensus.voters());
         let Some(newest) = self.newest.borrow().clone().filter(|_| voters != *seen) else { return };
-        let (Ok(known), Ok(signed)) = (self.node_keys(), SignedCheckpoint::parse(&newest.note))
-        else {
+        let known = self.node_keys(self.key_entries().await);
+        let (Ok(known), Ok(signed)) = (known, SignedCheckpoint::parse(&newest.note)) else {
             return;
         };
         let has_signed = |key| signed.note().signatures.iter().any(|line| line.is_by(key));
@@ -124,8 +125,8 @@ impl Shared {
     }
 
     /// Adds a cosignature that verifies under the node's announced key, and sends the result to the other nodes.
-    fn add(&self, size: TreeSize, root: Hash, id: NodeId, signature: Signature) -> bool {
-        let known = match self.node_keys() {
+    async fn add(&self, size: TreeSize, root: Hash, id: NodeId, signature: Signature) -> bool {
+        let known = match self.node_keys(self.key_entries().await) {
             Ok(known) => known,
             Err(error) => {
                 tracing::warn!(%error, "the keys of the nodes cannot be read");

@@ -535,7 +535,7 @@ impl Shared {
         }
         // The entries that say which keys sign may not be applied here yet.
         self.wait_applied(signed.checkpoint().size).await?;
-        let verified = self.check_signed(&signed)?;
+        let verified = self.check_signed(&signed).await?;
         let checkpoint = signed.checkpoint();
         let own = self.root_at(checkpoint.size).await.map_err(|error| error.to_string())?;
         if own != checkpoint.root {
@@ -545,8 +545,9 @@ impl Shared {
                 checkpoint.size, checkpoint.root
             ));
         }
-        let nodes = self.node_keys().map_err(|error| error.to_string())?;
-        let ledger = self.ledger_keys().map_err(|error| error.to_string())?;
+        let nodes = self.node_keys(self.key_entries().await).map_err(|error| error.to_string())?;
+        let ledger =
+            self.ledger_keys(self.key_entries().await).map_err(|error| error.to_string())?;
         let known = ledger
             .signing(self.store.applied().last_timestamp_ms)
             .into_iter()

@@ -15,7 +15,7 @@ use scribe_proof::rotation::LedgerKeys;
 use super::agree::Found;
 use super::{Publisher, Shared, SignError, announced};
 use crate::consensus::NodeId;
-use crate::store::system_entries::key_entries;
+use crate::store::system_entries::KeyEntryList;
 
 pub(super) const NOT_ANNOUNCED: &str =
     "a majority of the voters has not announced its cosigning keys yet: nothing can be published";
@@ -37,7 +37,10 @@ impl Publisher {
     /// Such a page with the signatures of today's ledger keys, and of this node. Blocks.
     pub(crate) fn sign_result(&self, note: &ResultNote) -> io::Result<Note> {
         let own = self.cosign_result(note)?;
-        let keys = self.shared.signers().map_err(io::Error::other)?;
+        let keys = self
+            .shared
+            .signers(KeyEntryList::read(&self.shared.store))
+            .map_err(io::Error::other)?;
         let keys = keys
             .ok_or_else(|| io::Error::other("this node lacks a key that the ledger signs with"))?;
         let keys = Vec::from_iter(keys.iter().map(Arc::as_ref));
@@ -48,7 +51,7 @@ impl Publisher {
 
     /// The cosigning keys that the nodes have announced. Blocks.
     pub(crate) fn node_keys(&self) -> io::Result<BTreeMap<NodeId, VerifierKey>> {
-        self.shared.node_keys().map_err(io::Error::other)
+        self.shared.node_keys(KeyEntryList::read(&self.shared.store)).map_err(io::Error::other)
     }
 }
 
@@ -59,18 +62,22 @@ impl Shared {
 
     /// Whether this node could publish as the leader. Entries that cannot be read do not count against it.
     pub(super) fn can_sign(&self) -> Result<(), &'static str> {
-        if matches!(self.signers(), Ok(None)) {
+        if matches!(self.signers(KeyEntryList::read(&self.store)), Ok(None)) {
             return Err("this node lacks a key the ledger signs with: nothing can be published");
         }
-        match self.node_keys() {
+        match self.node_keys(KeyEntryList::read(&self.store)) {
             Ok(known) if !self.can_be_cosigned(&known) => Err(NOT_ANNOUNCED),
             _ => Ok(()),
         }
     }
 
+    pub(super) async fn key_entries(&self) -> KeyEntryList {
+        KeyEntryList::load(&self.store).await
+    }
+
     /// The ledger keys that the applied entries name. If those are damaged, the last known keys stay in use.
-    pub(super) fn ledger_keys(&self) -> Result<LedgerKeys, SignError> {
-        let found = match announced::ledger_keys(&self.store, &self.keys.origin) {
+    pub(super) fn ledger_keys(&self, entries: KeyEntryList) -> Result<LedgerKeys, SignError> {
+        let found = match announced::ledger_keys(entries, &self.keys.origin) {
             Ok(Some(found)) => found,
             Ok(None) => LedgerKeys::begin(self.keys.ledger.first().clone()),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -87,8 +94,11 @@ impl Shared {
     }
 
     /// The keys that sign now. `None` if this node lacks one of them: it is asking the other nodes for it.
-    pub(super) fn signers(&self) -> Result<Option<Vec<Arc<SigningKey>>>, SignError> {
-        let keys = self.ledger_keys()?;
+    pub(super) fn signers(
+        &self,
+        entries: KeyEntryList,
+    ) -> Result<Option<Vec<Arc<SigningKey>>>, SignError> {
+        let keys = self.ledger_keys(entries)?;
         let mut signers = Vec::new();
         for key in keys.signing(self.store.applied().last_timestamp_ms) {
             let Some(signer) = self.keys.ledger.find(key) else {
@@ -101,8 +111,11 @@ impl Shared {
     }
 
     /// The cosigning keys that the nodes announced. If the entries are damaged, the last known keys stay in use.
-    pub(super) fn node_keys(&self) -> Result<BTreeMap<NodeId, VerifierKey>, SignError> {
-        match announced::node_keys(&self.store, &self.keys.origin) {
+    pub(super) fn node_keys(
+        &self,
+        entries: KeyEntryList,
+    ) -> Result<BTreeMap<NodeId, VerifierKey>, SignError> {
+        match announced::node_keys(entries, &self.keys.origin) {
             Ok(found) => {
                 *self.known_node_keys.lock() = found.clone();
                 Ok(found)
@@ -117,7 +130,7 @@ impl Shared {
 
     /// The members whose cosignatures a policy from before a replacement needs, however distant they are: all but the
     /// newest. No such policy is left once each ledger key that signs is newer than that member.
-    pub(super) fn needed_by_older_policies(
+    pub(super) async fn needed_by_older_policies(
         &self,
         known: &BTreeMap<NodeId, VerifierKey>,
     ) -> Vec<NodeId> {
@@ -126,7 +139,7 @@ impl Shared {
             return Vec::new();
         }
         let mut newer_keys = 0;
-        let read = key_entries(&self.store, |entry| {
+        let read = self.key_entries().await.visit(|entry| {
             newer_keys += usize::from(entry.subtype == SystemKind::LedgerKey as u16);
             entry.subtype == SystemKind::NodeKey as u16
         });
@@ -178,8 +191,11 @@ impl Shared {
     }
 
     /// Returns a current ledger key that has signed the checkpoint. All lines of that key are valid.
-    pub(super) fn check_signed(&self, signed: &SignedCheckpoint) -> Result<VerifierKey, String> {
-        let keys = self.ledger_keys().map_err(|error| error.to_string())?;
+    pub(super) async fn check_signed(
+        &self,
+        signed: &SignedCheckpoint,
+    ) -> Result<VerifierKey, String> {
+        let keys = self.ledger_keys(self.key_entries().await).map_err(|error| error.to_string())?;
         let mut refused = "no key signs now".to_owned();
         for key in keys.signing(self.store.applied().last_timestamp_ms) {
             match signed.verify(key) {

@@ -103,7 +103,7 @@ impl Task {
         let unsigned = newest.is_none_or(|newest| newest < applied.published.0);
         let due = asked || unsigned || has_news;
         if size == TreeSize::EMPTY || !new || !due {
-            shared.ask_new_voters(&mut self.voters);
+            shared.ask_new_voters(&mut self.voters).await;
             return Ok(());
         }
         // A state that voters do not have is left out, but only every other time: they may have it soon.
@@ -116,10 +116,10 @@ impl Task {
                 return Ok(());
             }
         }
-        if shared.withheld().is_some() || shared.signers()?.is_none() {
+        if shared.withheld().is_some() || shared.signers(shared.key_entries().await)?.is_none() {
             return Ok(());
         }
-        let known = shared.node_keys()?;
+        let known = shared.node_keys(shared.key_entries().await)?;
         if !shared.can_be_cosigned(&known) {
             tracing::debug!(%size, "{NOT_ANNOUNCED}");
             return Ok(());
@@ -142,7 +142,7 @@ impl Task {
             Err(error) => return Err(error),
         };
         let late = &shared.late_voters;
-        late.set_needed(shared.needed_by_older_policies(&known));
+        late.set_needed(shared.needed_by_older_policies(&known).await);
         let mut answers =
             agree::ask_majority(&shared.consensus, late, root, size, Asks::TreeHead).await;
         match answers.agreement {
@@ -241,7 +241,7 @@ impl Task {
         if !is_checked && !shared.may_sign(size).await? {
             return Ok(None);
         }
-        let Some(signers) = shared.signers()? else {
+        let Some(signers) = shared.signers(shared.key_entries().await)? else {
             return Ok(None);
         };
         shared.record_signed(&mut recorded, size, root).await?;

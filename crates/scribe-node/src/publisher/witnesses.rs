@@ -175,7 +175,7 @@ impl Publisher {
     pub(crate) async fn witnessed_checkpoint(&self, position: usize) -> Option<Checkpoint> {
         let Shared { outside, keys, .. } = &*self.shared;
         let signed = outside.get(position)?.client.last_checkpoint(&keys.origin).await?;
-        let named = self.shared.ledger_keys().ok()?;
+        let named = self.shared.ledger_keys(self.shared.key_entries().await).ok()?;
         // New keys are the newest even before the entry that announces them.
         let newest =
             if named.names(keys.ledger.first()) { named.newest() } else { keys.ledger.first() };

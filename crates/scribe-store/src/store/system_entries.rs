@@ -11,6 +11,7 @@ use super::system_copies::Reader;
 use super::view::Store;
 use super::view::types::KeyEntries;
 use crate::limits;
+use crate::world::blocking;
 
 /// A system entry.
 #[derive(Debug, Clone, Copy)]
@@ -48,18 +49,25 @@ pub fn system_entries(
     })
 }
 
-/// As [`system_entries`], for all entries that name a key of the ledger or of a node. Each checkpoint and health check
-/// asks for them, so they stay in memory and each system entry is read only once.
-pub fn key_entries(
-    store: &Store,
-    mut visit: impl FnMut(&SystemEntry<'_>) -> bool,
-) -> io::Result<()> {
-    let size = store.rules_size();
-    let mut known = Arc::clone(&store.0.key_entries.lock());
-    let mut read = Ok(());
-    if known.size < size {
+/// The applied entries that name a key of the ledger or of a node. Each checkpoint and health check asks for them, so
+/// they stay in memory and each system entry is read only once.
+#[derive(Debug)]
+pub struct KeyEntryList {
+    known: Arc<KeyEntries>,
+    /// If this is an error, `known` has only the entries after the one that could not be read.
+    read: io::Result<()>,
+}
+
+impl KeyEntryList {
+    /// Blocks if system entries have been applied since the last successful read.
+    pub fn read(store: &Store) -> Self {
+        let size = store.rules_size();
+        let known = Arc::clone(&store.0.key_entries.lock());
+        if known.size >= size {
+            return Self { known, read: Ok(()) };
+        }
         let mut leaves = Vec::new();
-        read = system_leaves(store, known.size.next_index(), size, |index, leaf| {
+        let read = system_leaves(store, known.size.next_index(), size, |index, leaf| {
             if SystemEntry::parse(index, leaf).is_some_and(|entry| entry.names_a_key()) {
                 leaves.push((index, Bytes::copy_from_slice(leaf)));
             }
@@ -68,17 +76,40 @@ pub fn key_entries(
         if read.is_ok() {
             leaves.extend_from_slice(&known.leaves);
         }
-        known = Arc::new(KeyEntries { size, leaves });
+        let known = Arc::new(KeyEntries { size, leaves });
         let mut kept = store.0.key_entries.lock();
         // Another thread may have read more.
         if read.is_ok() && kept.size < size {
             *kept = Arc::clone(&known);
         }
+        Self { known, read }
     }
-    // A damaged entry does not matter to a caller that needs only newer ones.
-    let mut entries =
-        known.leaves.iter().filter_map(|(index, leaf)| SystemEntry::parse(*index, leaf));
-    if entries.any(|entry| visit(&entry)) { Ok(()) } else { read }
+
+    /// As [`Self::read`], for async tasks. It yields only if entries must be read, so a checkpoint normally does not wait
+    /// for another thread.
+    pub async fn load(store: &Store) -> Self {
+        let size = store.rules_size();
+        let known = Arc::clone(&store.0.key_entries.lock());
+        if known.size >= size {
+            return Self { known, read: Ok(()) };
+        }
+        let store = store.clone();
+        blocking::run(move || Self::read(&store)).await.unwrap_or_else(|error| Self {
+            known: Arc::default(),
+            read: Err(io::Error::other(error)),
+        })
+    }
+
+    /// Calls `visit` with each entry, newest first, until it returns `true`.
+    ///
+    /// # Errors
+    /// An entry that `visit` needs could not be read. If it is damaged, the error is of kind `InvalidData`.
+    pub fn visit(self, mut visit: impl FnMut(&SystemEntry<'_>) -> bool) -> io::Result<()> {
+        let mut entries =
+            self.known.leaves.iter().filter_map(|(index, leaf)| SystemEntry::parse(*index, leaf));
+        // A damaged entry does not matter to a caller that needs only newer ones.
+        if entries.any(|entry| visit(&entry)) { Ok(()) } else { self.read }
+    }
 }
 
 fn system_leaves(

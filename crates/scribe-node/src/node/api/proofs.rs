@@ -12,6 +12,7 @@ use scribe_proof::tile::TilePath;
 use crate::node::start::beginning::is_next_key;
 use crate::node::{Node, OutsideStats, Published, ReadError, StoredTile};
 use crate::publisher::announced;
+use crate::store::system_entries::KeyEntryList;
 
 /// What a ledger says about itself. A client must not trust it before it has a key of its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,7 +92,10 @@ impl Node {
         let keys = &self.base().keys;
         // A read replica's own key signs nothing, so it must not stand in for the ledger's.
         if self.base().follows_archive()
-            && !matches!(announced::ledger_keys(&self.base().store, &keys.origin), Ok(Some(_)))
+            && !matches!(
+                announced::ledger_keys(KeyEntryList::read(&self.base().store), &keys.origin),
+                Ok(Some(_))
+            )
         {
             return LedgerInfo {
                 origin: keys.origin.clone(),
@@ -104,7 +108,8 @@ impl Node {
         let voters = self.base().consensus.voters();
         // Unreadable keys are left out: clients have their own policy, and this is only a hint.
         let mut announced =
-            announced::announcements(&self.base().store, &keys.origin).unwrap_or_default();
+            announced::announcements(KeyEntryList::read(&self.base().store), &keys.origin)
+                .unwrap_or_default();
         announced.retain(|id, _| voters.contains(id));
         let named = self.named_keys();
         let now_ms = self.base().store.applied().last_timestamp_ms;
@@ -129,7 +134,8 @@ impl Node {
     /// The ledger's keys, as its entries name them. A first key or an operator's next key counts before its entry exists.
     pub(in crate::node) fn named_keys(&self) -> LedgerKeys {
         let keys = &self.base().keys;
-        let named = announced::ledger_keys(&self.base().store, &keys.origin).unwrap_or_default();
+        let named = announced::ledger_keys(KeyEntryList::read(&self.base().store), &keys.origin)
+            .unwrap_or_default();
         let own = keys.ledger.first();
         named
             .filter(|named| named.names(own) || !is_next_key(&self.base().options, keys))

@@ -22,6 +22,7 @@ use crate::node::start::beginning::FirstEntries;
 use crate::node::{Inner, Node};
 use crate::publisher::announced;
 use crate::sequencer::job::Job;
+use crate::store::system_entries::KeyEntryList;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const SEED_INTERVAL: Duration = Duration::from_millis(200);
@@ -238,7 +239,8 @@ async fn announce_key(node: &Node) -> bool {
     if inner.base.consensus.read_barrier().await.is_err() {
         return false;
     }
-    let known = announced::node_keys(&inner.base.store, &inner.base.keys.origin);
+    let known =
+        announced::node_keys(KeyEntryList::load(&inner.base.store).await, &inner.base.keys.origin);
     match known {
         Ok(known) if known.get(&node_id) == Some(key) => return true,
         Ok(_) => {}

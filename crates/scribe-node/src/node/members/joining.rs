@@ -11,9 +11,10 @@ use crate::cluster::files::{CERTIFICATE_VALIDITY, ClusterFiles, FilesError};
 use crate::cluster::join::TOKEN_REMAINS;
 use crate::cluster::messages::{AdminRequest, JoinAnswer, JoinRequest, admin};
 use crate::cluster::peer::{JoinToken, Redeem, TokenBook};
-use crate::consensus::PeerAddress;
+use crate::consensus::{NodeId, PeerAddress};
 use crate::publisher::announced;
 use crate::publisher::record_file;
+use crate::store::system_entries::KeyEntryList;
 
 impl Members {
     /// This member's files, if it may admit nodes. A member without a record of what was signed must not hand out the
@@ -110,10 +111,24 @@ impl Members {
             })
             .await
             .map_err(|error| token_refused(&format!("{error}; the token is used up")))?;
+        let (members, files) = (self.clone(), files.clone());
+        let credentials = move || members.credentials(&files, admitted.node_id, &request);
+        crate::world::blocking::run(credentials)
+            .await
+            .map_err(|error| token_refused(&format!("{error}; the token is used up")))?
+    }
+
+    /// Issues the certificate of an admitted node, and collects the keys that it needs. Blocks.
+    fn credentials(
+        &self,
+        files: &ClusterFiles,
+        node_id: NodeId,
+        request: &JoinRequest,
+    ) -> Result<JoinAnswer, AdminError> {
         let certificate = files
             .ca()?
             .issue(
-                admitted.node_id,
+                node_id,
                 &request.certificate_request,
                 // The other members would refuse a certificate that a fast clock has dated.
                 &self.base.options.world.with_clock(Arc::new(self.base.time.clone())),
@@ -125,7 +140,7 @@ impl Members {
         let recorded = record_file::load(files.dir()).map_err(FilesError::from)?;
         Ok(JoinAnswer {
             cluster_id: Bytes::copy_from_slice(&files.cluster_id),
-            node_id: admitted.node_id,
+            node_id,
             certificate,
             ca_certificate,
             ca_key,
@@ -149,7 +164,7 @@ impl Members {
     /// The text of the keys that sign now, newest first. For a node that joins.
     fn signing_texts(&self) -> Vec<String> {
         let (store, keys) = (&self.base.store, &self.base.keys);
-        let named = announced::ledger_keys(store, &keys.origin).ok().flatten();
+        let named = announced::ledger_keys(KeyEntryList::read(store), &keys.origin).ok().flatten();
         let now_ms = store.applied().last_timestamp_ms;
         let held = named.iter().flat_map(|named| named.signing(now_ms));
         let mut texts: Vec<String> =

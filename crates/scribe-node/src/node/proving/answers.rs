@@ -26,6 +26,7 @@ use crate::publisher::state_entries::{state_in, subject_of};
 use crate::sequencer::Reply;
 use crate::store::ScanRange;
 use crate::store::order::Sorted;
+use crate::store::system_entries::KeyEntryList;
 
 /// Longest wait of a batch of writes for the sorter, and the pause between two looks.
 const SORTER_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -346,7 +347,10 @@ impl Proofs {
         };
         let (proofs, subject) = (self.clone(), subject.clone());
         let proved = crate::world::blocking::run(move || {
-            let keys = announced::ledger_keys(&proofs.base.store, &proofs.base.keys.origin)?;
+            let keys = announced::ledger_keys(
+                KeyEntryList::read(&proofs.base.store),
+                &proofs.base.keys.origin,
+            )?;
             let (Some(keys), Ok(signed)) = (keys, SignedCheckpoint::parse(&published.note)) else {
                 return Ok(None);
             };

@@ -28,6 +28,7 @@ use super::{Entry, ReadError};
 use crate::node::error::unavailable;
 use crate::publisher::announced;
 use crate::sequencer::check_key;
+use crate::store::system_entries::KeyEntryList;
 use crate::store::{ScanRange, Store};
 use crate::world::blocking;
 
@@ -114,7 +115,8 @@ impl Reading {
         // The first leader of a cluster may still be writing the first entry.
         self.base.wait_size(TreeSize::new(1), REQUEST_TIMEOUT).await.map_err(unavailable)?;
         let base = Arc::clone(&self.base);
-        let read = move || announced::ledger_keys(&base.store, &base.keys.origin);
+        let read =
+            move || announced::ledger_keys(KeyEntryList::read(&base.store), &base.keys.origin);
         blocking::io(read).await?.ok_or_else(|| unavailable("no entry names the ledger's key yet"))
     }
 

@@ -15,6 +15,7 @@ use crate::publisher::announced::node_keys;
 use crate::store::Store;
 use crate::store::error::IoContext as _;
 use crate::store::segment::frame::{FrameKind, LogIndex};
+use crate::store::system_entries::KeyEntryList;
 use crate::world::disk::Disk as _;
 use crate::world::disk::real::RealDisk;
 
@@ -142,7 +143,7 @@ async fn has_gone_on(
         return Ok(true);
     }
     consensus.wait_leading(RECOVERY_TIMEOUT).await?;
-    let announced = node_keys(store, &keys.origin);
+    let announced = node_keys(KeyEntryList::read(store), &keys.origin);
     // An imported ledger has the announcements of an earlier cluster, whose ids may come again.
     let is_announced = announced.is_ok_and(|announced| {
         announced.get(&consensus.node_id()) == Some(keys.node.verifier_key())

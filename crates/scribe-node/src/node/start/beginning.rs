@@ -27,6 +27,7 @@ use crate::store::error::{IoContext as _, StoreError};
 use crate::store::lock::DirLock;
 use crate::store::log::options::LogIdentity;
 use crate::store::log::test_segments::TestSegments;
+use crate::store::system_entries::KeyEntryList;
 use crate::world::disk::Disk;
 use crate::world::disk::real::RealDisk;
 
@@ -184,7 +185,7 @@ fn other_key(options: &NodeOptions) -> StartError {
 
 /// How the ledger's entries name the key in `ledger.key`. A member must not start over with a replaced key.
 fn known_as(options: &NodeOptions, store: &Store, keys: &Keys) -> Result<KnownAs, StartError> {
-    match ledger_keys(store, &keys.origin) {
+    match ledger_keys(KeyEntryList::read(store), &keys.origin) {
         Ok(None) => Ok(KnownAs::First),
         Ok(Some(named)) if named.names(keys.ledger.first()) => Ok(KnownAs::Own),
         Ok(Some(_)) if is_next_key(options, keys) => Ok(KnownAs::Next),
@@ -409,7 +410,7 @@ impl FirstEntries<'_> {
     }
 
     fn node_key_named(&self, node_id: NodeId, keys: &Keys) -> Result<bool, StartError> {
-        match node_keys(self.store, &keys.origin) {
+        match node_keys(KeyEntryList::read(self.store), &keys.origin) {
             Ok(known) => Ok(known.get(&node_id) == Some(keys.node.verifier_key())),
             Err(error) => unreadable(self.store, error).map(|()| true),
         }

@@ -1,5 +1,7 @@
 //! Compares the log of a stopped member with its archive and its witnesses, which may know of entries that it lacks.
 
+use std::sync::Arc;
+
 use scribe_client::witness::{Witness, WitnessAddress};
 
 use super::super::output::{Failure, say};
@@ -7,6 +9,7 @@ use super::Arguments;
 use crate::cli::common::serving::archive::open_existing;
 use crate::cli::settings::Config;
 use crate::node::survivor::SurvivorLog;
+use crate::world::blocking;
 
 /// Says how the log compares with the node's record of what was signed, and with each source in the settings.
 ///
@@ -14,7 +17,7 @@ use crate::node::survivor::SurvivorLog;
 /// One of them knows entries that the log lacks (exit 3), or the archive cannot be read.
 pub(super) async fn compare_with_sources(
     arguments: &Arguments,
-    log: &SurvivorLog,
+    log: &Arc<SurvivorLog>,
 ) -> Result<(), Failure> {
     let config = arguments.directory.load()?;
     let archive = compare_with_archive(&config, log).await;
@@ -44,7 +47,7 @@ pub(super) async fn compare_with_sources(
 
 /// Checks that a survivor has the archive's last frame, if its settings name an archive. A later term would not show that,
 /// because older copies elect leaders, too.
-async fn compare_with_archive(config: &Config, log: &SurvivorLog) -> Result<(), Failure> {
+async fn compare_with_archive(config: &Config, log: &Arc<SurvivorLog>) -> Result<(), Failure> {
     const NOT_COMPARED: &str =
         "not compared with an archive, which may have acknowledged writes that this log lacks";
     let Some(url) = config.archive.as_deref() else {
@@ -62,7 +65,9 @@ async fn compare_with_archive(config: &Config, log: &SurvivorLog) -> Result<(), 
         Failure::unexpected(format!("{NOT_COMPARED}: {}", failure.message))
             .hint("the file has this node's whole log. Repeat the export when the archive can be read, or without the setting `archive` if it is lost")
     })?;
-    let has_last = last.map_or(Ok(true), |end| log.has_frame(end.last, end.chain));
+    let own = Arc::clone(log);
+    let has_last = move || last.map_or(Ok(true), |end| own.has_frame(end.last, end.chain));
+    let has_last = blocking::run(has_last).await.map_err(Failure::caused(NOT_COMPARED))?;
     if !has_last.map_err(Failure::caused(NOT_COMPARED))? {
         return Err(Failure::verification("the archive has acknowledged entries that this log lacks")
             .hint("the file has this node's whole log. Unless another survivor's export exits with code 0, use `scribe restore` instead, even if that gives fewer entries"));
@@ -77,7 +82,7 @@ async fn compare_with_archive(config: &Config, log: &SurvivorLog) -> Result<(), 
 /// What the witness has cosigned, if the log lacks it.
 async fn compare_with_witness(
     address: &WitnessAddress,
-    log: &SurvivorLog,
+    log: &Arc<SurvivorLog>,
 ) -> Result<String, String> {
     let witness = format!("the witness `{}`", address.key.name());
     let not_compared = |why: &str| {
@@ -91,7 +96,12 @@ async fn compare_with_witness(
         return not_compared("it is not responding, or serves no checkpoint of this ledger");
     };
     let cosigned = signed.checkpoint().size;
-    match log.has_entries_of(&signed) {
+    let own = Arc::clone(log);
+    let compared = match blocking::run(move || own.has_entries_of(&signed)).await {
+        Ok(compared) => compared,
+        Err(error) => return not_compared(&error.to_string()),
+    };
+    match compared {
         Ok(Some(true)) => Ok(format!("the log has all entries that {witness} has cosigned")),
         Ok(Some(false)) if cosigned > log.size() => {
             Err(format!("{witness} has cosigned {cosigned}"))
