@@ -7,8 +7,11 @@ use std::path::Path;
 use prost::Message as _;
 
 use super::files::{ClusterFiles, FilesError, NewMember};
-use super::messages::{JoinAnswer, JoinRequest, code, kind};
-use super::peer::{CallError, JoinToken, NodeKey, PeerTimeouts, join_call, join_call_plain};
+use super::messages::{JoinAnswer, JoinRequest, kind};
+use super::peer::{
+    CallError, JoinToken, NodeKey, PeerTimeouts, RemoteError, join_call, join_call_plain,
+};
+use super::rejection::JoinRejection;
 use crate::consensus::PeerAddress;
 use crate::keys::LastSigned;
 use crate::ledger::level::FormatLevel;
@@ -19,12 +22,9 @@ pub enum JoinError {
     /// No member in the token answered.
     #[error("no member in the token could be reached: {0}")]
     Unreachable(String),
-    /// The member refused.
-    #[error("{0}")]
-    Refused(String),
-    /// The member cannot admit a node now. The token stays good.
-    #[error("{0}")]
-    NotNow(String),
+    /// The member did not admit this node.
+    #[error(transparent)]
+    Rejected(JoinRejection),
     /// The answer was lost. The member may have admitted this node.
     #[error("the member's answer was lost: {0}")]
     Lost(String),
@@ -36,16 +36,15 @@ pub enum JoinError {
     Files(#[from] FilesError),
 }
 
-/// The end of a rejection that has not used the token up.
-pub(crate) const TOKEN_REMAINS: &str = "join again with the same token";
-
 impl JoinError {
     /// A next step for the operator.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
-            Self::Refused(text) if text.ends_with(TOKEN_REMAINS) => None,
-            Self::Refused(_) => Some("make a new token on a member with `scribe cluster token`"),
-            Self::NotNow(_) => Some(
+            Self::Rejected(JoinRejection::Correctable(_)) => None,
+            Self::Rejected(JoinRejection::Refused(_)) => {
+                Some("make a new token on a member with `scribe cluster token`")
+            }
+            Self::Rejected(JoinRejection::NotNow(_)) => Some(
                 "start this node again, with the same token, once `scribe cluster status` on a member shows a leader",
             ),
             Self::Lost(_) => Some(
@@ -126,10 +125,9 @@ async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<JoinAnswer, Joi
                 return JoinAnswer::read(body)
                     .map_err(|error| JoinError::Malformed(error.to_string()));
             }
-            Err(CallError::Remote { code, text }) if code == code::UNAVAILABLE => {
-                return Err(JoinError::NotNow(text));
+            Err(CallError::Remote { code, text }) => {
+                return Err(JoinError::Rejected(RemoteError { code, text }.into()));
             }
-            Err(CallError::Remote { text, .. }) => return Err(JoinError::Refused(text)),
             Err(error @ (CallError::Lost { .. } | CallError::TimedOut)) => {
                 return Err(JoinError::Lost(error.to_string()));
             }

@@ -11,4 +11,5 @@ pub mod fuzzing;
 pub mod join;
 pub mod messages;
 pub mod peer;
+pub mod rejection;
 pub mod token;

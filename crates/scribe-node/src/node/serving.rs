@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::base::REQUEST_TIMEOUT;
 use super::members::OwnMember;
 use super::status::status;
-use super::{AdminError, Inner, Node};
+use super::{Inner, Node};
 use crate::cluster::messages::{
     AdminAnswer, AdminRequest, ArchiveMessage, CheckpointMessage, CosignAnswer, CosignRequest,
     JoinRequest, LedgerKeysMessage, LinksAnswer, MalformedMessage, PublishRequest, ResultRequest,
@@ -260,12 +260,7 @@ async fn forward(node: &Node, sender: NodeId, body: Bytes) -> Result<Response, R
 
 async fn join(node: &Node, body: Bytes) -> Result<Response, RemoteError> {
     let request = JoinRequest::decode(body).map_err(|error| malformed(&error))?;
-    match node.inner.members.answer_join(request).await {
-        Ok(answer) => Ok(reply(&answer)),
-        // The token can be used again.
-        Err(error @ AdminError::Unavailable(_)) => Err(unavailable(error.to_string())),
-        Err(error) => Err(refused(&error.to_string())),
-    }
+    Ok(reply(&node.inner.members.answer_join(request).await?))
 }
 
 fn reply(message: &impl prost::Message) -> Response {

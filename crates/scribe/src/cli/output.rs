@@ -18,6 +18,7 @@ use super::terminal;
 use crate::cluster::files::FilesError;
 use crate::cluster::join::JoinError;
 use crate::cluster::peer::TokenError;
+use crate::cluster::rejection::JoinRejection;
 use crate::keys::KeyError;
 use crate::store::error::StoreError;
 
@@ -227,7 +228,9 @@ impl From<JoinError> for Failure {
         let hint = error.hint().map(str::to_owned);
         match error {
             JoinError::Files(error) => error.into(),
-            JoinError::Refused(message) => Failure::user(message).maybe_hint(hint),
+            JoinError::Rejected(
+                rejection @ (JoinRejection::Correctable(_) | JoinRejection::Refused(_)),
+            ) => Failure::user(rejection.to_string()).maybe_hint(hint),
             other => Failure::unexpected(other.to_string()).maybe_hint(hint),
         }
     }

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use super::changes::check_address;
 use super::{AdminError, Members};
 use crate::cluster::files::{CERTIFICATE_VALIDITY, ClusterFiles, FilesError};
-use crate::cluster::join::TOKEN_REMAINS;
 use crate::cluster::messages::{AdminRequest, JoinAnswer, JoinRequest, admin};
 use crate::cluster::peer::{JoinToken, Redeem, TokenBook};
+use crate::cluster::rejection::JoinRejection;
 use crate::consensus::{NodeId, PeerAddress};
 use crate::publisher::announced;
 use crate::publisher::record_file;
@@ -47,19 +47,16 @@ impl Members {
 
     /// Rejects the address of a member that is running. No member could reach the new node there, so it would never learn
     /// of the cluster. A member that does not respond may be dead, and its replacement may have the same address.
-    async fn expect_unused(&self, raft_addr: &str) -> Result<(), AdminError> {
+    async fn expect_unused(&self, raft_addr: &str) -> Result<(), JoinRejection> {
         let consensus = &self.base.consensus;
         let own = consensus.node_id();
         for id in self.other_members().into_iter().chain([own]) {
             if consensus.peer_address(id).is_some_and(|known| known.raft_addr == raft_addr)
                 && (id == own || self.ask_status(id).await.is_ok())
             {
-                return Err(AdminError::Refused {
-                    rule: format!(
-                        "the address {raft_addr} is already in use by node {id}; set `raft_addr` to the new node's own address, and {TOKEN_REMAINS}"
-                    ),
-                    hint: None,
-                });
+                return Err(JoinRejection::Correctable(format!(
+                    "the address {raft_addr} is already in use by node {id}; set `raft_addr` to the new node's own address"
+                )));
             }
         }
         Ok(())
@@ -69,7 +66,10 @@ impl Members {
     ///
     /// # Errors
     /// The token is unknown, used or expired, or there is no leader.
-    pub(crate) async fn answer_join(&self, request: JoinRequest) -> Result<JoinAnswer, AdminError> {
+    pub(crate) async fn answer_join(
+        &self,
+        request: JoinRequest,
+    ) -> Result<JoinAnswer, JoinRejection> {
         let files = self.may_admit()?;
         check_address(&PeerAddress {
             raft_addr: request.raft_addr.clone(),
@@ -77,12 +77,21 @@ impl Members {
         })?;
         // The token must not be used up without a leader that has a majority. The barrier also waits out an election.
         if let Err(error) = self.base.barrier().await {
-            return Err(AdminError::Unavailable(format!(
+            return Err(JoinRejection::NotNow(format!(
                 "a node cannot join now: {error}; the token stays good, try again"
             )));
         }
-        self.expect_may_join(request.level_max)?;
+        self.expect_may_join(request.level_max).map_err(AdminError::from)?;
         self.expect_unused(&request.raft_addr).await?;
+        Ok(self.redeem_and_admit(files, request).await?)
+    }
+
+    /// Uses up the token, and has the leader admit the node.
+    async fn redeem_and_admit(
+        &self,
+        files: &ClusterFiles,
+        request: JoinRequest,
+    ) -> Result<JoinAnswer, AdminError> {
         let secret = request.secret.as_ref().try_into().map_err(|_| {
             token_refused(&format!("a secret is 32 bytes, found {}", request.secret.len()))
         })?;
@@ -175,6 +184,15 @@ impl Members {
             texts.push(first.to_text());
         }
         texts
+    }
+}
+
+impl From<AdminError> for JoinRejection {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::Unavailable(reason) => Self::NotNow(reason),
+            error => Self::Refused(error.to_string()),
+        }
     }
 }
 
