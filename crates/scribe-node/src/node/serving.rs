@@ -83,9 +83,7 @@ impl Handler for Service {
             let (Some(sender), false) = (request.sender, request.lane == Lane::Join) else {
                 // A node without a certificate may only join.
                 let Ok(_place) = joining.try_acquire() else {
-                    return Err(unavailable(
-                        "too many nodes are joining now, try again".to_owned(),
-                    ));
+                    return Err(unavailable("too many nodes are joining now, try again"));
                 };
                 return match (request.kind, node.upgrade()) {
                     (kind::JOIN, Some(inner)) => join(&Node { inner }, request.body).await,
@@ -97,10 +95,10 @@ impl Handler for Service {
                 return consensus.respond(sender, request).await;
             }
             let Some(inner) = node.upgrade() else {
-                return Err(unavailable("the node is stopping".to_owned()));
+                return Err(unavailable("the node is stopping"));
             };
             let Ok(_place) = tree_heads.map(Semaphore::try_acquire_owned).transpose() else {
-                return Err(unavailable("earlier tree heads wait for this node's disk".to_owned()));
+                return Err(unavailable("earlier tree heads wait for this node's disk"));
             };
             answer(&Node { inner }, sender, request).await
         })
@@ -126,7 +124,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
             }
             let cosigned = async {
                 node.inner.archiving.expect_archived_first(sender, size).await?;
-                node.base().publisher.cosign(size).await
+                node.base().publisher.cosign(size).await.map_err(|error| error.to_string())
             };
             let (root, signature) = cosigned.await.map_err(|reason| {
                 tracing::warn!(
@@ -144,7 +142,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
         kind::PUBLISH => {
             let request = PublishRequest::decode(body).map_err(|error| malformed(&error))?;
             if !matches!(*node.base().leadership.borrow(), Leadership::Leading { .. }) {
-                return Err(unavailable("this node does not lead".to_owned()));
+                return Err(unavailable("this node does not lead"));
             }
             if request.state {
                 let subject =
@@ -160,7 +158,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
                 .publisher
                 .wait(TreeSize::new(request.size), wait)
                 .await
-                .map_err(|error| unavailable(error.to_string()))?;
+                .map_err(unavailable)?;
             Ok(reply(&CheckpointMessage { note: published.note.clone() }))
         }
         kind::ARCHIVE => {
@@ -183,7 +181,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
         kind::RESULT => {
             let request = ResultRequest::decode(body).map_err(|error| malformed(&error))?;
             let answer = node.inner.proofs.answer_result(request).await;
-            Ok(reply(&answer.map_err(|error| unavailable(error.to_string()))?))
+            Ok(reply(&answer.map_err(unavailable)?))
         }
         kind::STATUS => Ok(reply(&status(node).await)),
         kind::LINKS => {
@@ -271,8 +269,8 @@ fn malformed(error: &dyn std::fmt::Display) -> RemoteError {
     RemoteError { code: code::MALFORMED, text: error.to_string() }
 }
 
-fn unavailable(text: String) -> RemoteError {
-    RemoteError { code: code::UNAVAILABLE, text }
+fn unavailable(reason: impl std::fmt::Display) -> RemoteError {
+    RemoteError { code: code::UNAVAILABLE, text: reason.to_string() }
 }
 
 fn refused(text: &str) -> RemoteError {

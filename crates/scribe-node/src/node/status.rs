@@ -80,7 +80,7 @@ impl Node {
         let mut facts = self.facts();
         // This may read a system entry, so the disk must work.
         if facts.leads && facts.failure.is_none() && !facts.is_disk_stalled {
-            facts.lacks_signing_keys = self.base().publisher.can_sign().err();
+            facts.lacks_signing_keys = self.base().publisher.can_sign().err().map(str::to_owned);
         }
         assess(&facts)
     }

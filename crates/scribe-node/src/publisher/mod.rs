@@ -57,14 +57,13 @@ use tokio::sync::{Notify, watch};
 use witnesses::Outside;
 
 use self::archive_rule::ArchiveRule;
-use self::error::PublishError;
+use self::error::{NotApplied, PublishError, SignError, TreeHeadError};
 use crate::cluster::messages::{CheckpointMessage, PublishRequest, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{ConsensusNode, NodeId};
-use crate::keys::{KeyError, Keys};
+use crate::keys::Keys;
 use crate::limits;
 use crate::store::Store;
-use crate::store::damage::is_damage;
 use crate::world::World;
 use crate::world::task::spawn;
 
@@ -144,66 +143,6 @@ struct Shared {
     failed: watch::Sender<Option<String>>,
     /// The task that waits for late cosignatures: only one, so that calls to a voter that hangs do not pile up.
     collecting: Mutex<Option<tokio::task::AbortHandle>>,
-}
-
-/// Why nothing may be signed. The node stops, unless [`SignError::may_pass`].
-#[derive(Debug, thiserror::Error)]
-enum SignError {
-    #[error("the tree can no longer be read: {0}")]
-    Read(#[from] std::io::Error),
-    #[error(
-        "the root hash at tree size {size} is {found}, but {signed} was signed for it; hint: restart the node once, which \
-         rebuilds a damaged tree. If the error returns, this data directory is not the one the keys signed for"
-    )]
-    Contradiction { size: TreeSize, found: Hash, signed: Hash },
-    #[error(
-        "the ledger has {found} leaves, but a checkpoint of {signed} was signed: entries are missing"
-    )]
-    Behind { found: TreeSize, signed: TreeSize },
-    #[error("{0}")]
-    Keys(String),
-    /// The record of the last signed tree head cannot be read or written now.
-    #[error("{0}")]
-    Record(KeyError),
-    #[error(
-        "this node cosigned a tree of {signed} leaves and remembers none larger than {remembered}: its key directory is \
-         an older copy, or a copy of this node runs elsewhere; put a new node in its place (`scribe cluster replace`)"
-    )]
-    Forgotten { signed: TreeSize, remembered: TreeSize },
-    #[error(
-        "this node's root hash at tree size {size} is {found}, voters {by:?} agree on {root}: this node's data is \
-         damaged"
-    )]
-    Outvoted { size: TreeSize, found: Hash, root: Hash, by: Vec<NodeId> },
-    #[error(
-        "this node's stored tree has the root hash {found} at tree size {size}, which the applied entries do not \
-         confirm, so it was not signed; hint: restart the node to rebuild the tree, and check its memory and disk"
-    )]
-    DamagedTree { size: TreeSize, found: Hash },
-}
-
-impl SignError {
-    /// Whether a later attempt may succeed: the disk was full, too many files were open, or tree files are being
-    /// rebuilt.
-    fn may_pass(&self) -> bool {
-        match self {
-            Self::Record(_) => true,
-            // Unreachable: an earlier release has evicted system entries, and the archive is away.
-            Self::Read(error) => {
-                is_damage(error) || error.kind() == std::io::ErrorKind::HostUnreachable
-            }
-            _ => false,
-        }
-    }
-}
-
-impl From<KeyError> for SignError {
-    fn from(error: KeyError) -> Self {
-        match error {
-            KeyError::Io { .. } => Self::Record(error),
-            _ => Self::Keys(error.to_string()),
-        }
-    }
 }
 
 impl Publisher {
@@ -330,8 +269,8 @@ impl Publisher {
     }
 
     /// Whether this node could publish as the leader. The error says what is missing.
-    pub(crate) fn can_sign(&self) -> Result<(), String> {
-        self.shared.can_sign().map_err(str::to_owned)
+    pub(crate) fn can_sign(&self) -> Result<(), &'static str> {
+        self.shared.can_sign()
     }
 
     /// For each node that has cosigned a shown checkpoint: the largest size, until [`Self::forget_cosigned_size`].
@@ -383,29 +322,23 @@ impl Publisher {
     ///
     /// # Errors
     /// Entries are missing here, the tree cannot be read, or an earlier signed tree head is contradicted.
-    pub async fn cosign(&self, size: TreeSize) -> Result<(Hash, Signature), String> {
+    pub(crate) async fn cosign(&self, size: TreeSize) -> Result<(Hash, Signature), TreeHeadError> {
         if let Some(reason) = self.withheld() {
-            return Err(reason);
+            return Err(TreeHeadError::Withheld(reason));
         }
         self.shared.wait_applied(size).await?;
         if self.shared.ending(size).await? == Ending::OtherState {
-            return Err(format!(
-                "tree size {size} ends with a state entry that this node has not computed"
-            ));
+            return Err(TreeHeadError::OtherState(size));
         }
-        let failed = |error: SignError| {
+        let failed = |error: &SignError| {
             self.shared.failures.fetch_add(error.may_pass().into(), Ordering::Relaxed);
-            error.to_string()
         };
         let mut recorded = self.shared.signing.lock().await;
         let root = self.shared.check_and_record(&mut recorded, size, None).await;
-        let Some(root) = root.map_err(failed)? else {
-            return Err("the request is late: this node has recorded a larger tree head".to_owned());
-        };
+        let root = root.inspect_err(failed)?.ok_or(TreeHeadError::Overtaken)?;
         self.shared.failures.store(0, Ordering::Relaxed);
         let checkpoint = Checkpoint::new(self.shared.keys.origin.clone(), size, root);
-        let signature =
-            self.shared.cosignature(&checkpoint.to_text()).map_err(|error| error.to_string())?;
+        let signature = self.shared.cosignature(&checkpoint.to_text())?;
         Ok((root, signature))
     }
 
@@ -413,18 +346,18 @@ impl Publisher {
     ///
     /// # Errors
     /// Why it is not shown.
-    pub async fn take(&self, note: &str) -> Result<(), String> {
+    pub(crate) async fn take(&self, note: &str) -> Result<(), TreeHeadError> {
         self.shared.take(note).await.map(drop)
     }
 }
 
 impl Shared {
-    async fn wait_applied(&self, size: TreeSize) -> Result<(), String> {
+    async fn wait_applied(&self, size: TreeSize) -> Result<(), NotApplied> {
         let mut applied = self.store.watch_applied();
         let reached = applied.wait_for(|applied| applied.tree_size >= size);
         match tokio::time::timeout(APPLY_WAIT, reached).await {
             Ok(Ok(_)) => Ok(()),
-            _ => Err(format!("tree size {size} is not applied on this node yet")),
+            _ => Err(NotApplied(size)),
         }
     }
 
@@ -518,46 +451,44 @@ impl Shared {
         self.show(Published { note, ..published.clone() });
     }
 
-    async fn take(&self, note: &str) -> Result<Published, String> {
-        let signed = SignedCheckpoint::parse(note).map_err(|error| error.to_string())?;
+    async fn take(&self, note: &str) -> Result<Published, TreeHeadError> {
+        let signed = SignedCheckpoint::parse(note).map_err(invalid)?;
         let origin = &signed.checkpoint().origin;
         if *origin != self.keys.origin {
-            return Err(format!(
-                "the checkpoint is of `{origin}`, this ledger is `{}`",
-                self.keys.origin
-            ));
+            let (found, own) = (origin.to_string(), self.keys.origin.clone());
+            return Err(TreeHeadError::OtherOrigin { found, own });
         }
         if let Err(error) = self.check_remembered(&signed).await {
             if !error.may_pass() {
                 self.fail(&error);
             }
-            return Err(not_shown(&error));
+            return Err(not_shown(error));
         }
         // The entries that say which keys sign may not be applied here yet.
         self.wait_applied(signed.checkpoint().size).await?;
         let verified = self.check_signed(&signed).await?;
         let checkpoint = signed.checkpoint();
-        let own = self.root_at(checkpoint.size).await.map_err(|error| error.to_string())?;
+        let own = self.root_at(checkpoint.size).await?;
         if own != checkpoint.root {
             // A node with a wrong tree stops when it applies the agreed tree head.
-            return Err(format!(
-                "this node's root at tree size {} is {own}, the checkpoint's {}",
-                checkpoint.size, checkpoint.root
-            ));
+            return Err(TreeHeadError::OtherRoot {
+                size: checkpoint.size,
+                own,
+                found: checkpoint.root,
+            });
         }
-        let nodes = self.node_keys(self.key_entries().await).map_err(|error| error.to_string())?;
-        let ledger =
-            self.ledger_keys(self.key_entries().await).map_err(|error| error.to_string())?;
+        let nodes = self.node_keys(self.key_entries().await)?;
+        let ledger = self.ledger_keys(self.key_entries().await)?;
         let known = ledger
             .signing(self.store.applied().last_timestamp_ms)
             .into_iter()
             .chain(nodes.values())
             .chain(self.outside.iter().map(Outside::key));
         let signed = shown::with_known_lines(&signed, known, Some(&verified))
-            .ok_or("the checkpoint has more signatures than fit")?;
+            .ok_or_else(|| invalid("the checkpoint has more signatures than fit"))?;
         self.record_shown(checkpoint.size, checkpoint.root).await.map_err(|error| {
             self.unshown.fetch_add(error.may_pass().into(), Ordering::Relaxed);
-            not_shown(&error)
+            not_shown(error)
         })?;
         // Crash here: the tree head is recorded and not shown. The next checkpoint that is shown covers it.
         let published =
@@ -581,21 +512,17 @@ impl Shared {
         }
     }
 
-    async fn ask(&self, leader: NodeId) -> Result<(), String> {
+    async fn ask(&self, leader: NodeId) -> Result<(), TreeHeadError> {
         let request = parts(&PublishRequest {
             size: self.wanted_size.load(Ordering::Acquire),
             state: false,
             subject: 0,
         });
         let wait = Wait::Deadline(Duration::from_millis(limits::PUBLISH_WAIT_MS));
-        let body = self
-            .consensus
-            .call(leader, Lane::Control, kind::PUBLISH, request, wait)
-            .await
-            .map_err(|error| error.to_string())?;
-        let message = CheckpointMessage::decode(body).map_err(|error| error.to_string())?;
+        let body = self.consensus.call(leader, Lane::Control, kind::PUBLISH, request, wait).await?;
+        let message = CheckpointMessage::decode(body).map_err(invalid)?;
         if message.note.is_empty() {
-            return Err("the leader has no checkpoint yet".to_owned());
+            return Err(TreeHeadError::NoCheckpoint);
         }
         self.take(&message.note).await.map(drop)
     }
@@ -613,7 +540,11 @@ impl Shared {
             if let Some(leader) = leader
                 && let Err(reason) = self.ask(leader).await
             {
-                tracing::debug!(leader, reason, "no checkpoint from the leader");
+                tracing::debug!(
+                    leader,
+                    reason = reason.to_string(),
+                    "no checkpoint from the leader"
+                );
             }
             if self.shown_size() == before && self.is_wanted() {
                 tokio::time::sleep(ASK_AGAIN).await;
@@ -632,11 +563,15 @@ impl Shared {
 }
 
 /// Why a checkpoint is not shown. A record that cannot be written is logged for the operator.
-fn not_shown(error: &SignError) -> String {
+fn not_shown(error: SignError) -> TreeHeadError {
     if error.may_pass() {
         tracing::warn!(%error, "this node shows no checkpoint before it can record it");
     }
-    error.to_string()
+    error.into()
+}
+
+fn invalid(problem: impl std::fmt::Display) -> TreeHeadError {
+    TreeHeadError::Invalid(problem.to_string())
 }
 
 fn open_witnesses(addresses: Vec<WitnessAddress>) -> Vec<Outside> {

@@ -3,7 +3,8 @@
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
-use super::{Shared, SignError, record_file};
+use super::error::SignError;
+use super::{Shared, record_file};
 use crate::keys::LastSigned;
 use crate::world::blocking;
 

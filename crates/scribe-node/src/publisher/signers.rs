@@ -13,7 +13,8 @@ use scribe_proof::note::{Note, Signature, sign_note};
 use scribe_proof::rotation::LedgerKeys;
 
 use super::agree::Found;
-use super::{Publisher, Shared, SignError, announced};
+use super::error::{SignError, TreeHeadError};
+use super::{Publisher, Shared, announced};
 use crate::consensus::NodeId;
 use crate::store::system_entries::KeyEntryList;
 
@@ -194,8 +195,8 @@ impl Shared {
     pub(super) async fn check_signed(
         &self,
         signed: &SignedCheckpoint,
-    ) -> Result<VerifierKey, String> {
-        let keys = self.ledger_keys(self.key_entries().await).map_err(|error| error.to_string())?;
+    ) -> Result<VerifierKey, TreeHeadError> {
+        let keys = self.ledger_keys(self.key_entries().await)?;
         let mut refused = "no key signs now".to_owned();
         for key in keys.signing(self.store.applied().last_timestamp_ms) {
             match signed.verify(key) {
@@ -203,7 +204,7 @@ impl Shared {
                 Err(error) => refused = error.to_string(),
             }
         }
-        Err(refused)
+        Err(TreeHeadError::Invalid(refused))
     }
 
     /// Notices that this node's key directory is an older copy, or that a copy of this node runs elsewhere: the note

@@ -11,6 +11,7 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, SystemKind};
 use tokio::time::Instant;
 
+use super::error::StateEntryError;
 use crate::limits;
 use crate::store::Store;
 use crate::store::fields::{Declared, FieldIndex, FieldIndexes};
@@ -111,15 +112,18 @@ impl Subject {
     }
 
     /// Why a caller has no state of `size` leaves yet.
-    pub(crate) fn progress(&self, size: TreeSize) -> String {
+    pub(crate) fn progress(&self, size: TreeSize) -> StateEntryError {
         let not_ready = |cause, done: TreeSize| {
             NotReady::new(cause).at(done.get(), size.get()).after_failure(self.problem())
         };
         let Some(index) = &self.field else {
-            return not_ready(NotReadyCause::SortingKeys, TreeSize::EMPTY).to_string();
+            let work = not_ready(NotReadyCause::SortingKeys, TreeSize::EMPTY);
+            return StateEntryError::NotReady { message: work.to_string(), work };
         };
-        let building = not_ready(NotReadyCause::BuildingIndex, index.read_size().min(size));
-        format!("the index of {} below {} {building}", index.rule.field, index.rule.prefix)
+        let work = not_ready(NotReadyCause::BuildingIndex, index.read_size().min(size));
+        let message =
+            format!("the index of {} below {} {work}", index.rule.field, index.rule.prefix);
+        StateEntryError::NotReady { work, message }
     }
 }
 
@@ -177,17 +181,17 @@ impl Sorting {
     }
 
     /// The subject with this [id](Subject::id).
-    pub(crate) async fn subject(&self, id: u64) -> Result<Subject, String> {
+    pub(crate) async fn subject(&self, id: u64) -> Result<Subject, StateEntryError> {
         if id == 0 {
             return Ok(self.keys.clone());
         }
         let found = self
             .fields()
             .await
-            .map_err(|error| error.to_string())?
+            .map_err(StateEntryError::failed)?
             .into_iter()
             .find(|subject| subject.id() == id);
-        found.ok_or_else(|| format!("the index that entry {id} declared is dropped"))
+        found.ok_or(StateEntryError::IndexDropped { declared: id })
     }
 
     /// The runs of exactly `covered` leaves. The sort goes on if the caller gives up.
@@ -195,7 +199,7 @@ impl Sorting {
         &self,
         subject: &Subject,
         covered: TreeSize,
-    ) -> Result<Sorted, String> {
+    ) -> Result<Sorted, StateEntryError> {
         if let Some(sorted) = subject.sorter(&self.store).kept_at(covered) {
             return Ok(sorted);
         }
@@ -208,7 +212,7 @@ impl Sorting {
         &self,
         subject: &Subject,
         size: TreeSize,
-    ) -> Result<Sorted, String> {
+    ) -> Result<Sorted, StateEntryError> {
         let kept = || subject.sorter(&self.store).kept_covering(size);
         subject.was_used();
         if let Some(sorted) = kept() {
@@ -234,7 +238,7 @@ impl Sorting {
         self: &Arc<Self>,
         subject: &Subject,
         size: TreeSize,
-    ) -> Result<(), String> {
+    ) -> Result<(), StateEntryError> {
         let sorted = subject.sorter(&self.store).sorted_size();
         if subject.field.is_none() || size <= sorted.grown_by(limits::RUN_AHEAD_MIN) {
             return Ok(());
@@ -257,7 +261,7 @@ impl Sorting {
         subject: &Subject,
         covered: Option<TreeSize>,
         sorting: tokio::sync::OwnedMutexGuard<()>,
-    ) -> Result<Sorted, String> {
+    ) -> Result<Sorted, StateEntryError> {
         let (store, subject) = (self.store.clone(), subject.clone());
         let sort = blocking::run(move || {
             let _sorting = sorting;
@@ -290,8 +294,9 @@ impl Sorting {
         self.background
             .run(sort)
             .await
-            .map_err(|error| error.to_string())?
-            .map_err(|error| error.to_string())?
+            .map_err(StateEntryError::failed)?
+            .map_err(StateEntryError::failed)?
+            .map_err(StateEntryError::Failed)
     }
 
     /// The state of exactly `covered` leaves.
@@ -299,7 +304,7 @@ impl Sorting {
         &self,
         subject: &Subject,
         covered: TreeSize,
-    ) -> Result<Computed, String> {
+    ) -> Result<Computed, StateEntryError> {
         let sorted = self.sorted_at(subject, covered).await?;
         let Some(index) = subject.field.clone() else {
             return Ok(Computed { body: sorted.state.to_body(), sorted });
@@ -308,7 +313,7 @@ impl Sorting {
         let computed = blocking::io(move || {
             Ok(Computed { body: index.state(&store, &sorted)?.to_body(), sorted })
         });
-        let computed = computed.await.map_err(|error| error.to_string())?;
+        let computed = computed.await.map_err(StateEntryError::failed)?;
         let mut newest = subject.work.newest.lock();
         if newest.0 <= covered {
             *newest = (covered, computed.body.clone());

@@ -4,6 +4,7 @@
 //! with it. A node does not cosign a tree head that ends with another state than its own. So a false state never gets a
 //! majority's signatures.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,14 +18,13 @@ use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, Leaf, SystemKind};
 use scribe_proof::order::State;
 
 use super::agree::{Agreement, Asks};
-use super::error::PublishError;
+use super::error::{PublishError, StateEntryError};
 use super::sorting::{Computed, Sorting, Subject};
 use super::{Published, Publisher, Shared, agree, shown};
 use crate::cluster::messages::{CheckpointMessage, PublishRequest, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::NodeId;
 use crate::limits;
-use crate::store::order::Sorted;
 use crate::world::blocking;
 use crate::world::task::spawn;
 
@@ -64,7 +64,7 @@ impl Publisher {
     ///
     /// # Errors
     /// Why there is no majority: a large ledger takes a while to be sorted for the first time.
-    pub(crate) async fn agree_on(&self, subject: &Subject) -> Result<Computed, String> {
+    pub(crate) async fn agree_on(&self, subject: &Subject) -> Result<Computed, StateEntryError> {
         let shared = &self.shared;
         let covered = shared.store.applied().tree_size;
         let state = shared.sorting.state_at(subject, covered).await?;
@@ -82,23 +82,26 @@ impl Publisher {
             Agreement::Open { answered, voters } => {
                 let not_ready = |cause| NotReady::new(cause).at(answered as u64, voters as u64);
                 Err(match &subject.field {
-                    None => format!(
-                        "{} the ledger's first {covered} entries",
-                        not_ready(NotReadyCause::VotersSortKeys)
-                    ),
-                    Some(index) => format!(
-                        "the index of {} below {} {} have its first {covered} entries",
-                        index.rule.field,
-                        index.rule.prefix,
-                        not_ready(NotReadyCause::VotersBuildIndex)
-                    ),
+                    None => {
+                        let work = not_ready(NotReadyCause::VotersSortKeys);
+                        let message = format!("{work} the ledger's first {covered} entries");
+                        StateEntryError::NotReady { work, message }
+                    }
+                    Some(index) => {
+                        let work = not_ready(NotReadyCause::VotersBuildIndex);
+                        let message = format!(
+                            "the index of {} below {} {work} have its first {covered} entries",
+                            index.rule.field, index.rule.prefix
+                        );
+                        StateEntryError::NotReady { work, message }
+                    }
                 })
             }
             Agreement::Outvoted { by, .. } => {
                 let (store, subject) = (shared.store.clone(), subject.clone());
                 // It fails only while the node stops.
                 let _ = blocking::run(move || subject.forget(&store)).await;
-                Err(format!("the voters {by:?} agree on another state than this node"))
+                Err(StateEntryError::Outvoted { by })
             }
         }
     }
@@ -117,7 +120,11 @@ impl Publisher {
     ///
     /// # Errors
     /// Entries are missing here, or cannot be sorted.
-    pub(crate) async fn state_hash(&self, subject: u64, covered: TreeSize) -> Result<Hash, String> {
+    pub(crate) async fn state_hash(
+        &self,
+        subject: u64,
+        covered: TreeSize,
+    ) -> Result<Hash, StateEntryError> {
         self.shared.wait_applied(covered).await?;
         let subject = self.sorting().subject(subject).await?;
         // The leader makes no other state while it waits.
@@ -133,16 +140,16 @@ impl Publisher {
     pub(crate) async fn publish_state(
         &self,
         subject: &Subject,
-        write: impl Future<Output = Result<TreeSize, String>>,
-    ) -> Result<Arc<Published>, String> {
+        write: impl Future<Output = Result<TreeSize, StateEntryError>>,
+    ) -> Result<Arc<Published>, StateEntryError> {
         // Before the write: other clients may ask for a checkpoint as soon as the entry is applied.
         let _writing = WritingState::begin(&self.shared, subject);
         let size = write.await?;
         // Crash here: a state entry that no checkpoint ends with. It means nothing.
         let waited = self.wait(size, Duration::from_millis(limits::PUBLISH_WAIT_MS)).await;
-        waited.map_err(|error| error.to_string())?;
+        waited?;
         let state = self.newest_state_of(subject).filter(|state| state.size == size);
-        state.ok_or_else(|| PublishError::NotPublished.to_string())
+        state.ok_or(PublishError::NotPublished.into())
     }
 
     /// As a follower, asks the leader for a checkpoint that ends with a state entry covering `size` leaves.
@@ -154,16 +161,17 @@ impl Publisher {
         subject: &Subject,
         leader: NodeId,
         size: TreeSize,
-    ) -> Result<(), String> {
+    ) -> Result<(), StateEntryError> {
         let request =
             parts(&PublishRequest { size: size.get(), state: true, subject: subject.id() });
         let wait = Wait::Deadline(Duration::from_millis(limits::STATE_WAIT_MS));
         let consensus = &self.shared.consensus;
         let body = consensus.call(leader, Lane::Control, kind::PUBLISH, request, wait).await;
-        let body = body.map_err(|error| error.to_string())?;
-        let message = CheckpointMessage::decode(body).map_err(|error| error.to_string())?;
+        let body = body.map_err(|error| StateEntryError::from_leader(&error))?;
+        let message = CheckpointMessage::decode(body).map_err(StateEntryError::failed)?;
+        let published = self.shared.take(&message.note).await.map_err(StateEntryError::failed)?;
         // Another system entry may follow the state by now.
-        self.shared.keep_state_of(subject.id(), self.shared.take(&message.note).await?);
+        self.shared.keep_state_of(subject.id(), published);
         Ok(())
     }
 
@@ -180,14 +188,6 @@ impl Publisher {
     pub(crate) fn sorting(&self) -> &Arc<Sorting> {
         &self.shared.sorting
     }
-
-    /// The leaves below a size sorted by key.
-    ///
-    /// # Errors
-    /// They cannot be sorted.
-    pub async fn sorted_at(&self, covered: TreeSize) -> Result<Sorted, String> {
-        self.sorting().sorted_at(&self.sorting().keys, covered).await
-    }
 }
 
 impl Shared {
@@ -203,23 +203,20 @@ impl Shared {
     ///
     /// # Errors
     /// The entry cannot be read.
-    pub(super) async fn ending(&self, size: TreeSize) -> Result<Ending, String> {
+    pub(super) async fn ending(&self, size: TreeSize) -> io::Result<Ending> {
         // Most tree heads end with an entry of a user.
         let Some(index) = size.last_index().filter(|_| self.store.system_size() >= size) else {
             return Ok(Ending::Entry);
         };
         let store = self.store.clone();
-        let leaf = blocking::io(move || store.leaves(index, 1)).await;
-        let leaf = leaf.map_err(|error| error.to_string())?;
+        let leaf = blocking::io(move || store.leaves(index, 1)).await?;
         let Some(leaf) =
             leaf.first().and_then(|leaf| Leaf::parse(leaf).ok()).filter(Leaf::is_state)
         else {
             return Ok(Ending::Entry);
         };
         let fields = match leaf.subtype {
-            INDEX_STATE_SUBTYPE => {
-                self.sorting.fields().await.map_err(|error| error.to_string())?
-            }
+            INDEX_STATE_SUBTYPE => self.sorting.fields().await?,
             _ => Vec::new(),
         };
         let Some((subject, covered)) = subject_of(&leaf, index, &self.sorting.keys, &fields) else {

@@ -12,9 +12,10 @@ use scribe_proof::note::Signature;
 use tokio::sync::watch;
 
 use super::agree::{self, Agreement, Answers, Asks};
+use super::error::SignError;
 use super::signers::NOT_ANNOUNCED;
 use super::state_entries::Ending;
-use super::{ASK_AGAIN, Published, Shared, SignError};
+use super::{ASK_AGAIN, Published, Shared};
 use crate::consensus::standing::FirstLook;
 use crate::consensus::{AppliedOutcome, Leadership, NodeId, Proposal, ProposalResult};
 
@@ -109,7 +110,7 @@ impl Task {
         // A state that voters do not have is left out, but only every other time: they may have it soon.
         let refused = std::mem::take(&mut self.refused_state);
         while applied.published.0 != size
-            && (refused == size || shared.ending(size).await == Ok(Ending::OtherState))
+            && (refused == size || matches!(shared.ending(size).await, Ok(Ending::OtherState)))
         {
             size = TreeSize::new(size.get() - 1);
             if newest.is_some_and(|newest| newest >= size) {
@@ -153,7 +154,7 @@ impl Task {
             Agreement::Open { answered, voters } => {
                 tracing::info!(%size, answered, voters, "too few voters have recomputed the tree head");
                 shared.rounds_without_majority.fetch_add(1, Ordering::Relaxed);
-                if shared.ending(size).await == Ok(Ending::OwnState) {
+                if matches!(shared.ending(size).await, Ok(Ending::OwnState)) {
                     self.refused_state = size;
                     *shared.state_behind.lock() = None;
                 }

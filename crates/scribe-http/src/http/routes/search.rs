@@ -83,9 +83,8 @@ async fn refusal(
     search: Option<&Search>,
     error: SearchError,
 ) -> ApiError {
-    let is_building = error.is_building();
     match (error, search) {
-        (SearchError::Read(ReadError::Unavailable(reason)), _) if is_building => {
+        (SearchError::Building(reason), _) => {
             ApiError::building(reason, app.node.base().applied_size())
         }
         // The cursor may be from a node that is further.

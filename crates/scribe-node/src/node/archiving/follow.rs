@@ -74,7 +74,7 @@ impl Duty<Archiving> for Follow {
             && let Err(reason) =
                 archiving.base.publisher.take(&String::from_utf8_lossy(&note)).await
         {
-            tracing::debug!(reason, "the archive's checkpoint is not shown");
+            tracing::debug!(reason = reason.to_string(), "the archive's checkpoint is not shown");
         }
         took?;
         archiving.state.looks_done.send_replace(asked);

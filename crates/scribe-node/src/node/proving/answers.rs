@@ -21,6 +21,7 @@ use crate::node::base::outcome;
 use crate::node::error::unavailable;
 use crate::node::{PublishError, Published, ReadError};
 use crate::publisher::announced;
+use crate::publisher::error::StateEntryError;
 use crate::publisher::sorting::Subject;
 use crate::publisher::state_entries::{state_in, subject_of};
 use crate::sequencer::Reply;
@@ -83,15 +84,25 @@ pub(super) enum Proving {
 }
 
 /// Tries once more after damage: damaged runs are made again.
-pub(super) async fn twice<T, F: Future<Output = Result<T, ReadError>>>(
+pub(super) async fn twice<T, E: DamageReport, F: Future<Output = Result<T, E>>>(
     attempt: impl Fn() -> F,
-) -> Result<T, ReadError> {
-    match attempt().await {
-        Err(ReadError::Damaged(reason)) => {
-            tracing::warn!(reason, "an answer is made again");
-            attempt().await
-        }
-        done => done,
+) -> Result<T, E> {
+    {
+        let first = attempt().await;
+        let Some(reason) = first.as_ref().err().and_then(E::damage) else { return first };
+        tracing::warn!(reason, "an answer is made again");
+    }
+    attempt().await
+}
+
+/// An error that may report damaged data.
+pub(super) trait DamageReport {
+    fn damage(&self) -> Option<&str>;
+}
+
+impl DamageReport for ReadError {
+    fn damage(&self) -> Option<&str> {
+        if let Self::Damaged(reason) = self { Some(reason) } else { None }
     }
 }
 
@@ -256,18 +267,18 @@ impl Proofs {
         &self,
         subject: &Subject,
         size: TreeSize,
-    ) -> Result<Arc<ProvedState>, PublishError> {
+    ) -> Result<Arc<ProvedState>, StateEntryError> {
         if self.base.follows_archive() {
             let reason =
                 "this node follows an archive, and writes no state entry: ask a node of the ledger";
-            return Err(PublishError::Unavailable(reason.to_owned()));
+            return Err(PublishError::Unavailable(reason.to_owned()).into());
         }
         let deadline = Instant::now() + Duration::from_millis(limits::STATE_WAIT_MS);
         loop {
             let size = size.max(subject.sorter(&self.base.store).kept_from());
             let late = |_| match subject.is_sorting() {
-                true => PublishError::Unavailable(subject.progress(self.base.applied_size())),
-                false => PublishError::NotPublished,
+                true => subject.progress(self.base.applied_size()).into_unpublished(),
+                false => PublishError::NotPublished.into(),
             };
             // This sorts, too, if the node lacks the runs of a published state.
             let proved = tokio::time::timeout_at(deadline, self.proved_state(subject, size));
@@ -283,7 +294,7 @@ impl Proofs {
                             Leadership::Waiting { leader: Some(leader) } => {
                                 self.base.publisher.fetch_state(subject, leader, size).await
                             }
-                            _ => Err("there is no leader".to_owned()),
+                            _ => Err(StateEntryError::failed("there is no leader")),
                         }
                     };
                     match tokio::time::timeout_at(deadline, asked).await.map_err(late)? {
@@ -294,7 +305,7 @@ impl Proofs {
                 Err(reason) => reason,
             };
             if Instant::now() + ASK_AGAIN >= deadline || subject.is_dropped() {
-                return Err(PublishError::Unavailable(reason));
+                return Err(reason.into_unpublished());
             }
             tokio::time::sleep(ASK_AGAIN).await;
         }
@@ -306,7 +317,7 @@ impl Proofs {
         &self,
         subject: &Subject,
         size: TreeSize,
-    ) -> Result<Option<Arc<ProvedState>>, String> {
+    ) -> Result<Option<Arc<ProvedState>>, StateEntryError> {
         let size = size.max(subject.sorter(&self.base.store).kept_from());
         let Some(published) =
             self.base.publisher.newest_state_of(subject).filter(|newest| newest.size > size)
@@ -322,11 +333,11 @@ impl Proofs {
             return Ok(known.filter(|known| covers(known.covered(), size)));
         }
         let index = published.size.last_index().unwrap_or_default();
-        let Some(entry) = self.base.read_entry(index).await.map_err(|error| error.to_string())?
+        let Some(entry) = self.base.read_entry(index).await.map_err(StateEntryError::failed)?
         else {
             return Ok(None);
         };
-        let leaf = entry.parsed().map_err(|error| error.to_string())?;
+        let leaf = entry.parsed().map_err(StateEntryError::failed)?;
         let said =
             subject_of(&leaf, index, &self.base.sorting().keys, std::slice::from_ref(subject));
         let Some((_, covered)) =
@@ -339,9 +350,9 @@ impl Proofs {
             None => match self.base.sorting().state_at(subject, covered).await? {
                 own if own.body == leaf.body => own.sorted,
                 _ => {
-                    return Err(
-                        "this node has sorted its entries differently than the others".to_owned()
-                    );
+                    return Err(StateEntryError::failed(
+                        "this node has sorted its entries differently than the others",
+                    ));
                 }
             },
         };
@@ -368,7 +379,7 @@ impl Proofs {
             proofs.state.proved_states.lock().insert(id, Arc::clone(&state));
             Ok::<_, ReadError>(Some(state))
         });
-        proved.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+        proved.await.map_err(StateEntryError::failed)?.map_err(StateEntryError::failed)
     }
 
     /// As leader, writes a state entry and publishes the tree head that ends with it, unless the newest state covers
@@ -377,7 +388,7 @@ impl Proofs {
         &self,
         subject: &Subject,
         size: TreeSize,
-    ) -> Result<Arc<Published>, String> {
+    ) -> Result<Arc<Published>, StateEntryError> {
         if subject.problem().is_some() && !subject.is_sorting() {
             // So their status says whether they fail, too.
             self.base.publisher.wake_voters(subject);
@@ -426,11 +437,15 @@ impl Proofs {
     }
 
     /// Appends a state entry. Returns the tree size behind it.
-    async fn write_state(&self, subject: &Subject, body: Vec<u8>) -> Result<TreeSize, String> {
+    async fn write_state(
+        &self,
+        subject: &Subject,
+        body: Vec<u8>,
+    ) -> Result<TreeSize, StateEntryError> {
         let (sender, receiver) = oneshot::channel();
         let unit = self.base.preparer.system(subject.subtype(), body.into(), Reply::One(sender));
         self.base.sequencer.submit(unit);
-        let appended = outcome(receiver).await.map_err(|error| error.to_string())?;
+        let appended = outcome(receiver).await.map_err(StateEntryError::failed)?;
         Ok(appended.first.tree_size())
     }
 }
@@ -445,6 +460,7 @@ fn wrong(reason: &str) -> ReadError {
 mod tests {
     use crate::access::rules::Writer;
     use crate::node::{Node, NodeOptions};
+    use crate::publisher::error::StateEntryError;
     use crate::sequencer::{Condition, Write, WriteKind};
 
     /// Else a node that leads again later would insist on a tree head that the voters have left behind.
@@ -473,7 +489,7 @@ mod tests {
         let publisher = &node.base().publisher;
         let keys = &node.base().sorting().keys;
         publisher
-            .publish_state(keys, async { Err("leadership moved".to_owned()) })
+            .publish_state(keys, async { Err(StateEntryError::failed("leadership moved")) })
             .await
             .unwrap_err();
 

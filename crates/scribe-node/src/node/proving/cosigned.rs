@@ -10,10 +10,11 @@ use tokio::time::Instant;
 
 use super::Proofs;
 use super::answers::ProvedState;
+use super::search::SearchError;
 use super::state_pace::StatePace;
 use crate::ledger::erasures::Erasures;
 use crate::node::error::unavailable;
-use crate::node::{PublishError, Published, ReadError};
+use crate::node::{PublishError, Published};
 use crate::publisher::sorting::Subject;
 
 /// How long one request waits for cosignatures, in all. Clients give up after 12 s.
@@ -66,7 +67,7 @@ impl Proofs {
         subject: &Subject,
         size: TreeSize,
         deadline: Instant,
-    ) -> Result<Arc<Published>, ReadError> {
+    ) -> Result<Arc<Published>, SearchError> {
         let publisher = &self.base.publisher;
         let is_good = |found: &Arc<Published>| {
             !publisher.awaits_witness(found.size) && !publisher.is_passed_over(found)
@@ -75,7 +76,7 @@ impl Proofs {
             return Ok(found);
         }
         if !publisher.has_witnesses() {
-            return self.base.publish(size).await.map_err(unavailable);
+            return Ok(self.base.publish(size).await.map_err(unavailable)?);
         }
         // Only the checkpoint of a state is sure to reach every witness.
         let state = self.field_state(subject, size).await?;
@@ -119,7 +120,7 @@ impl Proofs {
         subject: &Subject,
         state: &Arc<Published>,
         deadline: Instant,
-    ) -> Result<Arc<Published>, ReadError> {
+    ) -> Result<Arc<Published>, SearchError> {
         match self
             .base
             .with_erasures(Erasures::newest_erase)?

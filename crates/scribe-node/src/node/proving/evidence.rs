@@ -356,10 +356,10 @@ impl Proofs {
             })
             .await
             {
-                Err(ReadError::Erased { by, .. }) => {
+                Err(SearchError::Read(ReadError::Erased { by, .. })) => {
                     self.base.publish(by.tree_size()).await.map_err(unavailable)?;
                 }
-                part => return Ok(part?),
+                part => return part,
             }
         }
         Err(unavailable("values of this part are being erased").into())
@@ -372,7 +372,7 @@ impl Proofs {
         searching: Option<Searching>,
         cursor: Option<Cursor>,
         deadline: Instant,
-    ) -> Result<EvidencePart, ReadError> {
+    ) -> Result<EvidencePart, SearchError> {
         let (state, following) = match (&cursor, request.is_exact) {
             (None, false) => self.newest_state_for(request, subject).await?,
             _ => {
@@ -449,7 +449,7 @@ impl Proofs {
         &self,
         request: &EvidenceRequest,
         subject: &Subject,
-    ) -> Result<(Arc<ProvedState>, Vec<Entry>), ReadError> {
+    ) -> Result<(Arc<ProvedState>, Vec<Entry>), SearchError> {
         let search =
             if let Asked::Find { search, .. } = &request.asked { Some(search) } else { None };
         let (mut covers, mut following) = self.before_states(request.size).await?;

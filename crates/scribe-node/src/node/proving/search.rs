@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use scribe_client::wire::NotReady;
 use scribe_proof::field::show_time;
 use scribe_proof::field_index::{ERASED, FieldRecord, Place, Rule, TIME_END, Tag, UNREADABLE};
 use scribe_proof::index::TreeSize;
@@ -12,10 +11,11 @@ use scribe_proof::search::{Matches, TEXT_LENGTH_MAX};
 use scribe_proof::{Search, SearchAnswer};
 
 use super::Proofs;
-use super::answers::{ProvedState, twice};
+use super::answers::{DamageReport, ProvedState, twice};
 use crate::limits;
 use crate::node::error::unavailable;
 use crate::node::{Entry, ReadError};
+use crate::publisher::error::StateEntryError;
 use crate::publisher::sorting::Subject;
 use crate::store::fields::FieldIndex;
 use crate::store::order::Sorted;
@@ -35,16 +35,28 @@ pub enum SearchError {
     /// The ledger has no index of this prefix and field.
     #[error("the ledger has no index of this prefix and field")]
     NoIndex,
+    /// This node or too many voters are still building the index. Retry later.
+    #[error("reads are not possible now: {0}")]
+    Building(String),
     /// The read failed.
     #[error(transparent)]
     Read(#[from] ReadError),
 }
 
-impl SearchError {
-    /// Whether this node, or too many voters, still build the index.
-    pub fn is_building(&self) -> bool {
-        let SearchError::Read(ReadError::Unavailable(reason)) = self else { return false };
-        NotReady::in_reason(reason).is_some_and(|found| found.is_field_index())
+impl From<StateEntryError> for SearchError {
+    fn from(error: StateEntryError) -> Self {
+        match error {
+            StateEntryError::NotReady { work, message } if work.is_field_index() => {
+                Self::Building(message)
+            }
+            error => Self::Read(unavailable(error)),
+        }
+    }
+}
+
+impl DamageReport for SearchError {
+    fn damage(&self) -> Option<&str> {
+        if let Self::Read(error) = self { error.damage() } else { None }
     }
 }
 
@@ -172,15 +184,16 @@ impl Proofs {
         let at = paging.after.map(|(_, at)| at);
         searching.expect_own_cursor(at)?;
         self.base.within(at.unwrap_or(size))?;
-        Ok(twice(async || {
+        twice(async || {
             let sorted = self.field_runs(&searching.subject, at.unwrap_or(size)).await?;
             let (proofs, searching) = (self.clone(), searching.clone());
             self.on_disk(move || {
                 proofs.find_in(&searching, &sorted, paging, at.unwrap_or(sorted.state.covered))
             })
             .await
+            .map_err(SearchError::Read)
         })
-        .await?)
+        .await
     }
 
     /// One page of a search with the proof that it is complete, as text: as of the first `at` entries, or else of all that
@@ -205,7 +218,7 @@ impl Proofs {
             Some(at) => self.provable(&searching.subject, at).await?,
             None => self.before_states(size).await?.0,
         };
-        Ok(twice(async || {
+        twice(async || {
             let state = self.field_state(&searching.subject, covers).await?;
             let state = self.cosigned(state, deadline).await;
             let (proofs, searching, at) =
@@ -216,8 +229,9 @@ impl Proofs {
                 proofs.prove_search(&searching, &state, page, at)
             })
             .await
+            .map_err(SearchError::Read)
         })
-        .await?)
+        .await
     }
 
     pub(super) async fn searching(
@@ -254,30 +268,30 @@ impl Proofs {
         &self,
         subject: &Subject,
         size: TreeSize,
-    ) -> Result<Sorted, ReadError> {
+    ) -> Result<Sorted, SearchError> {
         // The index may be newer than the read barrier. A cursor must not seem older than it.
         let size =
             subject.field.as_ref().map_or(size, |index| size.max(index.declared.tree_size()));
-        let size = subject.after_erasures(&self.base.store, size)?;
+        let size = subject.after_erasures(&self.base.store, size).map_err(ReadError::from)?;
         let sorted =
             tokio::time::timeout(BUILD_WAIT, self.base.sorting().sorted_covering(subject, size))
                 .await;
-        sorted.unwrap_or_else(|_| Err(subject.progress(size))).map_err(ReadError::Unavailable)
+        Ok(sorted.unwrap_or_else(|_| Err(subject.progress(size)))?)
     }
 
     pub(super) async fn field_state(
         &self,
         subject: &Subject,
         size: TreeSize,
-    ) -> Result<Arc<ProvedState>, ReadError> {
+    ) -> Result<Arc<ProvedState>, SearchError> {
         // An older state would show what the field of an erased value was.
-        let size = subject.after_erasures(&self.base.store, size)?;
+        let size = subject.after_erasures(&self.base.store, size).map_err(ReadError::from)?;
         // Else a build would take the time that the caller has for the state.
         if self.base.sorting().expect_near(subject, size).is_err() {
             self.base.publisher.wake_voters(subject);
             self.field_runs(subject, size).await?;
         }
-        self.state_covering(subject, size).await.map_err(unavailable)
+        Ok(self.state_covering(subject, size).await?)
     }
 
     /// Reads a page beside the async workers. Few requests do this at once, because each holds many values.

@@ -53,7 +53,9 @@ impl Proofs {
         let Loaded { matches, page } = twice(async || {
             let sorted = self.field_runs(&searching.subject, at).await?;
             let (proofs, searching) = (self.clone(), searching.clone());
-            self.on_disk(move || proofs.load_matches(&searching, &sorted, at, paging.limit)).await
+            self.on_disk(move || proofs.load_matches(&searching, &sorted, at, paging.limit))
+                .await
+                .map_err(SearchError::Read)
         })
         .await?;
         let entries = matches
