@@ -15,6 +15,15 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 const SAME_HINT: &str = "give each member the same `archive_key_file`, and send it SIGHUP. If a member had a wrong key, restart that member";
 
+#[derive(Debug, thiserror::Error)]
+enum KeyChoiceError {
+    /// None of this node's keys is in use or known to all members. An operator must distribute one.
+    #[error("{0}")]
+    NoCommonKey(String),
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+}
+
 pub(crate) struct ChooseKey;
 
 impl Duty<Archiving> for ChooseKey {
@@ -29,9 +38,13 @@ impl Duty<Archiving> for ChooseKey {
             // Other leaders may go on to a newer key.
             keys.choose(None);
         } else if let Err(error) = archiving.choose_archive_key(bucket, keys).await {
-            if error.hint == Some(SAME_HINT) {
-                pause = RETRY_PAUSE;
-            }
+            let error = match error {
+                KeyChoiceError::NoCommonKey(message) => {
+                    pause = RETRY_PAUSE;
+                    BucketError { message, hint: Some(SAME_HINT) }
+                }
+                KeyChoiceError::Bucket(error) => error,
+            };
             archive.fails(&error.into());
         }
         Ok(Wake::after(pause).or(new_leadership))
@@ -63,7 +76,11 @@ impl Archiving {
         self.state.needed_key.lock().is_some_and(|needed| !ids.contains(&needed))
     }
 
-    async fn choose_archive_key(&self, bucket: &Bucket, keys: &Keyring) -> Result<(), BucketError> {
+    async fn choose_archive_key(
+        &self,
+        bucket: &Bucket,
+        keys: &Keyring,
+    ) -> Result<(), KeyChoiceError> {
         let (own, before) = (keys.ids(), keys.chosen());
         if before == own.first().copied() || self.differs_from_facts().is_some() {
             return Ok(());
@@ -83,15 +100,14 @@ impl Archiving {
         };
         let chosen = choose(&own, in_use, &members);
         *self.state.needed_key.lock() = in_use.filter(|_| chosen.is_none());
-        let chosen = chosen.ok_or_else(|| BucketError {
-            message: format!(
+        let chosen = chosen.ok_or_else(|| {
+            KeyChoiceError::NoCommonKey(format!(
                 "new objects need a key that {}, and this node has only {}",
                 in_use.map_or("all members have".to_owned(), |id| format!(
                     "all members have, or {id}"
                 )),
                 show_ids(own.iter().copied())
-            ),
-            hint: Some(SAME_HINT),
+            ))
         })?;
         if before != Some(chosen) {
             tracing::info!(key = %chosen, "new objects of the archive are encrypted under this key");
