@@ -1,6 +1,8 @@
 //! The machine under the nodes: its programs, this run's directory, and what earlier runs left behind.
 
+use std::convert::Infallible;
 use std::io::Write as _;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -47,6 +49,23 @@ pub fn finish(mut command: Command, input: &str) -> std::result::Result<String, 
 /// Runs a program that the harness cannot do without.
 pub fn must(words: &[&str]) -> Result<String> {
     run(words, "").map_err(Trouble::Harness)
+}
+
+/// Replaces this process by the same command in a private mount namespace, with `flag` as its first argument. Returns only
+/// if that fails.
+///
+/// In a shared namespace, any program that creates a mount namespace keeps a copy of our mounts. An image would then
+/// remain mounted across a power cut, and its node would fail with an I/O error. The system call needs `unsafe`, which is
+/// forbidden here, so `unshare` makes it.
+pub fn restart_in_mount_namespace(flag: &str) -> Result<Infallible> {
+    const UNSHARE: [&str; 5] = ["unshare", "--mount", "--propagation", "private", "--"];
+    // After the exec, a failure of `unshare` would exit with code 1, which means a missed floor.
+    run(&[&UNSHARE[..], &["true"]].concat(), "").map_err(|why| {
+        Trouble::Harness(format!("{why}; hint: a mount namespace requires root and util-linux"))
+    })?;
+    let mut command = Command::new(UNSHARE[0]);
+    command.args(&UNSHARE[1..]).arg(std::env::current_exe()?).arg(flag);
+    Err(command.args(std::env::args_os().skip(1)).exec().into())
 }
 
 pub fn text(path: &Path) -> &str {

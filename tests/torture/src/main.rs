@@ -2,7 +2,7 @@
 //! clients were promised.
 //!
 //! A run does not replay: the seed decides the order of the faults, the machine everything else. It needs root, Linux,
-//! iproute2, nftables, e2fsprogs, strace, python3, libfaketime and libeatmydata, and tests them first.
+//! util-linux, iproute2, nftables, e2fsprogs, strace, python3, libfaketime and libeatmydata, and tests them first.
 
 mod cluster;
 mod damage;
@@ -63,6 +63,9 @@ Example: one kind of fault alone
   $ sudo target/release/scribe-torture run --phase power-cut --count 5"
 )]
 struct Cli {
+    /// Set by the program itself, when it restarts in a private mount namespace
+    #[arg(long, hide = true)]
+    unshared: bool,
     #[command(subcommand)]
     verb: Verb,
 }
@@ -151,6 +154,9 @@ fn default_binary() -> PathBuf {
 fn main() -> ExitCode {
     let cli = Cli::parse();
     let ended = match cli.verb {
+        _ if !cli.unshared => {
+            host::restart_in_mount_namespace("--unshared").map(|never| match never {})
+        }
         Verb::Probe(common) => on_bench(&common, false, async |bench| Ok(print_probes(&bench))),
         Verb::Control(Control { cuts, common }) => {
             on_bench(&common, false, async move |mut bench| {
