@@ -359,6 +359,21 @@ impl Cluster {
         }
     }
 
+    /// Makes everything durable that the running nodes have written. They are stopped meanwhile, so each disk has a state
+    /// that a kill could have left.
+    pub fn sync_disks(&mut self) -> Result<()> {
+        let places = self.running();
+        for place in &places {
+            self.node_mut(*place)?.pause()?;
+        }
+        for place in &places {
+            let node = self.node(*place)?;
+            node.stands_still()?;
+            node.disk.sync()?;
+        }
+        places.into_iter().try_for_each(|place| self.node_mut(place)?.resume())
+    }
+
     /// Cuts the power of these nodes at the same moment, and starts them again.
     pub fn power_cut(&mut self, places: &[u64]) -> Result<()> {
         for place in places {

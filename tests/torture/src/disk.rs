@@ -68,6 +68,11 @@ impl Disk {
         Ok(())
     }
 
+    /// Writes all of the file system's cached data to the image.
+    pub fn sync(&self) -> Result<()> {
+        must(&["sync", "--file-system", text(&self.at)]).map(drop)
+    }
+
     /// Writes the file that the next power cut must lose.
     pub fn leave_unsynced(&self) -> Result<()> {
         std::fs::write(self.at.join(UNSYNCED), "gone when the power is")?;

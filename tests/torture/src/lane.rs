@@ -8,8 +8,8 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
-use crate::cluster::Options;
-use crate::host::Workshop;
+use crate::cluster::{Options, PATIENCE};
+use crate::host::{Workshop, until};
 use crate::load::Clients;
 use crate::network::Network;
 use crate::phases::{self, Kind, Outcome};
@@ -258,7 +258,10 @@ impl Bench {
     }
 
     /// Cuts the power of a cluster that does not sync: it must lose acknowledged writes. Returns the number of cuts and
-    /// the violation; `None` if nothing was found.
+    /// the evidence of the lost write; `None` if nothing was found.
+    ///
+    /// # Errors
+    /// Any other violation, such as a node that does not start. It does not show that a lost write would be noticed.
     pub async fn control(&mut self, cuts: u64) -> Result<Option<(u64, String)>> {
         let library = crate::host::library(probe::NO_SYNC_LIBRARY)?;
         if let Some(why) = probe::no_sync_missing(self.workshop.path()) {
@@ -273,18 +276,35 @@ impl Bench {
         let mut world =
             World::start(network, &directory, options, self.clients(), self.seed).await?;
         for cut in 1..=cuts {
+            // Otherwise the nodes would also lose their keys and directories, and could not start to reveal a lost write.
+            world.cluster.sync_disks()?;
             let found = async {
                 phases::cut_power_of_all(&mut world, &mut Outcome::default()).await?;
                 world.verify().await.map(|_| ())
             };
             match found.await {
                 Ok(()) => eprintln!("cut {cut}: nothing was lost"),
-                Err(Trouble::Violation(what)) => return Ok(Some((cut, what))),
+                Err(Trouble::LostWrite(what)) => return Ok(Some((cut, what))),
+                Err(Trouble::Violation(other)) => {
+                    return Ok(Some((cut, lost_write_after(&world, &other).await?)));
+                }
                 Err(other) => return Err(other),
             }
         }
         Ok(None)
     }
+}
+
+/// Waits for a writer to notice a lost write. A reader or a checkpoint often reveals another effect of the loss first.
+async fn lost_write_after(world: &World, other: &str) -> Result<String> {
+    world.load.resume();
+    let record = world.record();
+    let _ = until("a write is lost", PATIENCE, async || record.lost_write().is_some()).await;
+    record.lost_write().ok_or_else(|| {
+        Trouble::Violation(format!(
+            "the control found no lost write, but another violation: {other}"
+        ))
+    })
 }
 
 /// The default is memory: syncs are fast, and other users of the disk do not disturb.

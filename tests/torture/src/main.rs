@@ -163,13 +163,13 @@ fn main() -> ExitCode {
                 Ok(match bench.control(cuts).await? {
                     Some((cut, what)) => {
                         println!(
-                            "the control fails as it must: found after {cut} power cuts without syncs: {what}"
+                            "the control fails as it must: a lost write was found after {cut} power cuts without syncs: {what}"
                         );
                         ExitCode::SUCCESS
                     }
                     None => {
                         println!(
-                            "{cuts} power cuts without syncs, and nothing was found: this harness finds nothing"
+                            "{cuts} power cuts without syncs, and no lost write was found: this harness finds nothing"
                         );
                         ExitCode::from(3)
                     }
@@ -190,7 +190,7 @@ fn main() -> ExitCode {
         Err(trouble) => {
             eprintln!("{trouble}");
             match trouble {
-                Trouble::Violation(_) => ExitCode::from(3),
+                Trouble::Violation(_) | Trouble::LostWrite(_) => ExitCode::from(3),
                 Trouble::Harness(_) => ExitCode::from(2),
             }
         }
@@ -264,10 +264,10 @@ async fn torture(
         }
     };
     summary.took_s = began.elapsed().as_secs_f64();
-    if let Err(Trouble::Violation(text)) = &ended
-        && !summary.violations.contains(text)
+    if let Some(text) = ended.as_ref().err().and_then(Trouble::evidence)
+        && !summary.violations.iter().any(|known| known == text)
     {
-        summary.violations.push(text.clone());
+        summary.violations.push(text.to_owned());
     }
     match format {
         Format::Text => print!("{}", summary.text()),

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use scribe_client::wire::{self, EntryView, Kind};
 use scribe_oracle::{
-    Answer, Appended, ClientId, Entry, Filter, Judge, Moment, NodeId, OperationId, Outcome,
-    Request, Seen, Violation, WatchId,
+    Answer, Appended, ClientId, Entry, Filter, Invariant, Judge, Moment, NodeId, OperationId,
+    Outcome, Request, Seen, Violation, WatchId,
 };
 use scribe_proof::tree::Frontier;
 use scribe_proof::{LeafIndex, LeafKind, SignedCheckpoint, VerifierKey, sha256};
 
-use crate::trouble::{Result, violation};
+use crate::trouble::{Result, Trouble, violation};
 
 /// Prefix of all keys that writers use.
 const PREFIX: &str = "w/";
@@ -80,7 +80,9 @@ pub struct Record {
     silence: Mutex<Silence>,
     /// The sizes of all checkpoints seen, and the text of the largest one.
     notes: Mutex<(BTreeSet<u64>, String)>,
-    violations: Mutex<Vec<String>>,
+    violations: Mutex<Vec<Trouble>>,
+    /// The first lost write. It is kept separately, because many other violations may come before it.
+    lost_write: Mutex<Option<String>>,
 }
 
 pub fn kind_of(entry: &EntryView) -> LeafKind {
@@ -104,6 +106,15 @@ fn told(entry: &EntryView, value_max: u64) -> Entry {
     }
 }
 
+/// Classifies a violation that the checker has found. `context` precedes its description.
+fn trouble_of(found: &Violation, context: &str) -> Trouble {
+    let text = format!("{context}{found}");
+    match found.invariant {
+        Invariant::Acknowledged => Trouble::LostWrite(text),
+        _ => Trouble::Violation(text),
+    }
+}
+
 /// After a panic in another task the record is still valid.
 pub fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
@@ -121,6 +132,7 @@ impl Record {
             silence: Mutex::new(Silence { last: Instant::now(), longest: Duration::ZERO }),
             notes: Mutex::default(),
             violations: Mutex::default(),
+            lost_write: Mutex::default(),
         }
     }
 
@@ -138,25 +150,34 @@ impl Record {
     }
 
     pub fn violated(&self, text: String) {
+        self.keep(Trouble::Violation(text));
+    }
+
+    fn keep(&self, found: Trouble) {
+        if let Trouble::LostWrite(text) = &found {
+            lock(&self.lost_write).get_or_insert_with(|| text.clone());
+        }
         let mut violations = lock(&self.violations);
         match violations.len() {
-            0..VIOLATIONS_SHOWN => eprintln!("!!! VIOLATION: {text}"),
+            0..VIOLATIONS_SHOWN => eprintln!("!!! {found}"),
             VIOLATIONS_SHOWN => eprintln!("!!! and more; not shown"),
             _ => return,
         }
-        violations.push(text);
+        violations.push(found);
     }
 
     pub fn violations(&self) -> Vec<String> {
-        lock(&self.violations).clone()
+        lock(&self.violations).iter().filter_map(Trouble::evidence).map(str::to_owned).collect()
+    }
+
+    /// The evidence of the first lost write that a client has noticed.
+    pub fn lost_write(&self) -> Option<String> {
+        lock(&self.lost_write).clone()
     }
 
     /// Fails if a promise was broken.
     pub fn check(&self) -> Result<()> {
-        match lock(&self.violations).first() {
-            Some(text) => violation(text.clone()),
-            None => Ok(()),
-        }
+        lock(&self.violations).first().cloned().map_or(Ok(()), Err)
     }
 
     fn with_judge<T>(&self, event: impl FnOnce(&mut Judge, Moment) -> T) -> T {
@@ -168,7 +189,7 @@ impl Record {
     /// Tells the judge of an event, and keeps the violation that it finds.
     fn tell(&self, event: impl FnOnce(&mut Judge, Moment) -> std::result::Result<(), Violation>) {
         if let Err(found) = self.with_judge(event) {
-            self.violated(found.to_string());
+            self.keep(trouble_of(&found, ""));
         }
     }
 
@@ -181,7 +202,7 @@ impl Record {
     pub fn answered(&self, id: OperationId, through: &str, saw: Vec<Option<Seen>>) {
         let answer = Outcome::Answered(Answer { tree_size: None, saw });
         if let Err(found) = self.with_judge(|judge, at| judge.returned(at, id, answer)) {
-            self.violated(format!("a read through {through}: {found}"));
+            self.keep(trouble_of(&found, &format!("a read through {through}: ")));
         }
     }
 
@@ -265,7 +286,7 @@ impl Record {
         }
         let seen = told(entry, u64::MAX);
         self.with_judge(|judge, at| judge.entry_seen(at, NodeId(place), &seen))
-            .or_else(|found| violation(format!("through node {place}: {found}")))?;
+            .map_err(|found| trouble_of(&found, &format!("through node {place}: ")))?;
         progress.next += 1;
         progress.frontier.append(entry.leaf_hash.into());
         Ok(())
@@ -275,9 +296,9 @@ impl Record {
     pub fn all_held(&self, progress: &Progress, place: u64) -> Result<()> {
         let (end, reached) = (progress.next, self.reached());
         if end < reached {
-            return violation(format!(
+            return Err(Trouble::LostWrite(format!(
                 "the ledger of node {place} ends at {end}, so acknowledged writes are lost: they need {reached} entries"
-            ));
+            )));
         }
         Ok(())
     }

@@ -6,7 +6,6 @@ use scribe_proof::hash::leaf_hash;
 use scribe_proof::{Checkpoint, Hash, SignedCheckpoint, SigningKey, TreeSize};
 
 use super::*;
-use crate::trouble::Trouble;
 
 const WRITERS: u32 = 3;
 const ENTRIES: u64 = 30;
@@ -74,7 +73,9 @@ fn numbered(mut ledger: Vec<EntryView>) -> Vec<EntryView> {
 #[track_caller]
 fn is_found(record: &Record, ledger: &[EntryView], words: &str) {
     match hold(record, ledger) {
-        Err(Trouble::Violation(text)) => assert!(text.contains(words), "{text}"),
+        Err(Trouble::Violation(text) | Trouble::LostWrite(text)) => {
+            assert!(text.contains(words), "{text}")
+        }
         other => panic!("{other:?}, expected a violation with {words:?}"),
     }
 }
@@ -155,6 +156,20 @@ fn index_acknowledged_twice_is_found() {
     let record = record();
     promise(&record, ENTRIES, 5);
     is_found(&record, &ledger(), "index 5 was given to two writes");
+}
+
+#[test]
+fn lost_write_is_told_from_other_violations() {
+    assert!(matches!(hold(&record(), &ledger()[..20]), Err(Trouble::LostWrite(_))));
+    let mut doubled = ledger();
+    doubled.push(entry(ENTRIES - 1));
+    assert!(matches!(hold(&record(), &numbered(doubled)), Err(Trouble::Violation(_))));
+
+    let record = record();
+    (0..2 * VIOLATIONS_SHOWN).for_each(|_| record.violated("a node is slow".to_owned()));
+    assert_eq!(record.lost_write(), None);
+    promise(&record, ENTRIES, 5);
+    assert!(record.lost_write().is_some());
 }
 
 #[test]
