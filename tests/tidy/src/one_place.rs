@@ -3,7 +3,7 @@
 use crate::tidy::{NODE_SOURCES, Report, SourceFile, rust_files};
 
 /// Results whose error is only text. A caller cannot tell such errors apart without reading their words.
-const TEXT_ERRORS: usize = 159;
+const TEXT_ERRORS: usize = 136;
 
 /// Fails if a file below `folders` has one of the `texts` in its code, unless its path ends with one of `places`.
 fn only_in(rule: &str, folders: &[&str], texts: &[&str], places: &[&str]) {
