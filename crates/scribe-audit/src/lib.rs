@@ -7,6 +7,7 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod export;
+pub mod exporting;
 pub mod observers;
 
-use scribe_store::{access, keys, ledger, limits, store, world};
+use scribe_store::{access, archive, keys, ledger, limits, store, world};

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::tidy::{NODE_SOURCES, PACKAGES, Report, SourceFile, root, rust_files};
 
 /// Folders of the node's crates from top to bottom. All may use the others (limits, codecs).
-const FLOORS: [&str; 18] = [
+const FLOORS: [&str; 19] = [
     "cli",
     "forwarding",
     "sources",
@@ -19,6 +19,7 @@ const FLOORS: [&str; 18] = [
     "sequencer",
     "consensus",
     "cluster",
+    "exporting",
     "observers",
     "export",
     "keys",

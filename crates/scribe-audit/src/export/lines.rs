@@ -63,6 +63,27 @@ pub struct End {
     pub later_erasures: Vec<String>,
 }
 
+/// The last line of an export that lacks entries.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct EndWithGaps {
+    /// With the missing entries.
+    pub tree_size: u64,
+    /// The missing entries, in order.
+    pub gaps: Vec<MissingEntries>,
+    /// As in [`End`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub later_erasures: Vec<String>,
+}
+
+/// The indexes of the first and the last of consecutive entries.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct MissingEntries {
+    /// The first index.
+    pub first: u64,
+    /// The last index.
+    pub last: u64,
+}
+
 impl Line {
     /// The entry that this line has. It is not checked yet.
     pub fn entry(&self) -> Result<ImportedEntry, String> {

@@ -5,23 +5,41 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use scribe_client::Client;
-use scribe_proof::TreeSize;
-use scribe_store::ledger::level::{Feature, FormatLevel};
+use scribe_audit::exporting::directory::partial_name;
+use scribe_audit::exporting::writer::{ExportReport, Writer};
+use scribe_audit::exporting::{past_gaps, served};
+use scribe_proof::query::counted;
+use serde::Serialize;
 
 use super::super::common::searching::summary::say_gone;
-use super::super::output::{Failure, say};
-use super::source::{
-    entries_on_disk, known_level, later_erasures, or_newer, served_entries, served_level,
-    stored_entries,
-};
-use super::writer::{Exported, Writer};
-use super::{Arguments, expect_values, offline, partial_name, past_gaps, stopped_node, survivor};
-use crate::cli::common::gaps::PAST_GAPS_HINT;
+use super::super::output::{Failure, ProgressUnit, progress, say, show_in};
+use super::source::{entries_on_disk, stored_entries};
+use super::{Arguments, expect_values, offline, stopped_node, survivor};
+use crate::cli::common::serving::archive::open_existing;
 use crate::cli::common::serving::node::{node_options, start_failure};
-use crate::limits;
 use crate::node::survivor::SurvivorLog;
 use crate::world::blocking;
+
+#[derive(Default, Serialize)]
+struct Exported {
+    #[serde(flatten)]
+    report: ExportReport,
+    /// Of a stopped member: the entries that it knew to be committed, and the end of its log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    committed_size: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_term: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_log_index: Option<u64>,
+    #[serde(skip)]
+    survivor: Option<Arc<SurvivorLog>>,
+}
+
+impl From<ExportReport> for Exported {
+    fn from(report: ExportReport) -> Self {
+        Exported { report, ..Exported::default() }
+    }
+}
 
 /// # Errors
 /// A node that cannot be reached, a file that cannot be written, or entries that do not hold (exit 3).
@@ -35,15 +53,17 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
             File::create(&partial).map_err(|error| Failure::file("create", &partial, &error))?,
         ),
     };
-    let mut writer = Writer::new(BufWriter::with_capacity(1 << 20, file), path);
+    let bar = progress(Some(0), ProgressUnit::Entries);
+    let mut writer = Writer::new(BufWriter::with_capacity(1 << 20, file), path, show_in(&bar));
     let exported = match (&arguments.archive, &arguments.directory.data_dir) {
-        (Some(url), _) => past_gaps::from_archive(arguments, url, &mut writer).await,
+        (Some(url), _) => from_archive(arguments, url, &mut writer).await,
         (None, Some(_)) if arguments.stale => from_survivor(arguments, &mut writer).await,
         (None, Some(_)) => from_directory(arguments, &mut writer).await,
         (None, None) => from_server(arguments, &mut writer).await,
     };
+    bar.finish_and_clear();
     let finished = match exported {
-        Ok(exported) => writer.finish().map(|()| exported),
+        Ok(exported) => writer.finish().map(|()| exported).map_err(Failure::from),
         Err(failure) => Err(failure),
     };
     let exported = match (finished, in_place) {
@@ -64,19 +84,20 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
             return Err(failure);
         }
     };
-    let shown = match exported.checkpoint_size {
+    let report = &exported.report;
+    let shown = match report.checkpoint_size {
         Some(size) => format!("checked against the checkpoint of tree size {size}"),
         None if exported.committed_size.is_some() || arguments.archive.is_some() => {
             "not checked against a checkpoint".to_owned()
         }
         None => "not checked against a checkpoint: there is none yet".to_owned(),
     };
-    match &exported.root_hash {
+    match &report.root_hash {
         Some(root) => say(format_args!(
             "{} entries of {}\nroot hash {root}\n{shown}",
-            exported.tree_size, exported.origin
+            report.tree_size, report.origin
         )),
-        None => say_gaps(&exported, &shown, path),
+        None => say_gaps(report, &shown, path),
     }
     if arguments.archive.is_some() {
         say(
@@ -91,10 +112,10 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
             None => "this node has no readable record of what it has signed".to_owned(),
         };
         let (term, index) = log.last_log_id;
-        if exported.tree_size > committed {
+        if report.tree_size > committed {
             say(format_args!(
                 "the last {} entries are not known to be committed; acknowledged writes may be among them",
-                exported.tree_size - committed
+                report.tree_size - committed
             ));
         }
         say(format_args!(
@@ -111,22 +132,22 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
              hint: to save them, stop the node, and run this command with --data-dir and --key-dir",
         );
     }
-    say_gone(exported.erased.unwrap_or(0), exported.missing.recorded);
+    say_gone(report.erased.unwrap_or(0), report.missing.recorded);
     if arguments.client.output().is_json() && path.as_os_str() != "-" {
         arguments.client.output().print("", &exported)?;
     }
     compared?;
-    if let Some(count) = exported.without_value {
+    if let Some(count) = report.without_value {
         return Err(Failure::verification(format!(
             "each entry needs its value, or an erasure that covers it; found {count} without either"
         ))
         .hint("the file has all other entries; the erasure of these values may be in a gap"));
     }
-    expect_values(exported.missing)
+    expect_values(report.missing)
 }
 
-fn say_gaps(exported: &Exported, checked: &str, path: &Path) {
-    let Exported { tree_size, origin, gaps, .. } = exported;
+fn say_gaps(report: &ExportReport, checked: &str, path: &Path) {
+    let ExportReport { tree_size, origin, gaps, .. } = report;
     let missing: u64 = gaps.iter().map(|gap| gap.last - gap.first + 1).sum();
     let ranges = Vec::from_iter(gaps.iter().map(|gap| format!("{} to {}", gap.first, gap.last)));
     say(format_args!(
@@ -141,62 +162,23 @@ fn say_gaps(exported: &Exported, checked: &str, path: &Path) {
 }
 
 async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
-    let client = arguments.client.connect()?;
-    let (ledger, size, level) = if arguments.stale {
-        let ledger = client.stale_ledger().await?;
-        let (size, level) = (ledger.tree_size, FormatLevel::new(ledger.format.level));
-        (ledger, size, known_level(level)?)
-    } else {
-        let ledger = client.ledger().await?;
-        // That size is what one node has applied. The size of a page comes from behind a read barrier.
-        let size = client.entries(ledger.tree_size).limit(1).send().await?.tree_size;
-        // After the size: the level must cover every entry below it.
-        (ledger, size, served_level(&client).await?)
-    };
-    let size = TreeSize::new(size);
-    writer.begin(&ledger.origin, size, level, ledger.checkpoint.as_deref())?;
-    if let Err(failure) = copy_served(&client, size, arguments, writer).await {
-        return Err(match client.checkpoint().await {
-            Ok(signed) => or_newer(&client, signed.checkpoint(), failure).await,
-            Err(_) => failure,
-        });
-    }
-    let may_have_later = match arguments.stale {
-        // A node without a majority has nothing newer, and no receipts.
-        true => {
-            let now = client.stale_ledger().await?;
-            now.tree_size > size.get() && has_erasures(FormatLevel::new(now.format.level))
-        }
-        false => has_erasures(served_level(&client).await?),
-    };
-    let later = if may_have_later { later_erasures(&client, size).await? } else { Vec::new() };
-    writer.end(ledger.origin, later)
+    let options = served::ServedOptions { stale: arguments.stale, past_gaps: arguments.past_gaps };
+    Ok(served::export(&arguments.client.connect()?, options, writer).await?.into())
 }
 
-async fn copy_served(
-    client: &Client,
-    size: TreeSize,
+async fn from_archive(
     arguments: &Arguments,
+    url: &str,
     writer: &mut Writer,
-) -> Result<(), Failure> {
-    while writer.next_index() < size.get() {
-        let from = writer.next_index();
-        match served_entries(client, from, size.get(), arguments.stale).await {
-            Ok(page) => page.iter().try_for_each(|entry| writer.entry(entry))?,
-            Err(failure)
-                if !past_gaps::is_damaged(client, from, limits::PAGE_LIMIT_MAX as u64).await =>
-            {
-                return Err(failure);
-            }
-            Err(failure) if !arguments.past_gaps => return Err(failure.hint(PAST_GAPS_HINT)),
-            Err(_) => past_gaps::copy_singly(client, size, arguments.stale, writer).await?,
-        }
-    }
-    Ok(())
-}
-
-fn has_erasures(level: FormatLevel) -> bool {
-    level >= Feature::ERASURE.level
+) -> Result<Exported, Failure> {
+    let bucket = open_existing(url, &arguments.directory.load_with_archive(url)?).await?;
+    let exported = past_gaps::from_archive(&bucket, url, writer, |objects, error| {
+        let objects = counted(objects, "object");
+        say(format_args!(
+            "warning: the file lacks the entries of {objects} that cannot be decrypted: {error}"
+        ));
+    });
+    Ok(exported.await?.into())
 }
 
 async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
@@ -216,7 +198,7 @@ async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Ex
     }
     .await;
     node.shutdown().await;
-    exported
+    Ok(exported?.into())
 }
 
 async fn from_survivor(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
@@ -236,6 +218,6 @@ async fn from_survivor(arguments: &Arguments, writer: &mut Writer) -> Result<Exp
         survivor: Some(Arc::clone(&log)),
         last_term: Some(log.last_log_id.0),
         last_log_index: Some(log.last_log_id.1),
-        ..writer.end(log.origin.clone(), Vec::new())?
+        report: writer.end(log.origin.clone(), Vec::new())?,
     })
 }

@@ -1,15 +1,12 @@
 //! `scribe export`: writes the ledger as one file of lines, or as static files for a web server.
 
-mod directory;
-mod erased;
+mod error;
 mod lines;
-mod past_gaps;
 mod source;
 mod survivor;
 mod tiles;
-mod writer;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use scribe_audit::export::missing::Lost;
 
@@ -90,18 +87,6 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 fn expect_values(missing: Lost) -> Result<(), Failure> {
     let hint = "the export has all other entries; the ledger was imported from a file that lacked these values";
     missing.expect_none().map_err(|rule| Failure::verification(rule).hint(hint))
-}
-
-fn temporary_failed(error: std::io::Error) -> Failure {
-    Failure::unexpected(format!("cannot use a temporary file: {error}"))
-        .hint("TMPDIR names a directory with room for the keys of all erased values")
-}
-
-/// The name under which a file is written until it is complete.
-fn partial_name(path: &Path) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".partial");
-    PathBuf::from(name)
 }
 
 /// The settings of a stopped node whose directories exist.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use scribe_audit::export::lines::{End, Header, Line};
+use scribe_audit::export::lines::{End, EndWithGaps, Header, Line};
 use scribe_client::wire::bulk::Pairs;
 use scribe_client::wire::{BulkLine, Text, json};
 use scribe_convert::input::{ENCODING_HINT, utf8, without_mark};
@@ -11,7 +11,6 @@ use scribe_store::ledger::level::FormatLevel;
 
 use super::erased::Erased;
 use super::{Arguments, LineFormat, Reading};
-use crate::cli::common::gaps::EndWithGaps;
 
 #[derive(Debug, Clone)]
 pub(super) struct LineReader {

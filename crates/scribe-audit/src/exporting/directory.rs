@@ -13,7 +13,7 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::tile::Tile;
 use scribe_proof::tree::HashReader;
 
-use super::super::output::Failure;
+use super::ExportError;
 
 /// Files in a batch. Each stays open until it is renamed.
 const BATCH_FILES_MAX: usize = 128;
@@ -23,7 +23,7 @@ const CHECKPOINT: &str = "checkpoint";
 
 /// A directory of tiles, locked by this process.
 #[derive(Debug)]
-pub(super) struct Directory {
+pub struct Directory {
     root: PathBuf,
     /// Holds the lock while it is open.
     _lock: File,
@@ -40,25 +40,23 @@ struct Written {
 }
 
 impl Directory {
+    /// Creates the directory if necessary, and locks it.
+    ///
     /// # Errors
     /// A directory that cannot be created, that another export uses, or that holds a ledger's data.
-    pub(super) fn open(root: &Path) -> Result<Directory, Failure> {
-        fs::create_dir_all(root).map_err(|error| Failure::file("create", root, &error))?;
+    pub fn open(root: &Path) -> Result<Directory, ExportError> {
+        fs::create_dir_all(root).map_err(|error| ExportError::file("create", root, error))?;
         if root.join("MANIFEST").exists() {
-            return Err(Failure::user(format!("`{}` is a data directory", root.display()))
-                .hint("--tiles needs a separate directory"));
+            return Err(ExportError::DataDirectory(root.to_owned()));
         }
-        let lock = File::open(root).map_err(|error| Failure::file("open", root, &error))?;
+        let lock = File::open(root).map_err(|error| ExportError::file("open", root, error))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(fs::TryLockError::WouldBlock) => {
-                return Err(Failure::user(format!(
-                    "another export is at work in `{}`",
-                    root.display()
-                )));
+                return Err(ExportError::Locked(root.to_owned()));
             }
             Err(fs::TryLockError::Error(error)) => {
-                return Err(Failure::file("lock", root, &error));
+                return Err(ExportError::file("lock", root, error));
             }
         }
         Ok(Directory {
@@ -73,27 +71,28 @@ impl Directory {
         &self.root
     }
 
-    pub(super) fn checkpoint(&self) -> Result<Option<String>, Failure> {
+    pub(super) fn checkpoint(&self) -> Result<Option<String>, ExportError> {
         let path = self.root.join(CHECKPOINT);
         let length = match fs::metadata(&path) {
             Ok(found) => found.len(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(Failure::file("read", &path, &error)),
+            Err(error) => return Err(ExportError::file("read", &path, error)),
         };
         if length > CHECKPOINT_LENGTH_MAX {
-            return Err(Failure::verification(format!(
+            return Err(ExportError::Mismatch(format!(
                 "`{}` is {length} bytes long, a checkpoint has at most {CHECKPOINT_LENGTH_MAX}",
                 path.display()
             )));
         }
-        fs::read_to_string(&path).map(Some).map_err(|error| Failure::file("read", &path, &error))
+        fs::read_to_string(&path).map(Some).map_err(|error| ExportError::file("read", &path, error))
     }
 
     pub(super) fn has(&self, path: &str) -> bool {
         self.root.join(path).is_file()
     }
 
-    pub(super) fn has_openings(&self) -> bool {
+    /// Whether an earlier export has written values.
+    pub fn has_openings(&self) -> bool {
         self.root.join("openings").is_dir()
     }
 
@@ -115,30 +114,30 @@ impl Directory {
     }
 
     /// Writes a file. It gets its name with its batch.
-    pub(super) fn write(&mut self, path: &str, bytes: &[u8]) -> Result<(), Failure> {
+    pub(super) fn write(&mut self, path: &str, bytes: &[u8]) -> Result<(), ExportError> {
         let (mut file, partial, path) = self.begin(path)?;
         if let Err(error) = file.write_all(bytes) {
             // A leftover only takes space: the next export overwrites it.
             let _ = fs::remove_file(&partial);
-            return Err(Failure::file("write", &path, &error));
+            return Err(ExportError::file("write", &path, error));
         }
         self.end(file, partial, path)
     }
 
     /// Creates `<path>.partial`, to be written and handed to [`Directory::end`].
-    pub(super) fn begin(&mut self, path: &str) -> Result<(File, PathBuf, PathBuf), Failure> {
+    pub(super) fn begin(&mut self, path: &str) -> Result<(File, PathBuf, PathBuf), ExportError> {
         let path = self.root.join(path);
-        let partial = super::partial_name(&path);
+        let partial = partial_name(&path);
         let parent = path.parent().unwrap_or(&self.root).to_owned();
         if !self.touched.contains(&parent) {
             fs::create_dir_all(&parent)
-                .map_err(|error| Failure::file("create", &parent, &error))?;
+                .map_err(|error| ExportError::file("create", &parent, error))?;
             // Each parent directory may be new, too.
             let above = parent.ancestors().take_while(|above| above.starts_with(&self.root));
             self.touched.extend(above.map(Path::to_owned));
         }
         let file =
-            File::create(&partial).map_err(|error| Failure::file("create", &partial, &error))?;
+            File::create(&partial).map_err(|error| ExportError::file("create", &partial, error))?;
         Ok((file, partial, path))
     }
 
@@ -148,7 +147,7 @@ impl Directory {
         file: File,
         partial: PathBuf,
         path: PathBuf,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ExportError> {
         self.batch.push(Written { partial, path, file });
         match self.batch.len() < BATCH_FILES_MAX {
             true => Ok(()),
@@ -158,23 +157,23 @@ impl Directory {
 
     /// Syncs and renames the batch. Crash before a rename: a `.partial` file is left, which the next export
     /// overwrites. Crash after it: a complete file that no checkpoint covers yet.
-    pub(super) fn name_batch(&mut self) -> Result<(), Failure> {
+    pub(super) fn name_batch(&mut self) -> Result<(), ExportError> {
         for written in &self.batch {
             written
                 .file
                 .sync_all()
-                .map_err(|error| Failure::file("sync", &written.partial, &error))?;
+                .map_err(|error| ExportError::file("sync", &written.partial, error))?;
         }
         for written in self.batch.drain(..) {
             fs::rename(&written.partial, &written.path)
-                .map_err(|error| Failure::file("write", &written.path, &error))?;
+                .map_err(|error| ExportError::file("write", &written.path, error))?;
         }
         Ok(())
     }
 
     /// Makes all files durable, then writes the checkpoint that covers them. Crash before its rename: the old
     /// checkpoint is left, beside more files than it covers.
-    pub(super) fn finish(mut self, note: &str) -> Result<(), Failure> {
+    pub(super) fn finish(mut self, note: &str) -> Result<(), ExportError> {
         self.name_batch()?;
         for directory in &self.touched {
             sync_directory(directory)?;
@@ -188,10 +187,17 @@ impl Directory {
     }
 }
 
-fn sync_directory(path: &Path) -> Result<(), Failure> {
+/// The name under which a file is written until it is complete.
+pub fn partial_name(path: &Path) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(".partial");
+    PathBuf::from(name)
+}
+
+fn sync_directory(path: &Path) -> Result<(), ExportError> {
     File::open(path)
         .and_then(|directory| directory.sync_all())
-        .map_err(|error| Failure::file("sync", path, &error))
+        .map_err(|error| ExportError::file("sync", path, error))
 }
 
 fn read(path: &Path, length_max: u64) -> io::Result<Option<Vec<u8>>> {

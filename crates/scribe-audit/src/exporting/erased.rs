@@ -4,22 +4,26 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter};
 use std::path::Path;
 
-use scribe_audit::export::tiles::{erase_openings, openings_path};
 use scribe_proof::erasure::Action;
 use scribe_proof::tile::{Tile, parse_bundle};
 use scribe_proof::tree::TILE_WIDTH;
 use scribe_proof::{LEAF_LENGTH_MAX, Leaf, LeafIndex, LeafKind, TreeSize};
-use scribe_store::ledger::erasures::Erasures;
 
-use super::super::output::Failure;
+use super::ExportError;
 use super::directory::Directory;
+use crate::export::tiles::{erase_openings, openings_path};
+use crate::ledger::erasures::Erasures;
 
 /// Longest entry bundle in bytes: 256 of the longest leaves, each after its length.
 pub(super) const BUNDLE_LENGTH_MAX: u64 = (TILE_WIDTH * (2 + LEAF_LENGTH_MAX)) as u64;
 const WIDTH: u64 = TILE_WIDTH as u64;
 
 /// The erasure entries from index `from` on, in a tree of `size`.
-pub(super) fn find(directory: &Directory, from: u64, size: TreeSize) -> Result<Erasures, Failure> {
+pub(super) fn find(
+    directory: &Directory,
+    from: u64,
+    size: TreeSize,
+) -> Result<Erasures, ExportError> {
     let mut erasures = Erasures::default();
     for tile in (from / WIDTH..).map_while(|index| Tile::at(0, index, size)) {
         visit(directory, &tile, |index, leaf| erasures.fold(index, leaf))?;
@@ -34,7 +38,7 @@ pub(super) fn rewrite(
     directory: &mut Directory,
     erasures: &Erasures,
     (old, size): (TreeSize, TreeSize),
-) -> Result<u64, Failure> {
+) -> Result<u64, ExportError> {
     let reached = erasures.since(old.next_index()).iter().map(|one| match one.erasure.action {
         Action::Erase { below, .. } if one.erasure.erases() => below.get(),
         _ => 0,
@@ -59,15 +63,15 @@ fn visit(
     directory: &Directory,
     tile: &Tile,
     mut take: impl FnMut(LeafIndex, &Leaf<'_>),
-) -> Result<(), Failure> {
+) -> Result<(), ExportError> {
     let name = tile.entries_path().unwrap_or_default();
     let path = directory.root().join(&name);
-    let wrong = |error: &dyn std::fmt::Display| {
-        Failure::verification(format!("`{}`: {error}", path.display()))
-            .hint("erased values may be left in this directory: remove it, and export again")
+    let wrong = |error: &dyn std::fmt::Display| ExportError::DamagedBundle {
+        path: path.clone(),
+        reason: error.to_string(),
     };
     let bytes = directory.read(&name, BUNDLE_LENGTH_MAX);
-    let bytes = bytes.map_err(|error| Failure::file("read", &path, &error))?;
+    let bytes = bytes.map_err(|error| ExportError::file("read", &path, error))?;
     let bytes = bytes.ok_or_else(|| wrong(&"the file is missing"))?;
     let leaves = parse_bundle(&bytes, tile.width()).map_err(|error| wrong(&error))?;
     for (index, leaf) in (tile.start()..).zip(leaves) {
@@ -77,13 +81,13 @@ fn visit(
 }
 
 /// The names of the full and all partial files of openings of a tile. Removes those of an interrupted export.
-fn forms(root: &Path, tile: &Tile) -> Result<Vec<String>, Failure> {
+fn forms(root: &Path, tile: &Tile) -> Result<Vec<String>, ExportError> {
     let newest = openings_path(tile).unwrap_or_default();
     let full = newest.split_once(".p/").map_or(&*newest, |(full, _)| full);
     let mut names = vec![full.to_owned(), format!("{full}.partial")];
     let partial = root.join(format!("{full}.p"));
     if partial.is_dir() {
-        let failed = |error| Failure::file("read", &partial, &error);
+        let failed = |error| ExportError::file("read", &partial, error);
         for found in fs::read_dir(&partial).map_err(failed)? {
             names.push(format!("{full}.p/{}", found.map_err(failed)?.file_name().display()));
         }
@@ -91,7 +95,7 @@ fn forms(root: &Path, tile: &Tile) -> Result<Vec<String>, Failure> {
     names.retain(|name| root.join(name).is_file());
     for name in names.extract_if(.., |name| name.ends_with(".partial")) {
         let path = root.join(name);
-        fs::remove_file(&path).map_err(|error| Failure::file("remove", &path, &error))?;
+        fs::remove_file(&path).map_err(|error| ExportError::file("remove", &path, error))?;
     }
     Ok(names)
 }
@@ -101,12 +105,9 @@ fn rewrite_file(
     directory: &mut Directory,
     name: &str,
     is_erased: &[bool],
-) -> Result<bool, Failure> {
+) -> Result<bool, ExportError> {
     let path = directory.root().join(name);
-    let failed = |error: io::Error| {
-        Failure::file("take erased values out of", &path, &error)
-            .hint("if the file is damaged, remove it: --values writes it again")
-    };
+    let failed = |error: io::Error| ExportError::Rewrite { path: path.clone(), error };
     let copy = |mut out: &mut dyn io::Write| {
         let file = File::open(&path)?;
         erase_openings(&file, file.metadata()?.len(), is_erased, &mut out)

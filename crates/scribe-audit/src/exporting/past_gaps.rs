@@ -1,22 +1,20 @@
-//! `scribe export --past-gaps`: the entries that are left after an archive has lost objects.
+//! Exports the entries that are left after an archive has lost objects.
 
 use futures::stream::{self, StreamExt as _};
 use scribe_client::{Client, ErrorCode};
-use scribe_proof::query::counted;
 use scribe_proof::tile::{Tile, TilePath};
 use scribe_proof::tree::TILE_WIDTH;
 use scribe_proof::{Hash, LeafIndex, LeafKind, TreeSize};
-use scribe_store::ledger::erasures::Erasures;
-use scribe_store::ledger::opening::ImportedEntry;
 
-use super::Arguments;
-use super::source::{Read, served_entries};
-use super::writer::{Exported, Writer};
+use super::ExportError;
+use super::source::{SourceEntry, served_entries};
+use super::writer::{ExportReport, Writer};
 use crate::archive::fetch::Pieces;
 use crate::archive::past_gaps::IntactEntries;
-use crate::cli::common::serving::archive::open_existing;
-use crate::cli::output::{Failure, say};
-use crate::node::FormatLevel;
+use crate::archive::{Bucket, BucketError};
+use crate::ledger::erasures::Erasures;
+use crate::ledger::level::FormatLevel;
+use crate::ledger::opening::ImportedEntry;
 
 /// A node reads no more pages of evicted entries at once.
 const REQUESTS_AT_ONCE: usize = 8;
@@ -34,9 +32,9 @@ pub(super) async fn copy_singly(
     size: TreeSize,
     is_stale: bool,
     writer: &mut Writer,
-) -> Result<(), Failure> {
+) -> Result<(), ExportError> {
     let (from, width) = (writer.next_index(), TILE_WIDTH as u64);
-    let read = async |index: u64| -> Result<Option<Vec<Read>>, Failure> {
+    let read = async |index: u64| -> Result<Option<Vec<SourceEntry>>, ExportError> {
         match is_damaged(client, index, 1).await {
             true => Ok(None),
             false => served_entries(client, index, index + 1, is_stale).await.map(Some),
@@ -52,7 +50,7 @@ pub(super) async fn copy_singly(
                 hashes = leaf_hashes(client, index / width).await?;
             }
             let hash = hashes.get((index % width) as usize).ok_or_else(|| {
-                Failure::verification(format!("entry {index} is damaged, and no checkpoint has it"))
+                ExportError::Mismatch(format!("entry {index} is damaged, and no checkpoint has it"))
             })?;
             writer.pass_over(*hash)?;
             continue;
@@ -62,7 +60,7 @@ pub(super) async fn copy_singly(
     Ok(())
 }
 
-async fn leaf_hashes(client: &Client, tile: u64) -> Result<Vec<Hash>, Failure> {
+async fn leaf_hashes(client: &Client, tile: u64) -> Result<Vec<Hash>, ExportError> {
     let size = client.checkpoint().await?.checkpoint().size;
     let Some(tile) = Tile::at(0, tile, size) else { return Ok(Vec::new()) };
     let bytes = client.tile(&TilePath::Hashes(tile)).await?;
@@ -70,22 +68,26 @@ async fn leaf_hashes(client: &Client, tile: u64) -> Result<Vec<Hash>, Failure> {
 }
 
 /// Reads the archive twice, because an erase entry comes after the values that it covers.
-pub(super) async fn from_archive(
-    arguments: &Arguments,
+///
+/// `url` names the archive in errors. If some objects cannot be decrypted, `warn` is called with their number and the
+/// first error, before anything is written.
+///
+/// # Errors
+/// See [`ExportError`].
+pub async fn from_archive(
+    bucket: &Bucket,
     url: &str,
     writer: &mut Writer,
-) -> Result<Exported, Failure> {
-    let bucket = open_existing(url, &arguments.directory.load_with_archive(url)?).await?;
-    let owner = bucket.owner().await?.ok_or_else(|| {
-        Failure::user(format!("{url} is no archive: it has no object `ledger`"))
-            .hint("check the URL")
-    })?;
+    warn: impl FnOnce(u64, &BucketError),
+) -> Result<ExportReport, ExportError> {
+    let owner =
+        bucket.owner().await?.ok_or_else(|| ExportError::NoArchive { url: url.to_owned() })?;
     let level = bucket.archive_level().await?.unwrap_or(FormatLevel::BASE);
     let shown = bucket.checkpoint().await?.and_then(Result::ok);
-    let pieces = Pieces::list_with_gaps(&bucket, 0).await?;
+    let pieces = Pieces::list_with_gaps(bucket, 0).await?;
 
     let (mut erasures, mut count) = (Erasures::default(), 0);
-    let mut first = IntactEntries::new(&bucket, &owner, &pieces);
+    let mut first = IntactEntries::new(bucket, &owner, &pieces);
     while let Some(entries) = first.read().await? {
         for entry in entries {
             entry.parsed().iter().for_each(|leaf| erasures.fold(entry.index, leaf));
@@ -97,10 +99,7 @@ pub(super) async fn from_archive(
         if count == 0 {
             return Err(error.clone().into());
         }
-        let objects = counted(first.without_key.len() as u64, "object");
-        say(format_args!(
-            "warning: the file lacks the entries of {objects} that cannot be decrypted: {error}"
-        ));
+        warn(first.without_key.len() as u64, error);
     }
     let size = shown.iter().map(|shown| shown.checkpoint().size).fold(first.size(), Ord::max);
     let note = shown.filter(|_| count == size.get()).map(|shown| shown.to_text());
@@ -110,17 +109,17 @@ pub(super) async fn from_archive(
     let pass_to = |writer: &mut Writer, end: u64| {
         (writer.next_index()..end).try_for_each(|_| writer.pass_over(Hash::default()))
     };
-    let mut second = IntactEntries::new(&bucket, &owner, &pieces);
+    let mut second = IntactEntries::new(bucket, &owner, &pieces);
     while let Some(entries) = second.read().await? {
         for entry in entries {
             pass_to(writer, entry.index.get())?;
             let put = entry.parsed().ok().filter(|leaf| leaf.kind == LeafKind::Put);
             let erased_by = put.and_then(|leaf| erasures.erased_by(leaf.key, entry.index));
             let private = entry.private.filter(|_| erased_by.is_none());
-            writer.entry(&(
-                ImportedEntry { leaf: entry.leaf, private },
-                erased_by.map(LeafIndex::get),
-            ))?;
+            writer.entry(&SourceEntry {
+                entry: ImportedEntry { leaf: entry.leaf, private },
+                erased_by: erased_by.map(LeafIndex::get),
+            })?;
         }
     }
     pass_to(writer, size.get())?;
