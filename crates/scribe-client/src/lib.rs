@@ -61,6 +61,8 @@ pub use wire::Outcome;
 #[doc(hidden)]
 pub mod code;
 #[doc(hidden)]
+pub mod erasure_list;
+#[doc(hidden)]
 pub mod event_list;
 #[doc(hidden)]
 pub mod limits;

@@ -5,6 +5,7 @@ mod listed;
 
 use std::path::PathBuf;
 
+use scribe_client::erasure_list::overlaps;
 use scribe_client::wire::{ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys};
 
@@ -12,7 +13,7 @@ use self::listed::Listed;
 use super::common::erasure::covers::{check_name, count, tell_held, tell_keys};
 use super::common::erasure::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasure::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, expect_start, overlaps, send, show_counts,
+    NodeArgs, RangeArgs, ReferenceArgs, expect_start, send, show_counts,
 };
 use super::common::searching::search::counted;
 use super::output::{Failure, say};

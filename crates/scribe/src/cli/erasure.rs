@@ -7,14 +7,14 @@ use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 
 use scribe_client::Client;
+use scribe_client::erasure_list::{erases, list_from, transaction_of};
 use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView};
 
 use super::common::erasure::ages::{parse_age, show_age};
 use super::common::erasure::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
 use super::common::erasure::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasure::erasures::{
-    NodeArgs, author, erases, expect_in_force, in_words, list_from, print, send, show_state,
-    transaction_of,
+    NodeArgs, author, expect_in_force, in_words, print, send, show_state,
 };
 use super::common::erasure::orders::{is_confirmed, show_waiting};
 use super::common::erasure::rules::{DryRunArgs, RuleArgs, dry_run, end_rule, write_rule};

@@ -1,10 +1,11 @@
 //! `scribe hold`: legal holds, which forbid erasures.
 
+use scribe_client::erasure_list::{entries, is_open};
 use scribe_client::wire::ErasureRequest;
 
 use super::common::erasure::ages::parse_age;
 use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell};
-use super::common::erasure::erasures::{NodeArgs, RangeArgs, entries, is_open, print};
+use super::common::erasure::erasures::{NodeArgs, RangeArgs, print};
 use super::common::erasure::rules::{RuleArgs, dry_run, end_rule, write_rule};
 use super::output::{Failure, say};
 

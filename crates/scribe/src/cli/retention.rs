@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use crate::node::erasing::pause::is_stop;
+use scribe_client::erasure_list::{entries, is_open};
 use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
 
@@ -11,8 +12,7 @@ use super::common::erasure::ages::{parse_age, show_age};
 use super::common::erasure::covers::{check_name, count, tell, tell_keys, warn_of_positions};
 use super::common::erasure::erasing::{FollowArgs, RUN_RETENTION};
 use super::common::erasure::erasures::{
-    NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, print, send,
-    show_counts,
+    NodeArgs, ReferenceArgs, expect_in_force, expect_start, print, send, show_counts,
 };
 use super::common::erasure::rules::{RuleArgs, end_rule, write_rule};
 use super::output::{Failure, say};

@@ -1,10 +1,11 @@
 //! The right to erase. It is an erasure entry, and no part of the principal's own entry.
 
+use scribe_client::erasure_list::entries;
 use scribe_client::wire::{ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
 
 use crate::access::reach::keys_of;
-use crate::cli::common::erasure::erasures::{entries, send};
+use crate::cli::common::erasure::erasures::send;
 use crate::cli::output::{Failure, say};
 
 /// The rights that are in force.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{HumanBytes, ProgressBar};
 use scribe_client::client::Wait;
+use scribe_client::erasure_list::entries;
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_events::input::InputFormat;
 use scribe_ship::sources::check::CheckReport;
@@ -20,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::advice::command_with;
 use super::{Arguments, print_preview};
-use crate::cli::common::erasure::erasures::{entries, in_words};
+use crate::cli::common::erasure::erasures::in_words;
 use crate::cli::common::serving::metrics::serve_metrics_at;
 use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
 use crate::cli::output::{Exit, Failure, Output, ProgressUnit, progress, say, shell_word};

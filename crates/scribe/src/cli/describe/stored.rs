@@ -1,10 +1,10 @@
 //! Reads and updates the ledger's list of descriptions.
 
+use scribe_client::erasure_list::{entries, is_open, overlaps};
 use scribe_client::wire::{Kind, StreamDescription, Version};
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_proof::description::{Description, Descriptions, LIST_KEY};
 
-use crate::cli::common::erasure::erasures::{entries, is_open, overlaps};
 use crate::cli::output::{Failure, say, show_key};
 
 /// How often the list is read again because another command has changed it meanwhile.

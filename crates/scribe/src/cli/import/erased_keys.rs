@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
+use scribe_client::erasure_list::erases;
 use scribe_client::wire::ErasureView;
 use scribe_client::{Client, Error};
 use scribe_convert::KeyTable;
@@ -13,7 +14,6 @@ use scribe_proof::erasure::Keys;
 
 use super::super::output::Failure;
 use super::copy_failed;
-use crate::cli::common::erasure::erasures::erases;
 use crate::limits::{IDEMPOTENCY_WINDOW_MS, PAGE_LIMIT_MAX};
 
 /// How often a running import asks for new erasures.

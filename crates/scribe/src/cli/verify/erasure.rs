@@ -4,6 +4,7 @@ use std::io::{BufRead as _, BufReader, Read};
 use std::path::Path;
 
 use scribe_client::IncludedErasure;
+use scribe_client::erasure_list::erases;
 use scribe_client::order_file::{LINE_LENGTH_MAX, format_of};
 use scribe_client::wire::ErasureView;
 use scribe_convert::input::Text;
@@ -13,7 +14,7 @@ use scribe_proof::{Entry, Included, Receipt, SystemKind};
 
 use super::{Arguments, expect_no_search, mismatch, order};
 use crate::cli::common::erasure::erasing::parse_lines;
-use crate::cli::common::erasure::erasures::{author, erases, in_words, show_reason};
+use crate::cli::common::erasure::erasures::{author, in_words, show_reason};
 use crate::cli::common::files::{parse_signed, proof_text, read_proof_text};
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, Output};

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use scribe_client::erasure_list::transaction_of;
 use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_ship::sources;
 
-use super::erasures::{in_words, send, show_counts, transaction_of};
+use super::erasures::{in_words, send, show_counts};
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, say, shell_word, show_key};
 

@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use scribe_client::Client;
+use scribe_client::erasure_list::deleted::DeletionCheck;
+use scribe_client::erasure_list::{entries, erases, order_of, overlaps};
 use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_proof::Receipt;
 use serde::{Deserialize, Serialize};
 
 use super::covers::count;
-use super::deleted::Deleted;
-use super::erasures::{entries, erases, expect_in_force, in_words, order_of, overlaps};
+use super::erasures::{expect_in_force, in_words};
 use crate::cli::args::parse_duration;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::files::read_text;
@@ -77,7 +78,7 @@ pub(crate) async fn write_list(
     let mut draft = Draft::create(path)?;
     draft.write(before.as_bytes())?;
     let bar = progress(Some(indexes.len() as u64), ProgressUnit::Entries);
-    let mut known = Deleted::default();
+    let mut known = DeletionCheck::default();
     for index in indexes {
         let receipt = client.erasure_receipt(*index).await?;
         let (erasure, deleted) = (Some(receipt.to_text()), known.by(client, &receipt).await);

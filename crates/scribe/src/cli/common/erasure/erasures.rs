@@ -3,21 +3,16 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use scribe_client::wire::{
-    ERASURE_INDEXES_MAX, ErasureList, ErasureOutcome, ErasureRequest, ErasureView,
-};
+use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Error, Keys};
 
 use super::ages::show_age;
 use crate::cli::args::{OperatorArgs, key_bytes, read_key};
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, Format, Output, say, show_time};
-use crate::limits::PAGE_LIMIT_MAX;
 
 /// A node counts each value and deletes each key before it responds.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(60 * 60);
-/// Longest pause between two transactions that count as one command's.
-const ORDER_GAP_MAX_MS: u64 = 30_000;
 /// After this time, a command says that it waits.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
@@ -129,94 +124,6 @@ pub(crate) fn expect_in_force(outcome: &ErasureOutcome, flags: &str) -> Result<(
             "after the delay: `scribe erasure confirm {index}{flags}`; or `scribe erasure cancel {index}`"
         ))),
     }
-}
-
-/// The entries that the caller may see, and why retention has stopped.
-pub(crate) async fn entries(
-    client: &Client,
-    action: Option<&str>,
-) -> Result<(Vec<ErasureView>, Option<String>), Error> {
-    list_from(client, action, 0).await.map(|list| (list.erasures, list.retention_problem))
-}
-
-/// The erase entries or requests that were written in one transaction with this one.
-pub(crate) async fn transaction_of(
-    client: &Client,
-    view: &ErasureView,
-) -> Result<Vec<ErasureView>, Error> {
-    let from = view.index.saturating_sub(ERASURE_INDEXES_MAX as u64);
-    let near = list_from(client, Some("erase"), from).await?.erasures;
-    let own = near.chunk_by(are_together).find(|some| some.iter().any(|it| it.index == view.index));
-    Ok(own.unwrap_or_default().to_vec())
-}
-
-pub(super) fn are_together(one: &ErasureView, next: &ErasureView) -> bool {
-    (one.index + 1, one.timestamp_ms) == (next.index, next.timestamp_ms) && are_alike(one, next)
-}
-
-fn are_alike(one: &ErasureView, other: &ErasureView) -> bool {
-    (&one.author, &one.ground, &one.reference) == (&other.author, &other.ground, &other.reference)
-}
-
-/// The erase entries of this one's order. Without a reference, no entry names its command, so this errs towards too many.
-pub(crate) async fn order_of(client: &Client, view: &ErasureView) -> Result<Vec<u64>, Error> {
-    let (mut all, _) = entries(client, Some("erase")).await?;
-    if view.reference.is_some() {
-        all.retain(|it| {
-            erases(it) && (&it.ground, &it.reference) == (&view.ground, &view.reference)
-        });
-        return Ok(all.iter().map(|it| it.index).collect());
-    }
-    all.retain(|it| erases(it) && are_alike(it, view));
-    let transactions: Vec<_> = all.chunk_by(are_together).collect();
-    let is_of_many =
-        !view.author.is_empty() && matches!(view.ground.as_deref(), Some("retention" | "again"));
-    let orders = transactions.chunk_by(|one, next| {
-        let is_search = one[0].key.is_some() && next[0].only_index.is_some();
-        (is_of_many || is_search || one.len() == ERASURE_INDEXES_MAX)
-            && next[0].timestamp_ms.saturating_sub(one[0].timestamp_ms) <= ORDER_GAP_MAX_MS
-    });
-    let mut orders =
-        orders.map(|order| order.iter().copied().flatten().map(|it| it.index).collect::<Vec<_>>());
-    Ok(orders.find(|order| order.contains(&view.index)).unwrap_or_else(|| vec![view.index]))
-}
-
-/// Whether an entry erases values, and is no request.
-pub(crate) fn erases(view: &ErasureView) -> bool {
-    view.action == "erase" && matches!(view.state.as_str(), "in_force" | "done")
-}
-
-/// Whether an entry is about any of these keys.
-pub(crate) fn overlaps(view: &ErasureView, keys: &Keys) -> bool {
-    view.keys().ok().flatten().is_some_and(|its| its.overlaps(keys))
-}
-
-/// All pages from the index `from` on, as one.
-pub(crate) async fn list_from(
-    client: &Client,
-    action: Option<&str>,
-    mut from: u64,
-) -> Result<ErasureList, Error> {
-    let (mut all, mut partial) = (Vec::new(), false);
-    loop {
-        let request = client.erasures(from).limit(PAGE_LIMIT_MAX as u64);
-        let page = action.into_iter().fold(request, |request, name| request.action(name)).send();
-        let mut page = page.await?;
-        all.append(&mut page.erasures);
-        partial |= page.partial;
-        match page.next.filter(|next| *next > from) {
-            Some(next) => from = next,
-            None => {
-                (page.erasures, page.partial) = (all, partial);
-                return Ok(page);
-            }
-        }
-    }
-}
-
-/// Whether a rule holds, or waits for its confirmation.
-pub(crate) fn is_open(view: &ErasureView) -> bool {
-    matches!(view.state.as_str(), "in_force" | "requested")
 }
 
 /// Prints an entry as one line.

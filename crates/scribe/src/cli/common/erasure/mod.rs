@@ -2,7 +2,6 @@
 
 pub(crate) mod ages;
 pub(crate) mod covers;
-pub(super) mod deleted;
 pub(crate) mod erasing;
 pub(crate) mod erasures;
 pub(crate) mod later;

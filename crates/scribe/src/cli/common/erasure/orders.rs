@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use scribe_client::Error;
+use scribe_client::erasure_list::are_together;
 use scribe_client::order_file::day_of;
 use scribe_client::wire::{ErasureView, OrderStatus, QueryProgress};
 use scribe_proof::readable;
 
-use super::erasures::{are_together, author, in_words};
+use super::erasures::{author, in_words};
 use crate::cli::common::searching::filter::ScanBar;
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, show_time};

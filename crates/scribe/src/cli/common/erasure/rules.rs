@@ -1,11 +1,12 @@
 //! Sets and ends holds, rules of retention, requests and the guard.
 
+use scribe_client::erasure_list::{entries, is_open};
 use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Error, Keys};
 
 use super::covers::{count, tell, tell_entry};
 use super::erasures::{
-    NodeArgs, ReferenceArgs, entries, expect_in_force, in_words, is_open, print, send, show_state,
+    NodeArgs, ReferenceArgs, expect_in_force, in_words, print, send, show_state,
 };
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, say};

@@ -1,6 +1,7 @@
 //! The holds and rules of `scribe erase --again`.
 
 use bytes::Bytes;
+use scribe_client::erasure_list::entries;
 use scribe_client::wire::{ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, ErrorCode};
 use scribe_proof::LeafIndex;
@@ -8,7 +9,7 @@ use scribe_proof::erasure::{Action, Erasure};
 
 use super::{Arguments, size_at};
 use crate::cli::common::erasure::covers::{count, tell};
-use crate::cli::common::erasure::erasures::{entries, expect_in_force, send};
+use crate::cli::common::erasure::erasures::{expect_in_force, send};
 use crate::cli::common::erasure::later::{warn_of, words};
 use crate::cli::common::searching::search::counted;
 use crate::cli::erase::add;

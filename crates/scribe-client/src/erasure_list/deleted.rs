@@ -1,24 +1,21 @@
 //! Whether an order has deleted its keys. Its erase entry does not say so: only the keys' next versions do.
 
-use scribe_client::wire::{At, KeyList};
-use scribe_client::{Client, Keys};
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::{Leaf, Receipt};
+
+use crate::wire::{At, KeyList};
+use crate::{Client, Keys};
 
 /// An order deletes all keys of an entry or none, so the first ones stand for all.
 const KEYS_ASKED: u64 = 100;
 
 /// Remembers keys, time and result of the last entry: a transaction may name many events of one stream.
 #[derive(Default)]
-pub(in crate::cli::common) struct Deleted(Option<((Keys, u64), Option<bool>)>);
+pub struct DeletionCheck(Option<((Keys, u64), Option<bool>)>);
 
-impl Deleted {
+impl DeletionCheck {
     /// `None` for an entry that is never repeated with deletes, and if the keys cannot be listed.
-    pub(in crate::cli::common) async fn by(
-        &mut self,
-        client: &Client,
-        receipt: &Receipt,
-    ) -> Option<bool> {
+    pub async fn by(&mut self, client: &Client, receipt: &Receipt) -> Option<bool> {
         let leaf = Leaf::parse(&receipt.leaf).ok()?;
         let erasure = Erasure::of_leaf(&leaf, receipt.index).ok().filter(Erasure::erases)?;
         let Action::Erase { ground, below, .. } = erasure.action else { return None };
