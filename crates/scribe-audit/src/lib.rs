@@ -8,6 +8,7 @@
 
 pub mod export;
 pub mod exporting;
+pub mod import_files;
 pub mod observers;
 
 use scribe_store::{access, archive, keys, ledger, limits, store, world};

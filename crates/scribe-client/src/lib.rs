@@ -65,6 +65,8 @@ pub mod erasure_list;
 #[doc(hidden)]
 pub mod event_list;
 #[doc(hidden)]
+pub mod import_keys;
+#[doc(hidden)]
 pub mod limits;
 #[cfg(feature = "metrics")]
 #[doc(hidden)]

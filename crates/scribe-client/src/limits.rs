@@ -6,3 +6,5 @@ pub const MIB: usize = 1_024 * 1_024;
 pub const TRANSACTION_BYTES_MAX: usize = 16 * MIB;
 /// The maximum number of entries, versions or keys in one page of a listing.
 pub const PAGE_LIMIT_MAX: usize = 1_000;
+/// How long a node remembers an idempotency key, in ledger time (24 hours).
+pub const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;

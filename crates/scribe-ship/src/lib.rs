@@ -1,5 +1,6 @@
 //! The senders: [`sources`] ships files into a ledger, and [`forwarding`] ships entries from a ledger to an HTTP receiver.
-//! Both are clients of a node, and depend on neither the store nor the node.
+//! [`importing`] decides which lines of an import a ledger needs.
+//! All are clients of a node, and depend on neither the store nor the node.
 //!
 //! This is an inner part of the crate `scribe-ledger`. Depend on that crate: only its paths are promised.
 
@@ -7,4 +8,5 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod forwarding;
+pub mod importing;
 pub mod sources;

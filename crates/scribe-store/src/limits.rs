@@ -23,7 +23,7 @@ pub const IDEMPOTENCY_KEY_LENGTH_MAX: usize = 255;
 /// How long the outcome of a write is remembered under its idempotency key, in ledger time (24 hours). The documents and
 /// the help of the command line repeat the number. The step between
 /// two entries counts as one hour at most.
-pub const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;
+pub const IDEMPOTENCY_WINDOW_MS: u64 = scribe_client::limits::IDEMPOTENCY_WINDOW_MS;
 /// A sole voter whose clock is further ahead of the newest time it has seen asks the operator (7 days). A laptop that
 /// was off for a weekend must simply work.
 pub const CLOCK_LEAP_MAX_MS: u64 = 7 * 24 * 60 * 60 * 1_000;

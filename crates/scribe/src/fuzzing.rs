@@ -92,7 +92,7 @@ targets! {
     witness_floors => crate::observers::witness::fuzzing::witness_floors,
     witness_logs => crate::observers::witness::fuzzing::witness_logs,
     /// A line of a file that is imported.
-    import_line => crate::cli::fuzzing::import_line,
+    import_line => scribe_audit::import_files::fuzzing::import_line,
     /// What `scribe append` reads.
     appended_file => crate::cli::fuzzing::appended_file,
     /// A source's position, and the lines of its file.

@@ -47,7 +47,7 @@ mod cli;
 pub mod fuzzing;
 
 use scribe_audit::observers;
-use scribe_node::{cluster, node, sequencer};
+use scribe_node::{cluster, node};
 use scribe_store::{access, archive, codec, keys, limits, store, world};
 
 #[doc(inline)]

@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::tidy::{NODE_SOURCES, PACKAGES, Report, SourceFile, root, rust_files};
 
 /// Folders of the node's crates from top to bottom. All may use the others (limits, codecs).
-const FLOORS: [&str; 19] = [
+const FLOORS: [&str; 21] = [
     "cli",
     "forwarding",
+    "importing",
     "sources",
     "http",
     "node",
@@ -20,6 +21,7 @@ const FLOORS: [&str; 19] = [
     "consensus",
     "cluster",
     "exporting",
+    "import_files",
     "observers",
     "export",
     "keys",

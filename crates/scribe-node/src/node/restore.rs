@@ -10,6 +10,7 @@ pub(super) mod erasures;
 mod error;
 mod fetch;
 mod first_start;
+pub mod import;
 mod kept;
 mod later;
 pub mod listed;

@@ -3,7 +3,7 @@
 //! The hash of a *derived* key confirms a guess of those values. So the write's fingerprint ends with a tag, and an
 //! erasure removes the hash. Each other key is *named*: its hash outlives an erasure, and a retry writes nothing.
 //!
-//! The texts are frozen, because a retry may come from another release.
+//! The texts are frozen, because a retry may come from another release. `scribe_client::import_keys` builds an import's.
 
 use crate::codec::Hex;
 use crate::ledger::filter::{DERIVED, SHARED, is_derived};
@@ -25,21 +25,6 @@ pub(crate) fn stream_part(
     let pieces = piece_length.map(|length| format!(" {length}")).unwrap_or_default();
     let end = if is_shared { SHARED_KEY_END } else { "" };
     format!("stream {}{pieces} at {position}{end}", Hex(request))
-}
-
-/// The key of an imported line with this hash, after `count` equal lines.
-pub fn import_line(hash: &[u8; 32], count: u64) -> String {
-    format!("import-{}-{count}", Hex(&hash[..16]))
-}
-
-/// The key under which an imported line is appended again, to stay above the version at `index`.
-pub fn import_line_after(key: &str, index: u64) -> String {
-    format!("{key}-after-{index}")
-}
-
-/// The key that marks an import as begun. An erasure must remove it whole, so that the importer can set it again.
-pub fn import_mark(name_hash: &[u8; 32]) -> String {
-    format!("import-{}-begun", Hex(&name_hash[..16]))
 }
 
 /// The tag of a single write. Released importers send only the key, so its exact shape decides.
@@ -74,6 +59,8 @@ fn is_number(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use scribe_client::import_keys::{import_line, import_line_after, import_mark};
+
     use super::*;
 
     const HASH: [u8; 32] = [0xab; 32];

@@ -2,8 +2,6 @@
 
 use scribe_convert::{Checker, Conversion, postgres, stores};
 
-pub(crate) use super::import::fuzzing::import_line;
-
 /// The importer takes the output of every conversion that succeeds. PostgreSQL's table goes through the CSV reader, and
 /// the exports of Consul and etcd go through the Ion reader.
 pub(crate) fn converted_file(data: &[u8]) {
@@ -24,12 +22,6 @@ pub(crate) fn converted_file(data: &[u8]) {
             .expect("a node takes the line");
     }
     checker.finish().expect("the closing entry comes last");
-}
-
-/// Inputs as other commands write them: target, name, bytes.
-#[cfg(test)]
-pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
-    super::import::fuzzing::seeds()
 }
 
 /// A file of events: it gives the same events however it arrives, and none that a request cannot hold.

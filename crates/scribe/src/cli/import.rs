@@ -1,33 +1,28 @@
 //! `scribe import`: appends entries from a file to a running node, or to the directory of a stopped node.
 
-mod ahead;
 mod converted;
-mod earlier;
-mod erased;
-mod erased_keys;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(super) mod fuzzing;
-mod known;
-mod lines;
+mod error;
 mod offline;
 mod online;
 mod preview;
-mod reading;
-mod repeat;
 mod uploader;
-mod whole;
 
 use std::fs::File;
-use std::io::{
-    self, BufRead, BufReader, BufWriter, Cursor, IsTerminal as _, Read as _, Seek as _, Write,
-};
+use std::io::{self, BufRead, BufReader, BufWriter, Cursor, IsTerminal as _, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use indicatif::ProgressBar;
+use scribe_audit::import_files::erased::SkipCounts;
+use scribe_audit::import_files::lines::{LineFormat, LineReader};
+use scribe_audit::import_files::{ImportFileError, whole};
 use scribe_client::token::without_tokens;
 use scribe_convert::Checker;
 use scribe_convert::input::{Encoding, Text};
+use scribe_ship::importing::ahead;
+use scribe_ship::importing::copy::copy_line;
 
+use self::error::copy_failed;
 use self::uploader::Uploader;
 use super::args::{ClientArgs, DirectoryArgs};
 use super::common::verifying::proved::ProofArgs;
@@ -78,7 +73,7 @@ pub(crate) struct Arguments {
     file: PathBuf,
     /// Format of the lines
     #[arg(long, value_name = "FORMAT", default_value = "export")]
-    format: LineFormat,
+    format: FormatArg,
     /// With --format lines, the separator between key and value, or `tab` [default: a tab]
     #[arg(long, value_name = "TEXT", default_value = "\t", hide_default_value = true)]
     delimiter: String,
@@ -127,10 +122,28 @@ impl Arguments {
     fn holds_back(&self) -> bool {
         self.idempotency_key.is_some() && !self.allow_erased
     }
+
+    fn line_reader(&self) -> LineReader {
+        LineReader {
+            format: match self.format {
+                FormatArg::Export => LineFormat::Export,
+                FormatArg::Bulk => LineFormat::Bulk,
+                FormatArg::Lines => LineFormat::Lines,
+            },
+            delimiter: match self.delimiter.as_str() {
+                "tab" | "\\t" => b"\t".to_vec(),
+                text => text.into(),
+            },
+            key_first: self.key_field == 1,
+            bytes: self.encoding == Some(Reading::Bytes),
+            partial: self.partial,
+            erased: Arc::default(),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum LineFormat {
+enum FormatArg {
     /// The output of `scribe export`.
     Export,
     /// The request body of POST /v1/entries: one JSON object per line.
@@ -160,7 +173,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             "--idempotency-key has at most {IDEMPOTENCY_KEY_LENGTH_MAX} visible ASCII characters, found `{name}`"
         )));
     }
-    if arguments.format != LineFormat::Lines
+    if arguments.format != FormatArg::Lines
         && (arguments.delimiter != "\t" || arguments.key_field != 1)
     {
         return Err(Failure::user(
@@ -212,7 +225,7 @@ async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
     if arguments.client.output().is_json() {
         arguments.client.output().print("", &preview)?;
     }
-    reader.erased.take_skipped().say("would be");
+    say_skipped(reader.erased.take_skipped(), "would be");
     preview.report_refused()?;
     say(format_args!("{} lines are good; nothing was written", preview.entries));
     Ok(())
@@ -285,7 +298,7 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
 struct Source {
     input: Input,
     bar: ProgressBar,
-    reader: lines::LineReader,
+    reader: LineReader,
     /// If the input comes from `scribe convert`.
     checker: Option<Checker>,
     /// Whether it is gzip, which shows at its end that it is whole.
@@ -300,15 +313,15 @@ impl Source {
         let read = input.by_ref().take(START_LENGTH).read_until(b'\n', &mut start);
         read.map_err(|error| Failure::file("read", &arguments.file, &error))?;
         let checker = Checker::recognize(&start);
-        let mut reader = lines::LineReader::new(arguments);
+        let mut reader = arguments.line_reader();
         if checker.is_some() {
             reader.format = LineFormat::Bulk;
         }
         if start.is_empty()
             && is_file(&arguments.file)
-            && whole::Export::expected_by(&reader).is_some()
+            && whole::ExportCheck::expected_by(&reader).is_some()
         {
-            return Err(whole::incomplete("an empty file"));
+            return Err(ImportFileError::Incomplete("an empty file".to_owned()).into());
         }
         Ok(Source {
             input: Box::new(Cursor::new(start).chain(input)),
@@ -332,12 +345,12 @@ impl Source {
         }
         self.bar.set_message("checking; nothing is written yet");
         if is_file {
-            whole::check(self.input, &self.reader, &mut io::sink())?;
+            whole::check(self.input, &self.reader, &mut |_| Ok(()))?;
             self.bar.finish_and_clear();
             return Ok(Source { reader: self.reader, ..Source::open(arguments)? });
         }
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(copy_failed)?);
-        whole::check(self.input, &self.reader, &mut copy)?;
+        whole::check(self.input, &self.reader, &mut |line| copy_line(line, &mut copy))?;
         self.bar.finish_and_clear();
         let mut copy = copy.into_inner().map_err(|error| copy_failed(error.into_error()))?;
         let bar = progress(copy.stream_position().ok(), ProgressUnit::Bytes);
@@ -350,9 +363,13 @@ fn is_file(path: &Path) -> bool {
     path.as_os_str() != "-" && path.is_file()
 }
 
-fn copy_line(line: &[u8], copy: &mut dyn Write) -> Result<(), Failure> {
-    // With this line end, a value that ends in a carriage return is read back unchanged.
-    copy.write_all(line).and_then(|()| copy.write_all(b"\r\n")).map_err(copy_failed)
+/// `fate` is `were` or `would be`.
+fn say_skipped(skipped: SkipCounts, fate: &str) {
+    for (count, what) in [(skipped.erased - skipped.lost, "erased"), (skipped.lost, "lost")] {
+        if count > 0 {
+            say(format_args!("the file marks {count} entries as {what}; they {fate} left out"));
+        }
+    }
 }
 
 /// The terminal, if the user is to be asked. Stdin may carry the entries, so the answer is not read from there.
@@ -372,11 +389,6 @@ fn confirm(terminal: File, entries: u64, server: &str) -> Result<(), Failure> {
         true => Ok(()),
         false => Err(Failure::user("nothing was written")),
     }
-}
-
-fn copy_failed(error: io::Error) -> Failure {
-    Failure::unexpected(format!("cannot copy the input to a temporary file: {error}"))
-        .hint("nothing was written; TMPDIR names a directory with room for the input")
 }
 
 type Input = Box<dyn BufRead + Send>;

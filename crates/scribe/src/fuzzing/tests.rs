@@ -86,7 +86,7 @@ fn corpora_from_the_encoders() {
     seeds.extend(crate::keys::fuzzing::seeds());
     seeds.extend(crate::observers::witness::fuzzing::seeds());
     seeds.extend(scribe_audit::export::fuzzing::seeds());
-    seeds.extend(crate::cli::fuzzing::seeds());
+    seeds.extend(scribe_audit::import_files::fuzzing::seeds());
     for (target, name, bytes) in seeds {
         assert!(TARGETS.iter().any(|known| known.0 == target), "{target}");
         let directory = replay::fuzz().join("corpus").join(target);

@@ -3,60 +3,17 @@
 use std::collections::BTreeSet;
 
 use futures::StreamExt as _;
-use scribe_client::Client;
+use scribe_audit::import_files::reading::read_line;
 use scribe_client::wire::{BulkLine, BulkReply};
-use scribe_convert::{Checker, IMPORT_PREFIX};
+use scribe_ship::importing::RESUME_HOURS;
 
-use super::super::output::{Failure, ProgressUnit, progress, show_key, show_time};
+use super::super::output::{Failure, ProgressUnit, progress, show_key};
 use super::Input;
 use super::online::Imported;
-use super::reading::read_line;
 use super::uploader::Uploader;
-use crate::limits::PAGE_LIMIT_MAX;
 
 /// Bytes sent before the importer waits for their results. A refused line stops the import after its batch.
 const BATCH_BYTES: usize = 512 << 10;
-/// A node keeps idempotency keys for 24 hours. One hour is left for the repeated upload.
-const RESUME_HOURS: u64 = 23;
-
-/// The key and the index of the closing entry, if the ledger has this conversion already.
-///
-/// # Errors
-/// An earlier import stopped so long ago that its lines would be appended again.
-pub(super) async fn find_earlier(
-    client: &Client,
-    checker: &Checker,
-) -> Result<Option<(String, u64)>, Failure> {
-    let opening_key = checker.opening_key();
-    let Some(opening) = client.head(&opening_key).send().await.map_err(|error| {
-        Failure::from(error)
-            .hint(format!("this import reads and writes keys under {IMPORT_PREFIX}"))
-    })?
-    else {
-        return Ok(None);
-    };
-    let list = || client.list().prefix(IMPORT_PREFIX).limit(PAGE_LIMIT_MAX as u64);
-    let mut request = Some(list());
-    while let Some(next) = request {
-        let page = next.send().await?;
-        let mut keys =
-            page.keys.into_iter().filter_map(|version| Some((version.key?, version.index)));
-        if let Some(closing) = keys.find(|(key, _)| checker.is_closing_key(key)) {
-            return Ok(Some(closing));
-        }
-        request = page.next.map(|cursor| list().cursor(cursor));
-    }
-    let now_ms = u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or_default();
-    if now_ms.saturating_sub(opening.timestamp_ms) < RESUME_HOURS * 3_600_000 {
-        return Ok(None);
-    }
-    Err(Failure::user(format!(
-        "an unfinished import can be resumed only within {RESUME_HOURS} hours, but this one started at {}, index {}",
-        show_time(opening.timestamp_ms),
-        opening.index
-    ))
-    .hint("nothing was written; docs/importing.md shows how to append the rest"))
-}
 
 /// Appends a conversion of `total` lines, all of them checked. An empty line stands for one that the ledger has.
 pub(super) async fn upload(

@@ -7,21 +7,21 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
+use scribe_audit::import_files::erased::SkipCounts;
+use scribe_audit::import_files::lines::LineReader;
+use scribe_audit::import_files::reading::read_line;
 use scribe_client::Client;
 use scribe_client::wire::bytes::from_members;
 use scribe_client::wire::{BulkLine, BulkReply};
+use scribe_ship::importing::erased_keys::ErasedKeys;
+use scribe_ship::importing::repeat::{Namer, Overtaken};
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::super::output::{Failure, Output, say, show_key};
-use super::erased::Skipped;
-use super::erased_keys::ErasedKeys;
-use super::lines::LineReader;
-use super::reading::read_line;
-use super::repeat::{Namer, Overtaken};
 use super::uploader::Uploader;
-use super::{Arguments, Input, REPORTED_MAX};
+use super::{Arguments, Input, REPORTED_MAX, say_skipped};
 
 const LINES_AHEAD: usize = 4_096;
 
@@ -52,7 +52,10 @@ impl Imported {
                 say(format_args!("{appended} entries appended, {replayed} already imported"))
             }
         }
-        Skipped { erased: self.erased.unwrap_or(0), lost: self.lost.unwrap_or(0) }.say("were");
+        say_skipped(
+            SkipCounts { erased: self.erased.unwrap_or(0), lost: self.lost.unwrap_or(0) },
+            "were",
+        );
         if output.is_json() {
             output.print("", self)?;
         }
@@ -94,7 +97,7 @@ pub(super) async fn run(
     let mut imported = uploaded?;
     let read = reading.await.map_err(Failure::caused("reading stopped"))?;
     append_again(client, overtaken.into_lines(), &mut imported).await?;
-    let Skipped { erased, lost } = erased.take_skipped();
+    let SkipCounts { erased, lost } = erased.take_skipped();
     [imported.erased, imported.lost] = [erased, lost].map(|count| (count > 0).then_some(count));
     let held_back = read.as_ref().map_or(0, |count| *count);
     imported.lines += held_back;
@@ -165,7 +168,13 @@ fn read_all(
         })?;
         if let Some(mut read) = read {
             if let Some(name) = name.take() {
-                namer = Some(runtime.block_on(Namer::new(client, name, number, &read))?);
+                let new = runtime.block_on(Namer::new(client, name, number, &read))?;
+                if new.names_by_number() {
+                    say(
+                        "version 0.1.0 began this import, so lines are known by their numbers: the file may grow at its end only",
+                    );
+                }
+                namer = Some(new);
             }
             let named =
                 namer.as_mut().map(|namer| namer.name(number, &mut read).map(|()| read.clone()));

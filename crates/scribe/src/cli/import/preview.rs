@@ -3,27 +3,28 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
 use std::io::{self, Write};
-use std::ops::Bound;
-use std::time::Duration;
 
+use scribe_audit::import_files::ImportFileError;
+use scribe_audit::import_files::lines::{LineReader, parse_export};
+use scribe_audit::import_files::reading::read_line;
+use scribe_audit::import_files::whole::ExportCheck;
 use scribe_client::Client;
 use scribe_client::wire::BulkLine;
 use scribe_client::wire::bulk::{BulkChange, BulkOperation};
 use scribe_convert::{Checker, Summary};
 use scribe_http::http::routes::bulk::check_line;
 use scribe_proof::readable;
+use scribe_ship::importing::conversion::{self, CheckedConversion, Waivers};
+use scribe_ship::importing::copy::copy_line;
+use scribe_ship::importing::earlier::KeyFile;
+use scribe_ship::importing::erased_keys::ErasedKeys;
+use scribe_ship::importing::existing::find_existing;
+use scribe_ship::importing::known::{SOURCE_DELETED, SOURCE_TIME};
 use serde::Serialize;
 
 use super::super::output::{Failure, say, show_key};
-use super::converted::find_earlier;
-use super::earlier::Keys;
-use super::erased_keys::ErasedKeys;
-use super::known::{Known, SOURCE_DELETED, SOURCE_TIME, expect_none_erased};
-use super::lines::{LineReader, parse_export};
-use super::reading::read_line;
-use super::whole::Export;
-use super::{Arguments, Input, REPORTED_MAX, copy_failed, copy_line};
-use crate::limits::PAGE_LIMIT_MAX;
+use super::{Arguments, Input, REPORTED_MAX, copy_failed};
+use crate::world::World;
 
 /// Entries shown from each end, and existing keys shown.
 const SHOWN: usize = 3;
@@ -31,8 +32,6 @@ const SHOWN: usize = 3;
 const SHOWN_LENGTH: usize = 100;
 /// Keys that are kept in memory and compared with the ledger.
 const KEYS_MAX: usize = 100_000;
-/// A dry run needs no node, so it does not wait long for one.
-const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default, Serialize)]
 pub(super) struct Preview {
@@ -53,7 +52,7 @@ pub(super) struct Preview {
     summary: Summary,
     /// All keys, if the file comes from `scribe convert`.
     #[serde(skip)]
-    converted_keys: Option<Keys>,
+    converted_keys: Option<KeyFile>,
     #[serde(skip)]
     keys: BTreeSet<Vec<u8>>,
     #[serde(skip)]
@@ -74,16 +73,16 @@ impl Preview {
         copy: &mut dyn Write,
     ) -> Result<Preview, Failure> {
         let converted_keys =
-            checker.as_ref().map(|_| Keys::new()).transpose().map_err(copy_failed)?;
+            checker.as_ref().map(|_| KeyFile::new()).transpose().map_err(copy_failed)?;
         let mut preview = Preview { converted_keys, ..Preview::default() };
-        let mut export = Export::expected_by(reader);
+        let mut export = ExportCheck::expected_by(reader);
         let (mut line, mut number) = (Vec::new(), 1);
         while read_line(&mut input, &mut line, number)? {
             // Else the checks below would call another encoding a change.
             if checker.is_some() || export.is_some() {
-                reader.check_text(&line).map_err(|fault| {
-                    Failure::user(format!("line {number}: {}", fault.message)).hint(fault.hint)
-                })?;
+                reader
+                    .check_text(&line)
+                    .map_err(|fault| ImportFileError::NotText(number, fault))?;
             }
             reader.find_erasures(&line);
             let from_source = checker.as_mut().map_or(Ok(true), |checker| checker.add(&line))?;
@@ -104,7 +103,7 @@ impl Preview {
                     }
                 }
             }
-            copy_line(&line, copy)?;
+            copy_line(&line, copy).map_err(copy_failed)?;
             number += 1;
         }
         copy.flush().map_err(copy_failed)?;
@@ -170,29 +169,19 @@ impl Preview {
         client: &Client,
         checker: &Checker,
         arguments: &Arguments,
-        mut lines: File,
+        lines: File,
     ) -> Result<File, Failure> {
-        let earlier = find_earlier(client, checker).await?;
-        let Arguments { older, allow_erased, .. } = *arguments;
-        let mut needs_check = earlier.is_none() && !older && !allow_erased;
-        // Records with times are a history: a later version does not make their repetition a change.
-        match (self.converted_keys.take(), &earlier, self.summary.times().is_some()) {
-            (Some(keys), Some((closing, index)), false) => {
-                keys.expect_unchanged(client, closing, *index).await?
-            }
-            (Some(keys), None, true) if !older => {
-                let known = Known::find(client, keys, &mut self.summary).await?;
-                needs_check = false;
-                (lines, self.known_entries) =
-                    known.leave_out(lines, &mut self.summary, allow_erased)?;
-            }
-            _ => {}
-        }
-        if needs_check {
-            expect_none_erased(client, &lines).await?;
-        }
-        self.imported_as = earlier.map(|(closing, _)| closing);
-        Ok(lines)
+        let keys = self
+            .converted_keys
+            .take()
+            .ok_or_else(|| Failure::unexpected("the file is not a conversion"))?;
+        let checked = CheckedConversion { checker, summary: &mut self.summary, keys, lines };
+        let waivers = Waivers { older: arguments.older, erased: arguments.allow_erased };
+        let comparison =
+            conversion::compare(client, checked, waivers, World::real().now_ms()).await?;
+        self.known_entries = comparison.known_entries;
+        self.imported_as = comparison.imported_as;
+        Ok(comparison.lines)
     }
 
     /// Names the keys whose values an import with `--idempotency-key` would hold back.
@@ -225,7 +214,9 @@ impl Preview {
             show_entry(*number, operation);
         }
         let existing = match client {
-            Ok(client) => self.find_existing(client).await.map_err(|failure| failure.message),
+            Ok(client) => find_existing(client, &self.keys)
+                .await
+                .map_err(|error| Failure::from(error).message),
             Err(failure) => Err(failure.message.clone()),
         };
         match existing {
@@ -261,42 +252,6 @@ impl Preview {
             0 => failure.hint("for CSV and files of other systems, run `scribe convert` first"),
             _ => failure,
         })
-    }
-
-    /// Scans the ledger's keys, so that no value is fetched. Each page starts at the file's next key.
-    async fn find_existing(&self, client: &Client) -> Result<Vec<Vec<u8>>, Failure> {
-        let answer = tokio::time::timeout(NODE_TIMEOUT, client.ledger()).await;
-        answer.map_err(|_| Failure::unexpected("no node answers"))??;
-        let mut existing = Vec::new();
-        let (Some(mut start), Some(last)) = (self.keys.first(), self.keys.last()) else {
-            return Ok(existing);
-        };
-        // A token may have the right to read this prefix only.
-        let prefix =
-            &last[..start.iter().zip(last).take_while(|(one, other)| one == other).count()];
-        let mut cursor: Option<String> = None;
-        loop {
-            let mut request =
-                client.list().prefix(prefix).start(start).limit(PAGE_LIMIT_MAX as u64);
-            if let Some(cursor) = cursor.take() {
-                request = request.cursor(cursor);
-            }
-            let page = request.send().await?;
-            let mut reached = None;
-            for version in &page.keys {
-                let key = version.key_bytes().map_err(Failure::unexpected)?;
-                existing.extend(self.keys.get(&key).cloned());
-                reached = Some(key);
-            }
-            let after =
-                |key: Vec<u8>| self.keys.range((Bound::Excluded(key), Bound::Unbounded)).next();
-            match (page.next, reached.map(after)) {
-                (None, _) | (_, Some(None)) => return Ok(existing),
-                (_, Some(Some(key))) => start = key,
-                // The page covered deleted keys only.
-                (next, None) => cursor = next,
-            }
-        }
     }
 }
 

@@ -7,14 +7,13 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use scribe_client::erasure_list::erases;
+use scribe_client::limits::{IDEMPOTENCY_WINDOW_MS, PAGE_LIMIT_MAX};
 use scribe_client::wire::ErasureView;
 use scribe_client::{Client, Error};
 use scribe_convert::KeyTable;
 use scribe_proof::erasure::Keys;
 
-use super::super::output::Failure;
-use super::copy_failed;
-use crate::limits::{IDEMPOTENCY_WINDOW_MS, PAGE_LIMIT_MAX};
+use super::ImportError;
 
 /// How often a running import asks for new erasures.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,7 +24,7 @@ struct ErasedRange {
     newest_ms: u64,
 }
 
-pub(super) struct ErasedKeys<'a> {
+pub struct ErasedKeys<'a> {
     client: &'a Client,
     /// Versions that were written before this time do not count.
     since_ms: u64,
@@ -57,14 +56,14 @@ impl<'a> ErasedKeys<'a> {
     }
 
     /// Counts the versions that an earlier run of a named import may have written.
-    pub(super) async fn recent(client: &'a Client) -> Result<Self, Failure> {
+    pub async fn recent(client: &'a Client) -> Result<Self, ImportError> {
         // Not this machine's clock: the idempotency keys of the other lines expire by the ledger's time.
         let now_ms = client.ledger().await?.published_ms.unwrap_or_default();
         Ok(Self { since_ms: now_ms.saturating_sub(IDEMPOTENCY_WINDOW_MS), ..Self::all(client) })
     }
 
     /// When the newest erased version of the key was written. Without the right to read it: when it may have been.
-    pub(super) async fn written_ms(&mut self, key: &[u8]) -> Result<Option<u64>, Failure> {
+    pub async fn written_ms(&mut self, key: &[u8]) -> Result<Option<u64>, ImportError> {
         if self.polled.is_none_or(|polled| polled.elapsed() >= POLL_INTERVAL) {
             self.poll().await?;
             self.polled = Some(Instant::now());
@@ -73,7 +72,7 @@ impl<'a> ErasedKeys<'a> {
         let ranges = prefixes.filter_map(|prefix| self.ranges.get(prefix)).flatten();
         let times = ranges.filter(|range| range.keys.has(key)).map(|range| range.newest_ms);
         let Some(newest_ms) = times.max() else { return Ok(None) };
-        if let Some([found]) = self.results.get(key).map_err(copy_failed)? {
+        if let Some([found]) = self.results.get(key).map_err(ImportError::Temporary)? {
             return Ok((found > 0).then_some(found));
         }
         let found = match self.search_history(key).await {
@@ -83,11 +82,13 @@ impl<'a> ErasedKeys<'a> {
             Err(Error::InvalidArgument(_)) => None,
             found => found?,
         };
-        self.results.update(key, |_| [found.unwrap_or_default()]).map_err(copy_failed)?;
+        self.results
+            .update(key, |_| [found.unwrap_or_default()])
+            .map_err(ImportError::Temporary)?;
         Ok(found)
     }
 
-    async fn poll(&mut self) -> Result<(), Failure> {
+    async fn poll(&mut self) -> Result<(), ImportError> {
         loop {
             let page = self.client.erasures(self.next).limit(PAGE_LIMIT_MAX as u64).send().await?;
             page.erasures.iter().try_for_each(|entry| self.add(entry))?;
@@ -98,7 +99,7 @@ impl<'a> ErasedKeys<'a> {
         }
     }
 
-    fn add(&mut self, entry: &ErasureView) -> Result<(), Failure> {
+    fn add(&mut self, entry: &ErasureView) -> Result<(), ImportError> {
         if entry.action == "retain" {
             self.ages_ms.insert(entry.index, entry.age_ms.unwrap_or_default());
         }
@@ -108,7 +109,8 @@ impl<'a> ErasedKeys<'a> {
         if !erases(entry) || newest_ms < self.since_ms {
             return Ok(());
         }
-        let keys = entry.keys().map_err(Failure::unexpected)?.unwrap_or_else(|| Keys::prefix(b""));
+        let keys =
+            entry.keys().map_err(ImportError::unexpected)?.unwrap_or_else(|| Keys::prefix(b""));
         let prefix = keys.as_one().or(keys.as_prefix()).unwrap_or_default().to_vec();
         self.prefix_lengths.insert(prefix.len());
         let ranges = self.ranges.entry(prefix).or_default();

@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::{Mutex, RwLock};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::{Leaf, LeafIndex, LeafKind, TreeSize};
-use scribe_store::ledger::erasures::{self, Erasures};
 
-use crate::cli::output::say;
+use crate::ledger::erasures::{self, Erasures};
 
 /// What the first reading has found. It is the file's word: the checks of the whole file come on top.
 #[derive(Debug, Default)]
-pub(super) struct Erased {
+pub struct FileErasures {
     erasures: RwLock<Erasures>,
     tally: Mutex<Tally>,
 }
@@ -26,24 +25,14 @@ struct Tally {
 
 /// Puts that were left out.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Skipped {
+pub struct SkipCounts {
     /// With the lost ones.
-    pub(super) erased: u64,
-    pub(super) lost: u64,
+    pub erased: u64,
+    /// Those that the file records as lost.
+    pub lost: u64,
 }
 
-impl Skipped {
-    /// `fate` is `were` or `would be`.
-    pub(super) fn say(self, fate: &str) {
-        for (count, what) in [(self.erased - self.lost, "erased"), (self.lost, "lost")] {
-            if count > 0 {
-                say(format_args!("the file marks {count} entries as {what}; they {fate} left out"));
-            }
-        }
-    }
-}
-
-impl Erased {
+impl FileErasures {
     /// Takes the next leaf of the first reading.
     pub(super) fn fold(&self, index: LeafIndex, leaf: &[u8]) {
         if let Ok(leaf) = Leaf::parse(leaf) {
@@ -73,11 +62,11 @@ impl Erased {
     }
 
     /// The puts that were left out since the last call.
-    pub(super) fn take_skipped(&self) -> Skipped {
+    pub fn take_skipped(&self) -> SkipCounts {
         let Tally { skipped, losses } = &mut *self.tally.lock();
         let skipped = std::mem::take(skipped);
         let lost = losses.iter().filter_map(|by| skipped.get(by)).sum();
-        Skipped { erased: skipped.values().sum(), lost }
+        SkipCounts { erased: skipped.values().sum(), lost }
     }
 }
 

@@ -1,32 +1,27 @@
 //! Reads a file to its end before its first entry is appended, to find what is wrong with it as a whole.
 
-use std::io::Write;
+use std::io::{self, BufRead};
 
-use scribe_audit::export::checked::Checked;
-
-use super::super::output::Failure;
-use super::lines::{ExportLine, LineReader, parse_export};
+use super::ImportFileError;
+use super::lines::{ExportLine, LineFormat, LineReader, parse_export};
 use super::reading::read_line;
-use super::{Input, LineFormat, copy_failed, copy_line};
+use crate::export::checked::Checked;
 
-/// Fails for text in another encoding, and for a file that is cut off. Writes each line to `copy`.
-pub(super) fn check(
-    mut input: Input,
+/// Fails for text in another encoding, and for a file that is cut off. Passes each line to `copy`.
+pub fn check(
+    mut input: impl BufRead,
     reader: &LineReader,
-    copy: &mut dyn Write,
-) -> Result<(), Failure> {
-    let mut export = Export::expected_by(reader);
+    copy: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+) -> Result<(), ImportFileError> {
+    let mut export = ExportCheck::expected_by(reader);
     let (mut line, mut last, mut number) = (Vec::new(), (0, Vec::new()), 1);
-    let refused = |number: u64, error: String| Failure::user(format!("line {number}: {error}"));
     while read_line(&mut input, &mut line, number)? {
-        reader
-            .check_text(&line)
-            .map_err(|fault| refused(number, fault.message).hint(fault.hint))?;
-        copy_line(&line, copy)?;
+        reader.check_text(&line).map_err(|fault| ImportFileError::NotText(number, fault))?;
+        copy(&line).map_err(ImportFileError::Temporary)?;
         reader.find_erasures(&line);
         if let Some(export) = export.as_mut().filter(|_| !reader.is_blank(&line)) {
             let parsed =
-                parse_export(&line).map_err(|error| refused(number, error).hint(FORMAT_HINT))?;
+                parse_export(&line).map_err(|error| ImportFileError::NotAnExport(number, error))?;
             export.add(number, parsed)?;
         }
         if !reader.is_blank(&line) {
@@ -35,31 +30,28 @@ pub(super) fn check(
         }
         number += 1;
     }
-    reader.read(&last.1).map_err(|error| {
-        refused(last.0, error)
-            .hint("nothing was written: the last line shows that the file may be cut off")
-    })?;
+    reader.read(&last.1).map_err(|error| ImportFileError::MalformedEnd(last.0, error))?;
     export.map_or(Ok(()), |export| export.finish())
 }
 
-const FORMAT_HINT: &str =
-    "nothing was written; --format names another format, and `scribe convert` reads CSV and logs";
-
 /// Checks that lines are one whole export.
 #[derive(Default)]
-pub(super) struct Export {
+pub struct ExportCheck {
     checked: Checked,
     announced: Option<u64>,
     ended: bool,
 }
 
-impl Export {
-    pub(super) fn expected_by(reader: &LineReader) -> Option<Export> {
-        (reader.format == LineFormat::Export && !reader.partial).then(Export::default)
+impl ExportCheck {
+    /// `None` unless the file must be a whole export.
+    pub fn expected_by(reader: &LineReader) -> Option<ExportCheck> {
+        (reader.format == LineFormat::Export && !reader.partial).then(ExportCheck::default)
     }
 
-    pub(super) fn add(&mut self, number: u64, line: ExportLine) -> Result<(), Failure> {
-        let wrong = |found: String| incomplete(&format!("{found} in line {number}"));
+    /// Takes the next line.
+    pub fn add(&mut self, number: u64, line: ExportLine) -> Result<(), ImportFileError> {
+        let wrong =
+            |found: String| ImportFileError::Incomplete(format!("{found} in line {number}"));
         match line {
             _ if self.ended => return Err(wrong("more after its last line,".to_owned())),
             ExportLine::Header(header) if self.announced.is_none() => {
@@ -79,11 +71,9 @@ impl Export {
                 {
                     return Err(wrong("a root hash that its entries do not have".to_owned()));
                 }
-                self.checked.add_later(&end.later_erasures).map_err(Failure::verification)?;
-                let lost = self.checked.lost(|_, _| ()).map_err(copy_failed)?;
-                lost.expect_none().map_err(|rule| {
-                    Failure::verification(rule).hint("nothing was written; export again")
-                })?;
+                self.checked.add_later(&end.later_erasures).map_err(ImportFileError::Mismatch)?;
+                let lost = self.checked.lost(|_, _| ()).map_err(ImportFileError::Temporary)?;
+                lost.expect_none().map_err(ImportFileError::MissingValues)?;
                 self.ended = true;
             }
         }
@@ -91,18 +81,12 @@ impl Export {
     }
 
     /// No line at all is no fault here: a failed `scribe convert` prints none, and has said why.
-    pub(super) fn finish(&self) -> Result<(), Failure> {
+    pub fn finish(&self) -> Result<(), ImportFileError> {
         let size = self.checked.size().get();
         if self.ended || size == 0 && self.announced.is_none() {
             return Ok(());
         }
         let of = self.announced.map(|all| format!(" of {all}")).unwrap_or_default();
-        Err(incomplete(&format!("it cut off after {size}{of} entries")))
+        Err(ImportFileError::Incomplete(format!("it cut off after {size}{of} entries")))
     }
-}
-
-pub(super) fn incomplete(found: &str) -> Failure {
-    Failure::user(format!("an export must be complete and unchanged, found {found}")).hint(
-        "nothing was written; export again, or append the entries that are there with --partial",
-    )
 }

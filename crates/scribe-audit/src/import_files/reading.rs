@@ -2,29 +2,29 @@
 
 use std::io::{BufRead, Read as _};
 
-use scribe_convert::input::{hint, without_mark};
-use scribe_store::ledger::level::FormatLevel;
+use scribe_convert::input::without_mark;
 use serde::Deserialize;
 
-use crate::cli::output::Failure;
+use super::ImportFileError;
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 
 /// Reads a line of at most [`limits::BULK_LINE_LENGTH_MAX`] bytes, without its newline; `false` at the end.
 ///
 /// # Errors
 /// The file cannot be read, or the line is longer.
-pub(super) fn read_line(
+pub fn read_line(
     reader: &mut impl BufRead,
     line: &mut Vec<u8>,
     number: u64,
-) -> Result<bool, Failure> {
+) -> Result<bool, ImportFileError> {
     line.clear();
     let allowed = limits::BULK_LINE_LENGTH_MAX;
-    let read =
-        reader.by_ref().take(allowed as u64 + 1).read_until(b'\n', line).map_err(|error| {
-            Failure::io(format!("cannot read line {number}: {error}"), &error)
-                .maybe_hint(hint(&error))
-        })?;
+    let read = reader
+        .by_ref()
+        .take(allowed as u64 + 1)
+        .read_until(b'\n', line)
+        .map_err(|error| ImportFileError::Read(number, error))?;
     if read == 0 {
         return Ok(false);
     }
@@ -39,22 +39,20 @@ pub(super) fn read_line(
             line.pop();
         }
     } else if line.len() > allowed {
-        return Err(Failure::user(format!(
-            "line {number} has more than the {allowed} bytes allowed"
-        )));
+        return Err(ImportFileError::LineTooLong(number));
     }
     Ok(true)
 }
 
 /// Refuses the first line of an export of a later format level. Its other fields may have changed, too.
-fn refuse_later_export(line: &[u8]) -> Result<(), Failure> {
+fn refuse_later_export(line: &[u8]) -> Result<(), ImportFileError> {
     #[derive(Deserialize)]
     struct Versioned {
         scribe_export: u32,
     }
     let Ok(Versioned { scribe_export }) = serde_json::from_slice(line) else { return Ok(()) };
     let level = FormatLevel::of_version(scribe_export);
-    level.map(drop).map_err(|newer| Failure::needs_newer(format!("the export {newer}")))
+    level.map(drop).map_err(ImportFileError::NewerLevel)
 }
 
 #[cfg(test)]
@@ -63,7 +61,7 @@ mod tests {
 
     #[test]
     fn byte_order_marks_and_crlf_are_removed() {
-        let lines = |text: &[u8]| -> Result<Vec<Vec<u8>>, Failure> {
+        let lines = |text: &[u8]| -> Result<Vec<Vec<u8>>, ImportFileError> {
             let (mut reader, mut line, mut lines) = (text, Vec::new(), Vec::new());
             while read_line(&mut reader, &mut line, lines.len() as u64 + 1)? {
                 lines.push(line.clone());

@@ -4,29 +4,28 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Seek as _, Write as _};
 
 use scribe_client::Client;
-use scribe_client::wire::{EntryView, Kind};
+use scribe_client::wire::{EntryView, KEYS_GET_MAX, Kind};
 
-use super::super::output::{Failure, show_key};
-use super::copy_failed;
-use crate::limits::KEYS_GET_MAX;
+use super::ImportError;
 
 /// Each key of a file once, in a temporary file.
-pub(super) struct Keys(BufWriter<File>);
+pub struct KeyFile(BufWriter<File>);
 
-impl Keys {
-    pub(super) fn new() -> io::Result<Keys> {
-        tempfile::tempfile().map(BufWriter::new).map(Keys)
+impl KeyFile {
+    pub fn new() -> io::Result<KeyFile> {
+        tempfile::tempfile().map(BufWriter::new).map(KeyFile)
     }
 
-    pub(super) fn push(&mut self, key: &[u8]) -> io::Result<()> {
+    pub fn push(&mut self, key: &[u8]) -> io::Result<()> {
         self.0.write_all(&key.len().to_le_bytes())?;
         self.0.write_all(key)
     }
 
     /// Ends the list.
-    pub(super) fn look_up(self, client: &Client) -> Result<Latest<'_>, Failure> {
-        let mut file = self.0.into_inner().map_err(|error| copy_failed(error.into_error()))?;
-        file.rewind().map_err(copy_failed)?;
+    pub(super) fn look_up(self, client: &Client) -> Result<Latest<'_>, ImportError> {
+        let mut file =
+            self.0.into_inner().map_err(|error| ImportError::Temporary(error.into_error()))?;
+        file.rewind().map_err(ImportError::Temporary)?;
         Ok(Latest { client, file: BufReader::new(file), keys: Vec::new(), length: KEYS_GET_MAX })
     }
 
@@ -38,26 +37,24 @@ impl Keys {
         client: &Client,
         closing: &str,
         index: u64,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ImportError> {
         let mut latest = self.look_up(client)?;
         while let Some(batch) = latest.next_batch().await? {
             let Some((key, entry)) = batch.iter().find(|(_, entry)| entry.index > index) else {
                 continue;
             };
-            let change =
-                if entry.kind == Kind::Delete { "was deleted" } else { "got another version" };
-            return Err(Failure::user(format!(
-                "these entries were imported before as {closing}, but `{}` {change} after that, at index {}",
-                show_key(key),
-                entry.index
-            ))
-            .hint("nothing was written; if the source has these values again, convert it with a new --source NAME"));
+            return Err(ImportError::ChangedKey {
+                closing: closing.to_owned(),
+                key: key.clone(),
+                is_deleted: entry.kind == Kind::Delete,
+                index: entry.index,
+            });
         }
         Ok(())
     }
 }
 
-/// Reads the latest versions of some [`Keys`].
+/// Reads the latest versions of some [`KeyFile`].
 pub(super) struct Latest<'a> {
     client: &'a Client,
     file: BufReader<File>,
@@ -71,10 +68,10 @@ impl Latest<'_> {
     /// The next keys that have a version.
     pub(super) async fn next_batch(
         &mut self,
-    ) -> Result<Option<Vec<(Vec<u8>, EntryView)>>, Failure> {
+    ) -> Result<Option<Vec<(Vec<u8>, EntryView)>>, ImportError> {
         loop {
             while self.keys.len() < self.length
-                && let Some(key) = read_key(&mut self.file).map_err(copy_failed)?
+                && let Some(key) = read_key(&mut self.file).map_err(ImportError::Temporary)?
             {
                 self.keys.push(key);
             }
@@ -88,14 +85,10 @@ impl Latest<'_> {
                     let entries = response.entries.into_iter().filter_map(|found| found.entry);
                     let batch = entries.map(|entry| entry.key_bytes().map(|key| (key, entry)));
                     let batch = batch.collect::<Result<_, _>>();
-                    return batch.map(Some).map_err(Failure::unexpected);
+                    return batch.map(Some).map_err(ImportError::unexpected);
                 }
                 Err(scribe_client::Error::Server(problem)) if problem.status == 403 => {
-                    return Err(Failure::user(format!(
-                        "an import reads its keys, so that it doubles no record and hides no newer one: {}",
-                        problem.detail
-                    ))
-                    .hint("nothing was written; use a token that may also read these keys"));
+                    return Err(ImportError::Forbidden { detail: problem.detail });
                 }
                 // The values may be too large for one response.
                 Err(scribe_client::Error::Server(problem)) if problem.status < 500 && asked > 1 => {

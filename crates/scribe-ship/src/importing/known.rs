@@ -7,25 +7,23 @@ use std::io::{self, BufReader, BufWriter, Seek as _};
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use scribe_client::Client;
+use scribe_client::limits::PAGE_LIMIT_MAX;
 use scribe_client::wire::bulk::{BulkChange, BulkOperation};
 use scribe_client::wire::{BulkLine, EntryView, Kind, Text, Version};
 use scribe_convert::{IMPORT_PREFIX, KeyTable, Summary};
+use scribe_proof::field::show_time;
 use sha2::{Digest as _, Sha256};
 
-use super::super::output::{Failure, show_key, show_time};
-use super::earlier::Keys;
+use super::ImportError;
+use super::copy::{copy_line, read_line};
+use super::earlier::KeyFile;
 use super::erased_keys::ErasedKeys;
-use super::reading::read_line;
-use super::{copy_failed, copy_line};
-use crate::limits::PAGE_LIMIT_MAX;
 
 /// The metadata in which `scribe convert` keeps a record's time, and that it is a deletion.
-pub(super) const SOURCE_TIME: &str = "source-time";
-pub(super) const SOURCE_DELETED: &str = "source-deleted";
+pub const SOURCE_TIME: &str = "source-time";
+pub const SOURCE_DELETED: &str = "source-deleted";
 /// Keys whose earlier versions are read at the same time.
 const READERS: usize = 16;
-
-const OLDER_HINT: &str = "nothing was written; import older records under another --prefix, or append them anyway with --older";
 
 type Name = [u8; 32];
 
@@ -72,9 +70,9 @@ impl Known {
     /// Fails if the file would put an older record on top of a newer one.
     pub(super) async fn find(
         client: &Client,
-        keys: Keys,
+        keys: KeyFile,
         summary: &mut Summary,
-    ) -> Result<Known, Failure> {
+    ) -> Result<Known, ImportError> {
         let (mut known, mut latest) = (Known::default(), keys.look_up(client)?);
         while let Some(batch) = latest.next_batch().await? {
             // A single record that is newer than the latest version repeats none.
@@ -82,7 +80,8 @@ impl Known {
                 let time = entry.metadata.get(SOURCE_TIME).map_or("", String::as_str);
                 Ok(summary.records_of(key)? > 1 || !summary.is_newer(key, time)?)
             });
-            let may_repeat = may_repeat.collect::<io::Result<Vec<_>>>().map_err(copy_failed)?;
+            let may_repeat =
+                may_repeat.collect::<io::Result<Vec<_>>>().map_err(ImportError::Temporary)?;
             let reads = batch.into_iter().zip(may_repeat).map(|((key, entry), may_repeat)| {
                 History::read(client, key, entry, may_repeat.then_some(&*summary))
             });
@@ -90,32 +89,37 @@ impl Known {
                 futures::stream::iter(reads).buffered(READERS).try_collect().await?;
             for history in histories {
                 let time = history.time.as_deref().unwrap_or_default();
-                if summary.is_older(&history.key, time).map_err(copy_failed)? {
-                    return Err(Failure::user(format!(
-                        "an import must not make an older record the latest, found `{}` in the ledger with the later time {time}",
-                        show_key(&history.key)
-                    ))
-                    .hint(OLDER_HINT));
+                if summary.is_older(&history.key, time).map_err(ImportError::Temporary)? {
+                    return Err(ImportError::LaterRecord {
+                        time: time.to_owned(),
+                        key: history.key,
+                    });
                 }
-                let is_newer = summary.is_newer(&history.key, time).map_err(copy_failed)?;
-                known.add(&history, is_newer).map_err(copy_failed)?;
+                let is_newer =
+                    summary.is_newer(&history.key, time).map_err(ImportError::Temporary)?;
+                known.add(&history, is_newer).map_err(ImportError::Temporary)?;
             }
         }
         Ok(known)
     }
 
     /// Whether the ledger still serves this record to the token. Reads the versions of a key when it is first asked for.
-    async fn has(&mut self, client: &Client, key: &[u8], record: &Name) -> Result<bool, Failure> {
-        if self.keys.get(key).map_err(copy_failed)?.is_none() {
+    async fn has(
+        &mut self,
+        client: &Client,
+        key: &[u8],
+        record: &Name,
+    ) -> Result<bool, ImportError> {
+        if self.keys.get(key).map_err(ImportError::Temporary)?.is_none() {
             let latest = match client.get_many([key]).send().await {
                 Err(scribe_client::Error::Server(problem)) if problem.status == 403 => None,
                 response => response?.entries.into_iter().find_map(|found| found.entry),
             };
             let Some(latest) = latest else { return Ok(false) };
             let history = History::read(client, key.to_vec(), latest, None).await?;
-            self.add(&history, false).map_err(copy_failed)?;
+            self.add(&history, false).map_err(ImportError::Temporary)?;
         }
-        Ok(self.records.get(record).map_err(copy_failed)?.is_some())
+        Ok(self.records.get(record).map_err(ImportError::Temporary)?.is_some())
     }
 
     fn add(&mut self, history: &History, is_newer: bool) -> io::Result<()> {
@@ -136,51 +140,49 @@ impl Known {
         file: File,
         summary: &mut Summary,
         allow_erased: bool,
-    ) -> Result<(File, u64), Failure> {
+    ) -> Result<(File, u64), ImportError> {
         if !self.is_filled {
             return Ok((file, 0));
         }
         let mut input = BufReader::new(file);
-        let mut output = BufWriter::new(tempfile::tempfile().map_err(copy_failed)?);
+        let mut output = BufWriter::new(tempfile::tempfile().map_err(ImportError::Temporary)?);
         let (mut line, mut number, mut left_out, mut fate) = (Vec::new(), 1, 0, Fate::Append);
         while read_line(&mut input, &mut line, number)? && !line.is_empty() {
-            let failed = |error| Failure::unexpected(format!("line {number}: {error}"));
+            let failed = |error| ImportError::unexpected(format!("line {number}: {error}"));
             let mut read = BulkLine::read(&line).map_err(failed)?;
             // A tombstone goes with the version before it.
             if !read.delete {
                 let operation = read.clone().operation().map_err(failed)?;
-                fate = self.fate(&operation, summary).map_err(copy_failed)?.ok_or_else(|| {
-                    Failure::user(format!(
-                        "an import must not make an older record the latest, found later versions of `{}` in the ledger",
-                        show_key(&operation.key)
-                    ))
-                    .hint(OLDER_HINT)
-                })?;
+                fate = self
+                    .fate(&operation, summary)
+                    .map_err(ImportError::Temporary)?
+                    .ok_or_else(|| ImportError::LaterVersions { key: operation.key.to_vec() })?;
                 if fate == Fate::Append
                     && !allow_erased
                     && let Some([.., erased_ms @ 1..=u64::MAX]) =
-                        self.keys.get(&operation.key).map_err(copy_failed)?
+                        self.keys.get(&operation.key).map_err(ImportError::Temporary)?
                 {
                     expect_newer(&operation, erased_ms)?;
                 }
             }
             match fate {
-                Fate::Append => copy_line(&line, &mut output)?,
-                Fate::LeaveOut => copy_line(b"", &mut output)?,
+                Fate::Append => copy_line(&line, &mut output).map_err(ImportError::Temporary)?,
+                Fate::LeaveOut => copy_line(b"", &mut output).map_err(ImportError::Temporary)?,
                 Fate::AppendAgain => {
                     // An interrupted import of this file may have used the line's own idempotency key.
                     let own = read.idempotency_key.take().map(|key| key.0).unwrap_or_default();
                     read.idempotency_key = Some(Text::from(format!("{own}-again")));
-                    let again =
-                        serde_json::to_vec(&read).map_err(|error| copy_failed(error.into()));
-                    copy_line(&again?, &mut output)?;
+                    let again = serde_json::to_vec(&read)
+                        .map_err(|error| ImportError::Temporary(error.into()));
+                    copy_line(&again?, &mut output).map_err(ImportError::Temporary)?;
                 }
             }
             left_out += u64::from(fate == Fate::LeaveOut);
             number += 1;
         }
-        let mut file = output.into_inner().map_err(|error| copy_failed(error.into_error()))?;
-        file.rewind().map_err(copy_failed)?;
+        let mut file =
+            output.into_inner().map_err(|error| ImportError::Temporary(error.into_error()))?;
+        file.rewind().map_err(ImportError::Temporary)?;
         Ok((file, left_out))
     }
 
@@ -218,23 +220,22 @@ impl Known {
 }
 
 /// Nothing is left to compare with. So a record is new only if it was made after the erased versions were written.
-fn expect_newer(operation: &BulkOperation<'_>, erased_ms: u64) -> Result<(), Failure> {
+fn expect_newer(operation: &BulkOperation<'_>, erased_ms: u64) -> Result<(), ImportError> {
     let BulkChange::Put { metadata, .. } = &operation.change else { return Ok(()) };
     let time = metadata.iter().find(|(name, _)| *name == SOURCE_TIME).unwrap_or_default().1;
     let mut record = Summary::default();
-    record.add(&operation.key, false, time).map_err(copy_failed)?;
+    record.add(&operation.key, false, time).map_err(ImportError::Temporary)?;
     if record.begins_after(&show_time(erased_ms)) {
         return Ok(());
     }
-    Err(Failure::user(format!(
-        "an import must not bring an erased value back, found a record of `{}` that may be one",
-        show_key(&operation.key)
-    ))
-    .hint("nothing was written; remove the erased records from the source, or append them anyway with --allow-erased"))
+    Err(ImportError::MayBeErased { key: operation.key.to_vec() })
 }
 
 /// Checks the lines that [`Known`] does not: those of a snapshot, and those of keys that the token may not read.
-pub(super) async fn expect_none_erased(client: &Client, mut lines: &File) -> Result<(), Failure> {
+pub(super) async fn expect_none_erased(
+    client: &Client,
+    mut lines: &File,
+) -> Result<(), ImportError> {
     let (mut erased, mut known) = (ErasedKeys::all(client), Known::default());
     let (mut input, mut line, mut number) = (BufReader::new(lines), Vec::new(), 0);
     while read_line(&mut input, &mut line, number + 1)? {
@@ -243,8 +244,8 @@ pub(super) async fn expect_none_erased(client: &Client, mut lines: &File) -> Res
             continue;
         }
         let operation = BulkLine::read(&line).and_then(BulkLine::operation);
-        let operation =
-            operation.map_err(|error| Failure::unexpected(format!("line {number}: {error}")))?;
+        let operation = operation
+            .map_err(|error| ImportError::unexpected(format!("line {number}: {error}")))?;
         let key = &*operation.key;
         if let BulkChange::Put { value, metadata, .. } = &operation.change
             && !key.starts_with(IMPORT_PREFIX.as_bytes())
@@ -254,7 +255,7 @@ pub(super) async fn expect_none_erased(client: &Client, mut lines: &File) -> Res
             expect_newer(&operation, erased_ms)?;
         }
     }
-    lines.rewind().map_err(copy_failed)
+    lines.rewind().map_err(ImportError::Temporary)
 }
 
 impl History {
@@ -264,7 +265,7 @@ impl History {
         key: Vec<u8>,
         mut entry: EntryView,
         file: Option<&Summary>,
-    ) -> Result<History, Failure> {
+    ) -> Result<History, ImportError> {
         let mut history =
             History { key, time: None, records: Vec::new(), is_covered: false, erased_ms: 0 };
         let (mut before_tombstone, mut earlier) = (false, Earlier::default());
@@ -322,7 +323,7 @@ impl Earlier {
         client: &Client,
         key: &[u8],
         index: u64,
-    ) -> Result<Option<u64>, Failure> {
+    ) -> Result<Option<u64>, ImportError> {
         loop {
             let found = self.page.find(|version| version.index < index);
             if found.is_some() || self.is_last_page {

@@ -1,14 +1,13 @@
 //! Fuzz target: one line of a file that is imported.
 
-use scribe_audit::export::checked::Checked;
-use scribe_audit::export::lines::Line;
 use scribe_proof::LeafIndex;
 
-use super::LineFormat;
-use super::lines::{ExportLine, LineReader, parse_export};
+use super::lines::{ExportLine, LineFormat, LineReader, parse_export};
+use crate::export::checked::Checked;
+use crate::export::lines::Line;
 
 /// A line of a file. The first byte chooses the format, the delimiter, the side of the key, and text or bytes.
-pub(crate) fn import_line(data: &[u8]) {
+pub fn import_line(data: &[u8]) {
     let Some((how, line)) = data.split_first() else {
         return;
     };
@@ -46,15 +45,14 @@ pub(crate) fn import_line(data: &[u8]) {
 }
 
 /// Inputs as other commands write them: target, name, bytes.
-#[cfg(test)]
-pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
+pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     use scribe_client::wire::BulkLine;
 
     let mut made = Vec::new();
     let mut add = |name, how: u8, line: &[u8]| {
         made.push(("import_line", name, [&[how], line].concat()));
     };
-    for (name, entry) in scribe_audit::export::fuzzing::entries() {
+    for (name, entry) in crate::export::fuzzing::entries() {
         let line = Line::of(LeafIndex::new(0), entry).expect("a good leaf");
         add(*name, 0, &serde_json::to_vec(&line).expect("JSON"));
     }

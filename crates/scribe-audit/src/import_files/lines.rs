@@ -2,57 +2,62 @@
 
 use std::sync::Arc;
 
-use scribe_audit::export::lines::{End, EndWithGaps, Header, Line};
 use scribe_client::wire::bulk::Pairs;
 use scribe_client::wire::{BulkLine, Text, json};
 use scribe_convert::input::{ENCODING_HINT, utf8, without_mark};
 use scribe_proof::{LeafIndex, Metadata, Receipt};
-use scribe_store::ledger::level::FormatLevel;
 
-use super::erased::Erased;
-use super::{Arguments, LineFormat, Reading};
+use super::erased::FileErasures;
+use crate::export::lines::{End, EndWithGaps, Header, Line};
+use crate::ledger::level::FormatLevel;
 
+/// What the lines of a file are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LineFormat {
+    /// The lines of an export.
+    Export,
+    /// The lines of a bulk upload.
+    Bulk,
+    /// A key and a value, separated by a delimiter.
+    Lines,
+}
+
+/// How the lines of one file are read.
 #[derive(Debug, Clone)]
-pub(super) struct LineReader {
-    pub(super) format: LineFormat,
-    pub(super) delimiter: Vec<u8>,
-    pub(super) key_first: bool,
+pub struct LineReader {
+    /// The format of the lines.
+    pub format: LineFormat,
+    /// For [`LineFormat::Lines`]: the separator between key and value.
+    pub delimiter: Vec<u8>,
+    /// For [`LineFormat::Lines`]: whether the key comes before the delimiter.
+    pub key_first: bool,
     /// Whether a line may hold any bytes.
-    pub(super) bytes: bool,
+    pub bytes: bool,
     /// Whether an export may lack lines.
-    pub(super) partial: bool,
-    pub(super) erased: Arc<Erased>,
+    pub partial: bool,
+    /// The erasures that a first reading of an export has found.
+    pub erased: Arc<FileErasures>,
 }
 
 /// Why a line is no plain text.
-pub(super) struct TextFault {
-    pub(super) message: String,
-    pub(super) hint: &'static str,
+#[derive(Debug)]
+pub struct TextFault {
+    /// What was found.
+    pub message: String,
+    /// How to read or repair such a file.
+    pub hint: &'static str,
 }
 
 impl LineReader {
-    pub(super) fn new(arguments: &Arguments) -> LineReader {
-        LineReader {
-            format: arguments.format,
-            delimiter: match arguments.delimiter.as_str() {
-                "tab" | "\\t" => b"\t".to_vec(),
-                text => text.into(),
-            },
-            key_first: arguments.key_field == 1,
-            bytes: arguments.encoding == Some(Reading::Bytes),
-            partial: arguments.partial,
-            erased: Arc::default(),
-        }
-    }
-
     /// Takes the next line of a first reading.
-    pub(super) fn find_erasures(&self, line: &[u8]) {
+    pub fn find_erasures(&self, line: &[u8]) {
         if self.format == LineFormat::Export {
             find_erasures(line, &self.erased);
         }
     }
 
-    pub(super) fn check_text(&self, line: &[u8]) -> Result<(), TextFault> {
+    /// Fails unless the line is plain UTF-8 text, or any bytes are allowed.
+    pub fn check_text(&self, line: &[u8]) -> Result<(), TextFault> {
         let (message, hint) = match utf8(line) {
             _ if self.bytes => return Ok(()),
             Err(error) => (error.message, ENCODING_HINT),
@@ -91,7 +96,7 @@ impl LineReader {
     ///
     /// # Errors
     /// The rule the line breaks.
-    pub(super) fn read(&self, line: &[u8]) -> Result<Option<BulkLine<'static>>, String> {
+    pub fn read(&self, line: &[u8]) -> Result<Option<BulkLine<'static>>, String> {
         self.check_text(line).map_err(|fault| format!("{}; {}", fault.message, fault.hint))?;
         let line = if self.bytes { line } else { without_mark(line) };
         if self.is_blank(line) {
@@ -152,10 +157,15 @@ fn unescape(name: &[u8]) -> Result<Vec<u8>, String> {
     Ok(plain)
 }
 
-pub(super) enum ExportLine {
+/// A parsed line of an export.
+pub enum ExportLine {
+    /// The first line.
     Header(Header),
+    /// An entry.
     Entry(Box<Line>),
+    /// The last line of a complete export.
     End(End),
+    /// The last line of an export that lacks entries.
     EndWithGaps(EndWithGaps),
 }
 
@@ -163,7 +173,7 @@ pub(super) enum ExportLine {
 ///
 /// # Errors
 /// An unknown line, or a newer version of the format.
-pub(super) fn parse_export(line: &[u8]) -> Result<ExportLine, String> {
+pub fn parse_export(line: &[u8]) -> Result<ExportLine, String> {
     // Tried first: all but two of the lines are entries.
     let error = match json::from_slice::<Line>(line) {
         Ok(entry) => return Ok(ExportLine::Entry(Box::new(entry))),
@@ -184,7 +194,7 @@ pub(super) fn parse_export(line: &[u8]) -> Result<ExportLine, String> {
 }
 
 /// Takes the next line of an export's first reading.
-pub(super) fn find_erasures(line: &[u8], erased: &Erased) {
+pub(super) fn find_erasures(line: &[u8], erased: &FileErasures) {
     // Most lines have a value, and need not be parsed.
     if str::from_utf8(line).is_ok_and(|line| line.contains(r#""salt_base64":""#)) {
         return;
@@ -207,7 +217,7 @@ pub(super) fn find_erasures(line: &[u8], erased: &Erased) {
 }
 
 /// The upload for a user's entry; `None` for others, because the new ledger has its own system entries.
-fn from_export(line: &[u8], erased: &Erased) -> Result<Option<BulkLine<'static>>, String> {
+fn from_export(line: &[u8], erased: &FileErasures) -> Result<Option<BulkLine<'static>>, String> {
     let ExportLine::Entry(line) = parse_export(line)? else {
         return Ok(None);
     };

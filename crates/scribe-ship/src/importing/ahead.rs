@@ -1,16 +1,16 @@
 //! Waits a moment for the end of a pipe. One that ends can be checked like a file; one that does not must be streamed.
 
-use std::io::{self, BufRead as _, BufReader, Cursor, Read};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
-use super::Input;
+type Input = Box<dyn BufRead + Send>;
 
 const WAIT: Duration = Duration::from_secs(2);
 const BYTES_MAX: usize = 32 << 20;
 
 /// The same input, and whether it has ended or failed already.
-pub(super) fn read_ahead(mut input: Input) -> (Input, bool) {
+pub fn read_ahead(mut input: Input) -> (Input, bool) {
     let (sender, later) = mpsc::sync_channel(1);
     // A read from a pipe has no deadline, so another thread makes it.
     std::thread::spawn(move || {
