@@ -93,6 +93,8 @@ pub mod age;
 #[doc(hidden)]
 pub mod answer;
 #[doc(hidden)]
+pub mod author;
+#[doc(hidden)]
 pub mod checkpoint;
 #[doc(hidden)]
 pub mod commitment;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use scribe_client::wire::AccessChange;
+use scribe_proof::author::Author;
 use scribe_proof::leaf::{Leaf, SystemKind};
 
-use super::erasures::principal;
 use crate::access::rules::parse;
 
 /// Who wrote, and who was removed, in a part of the ledger. Entries come in order.
@@ -28,7 +28,7 @@ impl Authors {
             }
             return Ok(());
         }
-        let Some(author) = principal(leaf.author) else { return Ok(()) };
+        let Some(author) = Author::of(leaf.author).principal_id() else { return Ok(()) };
         if self.removed.contains(&author) {
             return Err(written_after_removal(author));
         }

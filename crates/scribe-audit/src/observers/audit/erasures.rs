@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use scribe_proof::author::Author;
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::leaf::{Leaf, SystemKind};
 use scribe_proof::{LeafIndex, TreeSize};
@@ -50,7 +51,7 @@ impl Obeyed {
             Ok(erasure) => erasure,
             Err(error) => return Ok(Some(error.to_string())),
         };
-        if let Some(id) = principal(leaf.author)
+        if let Some(id) = Author::of(leaf.author).principal_id()
             && !self.access.principals().contains_key(&id)
         {
             return Ok(Some(format!("an erasure entry is by p{id}, which is no principal then")));
@@ -66,11 +67,6 @@ impl Obeyed {
         Arc::make_mut(&mut self.erasures).fold(index, leaf);
         Ok(None)
     }
-}
-
-/// The id of the principal that an author names.
-pub(super) fn principal(author: &[u8]) -> Option<u64> {
-    str::from_utf8(author).ok()?.strip_prefix('p')?.parse().ok()
 }
 
 /// How a put differs from what the erasures allow, as a reason and a hint. A source must not have a value that an

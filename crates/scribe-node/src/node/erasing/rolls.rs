@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use scribe_proof::author::Author;
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
@@ -17,7 +18,7 @@ const ROLLS_A_DAY: usize = 24;
 
 /// The ledger writes *again* and *lost* only after an operator's restore or import.
 fn is_by_operator(entry: &Logged) -> bool {
-    entry.author.starts_with(b"n")
+    Author::of(&entry.author).is_operator()
         || matches!(
             entry.erasure.action,
             Action::Erase { ground: Ground::Again | Ground::Lost, .. }

@@ -4,6 +4,7 @@
 //! hide its events.
 
 use futures::future::BoxFuture;
+use scribe_proof::author::Author;
 use scribe_proof::description::{DescriptionError, Descriptions, LIST_KEY};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::LeafKind;
@@ -71,7 +72,9 @@ impl Reading {
         let leaf = entry.parsed().map_err(ReadError::from)?;
         let list = match leaf.kind {
             _ if leaf.key != LIST_KEY.as_bytes() => return Err(DescriptionsError::OtherKey),
-            _ if leaf.author.starts_with(b"p") => return Err(DescriptionsError::ByPrincipal),
+            _ if Author::of(leaf.author).is_principal() => {
+                return Err(DescriptionsError::ByPrincipal);
+            }
             LeafKind::Put if entry.erased_by.is_some() => return Err(DescriptionsError::Erased),
             LeafKind::Put => {
                 let value = entry.clone().with_value().map_err(ReadError::from)?.value();

@@ -1,5 +1,6 @@
 //! Whether an erasure entry may follow those before it: rights, holds, the guard and retention.
 
+use scribe_proof::author::Author;
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::index::LeafIndex;
 
@@ -34,24 +35,6 @@ pub enum Broken {
     /// Another rule.
     #[error("{0}")]
     Invalid(String),
-}
-
-enum Author {
-    Ledger,
-    Operator,
-    Principal(u64),
-}
-
-impl Author {
-    fn of(author: &[u8]) -> Option<Author> {
-        let Some((kind, id)) = author.split_first() else { return Some(Author::Ledger) };
-        let id = str::from_utf8(id).ok()?.parse().ok()?;
-        match kind {
-            b'n' => Some(Author::Operator),
-            b'p' => Some(Author::Principal(id)),
-            _ => None,
-        }
-    }
 }
 
 /// Whether the ledger only records values that are gone already.
@@ -112,15 +95,17 @@ impl Erasures {
             matches!(ground, Ground::Request | Ground::Mistake) && self.may_erase(id, &erasure.keys)
         };
         let rule = match (Author::of(author), erasure.action) {
-            (Some(Author::Operator), Action::Done { .. }) => "only the ledger reports done".into(),
-            (Some(Author::Operator), _) => return Ok(()),
-            (Some(Author::Ledger), Action::Done { .. } | Action::Hold { .. }) => return Ok(()),
-            (Some(Author::Ledger), Action::Erase { ground, .. })
+            (Author::Operator(Some(_)), Action::Done { .. }) => {
+                "only the ledger reports done".into()
+            }
+            (Author::Operator(Some(_)), _) => return Ok(()),
+            (Author::Unnamed, Action::Done { .. } | Action::Hold { .. }) => return Ok(()),
+            (Author::Unnamed, Action::Erase { ground, .. })
                 if !erasure.requested && !matches!(ground, Ground::Request | Ground::Mistake) =>
             {
                 return Ok(());
             }
-            (Some(Author::Principal(id)), Action::Erase { ground, .. }) => {
+            (Author::Principal(Some(id)), Action::Erase { ground, .. }) => {
                 if may_erase(id, erasure) {
                     return Ok(());
                 }
@@ -129,7 +114,7 @@ impl Erasures {
                     false => format!("p{id} has no permission to erase {}", erasure.keys),
                 }
             }
-            (Some(Author::Principal(id)), Action::End { of })
+            (Author::Principal(Some(id)), Action::End { of })
                 if self
                     .entry(of)
                     .is_some_and(|it| it.erasure.requested && may_erase(id, &it.erasure)) =>

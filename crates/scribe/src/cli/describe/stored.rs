@@ -3,6 +3,7 @@
 use scribe_client::erasure_list::{entries, is_open, overlaps};
 use scribe_client::wire::{Kind, StreamDescription, Version};
 use scribe_client::{Client, ErrorCode, Keys};
+use scribe_proof::author::Author;
 use scribe_proof::description::{Description, Descriptions, LIST_KEY};
 
 use crate::cli::output::{Failure, say, show_key};
@@ -30,7 +31,7 @@ pub(super) struct StoredList {
 }
 
 fn is_by_principal(version: &Version) -> bool {
-    version.author.as_ref().is_some_and(|author| author.starts_with('p'))
+    version.author.as_ref().is_some_and(|author| Author::of(author.as_bytes()).is_principal())
 }
 
 impl StoredList {
