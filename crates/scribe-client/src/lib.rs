@@ -61,6 +61,8 @@ pub use wire::Outcome;
 #[doc(hidden)]
 pub mod code;
 #[doc(hidden)]
+pub mod description_list;
+#[doc(hidden)]
 pub mod erasure_list;
 #[doc(hidden)]
 pub mod event_list;
@@ -69,6 +71,8 @@ pub mod import_keys;
 #[doc(hidden)]
 pub mod limits;
 #[cfg(feature = "metrics")]
+#[doc(hidden)]
+pub mod metric_values;
 #[doc(hidden)]
 pub mod metrics;
 #[doc(hidden)]

@@ -10,13 +10,13 @@ mod zones;
 use std::ffi::OsString;
 
 use scribe_client::Client;
+use scribe_client::description_list::StoredList;
 use scribe_client::wire::{StreamDescription, StreamZone};
 use scribe_proof::description::{Description, TimeFormat};
 use scribe_proof::filter::Field;
 use scribe_proof::readable;
 
 use self::sample::Sample;
-use self::stored::StoredList;
 use super::args::{OperatorArgs, read_key};
 use super::common::searching::described::descriptions_for;
 use super::output::{Failure, Output, say, shell_word, show_key};
@@ -136,7 +136,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         return show(&client, &keys, output).await;
     }
     stored::expect_operator(&client).await?;
-    let stored = StoredList::read(&client).await?;
+    let stored = StoredList::read(&client, stored::warn_of).await?;
     let mut notes = Vec::new();
     if let Some(new) = new.as_mut().filter(|it| !it.ignore) {
         let list = stored.with(&keys, Some(new))?;
@@ -146,7 +146,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         notes = checks::check(&client, &keys, &stored.with(&keys, Some(new))?, &sample).await?;
         stored::note_archive_reads(&client).await;
     }
-    let (former, list) = stored.replace(&client, &keys, new.as_ref()).await?;
+    let (former, list) = stored.replace(&client, &keys, new.as_ref(), stored::warn_of).await?;
     let own = list.iter().find(|it| it.keys() == keys);
     if output.is_json() {
         output.print("", &StreamDescription::list_of(&list.for_prefix(&keys)))?;

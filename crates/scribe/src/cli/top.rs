@@ -92,11 +92,7 @@ struct Sample {
 
 impl Sample {
     fn parse(text: &str, at: Instant) -> Sample {
-        let values = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
-            let (series, value) = line.rsplit_once(' ')?;
-            Some((series.to_owned(), value.parse().ok()?))
-        });
-        Sample { at, values: values.collect() }
+        Sample { at, values: scribe_client::metric_values::parse(text) }
     }
 
     fn get(&self, series: &str) -> f64 {

@@ -1,0 +1,143 @@
+//! Reads and updates the ledger's list of descriptions.
+
+use scribe_proof::author::Author;
+use scribe_proof::description::{Description, DescriptionError, Descriptions, LIST_KEY};
+use scribe_proof::readable::show_key;
+
+use crate::wire::{Kind, StreamDescription, Version};
+use crate::{Client, Error, ErrorCode};
+
+/// How often the list is read again because another command has changed it meanwhile.
+const ATTEMPTS_MAX: usize = 20;
+
+/// Why the list cannot be read or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum DescriptionListError {
+    /// The node is not responding, or has rejected a request.
+    #[error(transparent)]
+    Client(#[from] Error),
+    /// The new list would break a rule.
+    #[error("the description was not stored: {0}")]
+    Invalid(String),
+    /// These keys have no description to remove.
+    #[error("{} has no description of its own", show_key(.0.as_bytes()))]
+    NotDescribed(String),
+    /// Another writer changed the list before every attempt.
+    #[error("the description was not stored, because {LIST_KEY} keeps changing")]
+    Contended,
+    /// The stored value is not a list of descriptions.
+    #[error("the descriptions in {LIST_KEY} are malformed: {0}")]
+    Malformed(DescriptionError),
+}
+
+/// Why queries do not use the stored list. Storing a new version repairs it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ListDefect {
+    /// A principal wrote the newest version. The change starts from the last version that no principal wrote.
+    WrittenByPrincipal,
+    /// That version was erased. The change starts from an empty list.
+    Erased,
+}
+
+/// The last version of the list that no principal wrote.
+pub struct StoredList {
+    list: Descriptions,
+    /// The newest version, unless it is a delete. A write is conditional on it.
+    current: Option<u64>,
+    /// Whether queries use `list` now.
+    is_in_use: bool,
+}
+
+fn is_by_principal(version: &Version) -> bool {
+    version.author.as_ref().is_some_and(|author| Author::of(author.as_bytes()).is_principal())
+}
+
+impl StoredList {
+    /// Reads the list, and calls `warn` for each defect.
+    pub async fn read(
+        client: &Client,
+        warn: fn(ListDefect),
+    ) -> Result<StoredList, DescriptionListError> {
+        let mut page = match client.history(LIST_KEY).send().await {
+            Err(error) if error.code() == Some(ErrorCode::NotFound) => {
+                return Ok(StoredList {
+                    list: Descriptions::default(),
+                    current: None,
+                    is_in_use: true,
+                });
+            }
+            page => page?,
+        };
+        let newest = page.versions.first().cloned();
+        while let Some(cursor) =
+            page.next.as_ref().filter(|_| page.versions.iter().all(is_by_principal))
+        {
+            page = client.history(LIST_KEY).cursor(cursor).send().await?;
+        }
+        let mut is_in_use = !newest.as_ref().is_some_and(is_by_principal);
+        if !is_in_use {
+            warn(ListDefect::WrittenByPrincipal);
+        }
+        let list = match page.versions.iter().find(|version| !is_by_principal(version)) {
+            Some(Version { erased_by: Some(_), .. }) => {
+                warn(ListDefect::Erased);
+                is_in_use = false;
+                Descriptions::default()
+            }
+            Some(found) if found.kind == Kind::Put => list_at(client, found.index).await?,
+            _ => Descriptions::default(),
+        };
+        let current = newest.filter(|it| it.kind == Kind::Put).map(|it| it.index);
+        Ok(StoredList { list, current, is_in_use })
+    }
+
+    /// The list with the description of `keys` replaced, or removed if `new` is `None`.
+    pub fn with(
+        &self,
+        keys: &str,
+        new: Option<&StreamDescription>,
+    ) -> Result<Descriptions, DescriptionListError> {
+        let mut all = StreamDescription::list_of(&self.list);
+        all.retain(|it| it.keys != keys);
+        all.extend(new.cloned());
+        StreamDescription::validate(&all)
+            .map_err(|error| DescriptionListError::Invalid(error.to_string()))
+    }
+
+    /// Stores that list. Returns the former description of `keys`, and the new list.
+    pub async fn replace(
+        mut self,
+        client: &Client,
+        keys: &str,
+        new: Option<&StreamDescription>,
+        warn: fn(ListDefect),
+    ) -> Result<(Option<Description>, Descriptions), DescriptionListError> {
+        for _ in 0..ATTEMPTS_MAX {
+            let (former, list) =
+                (self.list.iter().find(|it| it.keys() == keys).cloned(), self.with(keys, new)?);
+            if former.is_none() && new.is_none() {
+                return Err(DescriptionListError::NotDescribed(keys.to_owned()));
+            }
+            if list == self.list && self.is_in_use {
+                return Ok((former, list));
+            }
+            let put = client.put(LIST_KEY, list.to_json()).content_type("application/json");
+            let put = match self.current {
+                Some(index) => put.if_index(index),
+                None => put.if_absent(),
+            };
+            match put.send().await {
+                Err(error) if error.code() == Some(ErrorCode::ConditionFailed) => {
+                    self = StoredList::read(client, warn).await?
+                }
+                written => return Ok(written.map(|_| (former, list))?),
+            }
+        }
+        Err(DescriptionListError::Contended)
+    }
+}
+
+async fn list_at(client: &Client, index: u64) -> Result<Descriptions, DescriptionListError> {
+    let value = client.get(LIST_KEY).index(index).send().await?.map(|value| value.bytes);
+    Descriptions::parse(&value.unwrap_or_default()).map_err(DescriptionListError::Malformed)
+}

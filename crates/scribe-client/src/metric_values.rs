@@ -1,0 +1,33 @@
+//! Reads the values of a node's metrics from the text format of Prometheus.
+
+use std::collections::BTreeMap;
+
+use crate::Client;
+
+/// The value of each series, by its name and labels as the node wrote them.
+pub fn parse(text: &str) -> BTreeMap<String, f64> {
+    let values = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
+        let (series, value) = line.rsplit_once(' ')?;
+        Some((series.to_owned(), value.parse().ok()?))
+    });
+    values.collect()
+}
+
+/// The size of the evicted segments that the node may have to read from the archive to build columns. No other route
+/// reports it. `None` if the metrics cannot be read, or the node's version does not have this one.
+pub async fn column_evicted_bytes(client: &Client) -> Option<u64> {
+    let values = parse(&client.metrics().await.ok()?);
+    values.get("scribe_column_evicted_bytes").map(|bytes| *bytes as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn series_keep_their_labels_and_comments_are_skipped() {
+        let values = parse("# HELP size 1\nsize 7\nrate{route=\"GET /a\"} 0.5\n# EOF\n");
+        let expected = [("rate{route=\"GET /a\"}".to_owned(), 0.5), ("size".to_owned(), 7.0)];
+        assert_eq!(values, BTreeMap::from(expected));
+    }
+}
