@@ -12,6 +12,7 @@ mod fetch;
 mod first_start;
 pub mod import;
 mod kept;
+pub mod known;
 mod later;
 pub mod listed;
 pub mod owed;

@@ -3,26 +3,27 @@
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::At;
-use scribe_client::witness::{NoCosignature, Witness, for_witnesses};
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
-use scribe_proof::witness::AddCheckpoint;
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
+use super::common::erasure::later;
 use super::common::files::read_checkpoint;
 use super::common::serving::archive::{open_existing, warn_if_moved};
 use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, long_progress, say, shell_word, show_time};
 use super::settings::Config;
-use crate::archive::Bucket;
-use crate::archive::cursor::LOG_PREFIX;
+use crate::node::options::NodeOptions;
 use crate::node::repair::{TrustError, Trusted, trust_checkpoint};
+use crate::node::restore::known::{
+    CheckGap, CheckpointHolder, KnownCheckpoint, KnownCheckpoints, Shortfall,
+};
 use crate::node::restore::{Carried, LATER_FILE, RestoreError, Restored, Until, restore};
 use crate::store::lock::DirLock;
+use crate::world::blocking;
 use crate::world::disk::real::RealDisk;
-use crate::world::{World, blocking};
 
 /// Rebuild a ledger from its archive after all disks are lost
 ///
@@ -115,56 +116,48 @@ const NAMED_MAX: usize = 20;
 
 const NEW_KEYS: &str = "clients may have checkpoints of entries that were not restored: the ledger can continue under new keys, which verifiers see as a different ledger: scribe repair --new-keys, with an empty --key-dir";
 
-/// The sizes of the checkpoints that the archive itself and the configured witnesses know. A client may have a larger one.
-struct KnownOutside {
-    in_archive: TreeSize,
-    largest: TreeSize,
-    /// Who knows the largest.
-    by: String,
+fn warn_of_gap(gap: CheckGap) {
+    match gap {
+        CheckGap::DamagedCheckpoint => say(
+            "warning: the archive's `checkpoint` is damaged: the entries are not compared with it",
+        ),
+        CheckGap::NoCheckpoint => say(
+            "warning: no witness was asked, because the archive has no checkpoint: --trust-checkpoint FILE names one",
+        ),
+        CheckGap::CannotAsk { witness } => {
+            say(format_args!("warning: {witness} cannot be asked for its checkpoint"))
+        }
+        CheckGap::NoAnswer { witness, error } => say(format_args!("warning: {witness}: {error}")),
+    }
 }
 
-const ARCHIVE_CHECKPOINT: &str = "the archive's `checkpoint`";
-
-async fn known_outside(
-    config: &Config,
-    bucket: &Bucket,
-    trusted: Option<&str>,
-) -> Result<KnownOutside, RestoreError> {
-    // A store that does not answer is not a store without a checkpoint.
-    let shown = bucket.checkpoint().await?.transpose().unwrap_or_else(|_| {
-        say("warning: the archive's `checkpoint` is damaged: the entries are not compared with it");
-        None
-    });
-    let size = shown.as_ref().map_or(TreeSize::EMPTY, |shown| shown.checkpoint().size);
-    let mut known =
-        KnownOutside { in_archive: size, largest: size, by: ARCHIVE_CHECKPOINT.to_owned() };
-    // A witness answers only to a signed checkpoint. The archive of a closed ledger may have none.
-    let Some(signed) = shown.or_else(|| SignedCheckpoint::parse(trusted?).ok()) else {
-        if !config.witnesses.is_empty() {
-            say(
-                "warning: no witness was asked, because the archive has no checkpoint: --trust-checkpoint FILE names one",
-            );
-        }
-        return Ok(known);
-    };
-    for address in &config.witnesses {
-        let name = address.key.name().to_owned();
-        let (Ok(checkpoint), Ok(witness)) = (for_witnesses(&signed), Witness::new(address.clone()))
-        else {
-            say(format_args!("warning: {name} cannot be asked for its checkpoint"));
-            continue;
+/// Reports that the ledger has signed more entries than the `size` that was restored.
+fn report_shortfall(shortfall: Shortfall, size: TreeSize) -> Result<(), Failure> {
+    let ahead = |known: KnownCheckpoint| {
+        let holder = match known.holder {
+            CheckpointHolder::Archive => "the archive's `checkpoint`".to_owned(),
+            CheckpointHolder::Witness(name) => format!("the witness `{name}`"),
+            CheckpointHolder::Operator => "the file of --trust-checkpoint".to_owned(),
         };
-        let request = AddCheckpoint { old: TreeSize::EMPTY, proof: Vec::new(), checkpoint };
-        // A proof from size 0 is refused with the size that the witness has.
-        match witness.add_checkpoint(&request, World::real().now_ms() / 1_000).await {
-            Err(NoCosignature::Conflict { size }) if size > known.largest => {
-                (known.largest, known.by) = (size, format!("the witness `{name}`"));
-            }
-            Err(NoCosignature::Conflict { .. }) | Ok(_) => {}
-            Err(error) => say(format_args!("warning: {name}: {error}")),
+        format!("{holder} knows a checkpoint of {} entries, the archive held {size}", known.size)
+    };
+    match shortfall {
+        Shortfall::ArchiveHasGrown(known) => say(format_args!(
+            "{}; the archive has grown since, so the ledger is alive",
+            ahead(known)
+        )),
+        Shortfall::Undecided(known) => say(format_args!(
+            "warning: {}\nhint: if the ledger is running, its archive is only lagging. Otherwise those entries are \
+             lost, and this copy can continue only under new keys",
+            ahead(known)
+        )),
+        Shortfall::Lost(known) => {
+            return Err(Failure::verification(format!("entries are lost: {}", ahead(known)))
+                .hint("if the ledger runs, its archive is only lagging: rerun this command after archive_interval")
+                .hint(NEW_KEYS));
         }
     }
-    Ok(known)
+    Ok(())
 }
 
 fn until(at: Option<&At>) -> Result<Until, Failure> {
@@ -206,123 +199,48 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let signs = has_keys && trust.is_some();
     // Before the first change: the keys may be those of a node that runs.
     let key_lock = signs.then(|| DirLock::take(&RealDisk, &config.key_dir)).transpose()?;
-    // Before the entries are listed: the ledger may be alive, and sign more meanwhile.
-    let mut known = known_outside(&config, &bucket, note.as_deref()).await?;
     let given = note.as_deref().and_then(|note| SignedCheckpoint::parse(note).ok());
-    // With the keys, the checkpoint is verified and compared once the entries are here.
-    if let Some(size) = given.as_ref().map(|given| given.checkpoint().size)
-        && !has_keys
-        && size > known.largest
-    {
-        (known.largest, known.by) = (size, "the file of --trust-checkpoint".to_owned());
-    }
-    let pieces_before = bucket.places(LOG_PREFIX, None).await?.len();
+    let known =
+        KnownCheckpoints::collect(&options, &bucket, given.as_ref(), has_keys, warn_of_gap).await?;
     let bar = long_progress(0, ProgressUnit::Bytes);
     let mut kept_bytes = None;
-    let restored =
-        restore(&options, &bucket, new_archive.as_ref(), until, known.largest, |done, total| {
+    let restored = restore(
+        &options,
+        &bucket,
+        new_archive.as_ref(),
+        until,
+        known.largest_size(),
+        |done, total| {
             kept_bytes.get_or_insert(done);
             bar.set_length(total);
             bar.set_position(done);
-        });
+        },
+    );
     let restored = restored.await;
     bar.finish_and_clear();
     let (restored, carried) = restored?;
     warn_of_losses(&carried);
     if crate::node::restore::listed::is_paused(&config.data_dir) {
-        say(super::common::erasure::later::STOPPED_RULES);
+        say(later::STOPPED_RULES);
     }
-    super::common::erasure::later::warn_of_left(&carried.not_repeated);
+    later::warn_of_left(&carried.not_repeated);
     if carried.erasures > 0 {
-        say(super::common::erasure::later::SENT_AGAIN);
+        say(later::SENT_AGAIN);
     }
     if warn_if_moved(&bucket, restored.size).await? && signs && note.is_none() {
         return Err(Failure::user("an archive that has moved cannot say what the ledger signed last")
             .hint("restore from the new place, or give --trust-checkpoint the file of the last checkpoint"));
     }
 
-    let needs_new_keys = restored.cut || known.largest > restored.size;
-    if needs_new_keys && !restored.cut {
-        let ahead = |by: &str, size: TreeSize| {
-            format!("{by} knows a checkpoint of {size} entries, the archive held {}", restored.size)
-        };
-        let found = ahead(&known.by, known.largest);
-        // A witness of a running ledger is usually ahead of the archive, so it fails only a restore that is meant to sign.
-        // The archive's own checkpoint is uploaded after its entries.
-        let lost = match trust {
-            Some(_) => Some(found.clone()),
-            None => (known.in_archive > restored.size)
-                .then(|| ahead(ARCHIVE_CHECKPOINT, known.in_archive)),
-        };
-        if bucket.places(LOG_PREFIX, None).await?.len() > pieces_before {
-            say(format_args!("{found}; the archive has grown since, so the ledger is alive"));
-        } else if let Some(found) = lost {
-            return Err(Failure::verification(format!("entries are lost: {found}"))
-                .hint("if the ledger runs, its archive is only lagging: rerun this command after archive_interval")
-                .hint(NEW_KEYS));
-        } else {
-            say(format_args!(
-                "warning: {found}\nhint: if the ledger is running, its archive is only lagging. Otherwise those entries are \
-                 lost, and this copy can continue only under new keys"
-            ));
-        }
+    let needs_new_keys = known.needs_new_keys(&restored);
+    if let Some(shortfall) = known.shortfall(&bucket, &restored, trust.is_some()).await? {
+        report_shortfall(shortfall, restored.size)?;
     }
     drop(key_lock);
     if signs {
-        let trusted = blocking::run(move || {
-            trust_checkpoint(&options, note.as_deref().map_or(Trusted::Data, Trusted::Note))
-        });
-        let trusted = trusted.await.map_err(Failure::unexpected)?;
-        let outcome = trusted.map_err(|error| match error {
-            TrustError::Refused(rule) => Failure::verification(rule).hint(NEW_KEYS),
-            TrustError::Start(error) => start_failure(&error),
-        })?;
-        if trust == Some(Path::new("archive")) {
-            super::common::erasure::later::warn_of_missing(restored.size.get());
-        }
-        if let Some(size) =
-            given.map(|given| given.checkpoint().size).filter(|size| *size < restored.size)
-        {
-            say(format_args!(
-                "warning: your checkpoint ({size} entries) is older than the archive ({0}), so it cannot show that the archive is complete\n\
-                 hint: before the first start, ask your clients and auditors for their newest checkpoint. If one has over {0} entries, \
-                 or you cannot know, run `scribe repair --new-keys` with a new key directory: they would see the restored ledger as tampering",
-                restored.size
-            ));
-        }
-        // The first line is about the checkpoint. Others name files that were moved or are missing.
-        outcome.summary.lines().skip(1).for_each(say);
+        allow_signing(options, note, given, restored.size).await?;
     }
-    let [data, keys] = [&config.data_dir, &config.key_dir].map(|path| shell_word(path.display()));
-    let url = shell_word(arguments.new_archive.as_ref().unwrap_or(&arguments.url));
-    let url = match &arguments.archive_key_file {
-        Some(file) => format!("{url} --archive-key-file {}", shell_word(file.display())),
-        None => url,
-    };
-    let other_archive = match new_archive {
-        Some(_) => format!("--archive {url}"),
-        None if restored.cut => "an empty archive".to_owned(),
-        None => "an empty archive (or this one, if the original nodes never run again)".to_owned(),
-    };
-    let new_keys = format!("scribe repair --new-keys --data-dir {data} --key-dir NEW_DIRECTORY");
-    let trust = format!(
-        "scribe repair --trust-checkpoint FILE --data-dir {data} --key-dir {keys}, with the largest checkpoint that any \
-         client has; it signs nothing before"
-    );
-    let next = match (needs_new_keys, has_keys, signs) {
-        (true, ..) => format!(
-            "{new_keys}, with a new name in the setting `origin`, then serve with those keys and {other_archive}: the ledger \
-             had more entries, so this is a divergent history"
-        ),
-        (_, true, true) => {
-            format!("scribe serve --data-dir {data} --key-dir {keys} --archive {url}")
-        }
-        (_, true, false) => trust,
-        (_, false, _) => format!(
-            "put the backup of the ledger's keys into `{keys}`, then {trust}. If they are lost, the ledger continues under \
-             new ones: {new_keys}"
-        ),
-    };
+    let next = next_step(&arguments, &config, &restored, needs_new_keys, has_keys);
     let not_read_bytes = kept_bytes.unwrap_or(0);
     let not_read = match not_read_bytes {
         0 => String::new(),
@@ -348,6 +266,77 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         not_read_bytes,
     };
     Output::new(arguments.output.output).print(text, &shown)
+}
+
+/// Lets the keys sign again. `note` is the text of the checkpoint `given`, or `None` if the operator trusts the archive.
+async fn allow_signing(
+    options: NodeOptions,
+    note: Option<String>,
+    given: Option<SignedCheckpoint>,
+    restored: TreeSize,
+) -> Result<(), Failure> {
+    let trusts_archive = note.is_none();
+    let trusted = blocking::run(move || {
+        trust_checkpoint(&options, note.as_deref().map_or(Trusted::Data, Trusted::Note))
+    });
+    let trusted = trusted.await.map_err(Failure::unexpected)?;
+    let outcome = trusted.map_err(|error| match error {
+        TrustError::Refused(rule) => Failure::verification(rule).hint(NEW_KEYS),
+        TrustError::Start(error) => start_failure(&error),
+    })?;
+    if trusts_archive {
+        later::warn_of_missing(restored.get());
+    }
+    if let Some(size) = given.map(|given| given.checkpoint().size).filter(|size| *size < restored) {
+        say(format_args!(
+            "warning: your checkpoint ({size} entries) is older than the archive ({restored}), so it cannot show that the archive is complete\n\
+             hint: before the first start, ask your clients and auditors for their newest checkpoint. If one has over {restored} entries, \
+             or you cannot know, run `scribe repair --new-keys` with a new key directory: they would see the restored ledger as tampering"
+        ));
+    }
+    // The first line is about the checkpoint. Others name files that were moved or are missing.
+    outcome.summary.lines().skip(1).for_each(say);
+    Ok(())
+}
+
+/// What the operator must do before the restored ledger can serve.
+fn next_step(
+    arguments: &Arguments,
+    config: &Config,
+    restored: &Restored,
+    needs_new_keys: bool,
+    has_keys: bool,
+) -> String {
+    let [data, keys] = [&config.data_dir, &config.key_dir].map(|path| shell_word(path.display()));
+    let url = shell_word(arguments.new_archive.as_ref().unwrap_or(&arguments.url));
+    let url = match &arguments.archive_key_file {
+        Some(file) => format!("{url} --archive-key-file {}", shell_word(file.display())),
+        None => url,
+    };
+    let other_archive = match arguments.new_archive {
+        Some(_) => format!("--archive {url}"),
+        None if restored.cut => "an empty archive".to_owned(),
+        None => "an empty archive (or this one, if the original nodes never run again)".to_owned(),
+    };
+    let new_keys = format!("scribe repair --new-keys --data-dir {data} --key-dir NEW_DIRECTORY");
+    let trust = format!(
+        "scribe repair --trust-checkpoint FILE --data-dir {data} --key-dir {keys}, with the largest checkpoint that any \
+         client has; it signs nothing before"
+    );
+    match (needs_new_keys, has_keys, arguments.trust_checkpoint.is_some()) {
+        (true, ..) => format!(
+            "{new_keys}, with a new name in the setting `origin`, then serve with those keys and {other_archive}: the ledger \
+             had more entries, so this is a divergent history"
+        ),
+        (_, true, true) => {
+            format!("scribe serve --data-dir {data} --key-dir {keys} --archive {url}")
+        }
+        (_, true, false) => trust,
+        (_, false, _) => format!(
+            "put the backup of the ledger's keys into `{keys}`, then {trust}. If they are lost, the ledger continues under \
+             new ones: {new_keys}"
+        ),
+    }
 }
 
 fn warn_of_losses(Carried { lost, unread, .. }: &Carried) {
