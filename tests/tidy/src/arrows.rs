@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::tidy::{NODE_SOURCES, PACKAGES, Report, SourceFile, root, rust_files};
 
 /// Folders of the node's crates from top to bottom. All may use the others (limits, codecs).
-const FLOORS: [&str; 21] = [
+const FLOORS: [&str; 22] = [
     "cli",
+    "appending",
     "forwarding",
     "importing",
     "sources",

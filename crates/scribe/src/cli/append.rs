@@ -1,12 +1,10 @@
 //! `scribe append`: appends the events of files or a pipe to a stream.
 
 mod advice;
-mod batches;
 mod inputs;
 mod plain;
 mod runs;
 mod source;
-mod stoppable;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -12,9 +12,10 @@ use indicatif::ProgressBar;
 use scribe_events::input::{self, Fault, InputFormat};
 use scribe_events::review::{ContentCounts, InputWarning, excerpt};
 use scribe_events::text::{self, Scrutiny};
+use scribe_ship::appending::batches::Batches;
+use scribe_ship::appending::stoppable::{Stop, Stoppable};
 use scribe_ship::sources::preview::{FilePreview, Preview};
 
-use super::stoppable::{Stop, Stoppable};
 use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
 use crate::world::blocking;
 
@@ -49,6 +50,24 @@ impl<'a> Warnings<'a> {
 }
 
 impl Inputs {
+    /// Starts to check and read the inputs.
+    ///
+    /// # Errors
+    /// No thread can be started.
+    pub(super) fn into_batches(
+        self,
+        bar: ProgressBar,
+        events_max: usize,
+        is_named: bool,
+    ) -> Result<Batches<Failure>, Failure> {
+        let batches = Batches::start(self.stop.clone(), events_max, is_named, move |queue| {
+            let warnings = &mut Warnings::new(&bar);
+            self.check(&bar, warnings)?;
+            self.read_all(&bar, warnings, &mut |event| queue.push(event), &mut || queue.end_file())
+        });
+        batches.map_err(Failure::caused("cannot start a thread"))
+    }
+
     /// # Errors
     /// A file is missing.
     pub(super) fn new(
@@ -216,7 +235,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let paths = [folder.path().join("log")];
         std::fs::write(&paths[0], "old\n").unwrap();
-        let inputs = Inputs::new(&paths, InputFormat::default(), Stop::new()).unwrap();
+        let inputs = Inputs::new(&paths, InputFormat::default(), Stop::in_runtime()).unwrap();
         assert!(inputs.open(&inputs.files[0], &ProgressBar::hidden()).is_ok());
         scribe_nodes::files::recreate(&paths[0]);
         let error = inputs.open(&inputs.files[0], &ProgressBar::hidden()).err().unwrap();

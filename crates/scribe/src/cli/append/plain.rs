@@ -11,15 +11,14 @@ use scribe_client::wire::{MEDIA_JSON, StreamAppended};
 use scribe_client::{Error, ErrorCode, VerifyingClient};
 use scribe_events::input::InputFormat;
 use scribe_events::review::{ContentCounts, seems_json};
+use scribe_ship::appending::stoppable::Stop;
 use scribe_ship::sources::remote::{RETRY_PAUSE, may_pass};
 use scribe_ship::sources::status::count_of;
 use serde::Serialize;
 
 use super::Arguments;
-use super::batches::Batches;
 use super::inputs::Inputs;
 use super::runs::RunName;
-use super::stoppable::Stop;
 use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
 use crate::cli::output::{Failure, ProgressUnit, progress, say, show_key};
 
@@ -50,7 +49,7 @@ pub(super) async fn run(
     key: &[u8],
     format: InputFormat,
 ) -> Result<(), Failure> {
-    let (stop, output) = (Stop::new(), arguments.client.output());
+    let (stop, output) = (Stop::in_runtime(), arguments.client.output());
     let inputs = Inputs::new(&arguments.files, format, stop.clone())?;
     if arguments.dry_run {
         return inputs.preview(output).await;
@@ -76,7 +75,7 @@ pub(super) async fn run(
     let bar = progress(None, ProgressUnit::Bytes);
     retries.bar = bar.clone();
     retries.waits_for_token = arguments.client.trust.has_token_file();
-    let batches = Batches::start(inputs, bar.clone(), name.events_max(), name.is_given())?;
+    let batches = inputs.into_batches(bar.clone(), name.events_max(), name.is_given())?;
     let (mut summary, confirmed) = (Summary::default(), AtomicU64::new(0));
     let interrupted = async {
         stop.asked.run_until_cancelled(signal).await;

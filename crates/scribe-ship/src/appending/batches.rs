@@ -1,19 +1,17 @@
 //! Reads the input on a thread of its own, and hands its events over in batches.
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use indicatif::ProgressBar;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use scribe_events::input::{is_element, is_line};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::inputs::{Inputs, Warnings};
 use super::stoppable::Stop;
-use crate::cli::output::Failure;
 
 /// A batch of several events stays below nginx's default limit for a request body.
 const BATCH_LENGTH_MAX: usize = 1_000_000;
@@ -22,7 +20,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The one batch between the reader and the sender. It fills while the batch before it is sent.
 #[derive(Default)]
-struct Queue {
+pub struct Queue {
     state: Mutex<State>,
     /// Rings for the sender.
     changed: Notify,
@@ -40,7 +38,6 @@ struct State {
     is_stopped: bool,
     /// All events so far.
     read: u64,
-    end: Option<Result<(), Failure>>,
 }
 
 #[derive(Default)]
@@ -62,7 +59,8 @@ impl Batch {
 }
 
 impl Queue {
-    fn push(&self, event: Bytes) {
+    /// Adds an event. Waits for the sender if the batch is full.
+    pub fn push(&self, event: Bytes) {
         let length = event.len() + "\r\n".len();
         let mut state = self.state.lock();
         state.read += 1;
@@ -81,6 +79,11 @@ impl Queue {
         }
     }
 
+    /// Ends the batch at the end of a file, and waits until the sender has taken it.
+    pub fn end_file(&self) {
+        self.close_batch(&mut self.state.lock());
+    }
+
     /// Waits until the sender has taken the events so far.
     fn close_batch(&self, state: &mut MutexGuard<'_, State>) {
         let events = std::mem::take(&mut state.open).events;
@@ -92,47 +95,47 @@ impl Queue {
     }
 }
 
-pub(super) struct Batches {
+/// The sender's end of the queue. `E` is the reader's error.
+pub struct Batches<E> {
     queue: Arc<Queue>,
+    /// The reader's result. The sender looks at it while it holds the queue's lock, so it misses no event.
+    end: Arc<Mutex<Option<Result<(), E>>>>,
     stop: Stop,
     /// The same input must give the same batches, however fast it comes.
     only_full: bool,
 }
 
-impl Batches {
+impl<E: Send + 'static> Batches<E> {
+    /// Runs `read`, which pushes the events, on a dedicated thread.
+    ///
     /// # Errors
     /// No thread can be started.
-    pub(super) fn start(
-        inputs: Inputs,
-        bar: ProgressBar,
+    pub fn start(
+        stop: Stop,
         events_max: usize,
-        is_named: bool,
-    ) -> Result<Batches, Failure> {
+        only_full: bool,
+        read: impl FnOnce(&Queue) -> Result<(), E> + Send + 'static,
+    ) -> io::Result<Batches<E>> {
         let queue = Arc::new(Queue { events_max, ..Queue::default() });
-        let stop = inputs.stop.clone();
-        let shared = Arc::clone(&queue);
+        let (shared, end) = (Arc::clone(&queue), Arc::new(Mutex::new(None)));
+        let shared_end = Arc::clone(&end);
         // Not of the runtime's pool: after an error, the program must not wait for a quiet pipe.
-        let reader = std::thread::Builder::new().spawn(move || {
-            let warnings = &mut Warnings::new(&bar);
-            let end = inputs.check(&bar, warnings).and_then(|()| {
-                let end_of_file = &mut || shared.close_batch(&mut shared.state.lock());
-                inputs.read_all(&bar, warnings, &mut |event| shared.push(event), end_of_file)
-            });
-            shared.state.lock().end = Some(end);
+        std::thread::Builder::new().spawn(move || {
+            let end = read(&shared);
+            *shared_end.lock() = Some(end);
             shared.changed.notify_one();
             shared.ended.cancel();
-        });
-        reader.map_err(Failure::caused("cannot start a thread"))?;
-        Ok(Batches { queue, stop, only_full: is_named })
+        })?;
+        Ok(Batches { queue, end, stop, only_full })
     }
 
     /// Resolves when the reader has ended.
-    pub(super) async fn ended(&self) {
+    pub async fn ended(&self) {
         self.queue.ended.cancelled().await;
     }
 
     /// Stops the reader. Returns how many events it has read in all.
-    pub(super) async fn stop(&self) -> u64 {
+    pub async fn stop(&self) -> u64 {
         self.stop.any.cancel();
         self.queue.state.lock().is_stopped = true;
         self.queue.taken.notify_one();
@@ -145,7 +148,7 @@ impl Batches {
     ///
     /// # Errors
     /// The input cannot be read further.
-    pub(super) async fn next(&self) -> Result<Option<Vec<Bytes>>, Failure> {
+    pub async fn next(&self) -> Result<Option<Vec<Bytes>>, E> {
         loop {
             {
                 let mut state = self.queue.state.lock();
@@ -157,7 +160,7 @@ impl Batches {
                 if !state.open.events.is_empty() && !self.only_full {
                     return Ok(Some(std::mem::take(&mut state.open).events));
                 }
-                if let Some(end) = state.end.take() {
+                if let Some(end) = self.end.lock().take() {
                     return end.map(|()| None);
                 }
             }

@@ -15,18 +15,19 @@ const LAST_LINE_WAIT: Duration = Duration::from_millis(100);
 const SIGNAL_WAIT: Duration = Duration::from_millis(50);
 
 #[derive(Clone)]
-pub(super) struct Stop {
+pub struct Stop {
     /// A signal has come. Files end, and a pipe is read on: its writer may still finish its work.
-    pub(super) asked: CancellationToken,
+    pub asked: CancellationToken,
     /// The writer's time is over. What waits in the pipe is still read.
-    pub(super) signal: CancellationToken,
+    pub signal: CancellationToken,
     /// After a signal, or when the sender gives up.
-    pub(super) any: CancellationToken,
+    pub any: CancellationToken,
     runtime: Handle,
 }
 
 impl Stop {
-    pub(super) fn new() -> Stop {
+    /// Must be called inside a runtime, which the reading thread then uses.
+    pub fn in_runtime() -> Stop {
         let signal = CancellationToken::new();
         Stop {
             asked: signal.child_token(),
@@ -36,13 +37,13 @@ impl Stop {
         }
     }
 
-    pub(super) fn has_begun(&self) -> bool {
+    pub fn has_begun(&self) -> bool {
         self.asked.is_cancelled() || self.any.is_cancelled()
     }
 }
 
 /// After a stop, a pipe ends and a file fails.
-pub(super) struct Stoppable {
+pub struct Stoppable {
     file: File,
     is_pipe: bool,
     /// The length of a file when it was opened.
@@ -54,7 +55,7 @@ pub(super) struct Stoppable {
 }
 
 impl Stoppable {
-    pub(super) fn new(file: File, stop: Stop) -> io::Result<Stoppable> {
+    pub fn new(file: File, stop: Stop) -> io::Result<Stoppable> {
         let about = file.metadata()?;
         let (is_pipe, length) = (!about.is_file(), about.len());
         Ok(Stoppable { file, is_pipe, length, stop, left: None, is_in_line: false })
