@@ -71,6 +71,16 @@ pub enum TransportError {
     },
 }
 
+impl TransportError {
+    /// Whether the node's certificate was rejected because it is that of a CA.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_ca_certificate(&self) -> bool {
+        // reqwest passes on only the name of the TLS library's error, and not its type.
+        matches!(self, TransportError::Certificate(cause) if cause.contains("CaUsedAsEndEntity"))
+    }
+}
+
 impl Error {
     /// The node's code, if it refused with one this version knows.
     #[must_use]

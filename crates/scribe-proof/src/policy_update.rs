@@ -139,10 +139,7 @@ pub enum PolicyUpdateError {
         error: RotationError,
     },
     /// The group `node-majority` is not a majority of this ledger's nodes.
-    #[error(
-        "group node-majority must ask for a majority of nodes of this ledger, found {problem}; hint: change this policy \
-         by hand"
-    )]
+    #[error("group node-majority must ask for a majority of nodes of this ledger, found {problem}")]
     Shape {
         /// What was found instead.
         problem: &'static str,

@@ -215,7 +215,8 @@ fn locate(arguments: &Arguments) -> Result<Audited, AuditError> {
             let hint = failure.hints.concat();
             match failure.exit {
                 Exit::User => user(failure.message, &hint),
-                _ => AuditError::Unexpected(format!("{}; hint: {hint}", failure.message)),
+                _ if hint.is_empty() => AuditError::Unexpected(failure.message),
+                _ => AuditError::Unfinished { message: failure.message, hint },
             }
         };
         let client = arguments.trust.client(what).map_err(failed)?;
@@ -281,10 +282,8 @@ fn failure(error: AuditError) -> Failure {
         }
         AuditError::Newer(error) => Failure::needs_newer(error),
         AuditError::User { message, hint } => Failure::user(message).hint(hint),
-        AuditError::Unexpected(message) => match message.rsplit_once("; hint: ") {
-            Some((message, hint)) if !hint.is_empty() => Failure::unexpected(message).hint(hint),
-            _ => Failure::unexpected(message),
-        },
+        AuditError::Unexpected(message) => Failure::unexpected(message),
+        AuditError::Unfinished { message, hint } => Failure::unexpected(message).hint(hint),
         AuditError::Client(error) => error.into(),
     }
 }

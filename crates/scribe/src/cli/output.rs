@@ -41,6 +41,9 @@ pub(crate) fn is_generated_origin(origin: &str) -> bool {
 pub(crate) const NO_NODE_HINT: &str =
     "is it running? `scribe` starts one; --server or SCRIBE_SERVER names another";
 
+/// The next step if the system forbade a file, which root may have left.
+pub(super) const OWNER_HINT: &str = "all files in the data and key directories must belong to the node's user: `chown -R USER: DIRECTORY`";
+
 const CERTIFICATE_HINT: &str = "--cacert FILE or SCRIBE_CACERT names the CA certificate to trust; the node's certificate \
                                 must also be valid today and name the host in the URL";
 
@@ -201,16 +204,15 @@ impl From<KeyError> for Failure {
             },
             _ => Exit::User,
         };
-        Failure::new(exit, &error).maybe_hint(error.hint()).maybe_hint(owner_hint(&error))
+        Failure::new(exit, &error)
+            .maybe_hint(error.hint())
+            .maybe_hint(is_forbidden(&error).then_some(OWNER_HINT))
     }
 }
 
-/// The next step if the system forbade a file, which root may have left.
-pub(super) fn owner_hint(error: &dyn Display) -> Option<String> {
-    // Found by its text, which the errors of the index library have, too.
-    error.to_string().contains("Permission denied").then(|| {
-        "all files in the data and key directories must belong to the node's user: `chown -R USER: DIRECTORY`".to_owned()
-    })
+/// Whether the system has denied access to a key file.
+pub(super) fn is_forbidden(error: &KeyError) -> bool {
+    matches!(error, KeyError::Io { error, .. } if error.kind() == io::ErrorKind::PermissionDenied)
 }
 
 impl From<FilesError> for Failure {
@@ -315,7 +317,7 @@ impl From<scribe_client::Error> for Failure {
 fn transport_hint(error: &TransportError) -> Option<String> {
     let hint = match error {
         TransportError::Connect(_) => NO_NODE_HINT,
-        TransportError::Certificate(text) if text.contains("CaUsedAsEndEntity") => SELF_SIGNED_HINT,
+        TransportError::Certificate(_) if error.is_ca_certificate() => SELF_SIGNED_HINT,
         TransportError::Certificate(_) => CERTIFICATE_HINT,
         TransportError::TimedOut { .. } => {
             "the node is busy or hangs: see its log, or ask another node with `scribe cluster status`"

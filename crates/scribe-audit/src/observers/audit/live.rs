@@ -82,7 +82,9 @@ pub async fn audit(
             return Err(narrow(client, *finding, &ledger, &signed).await.into());
         }
         // The system failed, and no rule is broken.
-        Err(error @ AuditError::Unexpected(_)) => return Err(error),
+        Err(error @ (AuditError::Unexpected(_) | AuditError::Unfinished { .. })) => {
+            return Err(error);
+        }
         Err(error) => {
             let pinned = options.pinned.iter().map(SignedCheckpoint::checkpoint);
             let signed: Vec<_> = pinned.chain([checkpoint]).collect();

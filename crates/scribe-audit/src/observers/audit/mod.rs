@@ -208,6 +208,14 @@ pub enum AuditError {
     /// The system or the network failed: nothing is known about the ledger.
     #[error("{0}")]
     Unexpected(String),
+    /// As [`Self::Unexpected`], but the user can remove the cause.
+    #[error("{message}; hint: {hint}")]
+    Unfinished {
+        /// What has failed.
+        message: String,
+        /// A next step.
+        hint: String,
+    },
     /// The node gave no valid answer.
     #[error(transparent)]
     Client(#[from] scribe_client::Error),

@@ -64,11 +64,12 @@ impl Scratch {
     /// What the audit ends with after `error` in a temporary file.
     pub(crate) fn failed(&self, error: &io::Error) -> AuditError {
         let place = self.places.first().map_or(Path::new(""), PathBuf::as_path);
-        AuditError::Unexpected(format!(
-            "the audit did not finish: cannot use a temporary file in `{}`: {error}; hint: set TMPDIR to a directory \
-             on a disk with room for twice the ledger's keys and 60 bytes for each entry, or 110 for each record of its field indexes",
-            place.display()
-        ))
+        AuditError::Unfinished {
+            message: format!("the audit did not finish: cannot use a temporary file in `{}`: {error}", place.display()),
+            hint: "set TMPDIR to a directory on a disk with room for twice the ledger's keys and 60 bytes for each \
+                   entry, or 110 for each record of its field indexes"
+                .to_owned(),
+        }
     }
 }
 

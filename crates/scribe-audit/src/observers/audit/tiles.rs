@@ -81,7 +81,7 @@ pub fn audit(
     });
     compared.map_err(|error| {
         // The system failed, and no rule is broken.
-        if matches!(error, AuditError::Unexpected(_)) {
+        if matches!(error, AuditError::Unexpected(_) | AuditError::Unfinished { .. }) {
             return error;
         }
         let later = later(directory, &signed, options.pinned.as_ref());

@@ -1,5 +1,6 @@
 //! Lists the fields of a stream that has no description.
 
+use scribe_proof::description::TimeFormat;
 use scribe_proof::filter::{EventTime, Filter};
 use scribe_proof::query::{Query, counted, grouped};
 
@@ -16,17 +17,43 @@ pub(super) fn path_reader() -> Query {
     Query::new(Filter::parse_described("").unwrap_or_default())
 }
 
-/// The flags that a field needs besides `--time`, or `None` if its example is not a time.
-fn time_flags(field: &SampledField, sample: &Sample, formats: &CommonFormats) -> Option<String> {
-    let zone = |time: EventTime| if time.is_zoneless { " --zone ZONE" } else { "" };
+/// The flags that a field needs besides `--time`.
+#[derive(Default)]
+struct TimeFlags<'a> {
+    /// The formats that fit equally well; empty if the time needs none.
+    formats: Vec<&'a TimeFormat>,
+    needs_zone: bool,
+}
+
+impl TimeFlags<'_> {
+    fn zone(&self) -> &'static str {
+        if self.needs_zone { " --zone ZONE" } else { "" }
+    }
+
+    /// Each flag after a space, with all formats as alternatives.
+    fn in_words(&self) -> String {
+        match self.formats.is_empty() {
+            true => self.zone().to_owned(),
+            false => format!(" {}{}", as_flags(&self.formats), self.zone()),
+        }
+    }
+}
+
+/// `None` if the field's example is not a time.
+fn time_flags<'a>(
+    field: &SampledField,
+    sample: &Sample,
+    formats: &'a CommonFormats,
+) -> Option<TimeFlags<'a>> {
     if let Some(time) = EventTime::parse(&field.example) {
-        return Some(zone(time).to_owned());
+        return Some(TimeFlags { formats: Vec::new(), needs_zone: time.is_zoneless });
     }
     formats.best(&field.example, &[]).first()?;
     let reader = path_reader();
     let best = formats
         .best(&field.example, &sample.map(|event| reader.texts(&field.field, event)).concat());
-    Some(format!(" {}{}", as_flags(&best), zone(best.first()?.read(&field.example)?)))
+    let needs_zone = best.first()?.read(&field.example)?.is_zoneless;
+    Some(TimeFlags { formats: best, needs_zone })
 }
 
 pub(super) fn show(keys: &str, sample: &Sample, output: Output) -> Result<(), Failure> {
@@ -50,10 +77,13 @@ pub(super) fn show(keys: &str, sample: &Sample, output: Output) -> Result<(), Fa
     let mut first_time = None;
     for (field, name) in fields.iter().zip(&names) {
         let flags = time_flags(field, sample, &formats);
-        let mut remarks = Vec::from_iter(flags.iter().map(|flags| match flags.is_empty() {
-            true => "time".to_owned(),
-            false => format!("time, needs{flags}"),
-        }));
+        let mut remarks =
+            Vec::from_iter(flags.iter().map(TimeFlags::in_words).map(
+                |flags| match flags.is_empty() {
+                    true => "time".to_owned(),
+                    false => format!("time, needs{flags}"),
+                },
+            ));
         remarks.extend(
             (field.events < sample.len()).then(|| format!("in {}", counted(field.events, "event"))),
         );
@@ -72,13 +102,11 @@ pub(super) fn show(keys: &str, sample: &Sample, output: Output) -> Result<(), Fa
             sample.keys_in_words()
         ));
     }
-    let (time, flags) = first_time.unwrap_or(("FIELD".to_owned(), String::new()));
+    let (time, flags) = first_time.unwrap_or(("FIELD".to_owned(), TimeFlags::default()));
     // Where two formats fit, only the user knows which is meant.
-    let flags = match flags.contains(" or ") {
-        true => {
-            format!(" --format FORMAT{}", if flags.ends_with("ZONE") { " --zone ZONE" } else { "" })
-        }
-        false => flags,
+    let flags = match flags.formats.len() > 1 {
+        true => format!(" --format FORMAT{}", flags.zone()),
+        false => flags.in_words(),
     };
     say(format_args!(
         "hint: scribe describe {} --time {time}{flags} --who FIELD --what FIELD --object FIELD",

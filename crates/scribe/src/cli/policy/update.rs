@@ -187,30 +187,25 @@ fn failed(error: PolicyUpdateError) -> Failure {
              policy from the operator, by a way that you trust. `scribe audit --checkpoint` then shows that no entry has changed",
         );
     }
-    let text = error.to_string();
-    let (rule, hint) = match text.split_once("; hint: ") {
-        Some((rule, hint)) => (rule.to_owned(), Some(hint.to_owned())),
-        None => (text, None),
-    };
     let failure = match &error {
         PolicyUpdateError::Shape { .. }
         | PolicyUpdateError::UnknownNode { .. }
         | PolicyUpdateError::NoNodeLeft
         | PolicyUpdateError::Old(_)
-        | PolicyUpdateError::New(_) => Failure::user(rule),
-        _ => Failure::verification(rule),
+        | PolicyUpdateError::New(_) => Failure::user(&error),
+        _ => Failure::verification(&error),
     };
-    match (hint, &error) {
-        (Some(hint), _) => failure.hint(hint),
-        (None, PolicyUpdateError::OldNotSatisfied(_)) => failure.hint(
+    match error {
+        PolicyUpdateError::Shape { .. } => failure.hint("change this policy by hand"),
+        PolicyUpdateError::OldNotSatisfied(_) => failure.hint(
             "no key of this policy vouches for the ledger's key, as after a restore with new keys. Ask the operator why, \
              and get the new policy over a connection you trust: `scribe policy show`",
         ),
-        (None, PolicyUpdateError::NewMajority { .. }) => failure.hint(
+        PolicyUpdateError::NewMajority { .. } => failure.hint(
             "a server can offer the keys of removed nodes, which stay announced. If these nodes are members, get the new \
              policy with `scribe policy show`, and compare it with another user's",
         ),
-        (None, PolicyUpdateError::NewNotSatisfied(_)) => failure.hint(
+        PolicyUpdateError::NewNotSatisfied(_) => failure.hint(
             "try again when all nodes run: only running nodes cosign a checkpoint",
         ),
         _ => failure,

@@ -1,5 +1,6 @@
 //! Why settings cannot be used.
 
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -37,12 +38,12 @@ pub(crate) enum ConfigError {
         message: String,
     },
     /// The file cannot be read.
-    #[error("cannot read settings file `{}`: {message}", path.display())]
+    #[error("cannot read settings file `{}`: {error}", path.display())]
     Read {
         /// Settings file.
         path: PathBuf,
-        /// Message of the system.
-        message: String,
+        /// Its kind is `InvalidData` if the file is not text in a known encoding.
+        error: io::Error,
     },
     /// Other machines can reach the HTTP address, and nothing is encrypted.
     #[error(
@@ -70,7 +71,7 @@ impl ConfigError {
             Self::Exposed { .. } => Some(
                 "--http-tls-cert auto makes one; --http-plaintext if a proxy in front of the node ends TLS".to_owned(),
             ),
-            Self::Read { message, .. } if message.contains("UTF-") => Some("save the file as UTF-8".to_owned()),
+            Self::Read { error, .. } if error.kind() == io::ErrorKind::InvalidData => Some("save the file as UTF-8".to_owned()),
             Self::NoKeys { .. } => Some("--key-dir names the ledger's key directory".to_owned()),
             _ => None,
         }

@@ -75,7 +75,7 @@ pub(crate) fn load(flags: &Flags, file: Option<&Path>) -> Result<Config, ConfigE
 
 fn read_file(path: &Path) -> Result<String, ConfigError> {
     crate::world::files::read_text(path, FILE_LENGTH_MAX)
-        .map_err(|error| ConfigError::Read { path: path.to_path_buf(), message: error.to_string() })
+        .map_err(|error| ConfigError::Read { path: path.to_path_buf(), error })
 }
 
 /// The pure part of [`load`]: `variables` has the `SCRIBE_*` variables, `file` a path and its text.

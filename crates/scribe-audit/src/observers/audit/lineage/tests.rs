@@ -184,7 +184,7 @@ fn false_claims_about_entries_that_left_memory_long_ago_are_found() {
 #[test]
 fn failed_temporary_file_is_neither_a_finding_nor_success() {
     let is_failure = |outcome: Result<((), Declared), AuditError>| match outcome {
-        Err(AuditError::Unexpected(message)) => assert!(message.contains("hint: set TMPDIR")),
+        Err(AuditError::Unfinished { hint, .. }) => assert!(hint.starts_with("set TMPDIR")),
         other => panic!("{other:?}"),
     };
     let entries = ledger(7, 1_001, |index| (index == 1_000).then_some(index));

@@ -3,11 +3,13 @@
 use scribe_node::consensus::ConsensusOptions;
 
 use super::archive::archive_options;
-use crate::cli::output::{Failure, owner_hint};
+use crate::cli::output::{Failure, OWNER_HINT, is_forbidden};
 use crate::cli::settings::Config;
+use crate::cluster::files::FilesError;
 use crate::cluster::peer::PeerTimeouts;
 use crate::node::Node;
 use crate::node::options::{NodeOptions, StartError};
+use crate::store::error::StoreError;
 use crate::world::descriptors::Descriptors;
 
 pub(crate) async fn start_node(options: NodeOptions) -> Result<Node, Failure> {
@@ -20,7 +22,14 @@ pub(crate) fn start_failure(error: &StartError) -> Failure {
         StartError::Identity { .. } => Failure::user(error.to_string()),
         _ => Failure::unexpected(error.to_string()),
     };
-    failure.maybe_hint(error.hint()).maybe_hint(owner_hint(error))
+    let is_denied = match error {
+        StartError::Store(StoreError::Io { source, .. }) => {
+            source.kind() == std::io::ErrorKind::PermissionDenied
+        }
+        StartError::Keys(error) | StartError::Files(FilesError::Key(error)) => is_forbidden(error),
+        _ => false,
+    };
+    failure.maybe_hint(error.hint()).maybe_hint(is_denied.then_some(OWNER_HINT))
 }
 
 pub(crate) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
@@ -79,6 +88,17 @@ pub(crate) fn scheme(config: &Config) -> &'static str {
 mod tests {
     use super::*;
     use crate::cli::settings::resolve;
+
+    #[test]
+    fn only_a_denied_file_gets_the_hint_about_its_owner() {
+        use std::io::{Error, ErrorKind};
+        let has_hint = |kind: ErrorKind, text: &str| {
+            let error = StoreError::io("open", "data".as_ref(), Error::new(kind, text));
+            start_failure(&error.into()).hints.contains(&OWNER_HINT.to_owned())
+        };
+        assert!(has_hint(ErrorKind::PermissionDenied, "key index"));
+        assert!(!has_hint(ErrorKind::NotFound, "Permission denied"));
+    }
 
     #[test]
     fn an_embedded_node_has_the_defaults_of_the_settings() {
