@@ -4,14 +4,18 @@
 //! `connection: close`. Bodies are skipped; their last bytes are kept for messages.
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 
+use httparse::{ParserConfig, Status};
 use scribe_http::http::TlsTarget;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 const BUFFER_LENGTH: usize = 32 * 1_024;
 const HEAD_LENGTH_MAX: usize = 16 * 1_024;
+/// A node sends far fewer, but a proxy may add its own.
+const HEADERS_MAX: usize = 100;
 /// Longest wait for a connection or an answer.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 const TAIL_LENGTH: usize = 512;
@@ -121,7 +125,7 @@ impl Reader {
     async fn answer(&mut self, keep_tail: bool) -> io::Result<(u16, bool)> {
         self.tail.clear();
         let head = loop {
-            let head = self.head().await?;
+            let head = self.parse("head", parse_head).await?;
             // The real answer follows a 1xx answer.
             if head.status >= 200 {
                 break head;
@@ -131,12 +135,7 @@ impl Reader {
         match head.length {
             Body::Length(length) => self.skip(length, keep).await?,
             Body::Chunked => loop {
-                let line = self.line().await?;
-                let digits = line.split(|byte| *byte == b';').next().unwrap_or_default();
-                let length = std::str::from_utf8(digits)
-                    .ok()
-                    .and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok())
-                    .ok_or_else(|| malformed("chunk length"))?;
+                let length = self.parse("chunk length", parse_chunk_length).await?;
                 if length == 0 {
                     while !self.line().await?.is_empty() {}
                     break;
@@ -150,23 +149,23 @@ impl Reader {
         Ok((head.status, head.close))
     }
 
-    async fn head(&mut self) -> io::Result<Head> {
-        let mut searched = 0;
-        let length = loop {
+    /// Reads until `parser` has a complete value, and consumes its bytes. `what` names the value in errors.
+    async fn parse<T>(
+        &mut self,
+        what: &str,
+        parser: impl Fn(&[u8]) -> io::Result<Status<(usize, T)>>,
+    ) -> io::Result<T> {
+        loop {
             let unread = &self.buffer[self.start..self.end];
-            let from = searched.min(unread.len());
-            if let Some(at) = unread[from..].windows(4).position(|four| four == b"\r\n\r\n") {
-                break from + at + 4;
+            if let Status::Complete((length, value)) = parser(unread)? {
+                self.start += length;
+                return Ok(value);
             }
-            searched = unread.len().saturating_sub(3);
             if unread.len() >= HEAD_LENGTH_MAX {
-                return Err(malformed("head"));
+                return Err(malformed(what));
             }
             self.fill().await?;
-        };
-        let head = parse_head(&self.buffer[self.start..self.start + length])?;
-        self.start += length;
-        Ok(head)
+        }
     }
 
     async fn line(&mut self) -> io::Result<Vec<u8>> {
@@ -223,39 +222,47 @@ impl Reader {
     }
 }
 
-fn parse_head(head: &[u8]) -> io::Result<Head> {
-    let mut lines =
-        head.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-    let status = lines
-        .next()
-        .filter(|line| line.starts_with(b"HTTP/1."))
-        .and_then(|line| line.get(9..12))
-        .and_then(|digits| std::str::from_utf8(digits).ok())
-        .and_then(|digits| digits.parse().ok())
-        .ok_or_else(|| malformed("status line"))?;
+fn parse_chunk_length(bytes: &[u8]) -> io::Result<Status<(usize, u64)>> {
+    httparse::parse_chunk_size(bytes).map_err(|_| malformed("chunk length"))
+}
+
+fn parse_head(bytes: &[u8]) -> io::Result<Status<(usize, Head)>> {
+    // Left uninitialized, because this runs for every request of a measurement.
+    let mut headers = [MaybeUninit::uninit(); HEADERS_MAX];
+    let mut response = httparse::Response::new(&mut []);
+    let parsed = ParserConfig::default().parse_response_with_uninit_headers(
+        &mut response,
+        bytes,
+        &mut headers,
+    );
+    let head_length = match parsed {
+        Ok(Status::Complete(length)) => length,
+        Ok(Status::Partial) => return Ok(Status::Partial),
+        Err(httparse::Error::Version | httparse::Error::Status) => {
+            return Err(malformed("status line"));
+        }
+        Err(_) => return Err(malformed("head")),
+    };
+    let status = response.code.ok_or_else(|| malformed("status line"))?;
     let mut length = match status {
         100..200 | 204 | 304 => Some(Body::Length(0)),
         _ => None,
     };
     let mut close = false;
-    for line in lines {
-        let Some(colon) = line.iter().position(|byte| *byte == b':') else {
-            continue;
-        };
-        let (name, value) = (&line[..colon], line[colon + 1..].trim_ascii());
-        if name.eq_ignore_ascii_case(b"content-length") {
+    for httparse::Header { name, value } in response.headers.iter() {
+        if name.eq_ignore_ascii_case("content-length") {
             let number = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
             length = Some(Body::Length(number.ok_or_else(|| malformed("content-length"))?));
-        } else if name.eq_ignore_ascii_case(b"transfer-encoding")
+        } else if name.eq_ignore_ascii_case("transfer-encoding")
             && value.eq_ignore_ascii_case(b"chunked")
         {
             length = Some(Body::Chunked);
-        } else if name.eq_ignore_ascii_case(b"connection") && value.eq_ignore_ascii_case(b"close") {
+        } else if name.eq_ignore_ascii_case("connection") && value.eq_ignore_ascii_case(b"close") {
             close = true;
         }
     }
     let length = length.ok_or_else(|| malformed("body: neither content-length nor chunked"))?;
-    Ok(Head { status, length, close })
+    Ok(Status::Complete((head_length, Head { status, length, close })))
 }
 
 fn malformed(what: &str) -> io::Error {
