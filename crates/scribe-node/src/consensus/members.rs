@@ -67,11 +67,6 @@ impl ConsensusNode {
         &self.transport.standing
     }
 
-    /// Why this node takes no part in its cluster, if so: it stands aside, was removed, or rejects the only leader.
-    pub(crate) fn apart(&self) -> Option<String> {
-        self.standing().aside().or_else(|| self.removed()).or_else(|| self.divergence())
-    }
-
     /// See [`OlderCopyState`]. A node that has received new leaves need not wait: their leader has waited already. The
     /// entries of its own start have waited for nothing, so they do not count.
     pub(crate) fn first_look(&self) -> FirstLook {

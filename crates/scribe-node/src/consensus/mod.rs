@@ -17,6 +17,7 @@ mod metrics;
 pub mod peers;
 pub(crate) mod raft;
 pub(crate) mod remembered;
+mod restrictions;
 #[cfg(feature = "simulation")]
 mod simulated;
 pub(crate) mod standing;
@@ -63,6 +64,7 @@ use departures::Departed;
 use election_timer::Elections;
 pub use members::Member;
 pub use metrics::{ConsensusMetrics, MembershipConfig};
+pub use restrictions::Restriction;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::cluster::peer::Server;
@@ -305,7 +307,7 @@ impl ConsensusNode {
 
     /// Whether this node believes it leads. May be stale: never decide a write or a read by it.
     pub fn is_leader(&self) -> bool {
-        self.raft.is_leader() && self.standing().aside().is_none()
+        self.raft.is_leader() && self.may_join_raft().is_ok()
     }
 
     /// The leader, as far as this node knows. May be stale.
@@ -316,7 +318,7 @@ impl ConsensusNode {
     /// The state of this node, as it sees itself.
     pub fn health_check(&self) -> HealthStatus {
         let mut metrics = self.core_metrics();
-        if self.standing().aside().is_some() && metrics.state != ServerState::Shutdown {
+        if self.may_join_raft().is_err() && metrics.state != ServerState::Shutdown {
             // The Raft core of a sole voter still believes that it leads.
             (metrics.state, metrics.current_leader) = (ServerState::Learner, None);
         }
@@ -479,12 +481,6 @@ impl ConsensusNode {
         self.raft.metrics().borrow_watched().clone()
     }
 
-    /// Why this node's log lacks acknowledged entries, if it or its leader is known to be an older copy.
-    pub(crate) fn outdated(&self) -> Option<String> {
-        let standing = self.standing();
-        standing.halted().or_else(|| standing.halted_leader().filter(|_| !self.is_leader()))
-    }
-
     /// Makes [`Self::shutdown`] stop this server, and close the store.
     pub(crate) async fn own(&self, server: Server) {
         *self.own_server.lock().await = Some(server);
@@ -545,8 +541,8 @@ impl ConsensusNode {
     /// Queues a proposal that only the leader of `term` may append. Returns at once. Calls made one after another
     /// enter the log in that order, or not at all.
     pub(crate) async fn propose(&self, proposal: Proposal, term: u64) -> PendingProposal {
-        if let Some(reason) = self.standing().halted() {
-            return PendingProposal { receiver: None, failed: Some(reason) };
+        if let Err(restriction) = self.may_append() {
+            return PendingProposal { receiver: None, failed: Some(restriction.to_string()) };
         }
         let (responder, receiver) = OneshotResponder::new_pair();
         let responder: WriteResponderOf<TypeConfig> = responder;
@@ -579,8 +575,8 @@ impl ConsensusNode {
 
     /// As leader: the log id that a read that begins now must wait for.
     async fn read_index(&self) -> Result<LogId, ConsensusError> {
-        if let Some(reason) = self.standing().aside() {
-            return Err(ConsensusError::Refused(reason));
+        if let Err(restriction) = self.may_join_raft() {
+            return Err(ConsensusError::Refused(restriction.to_string()));
         }
         match self.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
             Ok((read, _)) => Ok(raft::log_store::to_store_id(read.log_id())),
@@ -709,7 +705,7 @@ fn follow_leadership(
     is_member: bool,
     standing: &OlderCopyState,
 ) -> watch::Receiver<Leadership> {
-    let mut aside = standing.watch_aside();
+    let mut lost_entries = standing.watch_lost_entries();
     let mut metrics = raft.metrics();
     let mut server = raft.server_metrics();
     let (sender, receiver) = watch::channel(leadership_of(&metrics.borrow_watched()));
@@ -731,7 +727,7 @@ fn follow_leadership(
                 let metrics = metrics.borrow_and_update();
                 match leadership_of(&metrics) {
                     Leadership::Stopped => Leadership::Stopped,
-                    _ if aside.borrow_and_update().is_some() => {
+                    _ if lost_entries.borrow_and_update().is_some() => {
                         Leadership::Waiting { leader: None }
                     }
                     Leadership::Leading { term: led }
@@ -747,13 +743,13 @@ fn follow_leadership(
                 Leadership::Stopped => return,
                 Leadership::Leading { .. } => tokio::select! {
                     changed = server.changed() => changed.is_ok(),
-                    Ok(()) = aside.changed() => true,
+                    Ok(()) = lost_entries.changed() => true,
                     () = sender.closed() => return,
                 },
                 Leadership::Waiting { .. } => tokio::select! {
                     changed = metrics.changed() => changed.is_ok(),
                     changed = server.changed() => changed.is_ok(),
-                    Ok(()) = aside.changed() => true,
+                    Ok(()) = lost_entries.changed() => true,
                     () = sender.closed() => return,
                 },
             };

@@ -1,15 +1,15 @@
-//! Whether this node may extend the ledger's history, or has learned that it was started from an older copy.
+//! The proof that this node, or its leader, was started from an older copy.
 //!
 //! Raft assumes that no node forgets a vote or an entry, and a restored snapshot breaks that assumption. A copy cannot see
 //! the loss in its own files, so it needs proof from outside (decision 23). Silence proves nothing.
 //!
-//! | Proof | The node then | Until |
-//! |---|---|---|
-//! | a peer names a committed frame that this node has had, and now lacks | *stands aside*: it takes no part in Raft | it restarts |
-//! | the archive or a witness has a history that this leader lacks, and that is longer than its last agreed tree head | is *behind*: it serves only stale reads | that source agrees |
+//! There are two kinds of proof:
 //!
-//! In both states the node is *halted*: it appends and signs nothing. A client that retries is faster than either proof, so
-//! the first new leaf after a start is held until each source has been asked once.
+//! - A peer names a committed frame that this node once had, and has lost.
+//! - The archive or a witness has a history that this leader does not, and that is longer than its last agreed tree head.
+//!
+//! This file records them, and `restrictions.rs` says what the node may still do. A client that retries is faster than either
+//! proof, so the first new leaf after a start is held until each source has been asked once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,14 +53,14 @@ pub(crate) struct OlderCopyState(Arc<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Why the node stands aside.
-    aside: watch::Sender<Option<String>>,
-    /// Why the node is behind, by the name of each source that proves it.
-    behind: Mutex<BTreeMap<String, String>>,
+    /// A peer's proof that this node has lost entries.
+    lost_entries: watch::Sender<Option<String>>,
+    /// The proofs of a longer history, by the name of their source.
+    longer_histories: Mutex<BTreeMap<String, String>>,
     /// Whether either of the two above has ever had a reason. It spares each write their locks.
-    was_halted: AtomicBool,
+    has_had_proof: AtomicBool,
     first_look: watch::Sender<FirstLook>,
-    /// What the last append has said of its leader.
+    /// Whether the last append has said that its leader may append nothing new.
     is_leader_halted: AtomicBool,
     rejected_leader: Mutex<Option<RejectedLeader>>,
     /// The last alarm about each subject, so that a retry logs nothing.
@@ -82,53 +82,51 @@ impl OlderCopyState {
     }
 
     /// The first reason counts.
-    pub(crate) fn stand_aside(&self, reason: String) {
-        self.0.was_halted.store(true, Ordering::Release);
+    pub(super) fn note_lost_entries(&self, reason: String) {
+        self.0.has_had_proof.store(true, Ordering::Release);
         let is_first =
-            |aside: &mut Option<String>| aside.is_none() && aside.replace(reason.clone()).is_none();
-        if self.0.aside.send_if_modified(is_first) {
+            |known: &mut Option<String>| known.is_none() && known.replace(reason.clone()).is_none();
+        if self.0.lost_entries.send_if_modified(is_first) {
             self.alarm("this node", &reason);
         }
     }
 
-    pub(crate) fn aside(&self) -> Option<String> {
-        self.0.was_halted.load(Ordering::Acquire).then(|| self.0.aside.borrow().clone())?
+    pub(super) fn lost_entries(&self) -> Option<String> {
+        self.0
+            .has_had_proof
+            .load(Ordering::Acquire)
+            .then(|| self.0.lost_entries.borrow().clone())?
     }
 
-    pub(super) fn watch_aside(&self) -> watch::Receiver<Option<String>> {
-        self.0.aside.subscribe()
+    pub(super) fn watch_lost_entries(&self) -> watch::Receiver<Option<String>> {
+        self.0.lost_entries.subscribe()
     }
 
-    pub(crate) fn fall_behind(&self, source: &str, reason: String) {
-        self.0.was_halted.store(true, Ordering::Release);
+    pub(crate) fn note_longer_history(&self, source: &str, reason: String) {
+        self.0.has_had_proof.store(true, Ordering::Release);
         self.alarm(source, &reason);
-        self.0.behind.lock().insert(source.to_owned(), reason);
+        self.0.longer_histories.lock().insert(source.to_owned(), reason);
     }
 
     pub(crate) fn note_agreement(&self, source: &str) {
-        if self.0.behind.lock().remove(source).is_some() {
+        if self.0.longer_histories.lock().remove(source).is_some() {
             tracing::warn!("{source} now agrees with this node's log");
         }
     }
 
-    /// Why this node appends and signs nothing, if so.
-    pub(crate) fn halted(&self) -> Option<String> {
-        let behind = || self.0.behind.lock().values().next().cloned();
-        self.0.was_halted.load(Ordering::Acquire).then(|| self.aside().or_else(behind))?
+    pub(super) fn longer_history(&self) -> Option<String> {
+        if !self.0.has_had_proof.load(Ordering::Acquire) {
+            return None;
+        }
+        self.0.longer_histories.lock().values().next().cloned()
     }
 
     pub(super) fn note_leader(&self, is_halted: bool) {
         self.0.is_leader_halted.store(is_halted, Ordering::Relaxed);
     }
 
-    /// Why a follower should get no traffic, if its leader is halted: it has the same old log.
-    pub(crate) fn halted_leader(&self) -> Option<String> {
-        self.0.is_leader_halted.load(Ordering::Relaxed).then(|| {
-            format!(
-                "its leader was started from an older copy of its directories, and this node has no later entries either; \
-                 `scribe cluster status` shows the leader's advice; see {MANUAL}"
-            )
-        })
+    pub(super) fn is_leader_halted(&self) -> bool {
+        self.0.is_leader_halted.load(Ordering::Relaxed)
     }
 
     /// The last leader that this node has rejected.

@@ -93,8 +93,8 @@ impl KeyRotation {
                 "the ledger's key is being rotated already".to_owned(),
             ));
         };
-        if let Some(reason) = base.publisher.withheld() {
-            return Err(ConsensusError::Refused(reason));
+        if let Err(restriction) = base.publisher.may_sign() {
+            return Err(ConsensusError::Refused(restriction.to_string()));
         }
         // First, all voters must answer: a key that only some of them store uses up one of the few places for keys.
         self.deliver(Vec::new()).await?;

@@ -100,14 +100,12 @@ impl Node {
             return Facts { catches_up, leads: false, ..reading };
         }
         let (health, archiving) = (self.health(), &inner.archiving);
-        let standing = base.consensus.standing();
-        let follows = health.current_leader.is_some_and(|leader| leader != health.node_id);
         let [last, applied] =
             [health.last_log_index, health.last_applied].map(|at| at.map_or(0, |index| index.0));
         Facts {
             failure: reading.failure.clone().or(health.fatal).or(base.store.log().poisoned()),
             keys_withheld: base.keys.withheld().map(str::to_owned),
-            halted: standing.halted().or_else(|| standing.halted_leader().filter(|_| follows)),
+            halted: base.consensus.may_read_latest().err().map(|reason| reason.to_string()),
             unsure_of_time: base.time.unsure().map(|reason| reason.to_string()),
             is_disk_stalled: self.disk_stalled(),
             is_disk_full: self.disk_full(),
@@ -140,7 +138,7 @@ impl Node {
         let health = self.health();
         Facts {
             leads: health.current_leader == Some(health.node_id),
-            removed: self.base().consensus.apart(),
+            removed: self.base().consensus.may_serve().err().map(|reason| reason.to_string()),
             cut_off: self.base().connected().err(),
             stalled_for: *self.inner.stalled_for.lock(),
             ..Facts::default()

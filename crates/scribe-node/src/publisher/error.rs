@@ -8,7 +8,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
 use crate::cluster::peer::CallError;
-use crate::consensus::NodeId;
+use crate::consensus::{NodeId, Restriction};
 use crate::keys::KeyError;
 use crate::store::damage::is_damage;
 
@@ -91,9 +91,8 @@ pub(crate) struct NotApplied(pub(super) TreeSize);
 pub(crate) enum TreeHeadError {
     #[error(transparent)]
     NotApplied(#[from] NotApplied),
-    /// This node may not sign anything now.
-    #[error("{0}")]
-    Withheld(String),
+    #[error(transparent)]
+    Restricted(#[from] Restriction),
     #[error("tree size {0} ends with a state entry that this node has not computed")]
     OtherState(TreeSize),
     #[error("the request is late: this node has recorded a larger tree head")]

@@ -247,8 +247,8 @@ impl Publisher {
                 {
                     return Ok(Arc::clone(published));
                 }
-                if let Some(reason) = self.withheld() {
-                    return Err(PublishError::Unavailable(reason));
+                if let Err(restriction) = self.may_sign() {
+                    return Err(PublishError::Unavailable(restriction.to_string()));
                 }
                 self.want(size);
                 tokio::select! {
@@ -323,9 +323,7 @@ impl Publisher {
     /// # Errors
     /// Entries are missing here, the tree cannot be read, or an earlier signed tree head is contradicted.
     pub(crate) async fn cosign(&self, size: TreeSize) -> Result<(Hash, Signature), TreeHeadError> {
-        if let Some(reason) = self.withheld() {
-            return Err(TreeHeadError::Withheld(reason));
-        }
+        self.may_sign()?;
         self.shared.wait_applied(size).await?;
         if self.shared.ending(size).await? == Ending::OtherState {
             return Err(TreeHeadError::OtherState(size));

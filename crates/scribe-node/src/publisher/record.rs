@@ -19,11 +19,11 @@ impl Shared {
 
     /// Whether the leader may sign a tree head of this size. `false` if a larger one was recorded for another leader
     /// meanwhile. An error if that is larger than all that is applied: entries are missing.
-    pub(super) async fn may_sign(&self, size: TreeSize) -> Result<bool, SignError> {
+    pub(super) async fn is_signable(&self, size: TreeSize) -> Result<bool, SignError> {
         Ok(self.root_to_sign(size).await?.is_some())
     }
 
-    /// The root at this size, if [`Self::may_sign`].
+    /// The root at this size, if [`Self::is_signable`].
     pub(super) async fn root_to_sign(&self, size: TreeSize) -> Result<Option<Hash>, SignError> {
         self.unless_overtaken(self.check_last_signed(size).await)
     }

@@ -15,23 +15,20 @@ use scribe_proof::rotation::LedgerKeys;
 use super::agree::Found;
 use super::error::{SignError, TreeHeadError};
 use super::{Publisher, Shared, announced};
-use crate::consensus::NodeId;
+use crate::consensus::{NodeId, Restriction};
 use crate::store::system_entries::KeyEntryList;
 
 pub(super) const NOT_ANNOUNCED: &str =
     "a majority of the voters has not announced its cosigning keys yet: nothing can be published";
 
 impl Publisher {
-    /// Why this node may neither sign nor write, if so.
-    pub(crate) fn withheld(&self) -> Option<String> {
-        self.shared.withheld()
+    pub(crate) fn may_sign(&self) -> Result<(), Restriction> {
+        self.shared.may_sign()
     }
 
     /// This node's signature of a page that it has scanned. A note is no tree head, so it needs no record.
     pub(crate) fn cosign_result(&self, note: &ResultNote) -> io::Result<Signature> {
-        if let Some(reason) = self.withheld().as_deref().or(self.shared.consensus.restoring()) {
-            return Err(io::Error::other(reason));
-        }
+        self.shared.consensus.may_sign_result(&self.shared.keys).map_err(io::Error::other)?;
         self.shared.cosignature(&note.to_text()).map_err(io::Error::other)
     }
 
@@ -57,8 +54,8 @@ impl Publisher {
 }
 
 impl Shared {
-    pub(super) fn withheld(&self) -> Option<String> {
-        self.keys.withheld().map(str::to_owned).or_else(|| self.consensus.standing().halted())
+    pub(super) fn may_sign(&self) -> Result<(), Restriction> {
+        self.consensus.may_sign(&self.keys)
     }
 
     /// Whether this node could publish as the leader. Entries that cannot be read do not count against it.

@@ -117,7 +117,7 @@ impl Task {
                 return Ok(());
             }
         }
-        if shared.withheld().is_some() || shared.signers(shared.key_entries().await)?.is_none() {
+        if shared.may_sign().is_err() || shared.signers(shared.key_entries().await)?.is_none() {
             return Ok(());
         }
         let known = shared.node_keys(shared.key_entries().await)?;
@@ -239,7 +239,7 @@ impl Task {
         let mut recorded = shared.signing.lock().await;
         // Leadership may have moved since the voters agreed. But if this round's record is still the last, its check is valid.
         let is_checked = *recorded == Some((size, root)) && shared.failed.borrow().is_none();
-        if !is_checked && !shared.may_sign(size).await? {
+        if !is_checked && !shared.is_signable(size).await? {
             return Ok(None);
         }
         let Some(signers) = shared.signers(shared.key_entries().await)? else {

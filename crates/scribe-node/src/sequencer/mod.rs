@@ -417,7 +417,8 @@ impl Task {
 
     /// Proposes a frame of waiting units. The others are answered, or wait for a frame in flight.
     async fn propose_frame(&mut self, term: u64, overlay: &mut Overlay) {
-        if let Some(reason) = self.consensus.standing().halted() {
+        if let Err(restriction) = self.consensus.may_append() {
+            let reason = restriction.to_string();
             self.pending
                 .drain(..)
                 .for_each(|unit| decline(unit, AppendError::Unavailable(reason.clone())));

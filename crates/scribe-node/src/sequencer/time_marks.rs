@@ -110,11 +110,10 @@ impl TimeMarks {
                 self.committed_ms.fetch_max(marked_ms, Ordering::AcqRel);
                 Ok(())
             }
-            _ => Err(self
-                .consensus
-                .standing()
-                .halted()
-                .unwrap_or_else(|| "the leader has no majority".to_owned())),
+            _ => Err(match self.consensus.may_append() {
+                Ok(()) => "the leader has no majority".to_owned(),
+                Err(restriction) => restriction.to_string(),
+            }),
         }
     }
 

@@ -26,7 +26,7 @@ async fn assert_stands_aside(cluster: &TestCluster, copy: u64) {
         eventually("another member writes", async || other.append(put("later", "v")).await.is_ok())
             .await;
         publish(other, "signed").await;
-        assert!(has(other, "after the copy") && other.rooms().members.stands_aside().is_none());
+        assert!(has(other, "after the copy") && other.consensus().may_join_raft().is_ok());
         eventually("another member is ready", async || other.ready().is_ok()).await;
     }
 }

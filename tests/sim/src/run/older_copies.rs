@@ -302,7 +302,7 @@ impl World {
         }
         for machine in self.healthy_machines() {
             let Some(node) = machine.node() else { continue };
-            match (node.rooms().members.stands_aside(), node.copy_alarm()) {
+            match (node.consensus().may_join_raft().err(), node.copy_alarm()) {
                 (Some(_), _) => self.cluster.count("copies_aside"),
                 _ if must_serve && plan.restored == [machine.id] => self.court.violated(format!(
                     "older copies: {} does not know that it is one",
@@ -330,7 +330,8 @@ fn check_untouched(
     applied: &mut BTreeMap<u64, (TreeSize, Hash)>,
 ) -> Result<(), String> {
     let Some(node) = machine.node().filter(|_| machine.is_healthy()) else { return Ok(()) };
-    if let Some(harm) = machine.check_disk().or(node.rooms().members.stands_aside()) {
+    let restriction = node.consensus().may_join_raft().err().map(|reason| reason.to_string());
+    if let Some(harm) = machine.check_disk().or(restriction) {
         return Err(harm);
     }
     let size = node.base().applied_size();

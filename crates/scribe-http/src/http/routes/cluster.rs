@@ -50,11 +50,11 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
         leader: node.current_leader.filter(|_| removed || app.node.rooms().members.is_in_touch()),
         node,
         failures_tolerated: if removed { 0 } else { failures_tolerated },
-        warning: match app.node.rooms().members.stands_aside() {
+        warning: match app.node.consensus().may_join_raft() {
             // The other warnings assume that this node's membership is current.
-            Some(reason) => Some(reason),
-            None if removed => Some(REMOVED.to_owned()),
-            None => {
+            Err(restriction) => Some(restriction.to_string()),
+            Ok(()) if removed => Some(REMOVED.to_owned()),
+            Ok(()) => {
                 let all = warning(voters, &members, &waiting).into_iter().chain(of_archive);
                 all.reduce(|text, next| format!("{text}; {next}"))
             }

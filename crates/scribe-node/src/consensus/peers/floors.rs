@@ -19,7 +19,7 @@ pub(crate) struct HelloFloors {
 
 impl FloorExchange for HelloFloors {
     fn floor_for(&self, peer: NodeId) -> Option<Floor> {
-        let id = self.acknowledged.floor(peer).filter(|_| self.standing.aside().is_none())?;
+        let id = self.acknowledged.floor(peer).filter(|_| self.standing.may_join_raft().is_ok())?;
         Some(Floor { id, chain: self.log.chain_of(id) })
     }
 
@@ -31,7 +31,7 @@ impl FloorExchange for HelloFloors {
         if found == FrameMatch::Same
             || was_refilling
             || is_refilling()
-            || self.standing.aside().is_some()
+            || self.standing.may_join_raft().is_err()
         {
             return Ok(());
         }
@@ -50,7 +50,7 @@ impl FloorExchange for HelloFloors {
             }
             false => "",
         };
-        self.standing.stand_aside(format!(
+        self.standing.note_lost_entries(format!(
             "this node was started from an older copy of its directories, and appends and signs nothing: according to node \
              {peer}, it has lost log entry {index}{fork}; {WAYS_OUT}"
         ));

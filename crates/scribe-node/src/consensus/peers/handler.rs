@@ -17,8 +17,8 @@ const CALL_BACK: Wait = Wait::Deadline(Duration::from_secs(1));
 
 impl Handler for ConsensusNode {
     fn admit(&self, sender: NodeId) -> Result<(), (RefusalCode, String)> {
-        // A node that stands aside knows only an old membership.
-        if self.standing().aside().is_some() || self.may_connect(sender) {
+        // An older copy knows only an old membership.
+        if self.may_join_raft().is_err() || self.may_connect(sender) {
             // The peer is up, so calls to it need not wait for the end of a pause.
             self.retry_now(sender);
             return Ok(());
@@ -66,7 +66,7 @@ impl ConsensusNode {
     /// A connection may outlive a removal, so the sender is checked each time. Raft itself checks its own messages,
     /// because a node that lags may not know the newest member yet.
     pub(crate) fn expect_known(&self, sender: NodeId, kind: u8) -> Result<(), RemoteError> {
-        if self.standing().aside().is_some() {
+        if self.may_join_raft().is_err() {
             let unavailable = |text| RemoteError { code: code::UNAVAILABLE, text };
             return self.transport.abstention(kind).map(unavailable).map_or(Ok(()), Err);
         }

@@ -20,6 +20,9 @@ use crate::consensus::raft::membership::{decode, decode_stored};
 use crate::consensus::{ConsensusNode, NodeId, TypeConfig};
 use crate::store::KnownMembership;
 
+pub(crate) const RESYNCING: &str =
+    "the end of its log was damaged: it does not vote until the resync is done";
+
 /// Pause between two requests to the leader.
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -45,9 +48,7 @@ pub fn others_can_lead(known: KnownMembership<'_>, node_id: NodeId) -> bool {
 impl ConsensusNode {
     /// Why this node neither votes nor leads now, if so.
     pub fn restoring(&self) -> Option<&'static str> {
-        self.resync
-            .blocks()
-            .then_some("the end of its log was damaged: it does not vote until the resync is done")
+        self.resync.blocks().then_some(RESYNCING)
     }
 
     /// Resyncs the log if it lost entries. Returns when this node votes again.

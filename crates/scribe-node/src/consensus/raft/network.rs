@@ -93,9 +93,12 @@ impl Transport {
         self.metrics.0.get_or_init(|| metrics);
     }
 
-    /// Why this node exchanges no message of this kind, if so. A node that stands aside only asks for and reports a status.
+    /// Why this node exchanges no message of this kind, if so. A node that may not join Raft only asks for and reports a status.
     pub(crate) fn abstention(&self, kind: u8) -> Option<String> {
-        self.standing.aside().filter(|_| kind != crate::cluster::messages::kind::STATUS)
+        if kind == crate::cluster::messages::kind::STATUS {
+            return None;
+        }
+        self.standing.may_join_raft().err().map(|restriction| restriction.to_string())
     }
 
     /// Longest pause in a call that moves many bytes.
@@ -446,7 +449,7 @@ impl Network {
         request: &AppendEntriesRequest<TypeConfig>,
         prev_chain: Option<u32>,
     ) -> Vec<Bytes> {
-        let is_halted = self.factory.transport.standing.halted().is_some();
+        let is_halted = self.factory.transport.standing.may_append().is_err();
         messages::encode_append(request, AppendExtras { prev_chain, is_halted })
     }
 

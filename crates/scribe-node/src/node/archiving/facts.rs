@@ -160,7 +160,7 @@ impl Archiving {
     /// As leader: records what is due.
     pub(crate) async fn keep_archive_facts(&self) {
         let leads = matches!(*self.base.leadership.borrow(), Leadership::Leading { .. });
-        if !leads || self.base.options.importing || self.base.publisher.withheld().is_some() {
+        if !leads || self.base.options.importing || self.base.publisher.may_sign().is_err() {
             return;
         }
         let own = self.archive_settings();

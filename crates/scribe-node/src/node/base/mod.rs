@@ -74,9 +74,8 @@ impl Base {
         let waited = tokio::time::timeout(REQUEST_TIMEOUT, self.barrier.wait()).await;
         match waited {
             Ok(Ok(())) => {
-                // A majority of older copies confirms values that the ledger has replaced.
-                if let Some(reason) = self.consensus.outdated() {
-                    return Err(ReadError::Unavailable(reason));
+                if let Err(restriction) = self.consensus.may_read_latest() {
+                    return Err(ReadError::Unavailable(restriction.to_string()));
                 }
                 self.lease.confirm(began);
                 Ok(self.applied_size())
@@ -132,10 +131,8 @@ impl Base {
         if self.follows_archive() {
             return self.follow_problem().map_or(Ok(()), Err);
         }
-        match self.consensus.apart() {
-            Some(removed) => Err(removed),
-            None => self.consensus.in_touch(),
-        }
+        self.consensus.may_serve().map_err(|restriction| restriction.to_string())?;
+        self.consensus.in_touch()
     }
 
     /// The time by which tokens expire: the later of this machine's and the ledger's, so that no clock that was set back

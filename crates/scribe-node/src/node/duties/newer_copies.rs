@@ -195,7 +195,7 @@ impl Node {
                  entries, but {name} has {size}{difference}; if the ledger has other nodes that were not restored, start them, and replace \
                  this node (`scribe cluster replace`); otherwise {way_out}; see {MANUAL}"
             );
-            base.consensus.standing().fall_behind(&name, reason);
+            base.consensus.standing().note_longer_history(&name, reason);
         }
         false
     }
@@ -229,7 +229,7 @@ impl Duty<Node> for CompareWithSources {
         }
         let new_leadership = base.new_leadership();
         let is_due = |source: &Source| {
-            is_first || standing.halted().is_some() || source.has_agreed(node).is_some()
+            is_first || base.consensus.may_append().is_err() || source.has_agreed(node).is_some()
         };
         let due = Vec::from_iter(self.sources.iter().copied().filter(is_due));
         let Some(term) = base.leading_term().filter(|_| is_first || !due.is_empty()) else {

@@ -88,7 +88,7 @@ pub(crate) async fn lead(node: &Node) -> Result<(), StartError> {
     if inner.base.consensus.peer_address(node_id).is_some_and(|known| known != own) {
         inner.base.consensus.set_address(node_id, own).await?;
     }
-    if inner.base.publisher.withheld().is_some() {
+    if inner.base.publisher.may_sign().is_err() {
         return Ok(());
     }
     // Conditions and idempotency keys need the key index.
@@ -176,7 +176,7 @@ impl Duty<Node> for TellAddresses {
                 self.next_search = Instant::now() + SEARCH_INTERVAL;
             }
         }
-        if consensus.apart().is_some() || moved.is_empty() {
+        if consensus.may_serve().is_err() || moved.is_empty() {
             return Ok(Wake::after(POLL_INTERVAL));
         }
         let others = node.inner.members.other_members();

@@ -20,8 +20,8 @@ impl Members {
     /// This member's files, if it may admit nodes. A member without a record of what was signed must not hand out the
     /// ledger's key: the new node could sign a second history.
     fn may_admit(&self) -> Result<&ClusterFiles, AdminError> {
-        if let Some(reason) = self.base.publisher.withheld() {
-            return Err(AdminError::Unavailable(reason));
+        if let Err(restriction) = self.base.publisher.may_sign() {
+            return Err(AdminError::Unavailable(restriction.to_string()));
         }
         self.state.files.as_ref().ok_or_else(alone)
     }

@@ -142,11 +142,6 @@ impl Members {
         self.base.consensus.removed()
     }
 
-    /// Why this node, as an older copy, takes no part in the cluster, if so.
-    pub fn stands_aside(&self) -> Option<String> {
-        self.base.consensus.standing().aside()
-    }
-
     /// The address at which a member accepts clients.
     pub fn http_addr(&self, id: NodeId) -> Option<String> {
         self.base.consensus.peer_address(id).map(|address| address.http_addr)
@@ -212,9 +207,9 @@ impl Members {
         let deadline = Instant::now() + ADMIN_TIMEOUT;
         let mut asking = Asking::default();
         while Instant::now() < deadline {
-            if let Some(rule) = self.stands_aside() {
+            if let Err(restriction) = consensus.may_join_raft() {
                 return Err(AdminError::Refused {
-                    rule,
+                    rule: restriction.to_string(),
                     hint: Some("run this command on another member".to_owned()),
                 });
             }

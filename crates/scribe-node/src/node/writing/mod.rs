@@ -112,8 +112,8 @@ impl Writing {
                 .append_once(jobs.into_iter().map(Attempt::from).collect(), order, deadline)
                 .await;
         }
-        if let Some(removed) = self.base.consensus.apart() {
-            return vec![Err(AppendError::Unavailable(removed)); jobs.len()];
+        if let Err(restriction) = self.base.consensus.may_serve() {
+            return vec![Err(AppendError::Unavailable(restriction.to_string())); jobs.len()];
         }
         let mut results: Vec<UnitOutcome> = Vec::with_capacity(jobs.len());
         // For each job: whether an earlier attempt had an unknown outcome.
@@ -193,8 +193,8 @@ impl Writing {
     }
 
     async fn append_in_cluster(&self, job: Job) -> UnitOutcome {
-        if let Some(removed) = self.base.consensus.apart() {
-            return Err(AppendError::Unavailable(removed));
+        if let Err(restriction) = self.base.consensus.may_serve() {
+            return Err(AppendError::Unavailable(restriction.to_string()));
         }
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut backoff = BACKOFF;
