@@ -78,6 +78,8 @@ pub(super) struct ElectionTimer {
     candidate_term: u64,
     /// This node has let another voter go first in this term, and waits until then.
     yielded: (u64, Instant),
+    /// This node has handed leadership over, and does not stand again until then.
+    resumes_at: Instant,
     is_asking: bool,
     pause: Duration,
 }
@@ -96,6 +98,7 @@ impl ElectionTimer {
             candidacies: 0,
             candidate_term: 0,
             yielded: (0, now),
+            resumes_at: now,
             is_asking: false,
             pause: FIRST_PAUSE,
         }
@@ -163,6 +166,17 @@ impl ElectionTimer {
     /// Whether an election is under way. This node then begins no other, and grants no pre-vote.
     pub(super) fn is_electing(&self, now: Instant) -> bool {
         now < self.election_ends
+    }
+
+    /// This leader has named a successor. If the successor cannot take over, the other voters still get their turn first: they
+    /// stand when the lease ends. This node may have the longest log, so it would win, with the fault that made it step down.
+    pub(super) fn hand_over(&mut self, now: Instant) {
+        self.resumes_at = now + self.lease + self.timeout;
+    }
+
+    /// Whether openraft's own timer may begin an election.
+    pub(super) fn allows_fallback(&self, now: Instant) -> bool {
+        !self.is_electing(now) && now >= self.resumes_at
     }
 
     pub(super) fn begin_asking(&mut self) {
@@ -236,6 +250,16 @@ mod tests {
         timer.grant_pre_vote(5, true, now);
         timer.grant_pre_vote(5, true, now + SECOND);
         assert_eq!(timer.stands_at(Duration::ZERO), now + 2 * SECOND);
+    }
+
+    #[test]
+    fn leader_that_has_handed_over_stands_only_after_the_others() {
+        let (mut timer, now) = following();
+        let others_stand_at = timer.stands_at(Duration::ZERO);
+        timer.hand_over(now);
+        timer.lead(now);
+        assert!(!timer.allows_fallback(others_stand_at) && !timer.is_electing(now));
+        assert!(timer.allows_fallback(others_stand_at + SECOND));
     }
 
     #[test]

@@ -534,8 +534,8 @@ impl ConsensusNode {
     /// Switches openraft's own election timer on or off.
     fn set_fallback_timer(&self) {
         let stands = self.elections.may_stand();
-        let is_electing = self.elections.timer().is_electing(tokio::time::Instant::now());
-        self.raft.runtime_config().elect(stands && !is_electing && !self.resync.blocks());
+        let is_allowed = self.elections.timer().allows_fallback(tokio::time::Instant::now());
+        self.raft.runtime_config().elect(stands && is_allowed && !self.resync.blocks());
     }
 
     /// Queues a proposal that only the leader of `term` may append. Returns at once. Calls made one after another
@@ -618,6 +618,8 @@ impl ConsensusNode {
         }
         // First: the other node's call for an election may come before this function returns.
         self.hand_over.note(self.core_metrics().current_term, to);
+        self.elections.timer().hand_over(tokio::time::Instant::now());
+        self.set_fallback_timer();
         self.raft.trigger().transfer_leader(to).await.map_err(stopped)
     }
 

@@ -95,9 +95,15 @@ impl Duty<Node> for StepDown {
     const NAME: &'static str = "step down";
 
     async fn step(&mut self, node: &Node) -> Step {
-        if !leads(&node.base().leadership.borrow()) {
+        // A new leader may be unable to commit even the first entry of its term, and no change of leadership shows that.
+        let is_stuck = || {
+            node.base().consensus.is_leader()
+                && node.own_faults(FAILURES_MAX).contains(&Fault::CannotCommit)
+        };
+        let is_established = leads(&node.base().leadership.borrow());
+        if !is_established && !is_stuck() {
             self.faulty_since = None;
-            return Ok(Wake::once(node.base().leadership.clone(), leads));
+            return Ok(Wake::once(node.base().leadership.clone(), leads).or(Wake::after(GRACE)));
         }
         let faults = node.own_faults(FAILURES_MAX);
         if faults.is_empty() {
@@ -179,7 +185,7 @@ impl Node {
     async fn step_down(&self, own: Faults) -> HandedOver {
         let consensus = &self.base().consensus;
         let mut leadership = consensus.leadership();
-        if !leads(&leadership.borrow()) {
+        if !consensus.is_leader() {
             return HandedOver::NotLeading;
         }
         let deadline = Instant::now() + HAND_OVER_TIMEOUT;
@@ -193,7 +199,7 @@ impl Node {
             if left.is_zero() || consensus.transfer_leader(id).await.is_err() {
                 continue;
             }
-            let gone = leadership.wait_for(|now| !leads(now));
+            let gone = leadership.wait_for(|now| !leads(now) && !consensus.is_leader());
             let taken = tokio::time::timeout(left.min(HAND_OVER_TIMEOUT / 2), gone);
             let taken = tokio::select! {
                 taken = taken => taken.is_ok(),
