@@ -30,7 +30,10 @@ async fn leader_keeps_its_lease_while_syncs_take_longer() {
     let mut write = std::pin::pin!(leader.append(put("during", "value")));
     loop {
         tokio::select! {
-            written = &mut write => break drop(written.unwrap()),
+            written = &mut write => {
+                written.unwrap();
+                break;
+            }
             read = leader.consensus().read_barrier() => read.unwrap(),
         }
     }

@@ -122,9 +122,12 @@ mod tests {
     use crate::consensus::peers::messages::AppendResponse;
     use crate::consensus::raft::acknowledged::tests::request;
 
+    /// A response, and whether the follower pipelines.
+    type Response = (AppendResponse, bool);
+
     struct Link {
         results: BoxStream<'static, Outcome>,
-        unanswered: Arc<Mutex<VecDeque<oneshot::Sender<(AppendResponse, bool)>>>>,
+        unanswered: Arc<Mutex<VecDeque<oneshot::Sender<Response>>>>,
     }
 
     impl Link {
@@ -139,7 +142,7 @@ mod tests {
                 queue.lock().push_back(sender);
                 let range = AppendRange::of(&request);
                 let call = reply.map(move |reply| {
-                    let (response, pipelines): (AppendResponse, _) = reply.unwrap();
+                    let (response, pipelines): Response = reply.unwrap();
                     Ok(Reply { result: response.into_result(range).unwrap(), pipelines })
                 });
                 (bytes, call.boxed())
