@@ -282,34 +282,37 @@ impl Faults {
                     cluster.damage(victim, places, fault == Fault::Unreadable);
                 }
             }
-            Fault::Misdirect => {
-                if let Some(victim) = self.choose_damaged(cluster, victim) {
-                    self.trace.line(format_args!(
-                        "the next sync of {} goes to the wrong place",
-                        name(victim)
-                    ));
-                    let machine = cluster.machine(victim);
-                    machine.damaged.store(true, Relaxed);
-                    machine.misdirected.store(true, Relaxed);
-                    machine.disk.lock().misdirect(self.chance.next());
-                    self.later(50..=2_000, Heal::PowerCut(victim));
-                }
-            }
-            Fault::ClockJump => {
-                let (victim, jump) = match self.wrong_clock.take() {
-                    Some((wrong, off)) => (wrong, -off),
-                    None => {
-                        let most = *self.chance.pick(&JUMPS_MS);
-                        let off = self.chance.between(0..=2 * most) as i64 - most as i64;
-                        self.wrong_clock = Some((victim, off));
-                        (victim, off)
-                    }
-                };
-                self.trace.line(format_args!("the clock of {} jumps {jump} ms", name(victim)));
-                cluster.machine(victim).clock.jump(jump);
-                cluster.count("clock_jumps");
-            }
+            Fault::Misdirect => self.misdirect(cluster, victim),
+            Fault::ClockJump => self.jump_clock(cluster, victim),
         }
+    }
+
+    fn misdirect(&mut self, cluster: &mut Cluster, victim: u64) {
+        if let Some(victim) = self.choose_damaged(cluster, victim) {
+            self.trace
+                .line(format_args!("the next sync of {} goes to the wrong place", name(victim)));
+            let machine = cluster.machine(victim);
+            machine.damaged.store(true, Relaxed);
+            machine.misdirected.store(true, Relaxed);
+            machine.disk.lock().misdirect(self.chance.next());
+            self.later(50..=2_000, Heal::PowerCut(victim));
+        }
+    }
+
+    /// Sets the clock of `victim` wrong, unless a clock is wrong already: then it corrects that one.
+    fn jump_clock(&mut self, cluster: &mut Cluster, victim: u64) {
+        let (victim, jump) = match self.wrong_clock.take() {
+            Some((wrong, off)) => (wrong, -off),
+            None => {
+                let most = *self.chance.pick(&JUMPS_MS);
+                let off = self.chance.between(0..=2 * most) as i64 - most as i64;
+                self.wrong_clock = Some((victim, off));
+                (victim, off)
+            }
+        };
+        self.trace.line(format_args!("the clock of {} jumps {jump} ms", name(victim)));
+        cluster.machine(victim).clock.jump(jump);
+        cluster.count("clock_jumps");
     }
 
     fn slow_down(&mut self, sim: &Sim<'_>, cluster: &mut Cluster, fault: Fault, victim: u64) {

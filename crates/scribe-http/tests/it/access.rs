@@ -69,6 +69,60 @@ fn covers(all: bool, names: &[String], key: &str) -> bool {
     all || names.iter().any(one)
 }
 
+/// Whether the ledger cannot authenticate the client with this name.
+fn is_unknown(name: &str) -> bool {
+    name == "no token" || name == "removed"
+}
+
+/// Checks the permission of each route that is not about a key. Returns the number of routes.
+async fn check_other_routes(server: &TestServer, client: &Caller) -> usize {
+    let (token, mut cells) = (client.token.as_ref(), 0);
+    let any = !is_unknown(client.name);
+    let may = &client.may;
+    let names = may.audit || may.read_all;
+    for (method, target, allowed) in [
+        ("GET", "/checkpoint", any),
+        ("GET", "/tile/0/000.p/1", any),
+        ("GET", "/tile/entries/000.p/1", names),
+        ("GET", "/v1/proofs/inclusion?index=0", any),
+        ("GET", "/v1/proofs/consistency?old=1", any),
+        ("GET", "/v1/ledger", any),
+        ("GET", "/v1/entries/0", any),
+        ("GET", "/v1/entries", may.read_all),
+        ("GET", "/v1/erasures", any),
+        ("GET", "/v1/cluster", may.status),
+        ("GET", "/v1/cluster/members", may.status),
+        ("GET", "/v1/cluster/leader", may.status),
+        ("GET", "/metrics", may.status),
+        ("POST", "/v1/cluster/leader", false),
+        ("POST", "/v1/cluster/tokens", false),
+        ("POST", "/v1/cluster/ledger-key", false),
+        ("POST", "/v1/cluster/level", false),
+        ("POST", "/v1/archive/record", false),
+        ("POST", "/v1/cluster/members/1/promote", false),
+        ("POST", "/v1/cluster/members/1/replace", false),
+        ("DELETE", "/v1/cluster/members/1", false),
+        ("GET", "/v1/access", false),
+        ("POST", "/v1/access", false),
+        ("GET", "/v1/access/log", false),
+        ("GET", "/v1/access/self", any),
+        ("GET", "/health/live", true),
+        ("GET", "/openapi.json", true),
+    ] {
+        let reply = patiently(server, token, method, target, None).await;
+        let found = matches!(reply.status, 401 | 403);
+        let what = format!("{} {method} {target}: {}", client.name, reply.text());
+        // A token that does not count is refused, where tokens matter: its holder must learn that.
+        let wrong = client.name == "removed" && !target.starts_with("/health/");
+        assert_eq!(found, !allowed || wrong, "{what}");
+        if found {
+            assert_eq!(reply.status == 401, is_unknown(client.name), "{what}");
+        }
+        cells += 1;
+    }
+    cells
+}
+
 /// Every operation on keys, for every kind of client and key, through a leader and a follower; then all other routes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_client_may_do_exactly_what_its_rights_say() {
@@ -96,7 +150,6 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
         admit(node, 99, Principal { read_all: true, write_all: true, ..named("gone") }).await;
     change(node, vec![AccessChange::Remove { id }]).await;
     clients.push(Caller { name: "removed", token: Some(token), may: Principal::default() });
-    let unknown = |name: &str| name == "no token" || name == "removed";
 
     let keys = [
         "orders/7",
@@ -167,7 +220,7 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
                         text if text.contains("\"unauthorized\"") => 401,
                         _ => reply.status,
                     };
-                    let expected = match (allowed, unknown(client.name)) {
+                    let expected = match (allowed, is_unknown(client.name)) {
                         (true, _) => None,
                         (false, true) => Some(401),
                         (false, false) => Some(403),
@@ -183,50 +236,7 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
                     cells += 1;
                 }
             }
-            // The other routes, each with its right.
-            let any = !unknown(client.name);
-            let may = &client.may;
-            let names = may.audit || may.read_all;
-            for (method, target, allowed) in [
-                ("GET", "/checkpoint", any),
-                ("GET", "/tile/0/000.p/1", any),
-                ("GET", "/tile/entries/000.p/1", names),
-                ("GET", "/v1/proofs/inclusion?index=0", any),
-                ("GET", "/v1/proofs/consistency?old=1", any),
-                ("GET", "/v1/ledger", any),
-                ("GET", "/v1/entries/0", any),
-                ("GET", "/v1/entries", may.read_all),
-                ("GET", "/v1/erasures", any),
-                ("GET", "/v1/cluster", may.status),
-                ("GET", "/v1/cluster/members", may.status),
-                ("GET", "/v1/cluster/leader", may.status),
-                ("GET", "/metrics", may.status),
-                ("POST", "/v1/cluster/leader", false),
-                ("POST", "/v1/cluster/tokens", false),
-                ("POST", "/v1/cluster/ledger-key", false),
-                ("POST", "/v1/cluster/level", false),
-                ("POST", "/v1/archive/record", false),
-                ("POST", "/v1/cluster/members/1/promote", false),
-                ("POST", "/v1/cluster/members/1/replace", false),
-                ("DELETE", "/v1/cluster/members/1", false),
-                ("GET", "/v1/access", false),
-                ("POST", "/v1/access", false),
-                ("GET", "/v1/access/log", false),
-                ("GET", "/v1/access/self", any),
-                ("GET", "/health/live", true),
-                ("GET", "/openapi.json", true),
-            ] {
-                let reply = patiently(&server, token, method, target, None).await;
-                let found = matches!(reply.status, 401 | 403);
-                let what = format!("{} {method} {target}: {}", client.name, reply.text());
-                // A token that does not count is refused, where tokens matter: its holder must learn that.
-                let wrong = client.name == "removed" && !target.starts_with("/health/");
-                assert_eq!(found, !allowed || wrong, "{what}");
-                if found {
-                    assert_eq!(reply.status == 401, unknown(client.name), "{what}");
-                }
-                cells += 1;
-            }
+            cells += check_other_routes(&server, client).await;
         }
     }
     assert!(cells > scaled(1_250, 2_500), "{cells} cells");

@@ -1,17 +1,25 @@
 //! Fuzz targets: messages between members beyond Raft, and `cluster.toml`.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
 use prost::Message;
+use scribe_proof::hash::Hash;
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::Metadata;
 
 use super::files::ClusterFiles;
 use super::messages::{
     AdminAnswer, AdminRequest, CheckpointMessage, CosignAnswer, CosignRequest, JoinAnswer,
     JoinRequest, LedgerKeysMessage, PublishRequest, StatusAnswer,
 };
+use crate::access::rules::{Credential, Writer};
+use crate::consensus::PeerAddress;
 use crate::limits;
+use crate::sequencer::error::{AppendError, Part};
 use crate::sequencer::job::{ForwardAnswer, ForwardRequest, Job, JobMessage, OutcomeMessage};
+use crate::sequencer::{Condition, Operation, Transaction, UnitAppended, Write, WriteKind};
 
 /// Longest TOML that a target parses: parsing takes thirty times the length in memory.
 pub const TOML_LENGTH_MAX: usize = 32 * 1_024;
@@ -124,21 +132,18 @@ pub fn cluster_file(data: &[u8]) {
 
 /// Seed inputs made by the encoders: target, name, bytes.
 pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
-    use std::collections::BTreeMap;
-
-    use scribe_proof::hash::Hash;
-    use scribe_proof::index::{LeafIndex, TreeSize};
-    use scribe_proof::leaf::Metadata;
-
-    use crate::access::rules::{Credential, Writer};
-    use crate::consensus::PeerAddress;
-    use crate::sequencer::error::{AppendError, Part};
-    use crate::sequencer::{Condition, Operation, Transaction, UnitAppended, Write, WriteKind};
-
     let mut made = Vec::new();
     let mut add = |name, kind: u8, body: Vec<u8>| {
         made.push(("cluster_message", name, [&[kind][..], &body].concat()));
     };
+    control_seeds(&mut add);
+    forwarding_seeds(&mut add);
+    made.extend(file_seeds().map(|(name, text)| ("cluster_file", name, text.into_bytes())));
+    made
+}
+
+/// Calls `add` with the name, kind and body of each message other than forwarded writes.
+fn control_seeds(mut add: impl FnMut(&'static str, u8, Vec<u8>)) {
     add("cosign", 0, CosignRequest { size: 70_000, state: false, subject: 0 }.encode_to_vec());
     let cosigned = CosignAnswer {
         root: Bytes::from_static(&[4; 32]),
@@ -213,6 +218,10 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         recorded: String::new(),
     };
     add("joined", 9, joined.encode_to_vec());
+}
+
+/// Calls `add` with the name, kind and body of each message about forwarded writes.
+fn forwarding_seeds(mut add: impl FnMut(&'static str, u8, Vec<u8>)) {
     let outcomes = [
         Ok(UnitAppended {
             first: LeafIndex::new(7),
@@ -273,7 +282,10 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     prost::encoding::encode_varint(transaction.len() as u64, &mut crowded);
     crowded.extend(transaction);
     add("too-many-operations", 11, crowded);
+}
 
+/// Valid and invalid versions of `cluster.toml`, each with its name.
+fn file_seeds() -> [(&'static str, String); 6] {
     let address = |node: u64| PeerAddress {
         raft_addr: format!("n{node}:7001"),
         http_addr: format!("n{node}:7000"),
@@ -283,15 +295,12 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         ClusterFiles::text_of([0xab; 16], 2, joined, members).expect("TOML")
     };
     let three = text(false, &members);
-    for (name, text) in [
+    [
         ("three", three.clone()),
         ("joined", text(true, &BTreeMap::new())),
         ("plus", three.replacen("ab", "+b", 1)),
         ("newer", three.replace("version = 1", "version = 2")),
         ("unknown", format!("{three}\nmore = 1\n")),
         ("twice", three.replace("node_id = 3", "node_id = 1")),
-    ] {
-        made.push(("cluster_file", name, text.into_bytes()));
-    }
-    made
+    ]
 }

@@ -28,6 +28,7 @@ pub fn change(rng: &mut Rng, world: &World, note: &mut String) -> &'static str {
     name
 }
 
+#[expect(clippy::too_many_lines, reason = "one table of changes, with an arm for each")]
 fn change_parts(
     rng: &mut Rng,
     world: &World,

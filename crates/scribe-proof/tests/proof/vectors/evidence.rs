@@ -278,6 +278,7 @@ fn valid_cases(cases: &mut Cases) {
     cases.valid_as("find: white space and escapes", &plan, 41, spaced);
 }
 
+#[expect(clippy::too_many_lines, reason = "one table of test vectors")]
 fn forged_pages(cases: &mut Cases) {
     let ann = || sought("ann", PERIOD);
     let (one, paged) = (cases.find(ann(), true, &[40]), cases.find(ann(), true, &[40, 62, 40]));

@@ -2,6 +2,7 @@
 
 use super::*;
 
+#[expect(clippy::too_many_lines, reason = "one table of test vectors")]
 pub(super) fn receipt_cases() -> Vec<Value> {
     let case = |name: &str, receipt: &Receipt| {
         valid(
