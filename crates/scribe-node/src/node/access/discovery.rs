@@ -55,8 +55,11 @@ impl From<reqwest::Error> for FetchError {
         let causes = std::iter::successors(error.source(), |cause| (*cause).source());
         let text =
             format!("{error}{}", String::from_iter(causes.map(|cause| format!(": {cause}"))));
-        let hint =
-            if text.contains("UnknownIssuer") { "; `ca_file` names a private CA" } else { "" };
+        let hint = if scribe_client::is_unknown_issuer(&error) {
+            "; `ca_file` names a private CA"
+        } else {
+            ""
+        };
         Self::Request(text + hint)
     }
 }
