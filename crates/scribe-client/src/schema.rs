@@ -1,6 +1,8 @@
 //! The part of a connector's `NAME/schema` that nodes and commands read. A test in `scribe-postgres` checks the field names.
 //! `schema.rs` in that crate describes each field.
 
+pub mod spellings;
+
 use serde::Deserialize;
 
 #[derive(Debug, Default, Deserialize)]

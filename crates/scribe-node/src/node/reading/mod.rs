@@ -5,7 +5,6 @@ pub mod descriptions;
 mod past_time;
 pub mod query;
 mod receipts;
-mod spellings;
 pub(crate) mod stream_gaps;
 pub(crate) mod tables;
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use scribe_client::names;
+use scribe_client::schema::spellings::{self, SpellingNote};
 use scribe_client::schema::{Column, Schema, Table};
 use scribe_proof::description::Description;
 use scribe_proof::erasure::Keys;
@@ -13,7 +14,6 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::query::{FieldCount, Query, Tally};
 use scribe_proof::readable::line;
 
-use super::spellings::{self, SpellingNote};
 use super::{Reading, has_no_version};
 use crate::node::ReadError;
 use crate::store::Store;

@@ -15,7 +15,7 @@ const DIGITS_MAX: i64 = 1_000;
 
 /// What a filter must be told about one column.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum SpellingNote {
+pub enum SpellingNote {
     /// The filter lacks the stored spelling of one of its values, so its result may be wrong.
     Misspelled(String),
     /// The column has several spellings of one value, and the filter may have the right one.
@@ -23,7 +23,7 @@ pub(super) enum SpellingNote {
 }
 
 /// Compares the terms on `field` with the spellings of a column of this type.
-pub(super) fn check(
+pub fn check(
     filter: &Filter,
     field: &Field,
     column: &str,
@@ -270,7 +270,7 @@ mod tests {
     /// `tests/interop/postgres` compares the same table with a server.
     #[test]
     fn spellings_are_those_of_the_table() {
-        for line in include_str!("../../../../../testdata/postgres-spellings.tsv").lines().skip(1) {
+        for line in include_str!("../../../../testdata/postgres-spellings.tsv").lines().skip(1) {
             let [type_name, text, stored] = Vec::from_iter(line.split('\t'))[..] else {
                 panic!("{line}")
             };
