@@ -1,7 +1,12 @@
 //! The part of a connector's `NAME/schema` that nodes and commands read. A test in `scribe-postgres` checks the field names.
 //! `schema.rs` in that crate describes each field.
+//!
+//! [`check`] compares a query with these schemas.
 
-pub mod spellings;
+pub mod check;
+pub mod connectors;
+pub mod defect;
+mod spellings;
 
 use serde::Deserialize;
 

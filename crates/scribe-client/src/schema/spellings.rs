@@ -8,60 +8,39 @@ use std::net::IpAddr;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
-use scribe_proof::filter::{Field, Filter, quoted};
+use scribe_proof::filter::{Field, Filter};
+
+use super::defect::{Defect, Literal};
 
 /// Longer numbers are not respelled, so that an exponent cannot demand much memory. A filter could not contain them.
 const DIGITS_MAX: i64 = 1_000;
 
-/// What a filter must be told about one column.
-#[derive(Debug, PartialEq, Eq)]
-pub enum SpellingNote {
-    /// The filter lacks the stored spelling of one of its values, so its result may be wrong.
-    Misspelled(String),
-    /// The column has several spellings of one value, and the filter may have the right one.
-    Ambiguous(String),
-}
-
 /// Compares the terms on `field` with the spellings of a column of this type.
-pub fn check(
-    filter: &Filter,
-    field: &Field,
-    column: &str,
-    type_name: &str,
-) -> Option<SpellingNote> {
-    let column = format!("the {type_name} column “{column}”");
-    let misspelled = filter.literals(field).find_map(|text| {
-        let stored = stored_spelling(type_name, text)
-            .filter(|stored| !filter.has_term_for(field, stored))?;
-        let term = match type_name.ends_with("[]") {
-            true => format!("{field}:*{}*, which also matches parts of elements", quoted(text)),
-            false => format!("{field}={}", quoted(&stored)),
-        };
-        let advice = match field {
-            Field::Role(_) => format!(
-                "Put {term} into the filter of a described query, joined by OR to the other names"
-            ),
-            _ => format!("Write {term}, or add that term with OR"),
-        };
-        Some(format!("PostgreSQL stores “{text}” as “{stored}” in {column}. {advice}."))
-    });
-    let ambiguous = || {
-        let text = filter.literals(field).next()?;
-        let advice = match split_type(type_name) {
-            ("numeric", None, _) => {
-                let number = Decimal::parse(text)?.shortest();
-                format!("to match all spellings, write {field}>={number} {field}<={number}")
-            }
-            (name, ..) if name.starts_with("interval") && !text.starts_with('P') => {
-                "intervals are spelled like P1DT2H".to_owned()
-            }
-            _ => return None,
-        };
-        Some(format!(
-            "A value of {column} may be stored in another spelling than “{text}”; {advice}."
-        ))
-    };
-    misspelled.map(SpellingNote::Misspelled).or_else(|| ambiguous().map(SpellingNote::Ambiguous))
+pub(super) fn check<'a>(
+    filter: &'a Filter,
+    field: &'a Field,
+    column: &'a str,
+    type_name: &'a str,
+) -> Option<Defect<'a>> {
+    let literal = |text| Literal { field, text, column, type_name };
+    for text in filter.literals(field) {
+        if let Some(stored) = stored_spelling(type_name, text)
+            && !filter.has_term_for(field, &stored)
+        {
+            return Some(Defect::Misspelled { literal: literal(text), stored });
+        }
+    }
+    let text = filter.literals(field).next()?;
+    match split_type(type_name) {
+        ("numeric", None, _) => {
+            let shortest = Decimal::parse(text)?.shortest();
+            Some(Defect::AmbiguousNumber { literal: literal(text), shortest })
+        }
+        (name, ..) if name.starts_with("interval") && !text.starts_with('P') => {
+            Some(Defect::AmbiguousInterval { literal: literal(text) })
+        }
+        _ => None,
+    }
 }
 
 /// Splits `timestamp(3) with time zone` into what precedes the parentheses, their content and the rest.
@@ -281,9 +260,8 @@ mod tests {
 
     #[test]
     fn only_a_filter_without_the_stored_spelling_is_misspelled() {
-        let note = |filter, type_name| {
-            check(&Filter::parse(filter).unwrap(), &Field::Path("a".into()), "a", type_name)
-        };
+        let field = Field::Path("a".into());
+        let parse = |filter| Filter::parse(filter).unwrap();
         for (filter, type_name) in [
             ("a=true", "boolean"),
             ("-a:true a:*", "boolean"),
@@ -291,7 +269,10 @@ mod tests {
             ("a=x", "text[]"),
         ] {
             assert!(
-                matches!(note(filter, type_name), Some(SpellingNote::Misspelled(_))),
+                matches!(
+                    check(&parse(filter), &field, "a", type_name),
+                    Some(Defect::Misspelled { .. })
+                ),
                 "{filter}"
             );
         }
@@ -304,8 +285,11 @@ mod tests {
             ("a=ann", "integer[]"),
             ("b=true", "boolean"),
         ] {
-            assert_eq!(note(filter, type_name), None, "{filter}");
+            assert_eq!(check(&parse(filter), &field, "a", type_name), None, "{filter}");
         }
-        assert!(matches!(note("a=500", "numeric"), Some(SpellingNote::Ambiguous(_))));
+        assert!(matches!(
+            check(&parse("a=500"), &field, "a", "numeric"),
+            Some(Defect::AmbiguousNumber { .. })
+        ));
     }
 }

@@ -16,7 +16,7 @@ use super::status::{OrderEntry, fold_values, order_entries};
 use crate::ledger::erasures::State;
 use crate::node::erasing::Erasing;
 use crate::node::erasing::order::{OrderError, invalid};
-use crate::node::reading::tables::Connectors;
+use crate::node::reading::tables::read_connectors;
 use crate::node::{Published, ReadError};
 use crate::store::Store;
 
@@ -109,7 +109,7 @@ impl PageDraft {
         visibility: &dyn Visibility,
     ) -> io::Result<Result<PageDraft, OrderError>> {
         // The other keys of a database's row belong to the place that names the row.
-        let connectors = Connectors::of(store, &self.places, store.applied_size())?;
+        let connectors = read_connectors(store, &self.places, store.applied_size())?;
         let tables = Vec::from_iter(
             self.places
                 .iter()

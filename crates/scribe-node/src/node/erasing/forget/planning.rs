@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use futures::future::BoxFuture;
+use scribe_client::schema::connectors::Connectors;
 use scribe_client::wire::{
     ERASURE_INDEXES_MAX, ForgetPlan, ForgetRequest, HeldPart, ORDER_ENTRIES_MAX, OrderPart,
     RemainingValues,
@@ -22,6 +23,7 @@ use super::rows::RowSearch;
 use super::selection::{Selection, overrides_filter, whole_entry};
 use super::split_lines::{SOURCES, split_lines};
 use super::status::{order_entries, view_of};
+use super::tables::{check_prefixes, check_renames, check_scanned_columns, check_spellings};
 use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::ReadError;
@@ -33,7 +35,7 @@ use crate::node::erasing::plan::{HoldsAround, Plan, holds_since, plan_order};
 use crate::node::erasing::view::{RequestedPuts, WithRequests};
 use crate::node::reading::Reading;
 use crate::node::reading::query::{ListedVersions, Page, PageWanted, QueryError, Start, page};
-use crate::node::reading::tables::Connectors;
+use crate::node::reading::tables::read_connectors;
 use crate::store::Store;
 
 /// Most results of a request's searches. Each takes 8 to 32 bytes of memory.
@@ -237,18 +239,18 @@ impl Erasing {
         let length = size.get() - since;
         let places = selection.places();
         let read = self.read_store(move |store| {
-            let connectors = Connectors::of(store, &places, size)?;
-            Ok((connectors.check_prefixes(store, &places, size)?, connectors))
+            let connectors = read_connectors(store, &places, size)?;
+            Ok((check_prefixes(&connectors, store, &places, size)?, connectors))
         });
         let (has_all_prefixes, connectors) = read.await?;
         let mut may_lack = selection.may_lack.clone();
         if let SearchPurpose::Plan = purpose {
             has_all_prefixes?;
-            may_lack.extend(connectors.check_columns(selection)?);
+            may_lack.extend(check_renames(&connectors, selection)?);
         }
         for (number, (prefix, query)) in (1..).zip(&selection.searches) {
             if let SearchPurpose::Plan = purpose {
-                all.notes.extend(connectors.check_spellings(prefix, query)?);
+                all.notes.extend(check_spellings(&connectors, prefix, query)?);
             }
             let _turn = self.state.searching.lock().await;
             let progress = |left| {
@@ -259,12 +261,13 @@ impl Erasing {
                     .await?;
             all.results += report.tally.results;
             if let SearchPurpose::Plan = purpose {
-                connectors.check_replaced_columns(prefix, &report.tally, &selection.may_lack)?;
-                // Across several tables, no count shows that a column is missing in its own.
-                if connectors.table_prefix(prefix.as_bytes()).is_none() {
-                    all.notes.extend(connectors.replacement_notes(prefix, &report.tally));
-                }
-                connectors.check_defaults(prefix, &query.filter, &report.tally)?;
+                all.notes.extend(check_scanned_columns(
+                    &connectors,
+                    selection,
+                    prefix,
+                    query,
+                    &report.tally,
+                )?);
                 let is_rerun = self.has_erased(reference, Keys::of_name(prefix)).await?;
                 all.notes.extend(check_search(&mut matches, report, &may_lack, is_rerun)?);
                 self.check_named_parts(selection, &connectors, query, &matches, size).await?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
 use scribe_client::names::operation::{COPY, MOVE, MOVE_DELETE, REPAIR, REPAIR_DELETE, UPDATE};
+use scribe_client::schema::connectors::Connectors;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::LeafIndex;
@@ -18,7 +19,6 @@ use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::node::erasing::matching::Found;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::owners::{Owner, divide};
-use crate::node::reading::tables::Connectors;
 use crate::store::Put;
 
 const KEYS_NAMED: usize = 5;
