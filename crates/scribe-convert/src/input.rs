@@ -10,33 +10,16 @@ use encoding_rs::{DecoderResult, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::bufread::GzDecoder;
 
 use crate::error::Error;
+use crate::foreign::{GZIP, Rejection, rejected_as_text};
 
 const BUFFER_LENGTH: usize = 1 << 16;
 /// Bytes in which the first line end is searched.
 const FIRST_LINE_LENGTH: u64 = 1 << 20;
-const GZIP: &[u8] = b"\x1f\x8b";
 const MARK: &[u8] = b"\xef\xbb\xbf";
 const UTF_8_WITH_MARK: &str = "UTF-8 with a byte order mark";
-const SAVE_AS_CSV: &str = "save the table as \"CSV UTF-8\"";
 const COPY_AGAIN: &str = "copy the file again";
 const CUT_OR_OTHER_ENCODING: &str =
     "copy the file again if it is cut off; otherwise name its encoding with --encoding";
-const UNPACK: &str = "unpack it first";
-
-/// The first bytes of files that are no text, what they are, and the next step.
-const FOREIGN: [(&[u8], &str, &str); 11] = [
-    (b"PK\x03\x04", "a workbook or a ZIP file", "save the sheet as \"CSV UTF-8\", or unpack it"),
-    (b"\xd0\xcf\x11\xe0", "an Excel workbook", SAVE_AS_CSV),
-    (b"PAR1\x15", "Parquet", SAVE_AS_CSV),
-    (b"PGDMP\x01", "a dump of PostgreSQL", SAVE_AS_CSV),
-    (b"\x28\xb5\x2f\xfd", "data compressed with zstd", UNPACK),
-    (b"\xfd7zXZ", "data compressed with xz", UNPACK),
-    (b"BZh91A", "data compressed with bzip2", UNPACK),
-    (GZIP, "gzip inside gzip", UNPACK),
-    (b"\xff\xfe\0\0", "UTF-32", "save it as UTF-8"),
-    (b"\0\0\xfe\xff", "UTF-32", "save it as UTF-8"),
-    (b"\xe0\x01\0\xea", "binary Ion", "docs/from-qldb.md shows how to turn it into text"),
-];
 
 /// What to tell a user whose file is not UTF-8, if the command has `--encoding`.
 pub const ENCODING_HINT: &str = "name the file's encoding: --encoding windows-1252 (Western Europe), windows-1250 \
@@ -96,8 +79,8 @@ impl<R: BufRead> Text<R> {
             true => Unpacked::Gzip(Box::new(GzipMembers(Some(GzDecoder::new(input))))),
             false => Unpacked::Plain(input),
         })?;
-        if let Some((_, found, hint)) = FOREIGN.iter().find(|(mark, ..)| start.starts_with(mark)) {
-            return Err(fault(format!("the input must be text, found {found}"), hint));
+        if let Some(Rejection { format, hint }) = rejected_as_text(&start) {
+            return Err(fault(format!("the input must be text, found {format}"), hint));
         }
         let named = encoding.map_or(UTF_8, |named| named.0);
         let (source, mark) = encoding_rs::Encoding::for_bom(&start).unwrap_or((named, 0));

@@ -12,6 +12,7 @@ mod conversion;
 mod csv;
 mod error;
 pub mod files;
+pub mod foreign;
 pub mod input;
 mod ion;
 mod json;

@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use scribe_client::event_list::EventList;
+use scribe_convert::input::without_mark;
 
 use super::envelope::is_like_otlp;
 use super::extent::{End, begins, extent};
@@ -12,8 +13,6 @@ use super::message::Message;
 use super::otlp;
 use super::packing::{Packing, foreign};
 use super::reader::{self, Doubt, Layout, Sink, Syntax, event_of_line};
-
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// What the content type says about a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +62,7 @@ impl Events {
             None => (body, 0),
         };
         let mut found = Found::new(&body, room - unpacked);
-        let text = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&body);
+        let text = without_mark(&body);
         if format == Format::Protobuf {
             otlp::records(Message::Protobuf(&body), &mut found)?;
         } else if let Some(kind) = foreign(text) {

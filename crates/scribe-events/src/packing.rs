@@ -4,21 +4,9 @@ use std::io::{self, BufRead, ErrorKind, Read};
 
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+use scribe_convert::foreign::rejected_as_events;
 
 use super::found::{BODY_LENGTH_MAX, Unreadable};
-
-/// The first bytes of files that would be split into events of garbage.
-const FOREIGN: [(&[u8], &str); 9] = [
-    (b"PK\x03\x04", "a ZIP file"),
-    (b"PAR1\x15", "Parquet"),
-    (b"Obj\x01", "Avro"),
-    (b"ElfFile\0", "a Windows event log"),
-    (b"\xfd7zXZ", "xz"),
-    (b"\x04\x22\x4d\x18", "LZ4"),
-    (b"\xff\x06\0\0sNaPpY", "Snappy"),
-    (b"\x78\x9c", "deflate"),
-    (b"\0\0\xfe\xff", "UTF-32"),
-];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Packing {
@@ -70,7 +58,7 @@ pub fn foreign(body: &[u8]) -> Option<&'static str> {
         [b'B', b'Z', b'h', _, b'1', b'A', b'Y', b'&', ..] => Some("bzip2"),
         _ if is_tar(body) => Some("a tar file"),
         _ if Packing::of(body).is_some() => Some("data that is compressed twice"),
-        _ => FOREIGN.iter().find(|(mark, _)| body.starts_with(mark)).map(|(_, name)| *name),
+        _ => rejected_as_events(body),
     }
 }
 
