@@ -14,6 +14,19 @@ pub struct Error {
     pub message: String,
     /// The next step.
     pub hint: Option<String>,
+    /// `None` unless the input could not be decompressed or decoded.
+    pub(crate) text_fault: Option<TextFault>,
+}
+
+/// Why the bytes of an input cannot be turned into text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TextFault {
+    /// The compressed data is cut off or damaged.
+    BrokenGzip,
+    /// The input ends inside a character, so it is either cut off or in another encoding.
+    PartialCharacter,
+    /// The input is in another encoding.
+    OtherEncoding,
 }
 
 /// The cause of an [`Error`].
@@ -29,7 +42,7 @@ pub enum ErrorKind {
 
 impl Error {
     pub(crate) fn input(message: impl Into<String>) -> Error {
-        Error { kind: ErrorKind::Input, message: message.into(), hint: None }
+        Error { kind: ErrorKind::Input, message: message.into(), hint: None, text_fault: None }
     }
 
     pub(crate) fn verification(message: impl Into<String>) -> Error {
@@ -55,6 +68,15 @@ impl Error {
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Error {
         Error { hint: Some(hint.into()), ..self }
+    }
+
+    pub(crate) fn because_of(self, fault: TextFault) -> Error {
+        Error { text_fault: Some(fault), ..self }
+    }
+
+    /// Whether the input may be readable in another encoding. The hint then says how to specify one.
+    pub fn may_have_other_encoding(&self) -> bool {
+        matches!(self.text_fault, Some(TextFault::PartialCharacter | TextFault::OtherEncoding))
     }
 
     pub(crate) fn at(self, place: impl Display) -> Error {

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use encoding_rs::{DecoderResult, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::bufread::GzDecoder;
 
-use crate::error::Error;
+use crate::error::{Error, TextFault};
 use crate::foreign::{GZIP, Rejection, rejected_as_text};
 
 const BUFFER_LENGTH: usize = 1 << 16;
@@ -17,14 +17,20 @@ const BUFFER_LENGTH: usize = 1 << 16;
 const FIRST_LINE_LENGTH: u64 = 1 << 20;
 const MARK: &[u8] = b"\xef\xbb\xbf";
 const UTF_8_WITH_MARK: &str = "UTF-8 with a byte order mark";
-const COPY_AGAIN: &str = "copy the file again";
-const CUT_OR_OTHER_ENCODING: &str =
-    "copy the file again if it is cut off; otherwise name its encoding with --encoding";
+
+// A macro, because `concat!` does not accept constants.
+macro_rules! name_the_encoding {
+    () => {
+        "name the file's encoding: --encoding windows-1252 (Western Europe), windows-1250 (Central Europe), windows-1251 \
+         (Cyrillic), shift_jis, gbk and others"
+    };
+}
 
 /// What to tell a user whose file is not UTF-8, if the command has `--encoding`.
-pub const ENCODING_HINT: &str = "name the file's encoding: --encoding windows-1252 (Western Europe), windows-1250 \
-    (Central Europe), windows-1251 (Cyrillic), shift_jis, gbk and others; a wrong one gives wrong letters, so check them \
-    in a dry run";
+pub const ENCODING_HINT: &str =
+    concat!(name_the_encoding!(), "; a wrong one gives wrong letters, so check them in a dry run");
+/// [`ENCODING_HINT`] without the advice to check the result.
+pub const SHORT_ENCODING_HINT: &str = name_the_encoding!();
 
 /// An encoding of text, by a name of the WHATWG Encoding Standard such as `windows-1252`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +86,8 @@ impl<R: BufRead> Text<R> {
             false => Unpacked::Plain(input),
         })?;
         if let Some(Rejection { format, hint }) = rejected_as_text(&start) {
-            return Err(fault(format!("the input must be text, found {format}"), hint));
+            let error = Error::input(format!("the input must be text, found {format}"));
+            return Err(invalid_data(error.hint(hint)));
         }
         let named = encoding.map_or(UTF_8, |named| named.0);
         let (source, mark) = encoding_rs::Encoding::for_bom(&start).unwrap_or((named, 0));
@@ -88,10 +95,10 @@ impl<R: BufRead> Text<R> {
         if let [1..=255, 0, 1..=255, 0, ..] | [0, 1..=255, 0, 1..=255, ..] = start[mark..]
             && ![UTF_16LE, UTF_16BE].contains(&source)
         {
-            return Err(fault(
-                format!("text must be {}, found zero bytes in line 1", source.name()),
-                "UTF-16 needs a byte order mark, or --encoding utf-16le or utf-16be",
-            ));
+            let error =
+                Error::input(format!("text must be {}, found zero bytes in line 1", source.name()));
+            let hint = "UTF-16 needs a byte order mark, or --encoding utf-16le or utf-16be";
+            return Err(invalid_data(error.hint(hint).because_of(TextFault::OtherEncoding)));
         }
         start.drain(..mark);
         let saved_as = match (packed, source == UTF_8, mark) {
@@ -179,9 +186,12 @@ impl<R: BufRead> Read for Unpacked<R> {
         match self {
             Unpacked::Plain(input) => input.read(buffer),
             Unpacked::Gzip(input) => input.read(buffer).map_err(|error| match error.kind() {
-                InvalidData | InvalidInput | UnexpectedEof => fault(
-                    format!("a gzip file must be whole, found it cut off or damaged: {error}"),
-                    COPY_AGAIN,
+                InvalidData | InvalidInput | UnexpectedEof => invalid_data(
+                    Error::input(format!(
+                        "a gzip file must be whole, found it cut off or damaged: {error}"
+                    ))
+                    .hint("copy the file again")
+                    .because_of(TextFault::BrokenGzip),
                 ),
                 _ => error,
             }),
@@ -194,8 +204,8 @@ pub struct Decoder {
     decoder: encoding_rs::Decoder,
     line: usize,
     has_ended: bool,
-    /// The hint for the wrong byte in `line`.
-    malformed: Option<&'static str>,
+    /// Set after a wrong byte in `line`.
+    malformed: Option<TextFault>,
 }
 
 impl Decoder {
@@ -221,7 +231,8 @@ impl Decoder {
         output.truncate(written);
         self.line += output.iter().filter(|byte| **byte == b'\n').count();
         if let DecoderResult::Malformed(..) = result {
-            self.malformed = Some(if is_last { CUT_OR_OTHER_ENCODING } else { ENCODING_HINT });
+            self.malformed =
+                Some(if is_last { TextFault::PartialCharacter } else { TextFault::OtherEncoding });
         }
         self.has_ended = is_last || self.malformed.is_some();
         output
@@ -229,8 +240,15 @@ impl Decoder {
 
     /// Why the text ended early, if it did.
     pub fn fault(&self) -> Option<io::Error> {
-        let (hint, name, line) = (self.malformed?, self.decoder.encoding().name(), self.line);
-        Some(fault(format!("text must be {name}, found other bytes in line {line}"), hint))
+        let (fault, name, line) = (self.malformed?, self.decoder.encoding().name(), self.line);
+        let hint = match fault {
+            TextFault::PartialCharacter => {
+                "copy the file again if it is cut off; otherwise name its encoding with --encoding"
+            }
+            _ => ENCODING_HINT,
+        };
+        let error = Error::input(format!("text must be {name}, found other bytes in line {line}"));
+        Some(invalid_data(error.hint(hint).because_of(fault)))
     }
 }
 
@@ -241,7 +259,9 @@ impl Decoder {
 pub fn utf8(record: &[u8]) -> Result<&str, Error> {
     str::from_utf8(record).map_err(|error| {
         let byte = record[error.valid_up_to()];
-        Error::input(format!("text must be UTF-8, found the byte {byte:#04x}")).hint(ENCODING_HINT)
+        Error::input(format!("text must be UTF-8, found the byte {byte:#04x}"))
+            .hint(ENCODING_HINT)
+            .because_of(TextFault::OtherEncoding)
     })
 }
 
@@ -335,13 +355,11 @@ impl Document {
         String::from_utf8(self.bytes).map_err(|error| {
             let (good, rest) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
             let line = 1 + good.iter().filter(|byte| **byte == b'\n').count();
-            fault(
-                format!(
-                    "text must be UTF-8 or UTF-16, found the byte {:#04x} in line {line}",
-                    rest[0]
-                ),
-                "save the file as UTF-8",
-            )
+            let message = format!(
+                "text must be UTF-8 or UTF-16, found the byte {:#04x} in line {line}",
+                rest[0]
+            );
+            invalid_data(Error::input(message).hint("save the file as UTF-8"))
         })
     }
 }
@@ -353,14 +371,19 @@ pub fn without_mark(line: &[u8]) -> &[u8] {
 
 /// The next step after a fault of this module, if `error` is one.
 pub fn hint(error: &io::Error) -> Option<&str> {
-    error.get_ref()?.downcast_ref::<Error>()?.hint.as_deref()
+    own_error(error)?.hint.as_deref()
 }
 
 /// Whether `error` is a fault of this module that a file has while it is still being written.
 pub fn may_be_cut_off(error: &io::Error) -> bool {
-    hint(error).is_some_and(|hint| [COPY_AGAIN, CUT_OR_OTHER_ENCODING].contains(&hint))
+    let fault = own_error(error).and_then(|error| error.text_fault);
+    matches!(fault, Some(TextFault::BrokenGzip | TextFault::PartialCharacter))
 }
 
-fn fault(message: String, hint: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, Error::input(message).hint(hint))
+fn own_error(error: &io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+fn invalid_data(error: Error) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
 }

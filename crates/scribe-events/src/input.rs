@@ -124,8 +124,9 @@ fn fault_of(error: scribe_convert::Error, way_out: Option<&str>) -> Fault {
     if let scribe_convert::ErrorKind::Io(kind) = error.kind {
         return Fault::Io(io::Error::new(kind, error.message));
     }
+    let may_have_other_encoding = error.may_have_other_encoding();
     let hint = match error.hint {
-        Some(hint) if hint.contains("--encoding") => hint,
+        Some(hint) if may_have_other_encoding => hint,
         own => Vec::from_iter([own.as_deref(), way_out, Some(LINES_HINT)].into_iter().flatten())
             .join("; "),
     };

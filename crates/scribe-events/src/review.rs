@@ -3,7 +3,7 @@
 use std::fmt;
 
 use scribe_client::wire::{MEDIA_JSON, event_content_type};
-use scribe_convert::input::ENCODING_HINT;
+use scribe_convert::input::SHORT_ENCODING_HINT;
 use scribe_proof::readable;
 
 /// Characters of an event that a dry run shows.
@@ -72,8 +72,7 @@ impl ContentCounts {
         }
         if not_utf8 > 0 {
             let rule = format!("{not_utf8} events are not UTF-8; their bytes are stored");
-            let hint = ENCODING_HINT.split(';').next().unwrap_or_default();
-            warnings.push(InputWarning::new(rule).hint(hint));
+            warnings.push(InputWarning::new(rule).hint(SHORT_ENCODING_HINT));
         }
         warnings
     }

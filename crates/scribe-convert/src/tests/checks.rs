@@ -60,6 +60,7 @@ fn an_encoding_is_named_and_never_guessed() {
         let mut text = String::new();
         Text::open(bytes, name.parse().ok())?.read_to_string(&mut text).map(|_| text)
     };
+    assert!(csv(b"id\n\xe9\n").unwrap_err().may_have_other_encoding());
     assert!(csv(b"id\n\xe9\n").unwrap_err().hint.unwrap().contains("--encoding"));
     assert_eq!(read(b"caf\xe9 \x80", "windows-1252").unwrap(), "café €");
     assert_eq!(read(b"\xcc\xe8\xf0", "cp1251").unwrap(), "Мир");
@@ -68,6 +69,7 @@ fn an_encoding_is_named_and_never_guessed() {
     assert_eq!(read("\u{feff}café".as_bytes(), "latin-1").unwrap(), "café");
 
     let unmarked = utf16("id\né\n", u16::to_le_bytes);
+    assert!(csv(&unmarked).unwrap_err().may_have_other_encoding());
     assert!(csv(&unmarked).unwrap_err().hint.unwrap().contains("--encoding utf-16le"));
     assert_eq!(read(&unmarked, "utf-16le").unwrap(), "id\né\n");
 
