@@ -214,7 +214,7 @@ impl ServerCertVerifier for Trusted {
         match verified {
             // `openssl req -x509` marks its certificate as a CA's. The library refuses that after it has checked the dates.
             Err(rustls::Error::InvalidCertificate(CertificateError::Other(error)))
-                if format!("{error:?}").contains("CaUsedAsEndEntity")
+                if crate::tls::is_ca_used_as_server(&format!("{error:?}"))
                     && self.named.iter().any(|named| named.as_ref() == end_entity.as_ref()) =>
             {
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;

@@ -704,12 +704,10 @@ fn unreadable(what: std::fmt::Arguments<'_>, error: &dyn std::fmt::Display) -> E
 
 pub(crate) fn transport(error: &reqwest::Error) -> TransportError {
     if error.is_connect() || error.is_builder() {
-        let text = with_causes(error);
-        // Found by its text: reqwest does not expose the TLS library's error types.
-        match text.find("invalid peer certificate") {
-            Some(at) => TransportError::Certificate(text[at..].to_owned()),
+        match crate::tls::RejectedCertificate::behind(error) {
+            Some(rejected) => TransportError::Certificate(rejected.reason),
             None => TransportError::Connect(
-                text + &error.url().and_then(proxy_note).unwrap_or_default(),
+                with_causes(error) + &error.url().and_then(proxy_note).unwrap_or_default(),
             ),
         }
     } else {

@@ -76,8 +76,7 @@ impl TransportError {
     #[doc(hidden)]
     #[must_use]
     pub fn is_ca_certificate(&self) -> bool {
-        // reqwest passes on only the name of the TLS library's error, and not its type.
-        matches!(self, TransportError::Certificate(cause) if cause.contains("CaUsedAsEndEntity"))
+        matches!(self, TransportError::Certificate(cause) if crate::tls::is_ca_used_as_server(cause))
     }
 }
 

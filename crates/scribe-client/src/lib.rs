@@ -95,5 +95,5 @@ pub use client::fuzzing;
 pub use {
     address::{http_builder, is_local, trusting_pem},
     error::NEWER_HINT,
-    tls::{is_unknown_issuer, tls_provider},
+    tls::{RejectedCertificate, tls_provider},
 };

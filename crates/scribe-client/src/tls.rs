@@ -1,4 +1,4 @@
-//! The cryptography provider for TLS, and the causes of a failed handshake.
+//! The cryptography provider for TLS, and the reasons for which it rejects a certificate.
 
 use std::error::Error;
 use std::io;
@@ -13,16 +13,34 @@ pub fn tls_provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// Whether a request failed because no trusted CA has issued the server's certificate.
-pub fn is_unknown_issuer(error: &(dyn Error + 'static)) -> bool {
-    if let Some(rustls::Error::InvalidCertificate(problem)) = error.downcast_ref() {
-        return *problem == CertificateError::UnknownIssuer;
+/// A server's certificate that the client does not trust.
+#[derive(Debug)]
+pub struct RejectedCertificate {
+    /// The message of the TLS library.
+    pub reason: String,
+    /// Whether the only known fault is that none of the trusted CAs has issued it.
+    pub has_unknown_issuer: bool,
+}
+
+impl RejectedCertificate {
+    /// Searches the causes of a failed request. `None` if it failed for another reason.
+    pub fn behind(error: &(dyn Error + 'static)) -> Option<RejectedCertificate> {
+        if let Some(tls @ rustls::Error::InvalidCertificate(why)) = error.downcast_ref() {
+            let has_unknown_issuer = matches!(why, CertificateError::UnknownIssuer);
+            return Some(RejectedCertificate { reason: tls.to_string(), has_unknown_issuer });
+        }
+        // The `source` of an I/O error skips the error that it wraps.
+        match error.downcast_ref::<io::Error>() {
+            Some(wrapper) => RejectedCertificate::behind(wrapper.get_ref()?),
+            None => RejectedCertificate::behind(error.source()?),
+        }
     }
-    // The `source` of an I/O error skips the error that it wraps.
-    match error.downcast_ref::<io::Error>() {
-        Some(error) => error.get_ref().is_some_and(|inner| is_unknown_issuer(inner)),
-        None => error.source().is_some_and(is_unknown_issuer),
-    }
+}
+
+/// Whether the TLS library's reason is that a server presented a CA's certificate as its own, as one from
+/// `openssl req -x509` is. The library has no variant for this, and the type of the inner error is not part of its interface.
+pub(crate) fn is_ca_used_as_server(reason: &str) -> bool {
+    reason.contains("CaUsedAsEndEntity")
 }
 
 #[cfg(test)]
@@ -34,13 +52,17 @@ mod tests {
     struct ConnectError(#[source] io::Error);
 
     #[test]
-    fn unknown_issuer_is_found_inside_nested_errors() {
-        let nested = |problem| {
-            let handshake = io::Error::other(rustls::Error::InvalidCertificate(problem));
-            ConnectError(io::Error::other(handshake))
+    fn a_rejected_certificate_is_found_inside_nested_io_errors() {
+        let behind = |tls: rustls::Error| {
+            let handshake = io::Error::new(io::ErrorKind::InvalidData, tls);
+            RejectedCertificate::behind(&ConnectError(io::Error::other(handshake)))
         };
-        assert!(is_unknown_issuer(&nested(CertificateError::UnknownIssuer)));
-        assert!(!is_unknown_issuer(&nested(CertificateError::Expired)));
-        assert!(!is_unknown_issuer(&ConnectError(io::Error::other("UnknownIssuer"))));
+        let unknown = behind(CertificateError::UnknownIssuer.into()).unwrap();
+        assert!(unknown.has_unknown_issuer);
+        assert_eq!(unknown.reason, "invalid peer certificate: UnknownIssuer");
+        assert!(!behind(CertificateError::Expired.into()).unwrap().has_unknown_issuer);
+        assert!(behind(rustls::Error::DecryptError).is_none());
+        let only_text = ConnectError(io::Error::other(unknown.reason));
+        assert!(RejectedCertificate::behind(&only_text).is_none());
     }
 }

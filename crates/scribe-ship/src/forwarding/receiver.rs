@@ -8,6 +8,7 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use reqwest::Url;
+use scribe_client::RejectedCertificate;
 use scribe_client::wire::{HexHash, MEDIA_JSON, MEDIA_NDJSON};
 use scribe_proof::hash::sha256;
 
@@ -115,8 +116,8 @@ impl Receiver {
             let cause = format!("{}: {}", self.origin(), causes_of(&error));
             if !error.is_connect() {
                 Rejection::Unanswered(cause, Duration::ZERO)
-            } else if cause.contains("invalid peer certificate") {
-                let remedy = match self.has_ca || !cause.contains("UnknownIssuer") {
+            } else if let Some(rejected) = RejectedCertificate::behind(&error) {
+                let remedy = match self.has_ca || !rejected.has_unknown_issuer {
                     true => {
                         "the receiver needs a valid X.509 version 3 certificate for its host name, from a trusted CA (docs/forwarding.md)"
                     }

@@ -55,7 +55,8 @@ impl From<reqwest::Error> for FetchError {
         let causes = std::iter::successors(error.source(), |cause| (*cause).source());
         let text =
             format!("{error}{}", String::from_iter(causes.map(|cause| format!(": {cause}"))));
-        let hint = if scribe_client::is_unknown_issuer(&error) {
+        let rejected = scribe_client::RejectedCertificate::behind(&error);
+        let hint = if rejected.is_some_and(|certificate| certificate.has_unknown_issuer) {
             "; `ca_file` names a private CA"
         } else {
             ""
