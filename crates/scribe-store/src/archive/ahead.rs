@@ -55,10 +55,10 @@ impl<T: Send + 'static> ReadAhead<T> {
             self.under_way.push_back((bytes, AbortOnDropHandle::new(task::spawn(request))));
         }
         let Some((_, oldest)) = self.under_way.pop_front() else { return Ok(None) };
-        oldest.await.map(Some).map_err(|error| BucketError {
-            message: format!("a request to the archive stopped: {error}"),
-            hint: None,
-        })
+        oldest
+            .await
+            .map(Some)
+            .map_err(|error| BucketError::new(format!("a request to the archive stopped: {error}")))
     }
 }
 

@@ -148,17 +148,54 @@ pub struct BucketError {
     pub message: String,
     /// The next step for the operator.
     pub hint: Option<&'static str>,
+    kind: BucketErrorKind,
+}
+
+/// The causes of a [`BucketError`] that callers distinguish.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum BucketErrorKind {
+    /// An encrypted or compressed object is damaged. The store itself works.
+    Damaged,
+    /// A key that is needed to read an encrypted archive is missing.
+    MissingKey,
+    /// The store did not accept the credentials, or none were found.
+    Credentials,
+    /// Any other cause.
+    Other,
 }
 
 impl BucketError {
+    /// An error of no particular kind, without a hint.
+    pub fn new(message: String) -> BucketError {
+        BucketError { message, hint: None, kind: BucketErrorKind::Other }
+    }
+
+    fn damaged(message: String) -> BucketError {
+        BucketError::new(message).with_hint(DAMAGED_HINT).of_kind(BucketErrorKind::Damaged)
+    }
+
+    fn missing_key(message: String) -> BucketError {
+        BucketError::new(message).with_hint(KEY_HINT).of_kind(BucketErrorKind::MissingKey)
+    }
+
+    /// The same error with this hint.
+    #[must_use]
+    pub fn with_hint(self, hint: &'static str) -> BucketError {
+        BucketError { hint: Some(hint), ..self }
+    }
+
+    fn of_kind(self, kind: BucketErrorKind) -> BucketError {
+        BucketError { kind, ..self }
+    }
+
     /// Whether an encrypted or packed object is damaged. The store itself works then.
     pub fn is_damage(&self) -> bool {
-        self.hint == Some(DAMAGED_HINT)
+        self.kind == BucketErrorKind::Damaged
     }
 
     /// Whether a key of an encrypted archive is missing.
     pub fn lacks_key(&self) -> bool {
-        self.hint == Some(KEY_HINT)
+        self.kind == BucketErrorKind::MissingKey
     }
 }
 
@@ -192,9 +229,9 @@ impl Bucket {
     /// # Errors
     /// A URL of another form, or settings that do not fit together.
     pub fn open(url: &str, endpoint: Option<&str>, world: &World) -> Result<Self, BucketError> {
-        let wrong = |reason: &str| BucketError {
-            message: format!("an archive is a URL, found `{url}`: {reason}"),
-            hint: Some("such as s3://BUCKET/FOLDER, gs://…, az://… or file:///FOLDER"),
+        let wrong = |reason: &str| {
+            BucketError::new(format!("an archive is a URL, found `{url}`: {reason}"))
+                .with_hint("such as s3://BUCKET/FOLDER, gs://…, az://… or file:///FOLDER")
         };
         if url.len() > limits::ARCHIVE_URL_LENGTH_MAX {
             let (found, allowed) = (url.len(), limits::ARCHIVE_URL_LENGTH_MAX);
@@ -222,9 +259,8 @@ impl Bucket {
         if !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte)) {
             return Err(wrong("a bucket's name has letters, digits, `-`, `.` and `_`"));
         }
-        let refused = |error: Error| BucketError {
-            message: format!("the archive `{url}` cannot be used: {}", reason_of(&error)),
-            hint: None,
+        let refused = |error: Error| {
+            BucketError::new(format!("the archive `{url}` cannot be used: {}", reason_of(&error)))
         };
         let mut prefix =
             Path::parse(folder.trim_matches('/')).map_err(|error| wrong(&error.to_string()))?;
@@ -321,10 +357,11 @@ impl Bucket {
         let found = blocking::io(move || std::fs::metadata(folder.join("."))).await;
         found.map(drop).map_err(|error| {
             self.stats.failures.fetch_add(1, Relaxed);
-            BucketError {
-                message: format!("the folder of the archive {} cannot be used: {error}", self.url),
-                hint: Some("mount the share, or create the folder"),
-            }
+            BucketError::new(format!(
+                "the folder of the archive {} cannot be used: {error}",
+                self.url
+            ))
+            .with_hint("mount the share, or create the folder")
         })
     }
 
@@ -426,10 +463,10 @@ impl Bucket {
             let failed = self.failed("replace", name, &error);
             let hint = match error {
                 Error::Precondition { .. } => "the object was replaced meanwhile: the next attempt reads it again",
-                _ if self.folder.is_none() && (!is_refused || failed.hint == Some(CREDENTIALS)) => return failed,
+                _ if self.folder.is_none() && (!is_refused || failed.kind == BucketErrorKind::Credentials) => return failed,
                 _ => "an erasure needs the right to overwrite `log/`; or run `scribe archive erase URL` with other credentials",
             };
-            BucketError { hint: Some(hint), ..failed }
+            failed.with_hint(hint)
         })?;
         Ok(self.may_keep(put.version.as_deref()))
     }
@@ -626,8 +663,11 @@ impl Bucket {
     fn failed(&self, what: &str, name: &str, error: &Error) -> BucketError {
         self.stats.failures.fetch_add(1, Relaxed);
         let reason = reason_of(error);
-        let hint = HINTS.iter().find(|(word, _)| reason.contains(word)).map(|(_, hint)| *hint);
-        BucketError { message: format!("cannot {what} `{name}` in {}: {reason}", self.url), hint }
+        let failed = BucketError::new(format!("cannot {what} `{name}` in {}: {reason}", self.url));
+        match REASONS.iter().find(|(word, ..)| reason.contains(word)) {
+            Some(&(_, kind, hint)) => failed.with_hint(hint).of_kind(kind),
+            None => failed,
+        }
     }
 
     /// The same place, with the setting `archive_pack`.
@@ -652,31 +692,45 @@ async fn compute<T: Send + 'static>(
     if bytes <= limits::ARCHIVE_STEP_LENGTH || cfg!(feature = "simulation") {
         return Ok(work());
     }
-    let stopped = |error| BucketError {
-        message: format!("the work on an object stopped: {error}"),
-        hint: None,
-    };
+    let stopped = |error| BucketError::new(format!("the work on an object stopped: {error}"));
     blocking::run(work).await.map_err(stopped)
 }
 
-/// What to do, by a word in the store's answer.
-const HINTS: [(&str, &str); 12] = [
+/// The cause and what to do, by a word in the store's answer. The library passes on only the text of that answer.
+const REASONS: [(&str, BucketErrorKind, &str); 12] = [
     (
         "InvalidObjectState",
+        BucketErrorKind::Other,
         "the object is in cold storage: have the store bring it back, and turn off the lifecycle rule",
     ),
-    ("RequestTimeTooSkewed", "set this machine's clock: the store allows 15 minutes of difference"),
-    ("InvalidAccessKeyId", CREDENTIALS),
-    ("SignatureDoesNotMatch", CREDENTIALS),
-    ("ExpiredToken", CREDENTIALS),
+    (
+        "RequestTimeTooSkewed",
+        BucketErrorKind::Other,
+        "set this machine's clock: the store allows 15 minutes of difference",
+    ),
+    ("InvalidAccessKeyId", BucketErrorKind::Credentials, CREDENTIALS),
+    ("SignatureDoesNotMatch", BucketErrorKind::Credentials, CREDENTIALS),
+    ("ExpiredToken", BucketErrorKind::Credentials, CREDENTIALS),
     // Where the library looks for a role when there are no credentials.
-    ("169.254.169.254", CREDENTIALS),
-    ("metadata.google.internal", CREDENTIALS),
-    ("NoSuchBucket", "create the bucket: the first part of the URL names it"),
-    ("AccessDenied", "the archive needs the rights to read, list and put (docs/archive.md)"),
-    ("PermanentRedirect", REGION),
-    ("AuthorizationHeaderMalformed", REGION),
-    ("error sending request", "archive_endpoint names the address of a store that is not Amazon's"),
+    ("169.254.169.254", BucketErrorKind::Credentials, CREDENTIALS),
+    ("metadata.google.internal", BucketErrorKind::Credentials, CREDENTIALS),
+    (
+        "NoSuchBucket",
+        BucketErrorKind::Other,
+        "create the bucket: the first part of the URL names it",
+    ),
+    (
+        "AccessDenied",
+        BucketErrorKind::Other,
+        "the archive needs the rights to read, list and put (docs/archive.md)",
+    ),
+    ("PermanentRedirect", BucketErrorKind::Other, REGION),
+    ("AuthorizationHeaderMalformed", BucketErrorKind::Other, REGION),
+    (
+        "error sending request",
+        BucketErrorKind::Other,
+        "archive_endpoint names the address of a store that is not Amazon's",
+    ),
 ];
 const CREDENTIALS: &str = "credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (or those of the provider), \
                            or from the machine's role";

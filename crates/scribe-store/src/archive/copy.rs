@@ -283,7 +283,7 @@ async fn copy_piece(
         return Ok(true);
     }
     let message = format!("{} gives other bytes back for `{name}`", to.url());
-    Err(BucketError { message, hint: None }.into())
+    Err(BucketError::new(message).into())
 }
 
 async fn copy_tiles(

@@ -83,6 +83,5 @@ fn remove_leftovers(folder: &Path) -> io::Result<()> {
 }
 
 fn stopped(place: Place, reason: &dyn std::fmt::Display) -> FetchError {
-    BucketError { message: format!("cannot erase in `{}`: {reason}", place.name()), hint: None }
-        .into()
+    BucketError::new(format!("cannot erase in `{}`: {reason}", place.name())).into()
 }

@@ -233,14 +233,12 @@ async fn list_to_end(bucket: &Bucket, segment: u32) -> Result<Vec<(Place, u64)>,
         // It may even have finished the last segment between the two probes.
         more.retain(|(place, _)| last.is_none_or(|(last, _)| last < *place));
         if more.last().is_none_or(|(place, _)| *place < next) {
-            return Err(BucketError {
-                message: format!(
-                    "the list of {} ends before `{}`, which exists",
-                    bucket.url(),
-                    next.name()
-                ),
-                hint: Some("the store has answered with a part of the list: try again"),
-            });
+            return Err(BucketError::new(format!(
+                "the list of {} ends before `{}`, which exists",
+                bucket.url(),
+                next.name()
+            ))
+            .with_hint("the store has answered with a part of the list: try again"));
         }
         pieces.extend(more);
     }

@@ -323,7 +323,7 @@ impl Remote {
     async fn expect_owner(&self, segment: &SealedSegment) -> Result<(), FetchError> {
         if self.bucket.owner().await?.is_none_or(|owner| owner.cluster_id != segment.cluster_id) {
             let message = format!("{} is not this ledger's archive now", self.bucket.url());
-            return Err(BucketError { message, hint: None }.into());
+            return Err(BucketError::new(message).into());
         }
         Ok(())
     }

@@ -205,12 +205,11 @@ impl<S: Source> Uploader<S> {
                 self.unchecked.push_back(piece);
             }
             (Some(piece), Some(refused)) => {
-                let absent = refused.err().unwrap_or_else(|| BucketError {
-                    message: format!(
+                let absent = refused.err().unwrap_or_else(|| {
+                    BucketError::new(format!(
                         "the store says that `{}` exists, and does not have it",
                         piece.from.place.name()
-                    ),
-                    hint: None,
+                    ))
                 });
                 match self.compare().await {
                     Ok(true) => {}

@@ -298,6 +298,5 @@ impl Walk {
 }
 
 pub(super) fn stopped(reason: &dyn std::fmt::Display) -> FetchError {
-    BucketError { message: format!("the reading of the archive stopped: {reason}"), hint: None }
-        .into()
+    BucketError::new(format!("the reading of the archive stopped: {reason}")).into()
 }

@@ -41,7 +41,7 @@ impl Duty<Archiving> for ChooseKey {
             let error = match error {
                 KeyChoiceError::NoCommonKey(message) => {
                     pause = RETRY_PAUSE;
-                    BucketError { message, hint: Some(SAME_HINT) }
+                    BucketError::new(message).with_hint(SAME_HINT)
                 }
                 KeyChoiceError::Bucket(error) => error,
             };
@@ -89,7 +89,7 @@ impl Archiving {
             // First: a key that is set for a plain archive by mistake must not raise the level.
             bucket.owner().await?;
             let raised = self.members.require_level(Feature::ARCHIVE_ENCRYPTION).await;
-            raised.map_err(|error| BucketError { message: error.to_string(), hint: None })?;
+            raised.map_err(|error| BucketError::new(error.to_string()))?;
         }
         let members: Vec<_> = self.members.cluster_status().await.iter().map(ids_of).collect();
         let all_have_first =

@@ -327,7 +327,7 @@ impl Erasing {
         let erase =
             async move { erase_segment(&bucket, previous.as_ref(), cluster_id, &leader).await };
         archive.background.run(erase).await.map_err(text)?.map_err(|error| match error {
-            FetchError::Bucket(BucketError { message, hint: Some(hint) }) => {
+            FetchError::Bucket(BucketError { message, hint: Some(hint), .. }) => {
                 format!("{message}; {hint}")
             }
             error => error.to_string(),

@@ -65,7 +65,7 @@ pub(super) async fn find(
         done += bytes.len() as u64;
         let store = store.clone();
         let scanned = blocking::io(move || later.piece(&store, place, &bytes)).await;
-        later = scanned.map_err(|error| BucketError { message: error.to_string(), hint: None })?;
+        later = scanned.map_err(|error| BucketError::new(error.to_string()))?;
         progress(done, total);
     }
     Ok(later)

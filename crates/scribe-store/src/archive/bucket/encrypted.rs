@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::{Bucket, BucketError, DAMAGED_HINT, Form, KEY_HINT, compute};
+use super::{Bucket, BucketError, Form, compute};
 use crate::archive::cipher::{self, CHUNK_LENGTH, MessageKey, SEALED_CHUNK_LENGTH};
 use crate::archive::cursor::Place;
 use crate::archive::keyring::{HEAD_LENGTH, Head, KeyId, Keyring, Locked, show_ids};
@@ -115,20 +115,24 @@ impl Bucket {
 
     /// Refuses an archive that does not fit this bucket's keys.
     pub(super) fn accept(&self, form: Form) -> Result<(), BucketError> {
-        let (rule, hint) = match (form, &self.keys) {
-            (Form::Plain, Some(_)) => (
-                "is not encrypted, and `archive_key_file` is set",
-                "remove the setting, or encrypt the archive with `scribe archive copy` (docs/archive.md)",
-            ),
-            (Form::Encrypted(_), None) => {
-                ("is encrypted, and the setting `archive_key_file` is missing", KEY_HINT)
+        match (form, &self.keys) {
+            (Form::Plain, Some(_)) => {
+                let message = format!(
+                    "the archive {} is not encrypted, and `archive_key_file` is set",
+                    self.url
+                );
+                let hint = "remove the setting, or encrypt the archive with `scribe archive copy` (docs/archive.md)";
+                Err(BucketError::new(message).with_hint(hint))
             }
+            (Form::Encrypted(_), None) => Err(BucketError::missing_key(format!(
+                "the archive {} is encrypted, and the setting `archive_key_file` is missing",
+                self.url
+            ))),
             _ => {
                 self.known.form.lock().get_or_insert(form);
-                return Ok(());
+                Ok(())
             }
-        };
-        Err(BucketError { message: format!("the archive {} {rule}", self.url), hint: Some(hint) })
+        }
     }
 
     /// From now on, new objects are this ledger's.
@@ -175,10 +179,7 @@ impl Bucket {
     ) -> Result<Bytes, BucketError> {
         let Some(keys) = self.keys_for(name).await?.cloned() else { return Ok(plain) };
         let Some(Form::Encrypted(cluster_id)) = self.form().await? else {
-            return Err(BucketError {
-                message: format!("{} holds no archive", self.url),
-                hint: None,
-            });
+            return Err(BucketError::new(format!("{} holds no archive", self.url)));
         };
         let (name, known) = (name.to_owned(), Arc::clone(&self.known));
         compute(plain.len(), move || {
@@ -228,14 +229,11 @@ impl Bucket {
                 Ok((key, head.key_id))
             }
             Err(Locked::Damaged) => Err(self.damaged(name)),
-            Err(Locked::NeedsKey(id)) => Err(BucketError {
-                message: format!(
-                    "`{name}` in {} needs the key {id}, `archive_key_file` has {}",
-                    self.url,
-                    show_ids(keys.ids())
-                ),
-                hint: Some(KEY_HINT),
-            }),
+            Err(Locked::NeedsKey(id)) => Err(BucketError::missing_key(format!(
+                "`{name}` in {} needs the key {id}, `archive_key_file` has {}",
+                self.url,
+                show_ids(keys.ids())
+            ))),
         }
     }
 
@@ -244,7 +242,7 @@ impl Bucket {
             "the archive is damaged: `{name}` in {} is changed, cut, or a copy of another object",
             self.url
         );
-        BucketError { message, hint: Some(DAMAGED_HINT) }
+        BucketError::damaged(message)
     }
 }
 

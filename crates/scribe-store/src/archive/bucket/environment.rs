@@ -21,12 +21,10 @@ pub(super) fn settings<K: FromStr>(
             false => letter.is_control() && !value.starts_with('{'),
         };
         if let Some(letter) = value.chars().find(|letter| is_wrong(*letter)) {
-            return Err(BucketError {
-                message: format!(
-                    "{name} must be one value, found the character {letter:?} inside it"
-                ),
-                hint: Some("look at the file or the secret that sets this variable"),
-            });
+            return Err(BucketError::new(format!(
+                "{name} must be one value, found the character {letter:?} inside it"
+            ))
+            .with_hint("look at the file or the secret that sets this variable"));
         }
         settings.push((key, value.to_owned()));
     }
@@ -41,12 +39,10 @@ pub(super) fn variables() -> impl Iterator<Item = (String, String)> {
 pub(super) fn expect_url(endpoint: &str) -> Result<(), BucketError> {
     match endpoint.parse::<http::Uri>().as_ref().map(http::Uri::scheme_str) {
         Ok(Some("http" | "https")) if endpoint.parse::<reqwest::Url>().is_ok() => Ok(()),
-        _ => Err(BucketError {
-            message: format!(
-                "the archive's endpoint must be a URL with http:// or https://, found `{endpoint}`"
-            ),
-            hint: Some("set archive_endpoint to a URL such as https://s3.example.com"),
-        }),
+        _ => Err(BucketError::new(format!(
+            "the archive's endpoint must be a URL with http:// or https://, found `{endpoint}`"
+        ))
+        .with_hint("set archive_endpoint to a URL such as https://s3.example.com")),
     }
 }
 

@@ -87,13 +87,15 @@ impl Bucket {
             return Ok(None);
         };
         let level = FormatLevel::of_version(Owner::version(&text).unwrap_or(1));
-        let level = level.map_err(|newer| BucketError {
-            message: format!("the archive {} {newer}", self.url),
-            hint: Some(NEWER_HINT),
+        let level = level.map_err(|newer| {
+            BucketError::new(format!("the archive {} {newer}", self.url)).with_hint(NEWER_HINT)
         })?;
-        let (owner, form) = Owner::parse(&text).ok_or_else(|| BucketError {
-            message: format!("`{OWNER_NAME}` in {} is not the archive of a ledger", self.url),
-            hint: Some("choose a folder of its own"),
+        let (owner, form) = Owner::parse(&text).ok_or_else(|| {
+            BucketError::new(format!(
+                "`{OWNER_NAME}` in {} is not the archive of a ledger",
+                self.url
+            ))
+            .with_hint("choose a folder of its own")
         })?;
         Ok(Some((owner, level, form)))
     }
@@ -110,13 +112,11 @@ impl Bucket {
         let found = self.owner_and_level().await?;
         let described = match &found {
             Some((found, _)) if found.cluster_id != owner.cluster_id => {
-                return Err(BucketError {
-                    message: format!(
-                        "{} is the archive of another ledger, `{}`",
-                        self.url, found.origin
-                    ),
-                    hint: Some("each ledger has a folder of its own"),
-                });
+                return Err(BucketError::new(format!(
+                    "{} is the archive of another ledger, `{}`",
+                    self.url, found.origin
+                ))
+                .with_hint("each ledger has a folder of its own"));
             }
             // The same bytes again: they change nothing if the store ignores the condition.
             Some((found, level)) => found.to_text(*level, encrypted).into(),
@@ -152,16 +152,14 @@ impl Bucket {
         if !self.create(name, bytes).await? {
             return Ok(());
         }
-        Err(BucketError {
-            message: format!(
-                "{} cannot hold an archive: the store replaces an object when it is asked to create it (it ignores \
-                 If-None-Match), so two nodes could overwrite each other",
-                self.url
-            ),
-            hint: Some(
-                "docs/archive.md lists stores that work; Ceph ignores it in buckets with versions",
-            ),
-        })
+        let message = format!(
+            "{} cannot hold an archive: the store replaces an object when it is asked to create it (it ignores \
+             If-None-Match), so two nodes could overwrite each other",
+            self.url
+        );
+        let hint =
+            "docs/archive.md lists stores that work; Ceph ignores it in buckets with versions";
+        Err(BucketError::new(message).with_hint(hint))
     }
 
     /// The format level that the archive names.

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 
-use super::{Bucket, BucketError, DAMAGED_HINT, PADDING, Rewritable, compute};
+use super::{Bucket, BucketError, PADDING, Rewritable, compute};
 use crate::archive::cursor::Place;
 use crate::archive::keyring::KeyId;
 use crate::limits;
@@ -52,10 +52,7 @@ impl Bucket {
                 let saves = saves_enough(bytes.len() as u64, packed.len() as u64);
                 std::io::Result::Ok(if saves { packed.into() } else { bytes })
             });
-            let failed = |error| BucketError {
-                message: format!("cannot pack `{name}`: {error}"),
-                hint: None,
-            };
+            let failed = |error| BucketError::new(format!("cannot pack `{name}`: {error}"));
             bytes = packed.await?.map_err(failed)?;
         }
         self.encrypted(name, bytes, old.and_then(|old| old.key_id)).await
@@ -101,6 +98,6 @@ impl Bucket {
 
     pub(super) fn badly_packed(&self, name: &str, error: &PackError) -> BucketError {
         let message = format!("the archive is damaged: `{name}` in {}: {error}", self.url);
-        BucketError { message, hint: Some(DAMAGED_HINT) }
+        BucketError::damaged(message)
     }
 }

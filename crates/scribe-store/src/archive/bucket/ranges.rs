@@ -201,7 +201,7 @@ impl Bucket {
                     "`{name}` in {} was replaced during each of {ATTEMPTS} reads",
                     self.url
                 );
-                Err(Miss::Stale(BucketError { message, hint: None }))
+                Err(Miss::Stale(BucketError::new(message)))
             }
             Err(Error::NotFound { .. }) => Err(Miss::Absent),
             // The range may lie after the end of a new version.
