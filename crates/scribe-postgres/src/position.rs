@@ -105,6 +105,35 @@ pub struct Finding {
     /// An operator's own work explains it, such as a restore or a dropped table. Else someone may have hidden a change.
     #[serde(default)]
     pub needs_decision: bool,
+    /// Set if a change of the table in the catalog has caused it. `None` in a finding that was read from the ledger.
+    #[serde(skip)]
+    pub(crate) table_change: Option<TableChange>,
+}
+
+/// A change of a followed table that causes a [`Finding`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TableChange {
+    Dropped,
+    Unpublished,
+    /// It has left the publication and returned, or its filter has changed.
+    Republished,
+    /// It no longer sends the old row with an update or delete.
+    NoOldRows,
+}
+
+impl TableChange {
+    pub(crate) fn message(self) -> &'static str {
+        match self {
+            TableChange::Dropped => "the table was dropped",
+            TableChange::Unpublished => "the table was taken out of the publication",
+            TableChange::Republished => {
+                "the table was out of the publication, or filtered; changes may be missing"
+            }
+            TableChange::NoOldRows => {
+                "REPLICA IDENTITY is no longer FULL; old rows cannot be checked"
+            }
+        }
+    }
 }
 
 impl Finding {
@@ -114,6 +143,7 @@ impl Finding {
             about: about.to_owned(),
             message: message.into(),
             needs_decision: false,
+            table_change: None,
         }
     }
 

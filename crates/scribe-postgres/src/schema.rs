@@ -23,12 +23,7 @@ pub(crate) use self::secrets::check_pattern;
 use crate::database::catalog::{Catalog, Facts, Found, Publication, Watched};
 use crate::lsn::Lsn;
 use crate::name::Name;
-use crate::position::Finding;
-
-/// The messages of two findings.
-pub(crate) const DROPPED: &str = "the table was dropped";
-const REPUBLISHED: &str =
-    "the table was out of the publication, or filtered; changes may be missing";
+use crate::position::{Finding, TableChange};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schema {
@@ -296,14 +291,14 @@ impl Schema {
         for table in self.tables.iter_mut().filter(|table| !table.is_dropped) {
             let oid = table.catalog.oid;
             let found = catalog.table_or_partition(oid);
-            let messages = match found {
+            let changes = match found {
                 Some(found) if declined.contains(&oid) => {
                     let facts = Facts { stamp: None, ..found.facts.clone() };
                     table.is_copied = false;
                     table.update(&Found { facts, ..found.clone() }, &self.exclude)
                 }
                 Some(found) => table.update(found, &self.exclude),
-                None => Vec::from_iter(table.is_published().then_some(DROPPED)),
+                None => Vec::from_iter(table.is_published().then_some(TableChange::Dropped)),
             };
             if catalog.table(oid).is_none() {
                 absorbed.extend(
@@ -312,10 +307,11 @@ impl Schema {
                 table.work.is_retired = found.is_some() || !table.is_published();
                 (table.is_dropped, table.catalog.stamp) = (true, None);
             }
-            for message in messages {
+            for change in changes {
                 findings.push(Finding {
-                    needs_decision: message != REPUBLISHED,
-                    ..about_table(&table.folder, message)
+                    needs_decision: change != TableChange::Republished,
+                    table_change: Some(change),
+                    ..about_table(&table.folder, change.message())
                 });
             }
         }
@@ -390,7 +386,7 @@ impl Table {
             && (self.wants_reading() || self.has_new_key() || self.is_repartitioned())
     }
 
-    fn update(&mut self, found: &Found, exclude: &BTreeSet<String>) -> Vec<&'static str> {
+    fn update(&mut self, found: &Found, exclude: &BTreeSet<String>) -> Vec<TableChange> {
         let new = Facts { primary_key: found.key_after(&self.key), ..found.facts.clone() };
         // The stream may have put rows at a key that is neither the former nor the newest.
         self.work.moves |= self.has_new_key() && self.catalog.primary_key != new.primary_key;
@@ -408,15 +404,9 @@ impl Table {
         self.work.column_stamp.clone_from(&found.column_stamp);
         let old = &self.catalog;
         let changes = [
-            (
-                old.stamp.is_some() && new.stamp.is_none(),
-                "the table was taken out of the publication",
-            ),
-            (new.stamp.is_some() && old.stamp != new.stamp, REPUBLISHED),
-            (
-                old.sends_old_rows && !new.sends_old_rows,
-                "REPLICA IDENTITY is no longer FULL; old rows cannot be checked",
-            ),
+            (old.stamp.is_some() && new.stamp.is_none(), TableChange::Unpublished),
+            (new.stamp.is_some() && old.stamp != new.stamp, TableChange::Republished),
+            (old.sends_old_rows && !new.sends_old_rows, TableChange::NoOldRows),
         ];
         let is_new = old.oid == 0;
         if !is_new && old.full_name() != new.full_name() {
@@ -438,7 +428,7 @@ impl Table {
         changes
             .into_iter()
             .filter(|(is_so, _)| *is_so && !is_new)
-            .map(|(_, message)| message)
+            .map(|(_, change)| change)
             .collect()
     }
 

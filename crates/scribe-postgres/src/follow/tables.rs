@@ -17,9 +17,9 @@ use crate::database::snapshot::{Snapshot, give_way};
 use crate::error::Result;
 use crate::ledger::{Keys, may_have_erasures};
 use crate::lsn::Lsn;
-use crate::position::{Commit, Finding, GIVE_UP};
+use crate::position::{Commit, Finding, GIVE_UP, TableChange};
 use crate::row::{Cell, Layout};
-use crate::schema::{DROPPED, Schema, Sent, Table, Unfollowed};
+use crate::schema::{Schema, Sent, Table, Unfollowed};
 
 /// The schema is written whole. So the tables that are copied within this time share one version of it.
 const GROUP: Duration = Duration::from_secs(30);
@@ -231,7 +231,9 @@ impl<'a> Tables<'a> {
         let mut schema = self.schema.clone();
         let mut findings = schema.merge(&catalog, self.follower.name);
         for at in (0..findings.len()).rev() {
-            if findings[at].message == DROPPED && self.is_gone(&findings[at].about, &schema) {
+            if findings[at].table_change == Some(TableChange::Dropped)
+                && self.is_gone(&findings[at].about, &schema)
+            {
                 let key = findings.remove(at).about;
                 let has_rows = self.has_rows(&key).await?;
                 let is_it = |table: &&mut Table| self.key(table) == key;
@@ -284,7 +286,7 @@ impl<'a> Tables<'a> {
         while let Some(at) = self.schema.tables.iter().position(|table| table.work.checks_drop) {
             let key = self.key(&self.schema.tables[at]);
             let was_empty = self.is_gone(&key, &self.schema) && !self.has_rows(&key).await?;
-            let finding = (!was_empty).then(|| table_finding(&key, DROPPED));
+            let finding = (!was_empty).then(|| table_finding(&key, TableChange::Dropped.message()));
             self.edit(finding, writer, |tables| tables[at].work.checks_drop = false).await?;
         }
         Ok(())
