@@ -153,7 +153,7 @@ impl Report {
 
     fn own_sentences(&self, lister: &str) -> Vec<String> {
         if self.is_empty {
-            let (prefix, place) = (&self.prefix, self.place());
+            let (prefix, place) = (&self.prefix, self.place("to"));
             let slash = match prefix.is_empty() || prefix.ends_with('/') {
                 true => "",
                 false => " Add a trailing / to include the keys under it.",
@@ -174,18 +174,18 @@ impl Report {
         all
     }
 
-    fn place(&self) -> String {
+    /// `preposition` is used if the query is about a single key.
+    fn place(&self, preposition: &str) -> String {
         match self.prefix.as_str() {
             "" => "in the ledger".into(),
             name if name.ends_with('/') => format!("under {}", show_key(name.as_bytes())),
-            key => format!("to {}", show_key(key.as_bytes())),
+            key => format!("{preposition} {}", show_key(key.as_bytes())),
         }
     }
 
     fn results(&self) -> String {
         let Report { query, tally, .. } = self;
-        let (place, one) = (self.place(), tally.results == 1);
-        let place = place.strip_prefix("to ").map_or(place.clone(), |key| format!("in {key}"));
+        let (place, one) = (self.place("in"), tally.results == 1);
         let mut text = format!("{} {place}", counted(tally.results, "event"));
         if !query.filter.is_empty() {
             let verb = if one { "matches" } else { "match" };
