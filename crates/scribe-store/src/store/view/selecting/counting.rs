@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use scribe_proof::query::ColumnJudge;
 
-use super::columns::evaluate::{Evaluation, Question, UncountedVersion};
+use super::columns::evaluate::{Decision, Evaluation, Question, UncountedVersion};
 use super::columns::inventory::ColumnState;
 use super::page::{
     BATCH_MAX, Candidate, ColumnsDisagree, PageReader, Selection, Used, VisitProgress, Visitor,
@@ -104,7 +104,7 @@ impl<'a> ColumnCounter<'a> {
             store.0.summaries.inventory.lock().forget(segment.number);
             return Ok(None);
         };
-        let Some(mut evaluation) =
+        let Some(evaluation) =
             file.with_columns(|columns| Evaluation::new(columns, &question, &mut self.judge))
         else {
             if self.store.may_have_columns(segment.number)
@@ -114,7 +114,8 @@ impl<'a> ColumnCounter<'a> {
             }
             return Ok(None);
         };
-        let mut uncounted = evaluation.decide();
+        let versions = evaluation.own_rows;
+        let Decision { mut uncounted, countable } = evaluation.decide();
         if !is_mask_known.get() {
             return Ok(None);
         }
@@ -135,8 +136,7 @@ impl<'a> ColumnCounter<'a> {
             Some(last) => leaves.start..last + 1,
             None => leaves,
         };
-        let versions = evaluation.own_rows;
-        let goes_on = visitor.add_counts(evaluation.count(passed.clone()));
+        let goes_on = visitor.add_counts(countable.count(passed.clone()));
         let used = visited.used.with_unread(versions);
         Ok(Some(SegmentProgress {
             leaves: passed,

@@ -21,6 +21,8 @@ const SKIPPED: u32 = 0;
 const ERASED: u32 = 1;
 const UNKNOWN: u32 = 2;
 const FIRST_CLASS: u32 = 3;
+/// The position among the verdicts that belongs to the class [`SKIPPED`], and so never has one.
+const NOT_COUNTED: u32 = 0;
 /// Stand for no time, for no value of the field `count_by`, and for several values or one that is not known.
 const NO_TIME: u64 = u64::MAX;
 const NO_GROUP: u32 = u32::MAX;
@@ -182,15 +184,53 @@ pub(crate) struct Evaluation<'a> {
     stream_of: Vec<u16>,
     keys: Dictionary,
     key_of: Vec<u32>,
-    ledger_ms: Vec<u64>,
-    event_ms: Vec<u64>,
+    times: SegmentTimes,
     groups: Vec<String>,
     group_of: Vec<u32>,
     noted_rows: Vec<u32>,
-    /// By class and time class.
-    verdicts: Vec<Option<Verdict>>,
     /// The number of rows under the query's keys.
     pub(crate) own_rows: u64,
+}
+
+/// The times of each row.
+struct SegmentTimes {
+    ledger_ms: Vec<u64>,
+    /// Empty if the query has no time field.
+    event_ms: Vec<u64>,
+}
+
+impl SegmentTimes {
+    #[inline]
+    fn of(&self, row: usize) -> RowTimes {
+        RowTimes {
+            ledger_ms: self.ledger_ms[row],
+            event_ms: self.event_ms.get(row).copied().filter(|ms| *ms != NO_TIME),
+        }
+    }
+}
+
+/// The rows of a segment, divided by who counts them.
+pub(crate) struct Decision<'a> {
+    /// The versions that the caller must visit itself, ascending.
+    pub(crate) uncounted: Vec<UncountedVersion>,
+    pub(crate) countable: CountableRows<'a>,
+}
+
+/// The rows that the columns can count, each with its verdict. The other fields are those of [`Evaluation`].
+pub(crate) struct CountableRows<'a> {
+    /// By class and time class.
+    verdicts: Vec<Option<Verdict>>,
+    /// For each row, a position in `verdicts`, or [`NOT_COUNTED`].
+    verdict_of: Vec<u32>,
+    question: &'a Question<'a>,
+    judge: &'a mut ColumnJudge,
+    classes: Classes,
+    keys: Dictionary,
+    key_of: Vec<u32>,
+    times: SegmentTimes,
+    groups: Vec<String>,
+    group_of: Vec<u32>,
+    noted_rows: Vec<u32>,
 }
 
 impl<'a> Evaluation<'a> {
@@ -213,12 +253,13 @@ impl<'a> Evaluation<'a> {
             stream_of: vec![0; length],
             keys: Dictionary::default(),
             key_of: vec![0; length],
-            ledger_ms: Vec::new(),
-            event_ms: if query.time.is_some() { vec![NO_TIME; length] } else { Vec::new() },
+            times: SegmentTimes {
+                ledger_ms: Vec::new(),
+                event_ms: if query.time.is_some() { vec![NO_TIME; length] } else { Vec::new() },
+            },
             groups: Vec::new(),
             group_of: if query.count_by.is_some() { vec![NO_GROUP; length] } else { Vec::new() },
             noted_rows: Vec::new(),
-            verdicts: Vec::new(),
             own_rows: 0,
         };
         if let Some(entry) = file.entries.iter().find(|entry| matches!(entry.source(), Source::Key))
@@ -226,7 +267,7 @@ impl<'a> Evaluation<'a> {
             all.select_rows(file.column(entry)?, &statuses)?;
         }
         if all.own_rows > 0 {
-            all.ledger_ms = file.ledger_ms()?;
+            all.times.ledger_ms = file.ledger_ms()?;
             all.apply_kinds(&statuses);
             file.entries.iter().try_for_each(|entry| all.apply_entry(file, entry))?;
         }
@@ -432,7 +473,7 @@ impl<'a> Evaluation<'a> {
             let TokenResult { clues, event_ms, group, .. } = tested[code];
             self.class_of[row] = self.classes.with(class, clues);
             if event_ms != NO_TIME {
-                self.event_ms[row] = self.event_ms[row].min(event_ms);
+                self.times.event_ms[row] = self.times.event_ms[row].min(event_ms);
             }
             if group != NO_GROUP {
                 self.group_of[row] =
@@ -441,63 +482,57 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    #[inline]
-    fn times_of(&self, row: usize) -> RowTimes {
-        RowTimes {
-            ledger_ms: self.ledger_ms[row],
-            event_ms: self.event_ms.get(row).copied().filter(|ms| *ms != NO_TIME),
-        }
-    }
-
-    /// Decides each class. Returns the versions that the caller must visit itself, ascending. From then on, `class_of` has a
-    /// position in `verdicts` for each row that the columns count.
-    pub(crate) fn decide(&mut self) -> Vec<UncountedVersion> {
-        self.verdicts = vec![
-            None;
-            (FIRST_CLASS as usize + self.classes.classes.all.len())
-                * ColumnJudge::TIME_CLASSES
-        ];
+    /// Decides each class, and with it each row.
+    pub(crate) fn decide(mut self) -> Decision<'a> {
+        let class_count = FIRST_CLASS as usize + self.classes.classes.all.len();
+        let mut verdicts = vec![None; class_count * ColumnJudge::TIME_CLASSES];
         let mut uncounted = Vec::new();
-        for row in self.rows.clone() {
-            let class = std::mem::replace(&mut self.class_of[row], SKIPPED);
+        // `collect` reuses the memory of the classes.
+        let classes = std::mem::take(&mut self.class_of).into_iter().enumerate();
+        let verdict_of = classes.map(|(row, class)| {
             let index = LeafIndex::new(self.question.first_leaf + row as u64);
             let (erased_by, outcome) = match class {
-                SKIPPED => continue,
+                SKIPPED => return NOT_COUNTED,
                 ERASED => ((self.question.erased_by)(self.keys.get(self.key_of[row]), index), None),
                 UNKNOWN => (None, None),
                 _ => {
-                    let times = self.times_of(row);
+                    let times = self.times.of(row);
                     let at =
                         class as usize * ColumnJudge::TIME_CLASSES + self.judge.time_class(times);
-                    if self.verdicts[at].is_none() {
-                        self.verdicts[at] = Some(self.verdict_of(class, times));
-                    }
-                    let Some(Verdict { judged, is_counted, .. }) = &self.verdicts[at] else {
-                        continue;
-                    };
+                    let Verdict { judged, is_counted, .. } =
+                        verdicts[at].get_or_insert_with(|| self.conclude(class, times));
                     let outcome = judged.map(|judged| judged.outcome);
                     if *is_counted
                         && !(self.group_of.get(row) == Some(&UNKNOWN_GROUP)
                             && outcome == Some(Outcome::Result))
                     {
-                        self.class_of[row] = at as u32;
-                        continue;
+                        return at as u32;
                     }
                     (None, outcome)
                 }
             };
-            uncounted.push(UncountedVersion {
-                index,
-                erased_by,
-                ledger_ms: self.ledger_ms[row],
-                outcome,
-            });
-        }
-        uncounted
+            let ledger_ms = self.times.ledger_ms[row];
+            uncounted.push(UncountedVersion { index, erased_by, ledger_ms, outcome });
+            NOT_COUNTED
+        });
+        let countable = CountableRows {
+            verdict_of: verdict_of.collect(),
+            verdicts,
+            question: self.question,
+            judge: self.judge,
+            classes: self.classes,
+            keys: self.keys,
+            key_of: self.key_of,
+            times: self.times,
+            groups: self.groups,
+            group_of: self.group_of,
+            noted_rows: self.noted_rows,
+        };
+        Decision { uncounted, countable }
     }
 
     #[cold]
-    fn verdict_of(&mut self, class: u32, times: RowTimes) -> Verdict {
+    fn conclude(&mut self, class: u32, times: RowTimes) -> Verdict {
         let Class { stream, shape, clues } = self.classes.get(class);
         let judged = self.judge.conclude(*stream, *shape, clues, times, 0);
         Verdict {
@@ -506,13 +541,15 @@ impl<'a> Evaluation<'a> {
             is_counted: judged.is_some_and(|judged| !(self.question.lists)(judged.outcome)),
         }
     }
+}
 
-    /// Counts the other versions among these leaves. Call [`Self::decide`] first.
+impl CountableRows<'_> {
+    /// Counts those among these leaves.
     pub(crate) fn count(mut self, leaves: Range<u64>) -> ColumnCounts {
         let rows = (leaves.start - self.question.first_leaf) as usize
             ..(leaves.end - self.question.first_leaf) as usize;
         let mut counts = vec![0; self.verdicts.len()];
-        self.class_of[rows.clone()].iter().for_each(|at| counts[*at as usize] += 1);
+        self.verdict_of[rows.clone()].iter().for_each(|at| counts[*at as usize] += 1);
         let (mut counted, mut needs_rows) = (ColumnCounts::default(), vec![false; counts.len()]);
         for (at, (verdict, count)) in self.verdicts.iter().zip(counts).enumerate() {
             let Some(Verdict { times, judged: Some(judged), .. }) = verdict.filter(|_| count > 0)
@@ -534,7 +571,7 @@ impl<'a> Evaluation<'a> {
             .noted_rows
             .iter()
             .map(|row| *row as usize)
-            .filter(|row| rows.contains(row) && self.class_of[*row] != SKIPPED);
+            .filter(|row| rows.contains(row) && self.verdict_of[*row] != NOT_COUNTED);
         let mut codes = Vec::from_iter(noted.map(|row| self.key_of[row]));
         codes.dedup();
         counted.keys_with_metadata =
@@ -552,7 +589,7 @@ impl<'a> Evaluation<'a> {
         let mut by_group = vec![0; self.groups.len()];
         let mut gaps = hashbrown::HashSet::<_, ahash::RandomState>::default();
         for row in rows {
-            let at = self.class_of[row] as usize;
+            let at = self.verdict_of[row] as usize;
             let Some(Verdict { judged: Some(judged), .. }) =
                 self.verdicts[at].as_ref().filter(|_| needs_rows[at])
             else {
@@ -570,7 +607,7 @@ impl<'a> Evaluation<'a> {
                 None => {}
             }
             if self.question.wants_times && judged.event_ms.is_some() {
-                let times = self.times_of(row);
+                let times = self.times.of(row);
                 counted.result_times.push(times.event_ms.unwrap_or(times.ledger_ms));
             }
         }

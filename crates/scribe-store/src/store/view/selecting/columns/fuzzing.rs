@@ -46,9 +46,9 @@ pub(super) fn evaluate(
         noted_metadata: Some("note"),
     };
     let mut judge = ColumnJudge::new(query)?;
-    let mut evaluation =
-        with_reader(bytes, rows, |file| Evaluation::new(file, &question, &mut judge))?;
-    Some((evaluation.decide(), evaluation.count(0..rows as u64)))
+    let evaluation = with_reader(bytes, rows, |file| Evaluation::new(file, &question, &mut judge))?;
+    let decision = evaluation.decide();
+    Some((decision.uncounted, decision.countable.count(0..rows as u64)))
 }
 
 fn check(bytes: &[u8], rows: usize) {
