@@ -53,6 +53,31 @@ struct Server {
     emitters: Vec<String>,
 }
 
+impl Server {
+    async fn read(connection: &mut Connection) -> Result<Server> {
+        let sql = "SELECT rolname AS role, current_database() AS database, rolsuper OR rolreplication AS replicates,
+                rolsuper OR rolbypassrls AS bypasses_policies,
+                CASE WHEN pg_encoding_max_length(pg_char_to_encoding(getdatabaseencoding())) > 1
+                    THEN nullif(getdatabaseencoding(), 'UTF8') END AS wide_encoding,
+                to_regrole('rds_replication') IS NOT NULL AS is_rds, current_setting('wal_level') AS wal_level,
+                current_setting('max_slot_wal_keep_size') AS wal_limit, current_setting('synchronous_standby_names') AS standbys,
+                ARRAY(SELECT oid::regprocedure::text FROM pg_proc
+                    WHERE proname = 'pg_logical_emit_message' AND pronamespace = 'pg_catalog'::regnamespace) AS emitters
+            FROM pg_roles WHERE rolname = session_user";
+        connection.record(sql).await
+    }
+
+    /// The statement that lets the role replicate, if it needs one.
+    fn replication_grant(&self) -> Option<String> {
+        let role = identifier(&self.role);
+        match (self.replicates, self.is_rds) {
+            (true, _) => None,
+            (false, true) => Some(format!("GRANT rds_replication TO {role}")),
+            (false, false) => Some(format!("ALTER ROLE {role} REPLICATION")),
+        }
+    }
+}
+
 /// A table or a partition.
 #[derive(Deserialize)]
 struct Relation {
@@ -479,16 +504,7 @@ pub async fn setup(
     say: Say<'_>,
 ) -> Result<String> {
     let mut connection = Connection::open(address).await?;
-    let sql = "SELECT rolname AS role, current_database() AS database, rolsuper OR rolreplication AS replicates,
-            rolsuper OR rolbypassrls AS bypasses_policies,
-            CASE WHEN pg_encoding_max_length(pg_char_to_encoding(getdatabaseencoding())) > 1
-                THEN nullif(getdatabaseencoding(), 'UTF8') END AS wide_encoding,
-            to_regrole('rds_replication') IS NOT NULL AS is_rds, current_setting('wal_level') AS wal_level,
-            current_setting('max_slot_wal_keep_size') AS wal_limit, current_setting('synchronous_standby_names') AS standbys,
-            ARRAY(SELECT oid::regprocedure::text FROM pg_proc
-                WHERE proname = 'pg_logical_emit_message' AND pronamespace = 'pg_catalog'::regnamespace) AS emitters
-        FROM pg_roles WHERE rolname = session_user";
-    let server: Server = connection.record(sql).await?;
+    let server = Server::read(&mut connection).await?;
     let (catalog, optional, mut wishes) = choose(&mut connection, name, options, say).await?;
     if catalog.tables.is_empty() {
         return Err(
@@ -507,37 +523,12 @@ pub async fn setup(
             say,
         ));
     }
-    match (server.replicates, server.is_rds) {
-        (true, _) => {}
-        (false, true) => first.push(format!("GRANT rds_replication TO {role}")),
-        (false, false) => first.push(format!("ALTER ROLE {role} REPLICATION")),
-    }
-    // From version 18 on, UPDATE fails if the old row has a generated column that is not published.
-    let generated = if version >= 18 { ", publish_generated_columns = stored" } else { "" };
-    let settings = format!(
-        "publish = 'insert, update, delete, truncate', publish_via_partition_root = true{generated}"
-    );
-    let lacks_generated = format!(
-        "SELECT FROM pg_publication p WHERE pubname = '{publication}' AND to_json(p) ->> 'pubgencols' = 'n'"
-    );
-    if catalog.publication.stamp.is_none() {
-        first.push(format!("CREATE PUBLICATION {publication} WITH ({settings})"));
-    } else if !catalog.publication.is_complete
-        || !connection.query(&lacks_generated).await?.is_empty()
-    {
-        first.push(format!("ALTER PUBLICATION {publication} SET ({settings})"));
-    }
+    first.extend(server.replication_grant());
+    first.extend(publication_statement(&mut connection, &catalog, &publication).await?);
     let (mut groups, mut has_policies, mut oids) = (Vec::new(), false, Vec::new());
     for found in &catalog.tables {
         let (facts, oid) = (&found.facts, found.facts.oid);
-        let tree = facts
-            .partitions
-            .keys()
-            .cloned()
-            .chain([oid.to_string()])
-            .collect::<Vec<_>>()
-            .join(", ");
-        let tree = relations(&mut connection, name, &format!("c.oid IN ({tree})")).await?;
+        let tree = with_partitions(&mut connection, name, found).await?;
         let root = tree
             .iter()
             .find(|relation| relation.oid == oid)
@@ -561,30 +552,8 @@ pub async fn setup(
             }
             prepared => groups.extend(prepared?),
         }
-        let mut last = Group::new();
-        if !root.may_read {
-            last.push(format!("GRANT USAGE ON SCHEMA {} TO {role}", identifier(&root.schema)));
-            last.push(format!("GRANT SELECT ON {} TO {role}", root.sql()));
-        }
-        let is_secret = |column: &catalog::FoundColumn| {
-            let column = format!("{}.{}", facts.full_name(), column.name);
-            wishes.excluded_columns.contains(&column)
-                && !catalog.wishes.excluded_columns.contains(&column)
-        };
-        if facts.stamp.is_none() {
-            last.push(format!("ALTER PUBLICATION {publication} ADD TABLE ONLY {}", root.sql()));
-        } else if found.columns.iter().any(is_secret) {
-            say(&format!(
-                "warning: {} is published already, so the ledger may have values of the column that is now excluded\n\
-                 hint: the follower's log will have the `scribe erase` command for them; `compare` shows one finding",
-                root.sql()
-            ));
-            // PostgreSQL then describes the table again, and the follower reads the comment before the next change.
-            last.extend(
-                tree.iter().map(|relation| format!("GRANT SELECT ON {} TO {role}", relation.sql())),
-            );
-        }
-        groups.push(last);
+        let has_new_secret = excludes_new_column(found, &catalog.wishes, &wishes);
+        groups.push(publish_table(root, &tree, found, has_new_secret, &role, &publication, say));
         wishes.tables.extend(facts.stamp.is_none().then(|| (oid, facts.full_name())));
         has_policies |= root.has_policies;
         oids.push(oid.to_string());
@@ -609,11 +578,100 @@ pub async fn setup(
              hint: a follower that runs begins within a minute; `scribe postgres compare` starts the copy at once, and waits for it",
         );
     }
+    warn_of_heirs(&mut connection, name, &oids, &wishes, say).await?;
+    warn(&server, version, say);
+    groups.insert(0, first);
+    Ok(script(&server.database, &groups))
+}
+
+/// The statement that creates the publication or corrects its settings, if one is needed.
+async fn publication_statement(
+    connection: &mut Connection,
+    catalog: &Catalog,
+    publication: &str,
+) -> Result<Option<String>> {
+    // From version 18 on, UPDATE fails if the old row has a generated column that is not published.
+    let generated =
+        if connection.version >= 18 { ", publish_generated_columns = stored" } else { "" };
+    let settings = format!(
+        "publish = 'insert, update, delete, truncate', publish_via_partition_root = true{generated}"
+    );
+    let lacks_generated = format!(
+        "SELECT FROM pg_publication p WHERE pubname = '{publication}' AND to_json(p) ->> 'pubgencols' = 'n'"
+    );
+    if catalog.publication.stamp.is_none() {
+        Ok(Some(format!("CREATE PUBLICATION {publication} WITH ({settings})")))
+    } else if !catalog.publication.is_complete
+        || !connection.query(&lacks_generated).await?.is_empty()
+    {
+        Ok(Some(format!("ALTER PUBLICATION {publication} SET ({settings})")))
+    } else {
+        Ok(None)
+    }
+}
+
+/// A table and all its partitions.
+async fn with_partitions(
+    connection: &mut Connection,
+    name: &Name,
+    found: &Found,
+) -> Result<Vec<Relation>> {
+    let oids = found.facts.partitions.keys().cloned().chain([found.facts.oid.to_string()]);
+    relations(connection, name, &format!("c.oid IN ({})", Vec::from_iter(oids).join(", "))).await
+}
+
+/// Whether `after` excludes a column of this table that `before` does not.
+fn excludes_new_column(found: &Found, before: &Wishes, after: &Wishes) -> bool {
+    found.columns.iter().any(|column| {
+        let column = format!("{}.{}", found.facts.full_name(), column.name);
+        after.excluded_columns.contains(&column) && !before.excluded_columns.contains(&column)
+    })
+}
+
+/// The statements that let `role` read the table `root`, and add it to the publication. `tree` includes its partitions.
+fn publish_table(
+    root: &Relation,
+    tree: &[Relation],
+    found: &Found,
+    has_new_secret: bool,
+    role: &str,
+    publication: &str,
+    say: Say<'_>,
+) -> Group {
+    let grant_select =
+        |relation: &Relation| format!("GRANT SELECT ON {} TO {role}", relation.sql());
+    let mut group = Group::new();
+    if !root.may_read {
+        group.push(format!("GRANT USAGE ON SCHEMA {} TO {role}", identifier(&root.schema)));
+        group.push(grant_select(root));
+    }
+    if found.facts.stamp.is_none() {
+        group.push(format!("ALTER PUBLICATION {publication} ADD TABLE ONLY {}", root.sql()));
+    } else if has_new_secret {
+        say(&format!(
+            "warning: {} is published already, so the ledger may have values of the column that is now excluded\n\
+             hint: the follower's log will have the `scribe erase` command for them; `compare` shows one finding",
+            root.sql()
+        ));
+        // PostgreSQL then describes the table again, and the follower reads the comment before the next change.
+        group.extend(tree.iter().map(grant_select));
+    }
+    group
+}
+
+/// Warns of each table that inherits from one of the followed tables `oids`, and is neither followed nor excluded.
+async fn warn_of_heirs(
+    connection: &mut Connection,
+    name: &Name,
+    oids: &[String],
+    wishes: &Wishes,
+    say: Say<'_>,
+) -> Result<()> {
     let oids = format!("'{{{}}}'::oid[]", oids.join(","));
     let heirs = format!(
         "NOT relispartition AND c.oid <> ALL ({oids}) AND EXISTS (SELECT FROM pg_inherits WHERE inhrelid = c.oid AND inhparent = ANY ({oids}))"
     );
-    for heir in relations(&mut connection, name, &heirs).await? {
+    for heir in relations(connection, name, &heirs).await? {
         if !wishes.excluded_tables.contains(&heir.full_name()) {
             say(&format!(
                 "warning: {} inherits from a followed table, and its rows are not followed\n\
@@ -622,9 +680,7 @@ pub async fn setup(
             ));
         }
     }
-    warn(&server, version, say);
-    groups.insert(0, first);
-    Ok(script(&server.database, &groups))
+    Ok(())
 }
 
 /// Writes [`Wishes::stamp`]. It does so twice, because psql may give each statement a subtransaction of its own.

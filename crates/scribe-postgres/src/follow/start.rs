@@ -10,6 +10,7 @@ use crate::database::stream::Stream;
 use crate::error::{Error, Result};
 use crate::ledger::{self, Recalled};
 use crate::lsn::Lsn;
+use crate::name::Name;
 use crate::position::{
     COMPARED, Commit, Compared, FORMAT, Finding, Identity, POSITION, Place, Position, SCHEMA,
 };
@@ -94,13 +95,7 @@ pub(super) async fn start(
     let mut replication = Connection::open_replication(address).await?;
     let mut sql = Connection::open(address).await?;
     let mut slot = server::slot(&mut sql, name).await?;
-    if let Some(process) = slot.as_ref().and_then(|slot| slot.reader) {
-        return Err(in_use(format!(
-            "another follower has the slot {}, by the server's process {process}",
-            name.slot()
-        ))
-        .hint("one follower is enough; `scribe postgres status` shows it"));
-    }
+    expect_unused(slot.as_ref(), name)?;
     let Own { mut position, index, schema, is_schema_stored, erased } = Own::read(follower).await?;
     // After the position: a follower that has just ended may have passed an earlier end of the WAL.
     let (database, end) = identify(&mut replication).await?;
@@ -117,47 +112,27 @@ pub(super) async fn start(
         Some(position) => server::fork(&mut replication, &position.database, &database).await?,
         None => None,
     };
-    if let (Some(position), Some(fork)) = (&mut position, fork)
-        && slot.is_some()
-        && position.place.last.is_none_or(|last| last.lsn < fork)
-        && position.since <= fork
-    {
-        // The new primary has each commit that the ledger has. Beyond the fork, the ledger saw only other WAL.
-        (follower.say)(&format!(
-            "the database is on timeline {} since {fork}; nothing is missing",
-            database.timeline
-        ));
-        (position.database, position.place.lsn) = (database.clone(), position.place.lsn.min(fork));
+    if let (Some(position), Some(fork), Some(_)) = (&mut position, fork, &slot) {
+        follow_new_timeline(follower, position, &database, fork);
     }
     // After these, the slot cannot be read, or the follower cannot tell what the ledger has of it.
     let is_slot_useless = erased.is_some() || failure.is_some();
     let mut failure =
         erased.or(failure).or_else(|| why_broken(position.as_ref(), slot.as_ref(), &database, end));
-    if let Some(why) = failure.as_ref().filter(|_| !may_start_again) {
+    if let Some(why) = &failure
+        && !may_start_again
+    {
         return Err(broken(why));
     }
-    let money = server::money_locale(&mut sql).await?;
-    if options.database_money || (position.is_none() && recorded.is_none()) {
-        schema.chosen.money.clone_from(&money);
-    }
-    let mut watched = schema.watched();
-    watched.patterns.extend(options.exclude.iter().cloned());
-    let catalog = catalog::read(&mut sql, name, &watched).await?;
-    warn_of_money(follower, &schema, &catalog, money);
+    let is_first_start = position.is_none() && recorded.is_none();
+    let catalog = read_catalog(follower, &mut sql, &mut schema, is_first_start).await?;
     let resumed = match (&failure, &position, &slot) {
         (Some(_), Some(position), Some(slot)) if !is_slot_useless => {
             resumption(position, slot, fork, &schema, &catalog)
         }
         _ => None,
     };
-    for pattern in options.exclude.iter().filter(|pattern| !schema.exclude.contains(*pattern)) {
-        let mut columns = catalog.named.iter().filter(|column| column.pattern == *pattern);
-        if catalog.has_column(pattern) && !columns.any(|column| column.is_published) {
-            (follower.say)(&format!(
-                "warning: --exclude-column {pattern} fits only tables that are not published yet"
-            ));
-        }
-    }
+    warn_of_unpublished_exclusions(follower, &schema, &catalog);
     schema.exclude(&options.exclude, &catalog)?;
     let mut position =
         Position { format: FORMAT, writer: follower.id.clone(), ..position.unwrap_or_default() };
@@ -167,26 +142,11 @@ pub(super) async fn start(
     });
     if let Some(lsn) = resumed {
         failure = None;
-        // An upgrade gives the publication new stamps. The gap stands for all that they could show.
-        let old = schema.clone();
-        schema.merge(&catalog, name);
-        schema.warnings_of_newcomers(&old).iter().for_each(|line| (follower.say)(line));
-        for table in &mut schema.tables {
-            // Its LSNs may be of another history.
-            table.work.gone.clear();
-            table.work.repairs = table.is_copied;
-        }
+        prepare_repairs(follower, &mut schema, &catalog);
         position.place = position.place.after_gap(lsn);
         (position.since, position.database) = (lsn, database.clone());
     } else if failure.is_some() {
-        let is_restored =
-            catalog.wishes.was_moved && schema.publication.stamp != catalog.publication.stamp;
-        schema.start_again();
-        // An erased position names no system.
-        let system = &position.database.system;
-        if is_restored || (!system.is_empty() && *system != database.system) {
-            schema.forget_former_oids();
-        }
+        reset_schema(&mut schema, &catalog, &position.database, &database);
     }
     let is_new = failure.is_some() || position.place.lsn == Lsn(0);
     if is_new {
@@ -206,20 +166,7 @@ pub(super) async fn start(
         // now that the ledger accepts this follower, before a slot begins to hold WAL.
         writer.flush_all().await?;
         if slot.is_none() {
-            (follower.say)(&format!(
-                "making the slot {}, which waits for open transactions",
-                name.slot()
-            ));
-            let how = if replication.version >= 17 {
-                "(SNAPSHOT 'nothing', FAILOVER)"
-            } else {
-                "NOEXPORT_SNAPSHOT"
-            };
-            replication.query(&format!("SET lock_timeout = '{NEW_SLOT_PATIENCE}'")).await?;
-            replication
-                .query(&format!("CREATE_REPLICATION_SLOT {} LOGICAL pgoutput {how}", name.slot()))
-                .await?;
-            replication.query("SET lock_timeout = 0").await?;
+            create_slot(follower, &mut replication).await?;
             slot = server::slot(&mut sql, name).await?;
         }
     } else if gap.is_some() || Some(&schema) != recorded.as_ref() {
@@ -230,18 +177,7 @@ pub(super) async fn start(
     }
     let moved = || in_use(format!("another program uses the slot {}", name.slot()));
     let confirmed = slot.and_then(|slot| slot.confirmed).ok_or_else(moved)?;
-    let place = writer.batch.place;
-    if confirmed > place.lsn {
-        // A follower confirms only what the ledger has. So another program has moved the slot.
-        let message = format!(
-            "the slot is at {confirmed}, the ledger at {}; the changes between are missing",
-            place.lsn
-        );
-        let gap = (!is_new).then(|| Finding::new("gap", &name.slot(), message));
-        gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
-        writer.saved.since = confirmed;
-        writer.add(Vec::new(), gap.as_slice(), place.after_gap(confirmed)).await?;
-    }
+    advance_to_slot(follower, &mut writer, confirmed, is_new).await?;
     // The stream repeats what the slot still has, from the last transaction on. That shows a restored database.
     let expected = writer.batch.place.last.filter(|last| last.lsn >= confirmed);
     let from = expected.map_or(confirmed.max(writer.saved.since), |last| last.lsn);
@@ -255,6 +191,127 @@ pub(super) async fn start(
     // From here on, a late request of an earlier follower fails.
     writer.flush_all().await?;
     Ok(Started { stream, sql, writer, schema, expected, is_converted })
+}
+
+fn expect_unused(slot: Option<&Slot>, name: &Name) -> Result<()> {
+    if let Some(process) = slot.and_then(|slot| slot.reader) {
+        return Err(in_use(format!(
+            "another follower has the slot {}, by the server's process {process}",
+            name.slot()
+        ))
+        .hint("one follower is enough; `scribe postgres status` shows it"));
+    }
+    Ok(())
+}
+
+/// Moves the position to the timeline of a new primary, if that has each commit that the ledger has.
+fn follow_new_timeline(
+    follower: &Follower<'_>,
+    position: &mut Position,
+    database: &Identity,
+    fork: Lsn,
+) {
+    if position.place.last.is_none_or(|last| last.lsn < fork) && position.since <= fork {
+        (follower.say)(&format!(
+            "the database is on timeline {} since {fork}; nothing is missing",
+            database.timeline
+        ));
+        // Beyond the fork, the ledger saw only other WAL.
+        (position.database, position.place.lsn) = (database.clone(), position.place.lsn.min(fork));
+    }
+}
+
+/// Also chooses the locale in which `schema` stores money.
+async fn read_catalog(
+    follower: &Follower<'_>,
+    sql: &mut Connection,
+    schema: &mut Schema,
+    is_first_start: bool,
+) -> Result<Catalog> {
+    let Follower { name, options, .. } = *follower;
+    let money = server::money_locale(sql).await?;
+    if options.database_money || is_first_start {
+        schema.chosen.money.clone_from(&money);
+    }
+    let mut watched = schema.watched();
+    watched.patterns.extend(options.exclude.iter().cloned());
+    let catalog = catalog::read(sql, name, &watched).await?;
+    warn_of_money(follower, schema, &catalog, money);
+    Ok(catalog)
+}
+
+fn warn_of_unpublished_exclusions(follower: &Follower<'_>, schema: &Schema, catalog: &Catalog) {
+    let patterns = follower.options.exclude.iter();
+    for pattern in patterns.filter(|pattern| !schema.exclude.contains(*pattern)) {
+        let mut columns = catalog.named.iter().filter(|column| column.pattern == *pattern);
+        if catalog.has_column(pattern) && !columns.any(|column| column.is_published) {
+            (follower.say)(&format!(
+                "warning: --exclude-column {pattern} fits only tables that are not published yet"
+            ));
+        }
+    }
+}
+
+/// Prepares the schema to continue after a gap with the same slot.
+fn prepare_repairs(follower: &Follower<'_>, schema: &mut Schema, catalog: &Catalog) {
+    // An upgrade gives the publication new stamps. The gap stands for all that they could show.
+    let old = schema.clone();
+    schema.merge(catalog, follower.name);
+    schema.warnings_of_newcomers(&old).iter().for_each(|line| (follower.say)(line));
+    for table in &mut schema.tables {
+        // Its LSNs may be of another history.
+        table.work.gone.clear();
+        table.work.repairs = table.is_copied;
+    }
+}
+
+/// Prepares the schema to start again with a new slot. `former` is the database that the ledger has followed so far.
+fn reset_schema(schema: &mut Schema, catalog: &Catalog, former: &Identity, database: &Identity) {
+    let is_restored =
+        catalog.wishes.was_moved && schema.publication.stamp != catalog.publication.stamp;
+    schema.start_again();
+    // An erased position names no system.
+    if is_restored || (!former.system.is_empty() && former.system != database.system) {
+        schema.forget_former_oids();
+    }
+}
+
+async fn create_slot(follower: &Follower<'_>, replication: &mut Connection) -> Result<()> {
+    let name = follower.name;
+    (follower.say)(&format!("making the slot {}, which waits for open transactions", name.slot()));
+    let how = if replication.version >= 17 {
+        "(SNAPSHOT 'nothing', FAILOVER)"
+    } else {
+        "NOEXPORT_SNAPSHOT"
+    };
+    replication.query(&format!("SET lock_timeout = '{NEW_SLOT_PATIENCE}'")).await?;
+    replication
+        .query(&format!("CREATE_REPLICATION_SLOT {} LOGICAL pgoutput {how}", name.slot()))
+        .await?;
+    replication.query("SET lock_timeout = 0").await?;
+    Ok(())
+}
+
+/// Moves the position to the slot's LSN if that is later. Unless the slot is new, this records a gap.
+async fn advance_to_slot(
+    follower: &Follower<'_>,
+    writer: &mut Writer,
+    confirmed: Lsn,
+    is_new: bool,
+) -> Result<()> {
+    let place = writer.batch.place;
+    if confirmed > place.lsn {
+        // A follower confirms only what the ledger has. So another program has moved the slot.
+        let message = format!(
+            "the slot is at {confirmed}, the ledger at {}; the changes between are missing",
+            place.lsn
+        );
+        let gap = (!is_new).then(|| Finding::new("gap", &follower.name.slot(), message));
+        gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
+        writer.saved.since = confirmed;
+        writer.add(Vec::new(), gap.as_slice(), place.after_gap(confirmed)).await?;
+    }
+    Ok(())
 }
 
 /// Where a slot that can still be read has only changes that the ledger lacks, if that is known.
