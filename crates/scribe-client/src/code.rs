@@ -66,7 +66,7 @@ codes! {
     DiskFull = "disk_full", 507, "The disk is nearly full";
     /// The value was erased; its leaf and its proofs remain.
     Erased = "erased", 410, "The value was erased";
-    /// The client may not do this: its principal lacks the right, or only the node's operator may.
+    /// The client may not do this: its principal lacks the permission, or only the node's operator may.
     Forbidden = "forbidden", 403, "Not allowed";
     /// `at`, `index` or a tree size lies beyond the end of the ledger.
     Future = "future", 400, "Beyond the end of the ledger";

@@ -10,7 +10,7 @@ pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// An argument, a right or a setting is wrong. A retry fails again.
+    /// An argument, a permission or a setting is wrong. A retry fails again.
     Input,
     /// The database is away or busy. A retry may succeed.
     Passing,
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_erased_write_passes_and_a_missing_right_does_not() {
+    fn an_erased_write_passes_and_a_missing_permission_does_not() {
         let refusal = |status: u16, code: &str| {
             let problem = serde_json::json!({"type": "", "title": "", "status": status, "code": code, "detail": ""});
             Error::from(scribe_client::Error::Server(serde_json::from_value(problem).unwrap()))

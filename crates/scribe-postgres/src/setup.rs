@@ -513,7 +513,7 @@ pub async fn setup(
     }
     let (role, publication, version) = (identifier(&server.role), name.slot(), connection.version);
     let who = options.who || catalog::has_author_function(&mut connection, name).await?;
-    // What needs the most rights comes first, so that a refusal leaves all as it was.
+    // What needs the most permissions comes first, so that a refusal leaves all as it was.
     let mut first = Group::new();
     if options.who {
         first.extend(author_function(
@@ -772,7 +772,7 @@ fn author_function(schema: &str, server: &Server, is_revoked: bool, say: Say<'_>
     statements
 }
 
-/// The SQL that removes publication and triggers. Rights and replica identities stay: other programs may need them.
+/// The SQL that removes publication and triggers. Permissions and replica identities stay: other programs may need them.
 pub(crate) fn undo(database: &str, name: &Name) -> String {
     let slot = name.slot();
     let statements = vec![

@@ -198,7 +198,7 @@ pub enum Action {
         /// Whether another author must confirm it.
         second_author: bool,
     },
-    /// Ends a request, a hold, a rule of retention or a right.
+    /// Ends a request, a hold, a rule of retention or a permission.
     End {
         /// Its entry.
         of: LeafIndex,
@@ -210,7 +210,7 @@ pub enum Action {
         /// What became of the archive.
         archive: InArchive,
     },
-    /// Gives a principal the right to erase and delete the keys.
+    /// Gives a principal the permission to erase and delete the keys.
     Allow {
         /// The principal's id.
         principal: u64,

@@ -28,12 +28,12 @@ pub const IDEMPOTENCY_WINDOW_MS: u64 = scribe_client::limits::IDEMPOTENCY_WINDOW
 /// was off for a weekend must simply work.
 pub const CLOCK_LEAP_MAX_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 
-/// Principals of a ledger. Every node keeps their rights in memory, and a change copies them.
+/// Principals of a ledger. Every node keeps their permissions in memory, and a change copies them.
 pub(crate) const PRINCIPALS_MAX: usize = 10_000;
 /// Length of a principal's name.
 pub(crate) const PRINCIPAL_NAME_LENGTH_MAX: usize = 64;
-/// Names in one right: each request compares its key with all of them.
-pub(crate) const RIGHT_NAMES_MAX: usize = 32;
+/// Names in one permission: each request compares its key with all of them.
+pub(crate) const PERMISSION_NAMES_MAX: usize = 32;
 /// Tokens of one principal: enough to rotate them one after the other.
 pub(crate) const PRINCIPAL_TOKENS_MAX: usize = 8;
 /// Body of an access entry: a leaf has at most 16,384 bytes.

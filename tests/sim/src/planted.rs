@@ -158,8 +158,8 @@ const TESTS: [(&str, &str); 25] = [
         "repair-not-filtered",
         "store::tests::erasing::repair_filters_an_old_copy_and_refuses_a_changed_one",
     ),
-    // The simulation's HTTP clients stay within their rights.
-    ("checks-not-judged", "it access::writer_without_the_right_to_read_cannot_guess_values"),
+    // The simulation's HTTP clients stay within their permissions.
+    ("checks-not-judged", "it access::writer_without_the_permission_to_read_cannot_guess_values"),
     ("open-ranges-covered", "access::reach::tests::a_range_must_fit_into_one_name"),
     (
         "names-cover-longer-keys",
@@ -177,8 +177,11 @@ const TESTS: [(&str, &str); 25] = [
     ),
     ("idempotency-keys-shared", "it access::replayed_answers_are_for_the_writer_alone"),
     ("replayed-before-judged", "it access::replayed_answers_are_for_the_writer_alone"),
-    ("refused-after-reading", "it access::entry_asked_for_by_index_needs_the_right_to_its_key"),
-    ("index-needs-no-right", "it access::entry_asked_for_by_index_needs_the_right_to_its_key"),
+    (
+        "refused-after-reading",
+        "it access::entry_asked_for_by_index_needs_the_permission_to_its_key",
+    ),
+    ("index-needs-no-right", "it access::entry_asked_for_by_index_needs_the_permission_to_its_key"),
     ("second-credential-ignored", "it access::only_a_token_that_counts_opens_the_ledger"),
     ("last-removal-opens", "it access::ledger_stays_closed_without_principals_and_after_a_restart"),
     ("full-disk-stops-revocation", "it access::access_is_taken_away_also_while_the_disk_is_full"),

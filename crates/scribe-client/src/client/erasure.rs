@@ -16,7 +16,7 @@ const ERASURES: &str = "/v1/erasures";
 
 impl Client {
     /// Erases value, metadata and salt of all versions that these keys have so far, for good. Needs an operator, or the
-    /// right to erase them.
+    /// permission to erase them.
     ///
     /// ```no_run
     /// use scribe_client::{Client, Keys};
@@ -33,7 +33,7 @@ impl Client {
         self.order_erasure(&ErasureRequest::erase(keys))
     }
 
-    /// Sends any request about erasures: also a hold, a rule of retention, a guard or a right.
+    /// Sends any request about erasures: also a hold, a rule of retention, a guard or a permission.
     pub fn order_erasure(&self, request: &ErasureRequest) -> OrderErasure<'_> {
         OrderErasure {
             client: self,

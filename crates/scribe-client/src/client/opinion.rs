@@ -85,13 +85,13 @@ impl Client {
 
     /// The ledger's size, from a node that has at least `known` entries.
     pub(crate) async fn size_now(&self, keys: &WatchedKeys, known: u64) -> Result<u64, Error> {
-        // A list is linearizable, and needs the same right as a watch. The size in `/v1/ledger` may lag.
+        // A list is linearizable, and needs the same permission as a watch. The size in `/v1/ledger` may lag.
         let mut call = Call::get("/v1/keys");
         call.query("limit", "1");
         match keys {
             WatchedKeys::All => {}
             WatchedKeys::Prefix(prefix) => call.query("prefix", prefix),
-            // The right to one key covers this empty range, and no prefix.
+            // The permission to one key covers this empty range, and no prefix.
             WatchedKeys::One(key) => {
                 call.query("start", key);
                 call.query("end", key);

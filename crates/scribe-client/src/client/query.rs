@@ -183,8 +183,8 @@ impl Client {
         Ok(EvidenceParts::of(self, call))
     }
 
-    /// The versions below a prefix that match a filter, by one node's word. It needs no index, and only the right to
-    /// read the prefix.
+    /// The versions below a prefix that match a filter, by one node's word. It needs no index, and only the permission
+    /// to read the prefix.
     ///
     /// ```no_run
     /// # async fn run(client: scribe_client::Client) -> Result<(), scribe_client::Error> {

@@ -459,7 +459,7 @@ impl Read<'_, EntryPage> {
     parameters!(limit raw);
 
     /// Only the entries of this key, or below this name that ends in `/`, have their value, salt and metadata. Then the token
-    /// needs only the rights to read those, and to audit.
+    /// needs only the permissions to read those, and to audit.
     pub fn values_below(mut self, name: &str) -> Self {
         self.call.query("values_below", name);
         self

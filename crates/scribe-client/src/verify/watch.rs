@@ -68,7 +68,7 @@ impl VerifiedWatch<'_> {
         self
     }
 
-    /// Only the entries of this one key, such as a stream, in place of a prefix. The right to read the key is enough.
+    /// Only the entries of this one key, such as a stream, in place of a prefix. The permission to read the key is enough.
     pub fn key(mut self, key: impl AsRef<[u8]>) -> Self {
         self.keys = WatchedKeys::One(key.as_ref().to_vec());
         self

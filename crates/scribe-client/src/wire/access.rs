@@ -1,4 +1,4 @@
-//! Who may do what: principals, their rights and their tokens.
+//! Who may do what: principals, their permissions and their tokens.
 //!
 //! The ledger keeps these types as JSON in its own entries ([`AccessRecord`]), so an auditor reads them without this
 //! crate.
@@ -156,8 +156,8 @@ pub struct KnownPrincipal {
     pub principal: Principal,
 }
 
-/// A request or an entry with an unknown field is refused, because the field may take a right away. A response is read
-/// without it.
+/// A request or an entry with an unknown field is refused, because the field may take a permission away. A response is
+/// read without it.
 #[derive(Deserialize)]
 #[serde(remote = "Principal", default = "Principal::default")]
 struct PrincipalInResponse {

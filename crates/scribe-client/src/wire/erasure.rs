@@ -135,7 +135,7 @@ with_keys! {
         /// `allow`: the id of the principal that may erase and delete the keys.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub principal: Option<u64>,
-        /// `end`: the request, hold, rule or right that ends. `confirm`: the request.
+        /// `end`: the request, hold, rule or permission that ends. `confirm`: the request.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub basis: Option<u64>,
         /// `erase`: erase what no hold covers, and name what stays. Without it, a hold refuses the whole request.
@@ -246,7 +246,7 @@ impl ErasureRequest {
         Self { principal: Some(principal), ..Self::new("allow", Some(keys)) }
     }
 
-    /// Ends the request, hold, rule of retention or right at this leaf index.
+    /// Ends the request, hold, rule of retention or permission at this leaf index.
     pub fn end(index: u64) -> Self {
         Self { basis: Some(index), ..Self::new("end", None) }
     }

@@ -1,7 +1,7 @@
 //! Issuers of JWTs, and the identities by which a JWT stands for a principal.
 //!
 //! The ledger keeps these types as JSON in its own entries ([`SignInRecord`]). An entry or a request with an unknown member
-//! is refused, because that member may take a right away. A response is read without it.
+//! is refused, because that member may take a permission away. A response is read without it.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +59,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Whether its tokens get the principal's rights to write and to erase. All others only read.
+    /// Whether its tokens get the principal's permissions to write and to erase. All others only read.
     #[must_use]
     pub fn may_write(&self) -> bool {
         self.claims.contains_key("/sub") && self.narrow.is_none()

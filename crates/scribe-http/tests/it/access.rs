@@ -56,7 +56,7 @@ async fn patiently(
 struct Caller {
     name: &'static str,
     token: Option<Token>,
-    /// What it may read and write, and its other rights.
+    /// What it may read and write, and its other permissions.
     may: Principal,
 }
 
@@ -125,7 +125,7 @@ async fn check_other_routes(server: &TestServer, client: &Caller) -> usize {
 
 /// Every operation on keys, for every kind of client and key, through a leader and a follower; then all other routes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_client_may_do_exactly_what_its_rights_say() {
+async fn every_client_may_do_exactly_what_its_permissions_say() {
     let cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
@@ -535,7 +535,7 @@ async fn slow_request_learns_nothing_after_the_rules_changed() {
 /// A write that repeats the newest value is answered with that version, but only to its author: to others, the answer
 /// would tell the value.
 #[tokio::test(flavor = "multi_thread")]
-async fn writer_without_the_right_to_read_cannot_guess_values() {
+async fn writer_without_the_permission_to_read_cannot_guess_values() {
     let server = TestServer::start().await;
     let (_, one) = admit(&server.node, 1, below_orders("one")).await;
     let only_writes = Principal { read: Vec::new(), ..below_orders("two") };
@@ -558,7 +558,7 @@ async fn writer_without_the_right_to_read_cannot_guess_values() {
 
 /// An entry is judged by its own key, also where the request names only an index, and when the key is deleted.
 #[tokio::test(flavor = "multi_thread")]
-async fn entry_asked_for_by_index_needs_the_right_to_its_key() {
+async fn entry_asked_for_by_index_needs_the_permission_to_its_key() {
     let server = TestServer::start().await;
     let stock = server.must_put("stock%2F1", b"secret").await;
     let order = server.must_put("orders%2F1", b"1").await;

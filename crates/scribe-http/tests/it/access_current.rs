@@ -130,7 +130,7 @@ async fn node_that_is_cut_off_refuses_nobody_for_good() {
         server.node.rooms().access.admit(Some(&shop.hash()), Purpose::Read).await.is_err()
     })
     .await;
-    // The others may have made this token, given this right, or opened the ledger.
+    // The others may have made this token, given this permission, or opened the ledger.
     let new = Token::from_random(&[2; 64]).unwrap();
     expect_not_known(&server, Some(&new), "/v1/keys/orders%2F1").await;
     expect_not_known(&server, Some(&shop), foreign).await;
@@ -151,7 +151,7 @@ async fn node_that_is_cut_off_refuses_nobody_for_good() {
         assert_eq!(send(&server, Some(&shop), "GET", &stale, None).await.status, 200, "{stale}");
         expect_not_known(&server, Some(&new), &stale).await;
     }
-    // The right to the names of all keys is missing.
+    // The permission to the names of all keys is missing.
     expect_not_known(&server, Some(&shop), "/tile/entries/000.p/1?consistency=stale").await;
 }
 

@@ -130,11 +130,11 @@ async fn follower_tells_each_principal_what_its_own_first_request_did() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn watch_of_one_key_needs_only_its_right_and_begins_when_it_is_opened() {
+async fn watch_of_one_key_needs_only_its_permission_and_begins_when_it_is_opened() {
     let server = TestServer::start().await;
-    let rights =
+    let permissions =
         Principal { read: vec!["audit/shop".to_owned()], write_all: true, ..named("shop") };
-    let client = client_with(&server, admit(&server.node, 1, rights).await.1);
+    let client = client_with(&server, admit(&server.node, 1, permissions).await.1);
     let ledger = verifying(&server, &client).await;
     client.put("audit/shop", "before").send().await.unwrap();
     let mut plain = client.watch().key("audit/shop").open().await.unwrap();

@@ -176,7 +176,7 @@ async fn repeated_request_erases_no_newer_value() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn principal_erases_and_sees_erasures_only_within_its_rights() {
+async fn principal_erases_and_sees_erasures_only_within_its_permissions() {
     let server = TestServer::start().await;
     for key in ["orders%2F1", "orders%2F2", "staff%2Fann"] {
         server.must_put(key, b"value").await;

@@ -102,7 +102,7 @@ async fn response_without_a_proof_is_the_plain_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn proof_needs_the_right_that_a_receipt_needs() {
+async fn proof_needs_the_permission_that_a_receipt_needs() {
     let server = TestServer::start().await;
     let (_, shop) = admit(&server.node, 1, below_orders("shop")).await;
     let writes = Principal { read: Vec::new(), ..below_orders("sensor") };

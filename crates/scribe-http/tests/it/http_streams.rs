@@ -269,7 +269,7 @@ async fn body_above_the_limit_of_its_writer_passes_in_order_through_a_follower()
     assert_eq!(told["gaps"].as_array().unwrap().len(), 2, "{told}");
     assert_eq!(stored_text(cluster.node(leader), "audit/a"), events);
 
-    // A client must not say that nothing was written. Its retry verifies across the gap, without the right to read.
+    // A client must not say that nothing was written. Its retry verifies across the gap, without the permission to read.
     let (_, token) = admit(
         cluster.node(leader),
         2,

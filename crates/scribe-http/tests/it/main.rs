@@ -3,7 +3,7 @@
 mod access;
 mod access_current;
 mod access_limits;
-mod access_rights;
+mod access_permissions;
 mod answers;
 mod archive_doubts;
 mod archive_reads;

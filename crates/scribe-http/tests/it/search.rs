@@ -352,7 +352,7 @@ async fn evidence_waits_for_an_outside_witness() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn search_needs_the_right_to_read_its_prefix_and_shows_no_other() {
+async fn search_needs_the_permission_to_read_its_prefix_and_shows_no_other() {
     let server = TestServer::start().await;
     let node = &server.node;
     for prefix in ["orders/", "secret/"] {

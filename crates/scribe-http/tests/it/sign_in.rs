@@ -181,7 +181,7 @@ fn operator_put(key: &str) -> scribe_node::node::Write {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_an_exact_sub_writes_and_rights_are_never_added_up() {
+async fn only_an_exact_sub_writes_and_permissions_are_never_added_up() {
     let (ledger, server, _) = shop().await;
     let node = &ledger.node;
     let staff = json!([{ "name": "staff", "read": ["u/"] }]);

@@ -71,7 +71,7 @@ pub struct Restored {
     pub newest_ms: u64,
     /// Id of the new node.
     pub node_id: NodeId,
-    /// Names of those who have rights by the last access entry.
+    /// Names of those who have permissions by the last access entry.
     pub principals: Vec<String>,
 }
 

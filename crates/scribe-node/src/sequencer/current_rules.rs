@@ -49,7 +49,7 @@ impl CurrentRules {
     /// The rules after every entry that was applied before this call.
     ///
     /// # Errors
-    /// An entry is damaged. Then all requests are refused but those of operators: the entry may take rights away.
+    /// An entry is damaged. Then all requests are refused but those of operators: the entry may take permissions away.
     pub async fn get(&self) -> io::Result<Arc<Rules>> {
         if let Some(rules) = self.in_memory() {
             return Ok(rules);

@@ -33,10 +33,10 @@ pub(crate) mod forward;
 pub mod job;
 pub(crate) mod order;
 mod overlay;
+pub(crate) mod permissions;
 mod proposing;
 mod repeated;
 mod response;
-pub(crate) mod rights;
 mod room;
 mod searched;
 mod submission;
@@ -74,7 +74,7 @@ use submission::{Content, Idempotency, Newest, Prepared};
 use self::current_rules::CurrentRules;
 use self::erasure::judge_erasures;
 use self::error::AppendError;
-use self::rights::{Written, judge_writer};
+use self::permissions::{Written, judge_writer};
 use crate::access::rules::Rules;
 use crate::consensus::standing::FirstLook;
 use crate::consensus::{
@@ -449,7 +449,7 @@ impl Task {
             let error = order::stopped();
             return Ok(Verdict::Refuse { error, saw: None });
         }
-        // First: without the right, a client may not even learn the outcome of an earlier request.
+        // First: without the permission, a client may not even learn the outcome of an earlier request.
         if let Err(error) = judge_writer(unit, rules, &self.store, now_ms) {
             return Ok(Verdict::Refuse { error, saw: None });
         }

@@ -104,7 +104,7 @@ impl Snapshot {
         let locked =
             self.connection.query(&sql).await.map_err(|error| match error.state.as_str() {
                 "55P03" | "42P01" | "3F000" => changed(),
-                _ => with_rights_hint(error),
+                _ => with_permissions_hint(error),
             });
         // A refusal may be about another table that has taken the name since.
         let watched =
@@ -186,7 +186,7 @@ impl Snapshot {
     }
 
     pub(crate) async fn next_row(&mut self, layout: &Layout) -> Result<Option<Vec<Cell>>> {
-        match self.connection.next_row().await.map_err(with_rights_hint)? {
+        match self.connection.next_row().await.map_err(with_permissions_hint)? {
             Some(row) if row.len() != layout.fields.len() => {
                 Err(Error::protocol("a row lacks columns"))
             }
@@ -229,7 +229,7 @@ fn source(facts: &Facts) -> String {
     format!("{only}{}", table(&facts.schema, &facts.name))
 }
 
-fn with_rights_hint(error: Error) -> Error {
+fn with_permissions_hint(error: Error) -> Error {
     match error.state.as_str() {
         "42501" => error.hint("the role needs SELECT, and BYPASSRLS for row security: `scribe postgres setup` prints the SQL"),
         _ => error,

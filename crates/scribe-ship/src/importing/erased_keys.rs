@@ -62,7 +62,7 @@ impl<'a> ErasedKeys<'a> {
         Ok(Self { since_ms: now_ms.saturating_sub(IDEMPOTENCY_WINDOW_MS), ..Self::all(client) })
     }
 
-    /// When the newest erased version of the key was written. Without the right to read it: when it may have been.
+    /// When the newest erased version of the key was written. Without the permission to read it: when it may have been.
     pub async fn written_ms(&mut self, key: &[u8]) -> Result<Option<u64>, ImportError> {
         if self.polled.is_none_or(|polled| polled.elapsed() >= POLL_INTERVAL) {
             self.poll().await?;

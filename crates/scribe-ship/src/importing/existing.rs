@@ -23,7 +23,7 @@ pub async fn find_existing(
     let (Some(mut start), Some(last)) = (keys.first(), keys.last()) else {
         return Ok(existing);
     };
-    // A token may have the right to read this prefix only.
+    // A token may have the permission to read this prefix only.
     let prefix = &last[..start.iter().zip(last).take_while(|(one, other)| one == other).count()];
     let mut cursor: Option<String> = None;
     loop {

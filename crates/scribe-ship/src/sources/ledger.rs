@@ -27,7 +27,7 @@ pub enum Order {
     NewestFirst,
 }
 
-/// Tells whether an entry has a given value, without the right to read it.
+/// Tells whether an entry has a given value, without the permission to read it.
 #[derive(Debug, Clone)]
 pub enum Commitment {
     Stored {

@@ -5,7 +5,7 @@
 //! [`Source::match_rows`].
 //!
 //! Receipts show which rows have the stored bytes. Only the other rows are compared with the stored values, which needs
-//! the right to read the stream. Nothing of a comparison is stored, so nothing confirms a guess after an erasure.
+//! the permission to read the stream. Nothing of a comparison is stored, so nothing confirms a guess after an erasure.
 
 use std::collections::{HashMap, VecDeque};
 

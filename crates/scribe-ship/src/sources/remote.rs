@@ -108,8 +108,8 @@ impl Remote {
     /// Returns the principal's limit in bytes a day.
     ///
     /// # Errors
-    /// The token lacks a right that the source needs.
-    pub fn expect_rights(&self, header: &Header, writes: bool) -> Result<Option<u64>, Error> {
+    /// The token lacks a permission that the source needs.
+    pub fn expect_permissions(&self, header: &Header, writes: bool) -> Result<Option<u64>, Error> {
         let access = self.ask(async || self.client.access_self().await)?;
         let Some(principal) = access.principal.map(|known| known.principal) else {
             return Ok(None);
@@ -131,10 +131,13 @@ impl Remote {
             return Ok(principal.write_bytes_per_day);
         }
         let stream = &header.stream;
-        let rights =
+        let permissions =
             if writes { format!("write {stream}, and read and write") } else { "read".to_owned() };
         Err(Error::refused(
-            format!("`{}` may not {rights} the source's positions under {prefix}", principal.name),
+            format!(
+                "`{}` may not {permissions} the source's positions under {prefix}",
+                principal.name
+            ),
             format!("as an operator: {}", change_command(&needed)),
         ))
     }
@@ -322,7 +325,7 @@ fn version(entry: &EntryView) -> Version {
     }
 }
 
-/// `scribe access change` replaces all rights, so the command has those that the principal has, too.
+/// `scribe access change` replaces all permissions, so the command has those that the principal has, too.
 fn change_command(principal: &Principal) -> String {
     let mut words = vec![format!("scribe access change {}", principal.name)];
     words.extend(principal.write.iter().map(|name| format!("--write {}", shell_word(name))));

@@ -152,7 +152,7 @@ pub fn check_changes<'a>(
     check_whole(&after)
 }
 
-/// The rules between several entries. A change that only takes rights away breaks none of them.
+/// The rules between several entries. A change that only takes permissions away breaks none of them.
 fn check_whole(rules: &Rules) -> Result<(), InvalidChange> {
     let Identities { issuers, of_principals, .. } = &rules.identities;
     require(

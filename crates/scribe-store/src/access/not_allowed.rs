@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{rule}")]
 pub struct NotAllowed {
-    /// Whether a token is missing or does not count. Otherwise its principal lacks a right.
+    /// Whether a token is missing or does not count. Otherwise its principal lacks a permission.
     pub unknown_client: bool,
     /// The rule and what was found.
     pub rule: String,
@@ -13,7 +13,7 @@ pub struct NotAllowed {
 }
 
 impl NotAllowed {
-    /// The principal lacks a right.
+    /// The principal lacks a permission.
     pub fn forbidden(rule: impl Into<String>) -> NotAllowed {
         let hint =
             "`scribe access change NAME` on a member's machine changes a principal's permissions";

@@ -67,7 +67,7 @@ pub fn may_not_read(principal: &Principal, what: &str) -> NotAllowed {
     ))
 }
 
-/// The keys of a right in words: ``below `orders/` and at `config` ``.
+/// The keys of a permission in words: ``below `orders/` and at `config` ``.
 pub fn in_words(all: bool, names: &[String]) -> String {
     if all {
         return "all keys".to_owned();
@@ -82,7 +82,7 @@ pub fn in_words(all: bool, names: &[String]) -> String {
     }
 }
 
-/// Checks a name of a right.
+/// Checks a name of a permission.
 ///
 /// # Errors
 /// The rule that it breaks.

@@ -164,11 +164,11 @@ impl Rules {
             ));
         }
         for names in [&principal.read, &principal.write] {
-            if names.len() > limits::RIGHT_NAMES_MAX {
+            if names.len() > limits::PERMISSION_NAMES_MAX {
                 return Err(format!(
                     "a right has {} names, allowed are {}",
                     names.len(),
-                    limits::RIGHT_NAMES_MAX
+                    limits::PERMISSION_NAMES_MAX
                 ));
             }
             names.iter().try_for_each(|name| check_name(name))?;
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_of_a_later_version_takes_all_rights() {
+    fn entry_of_a_later_version_takes_all_permissions() {
         let mut rules = Rules::default();
         fold(&mut rules, 4, AccessChange::Add(principal("shop", 1)));
         rules.fold(LeafIndex::new(5), br#"{"version":2,"node":1,"uid":0,"change":"?"}"#);

@@ -1,4 +1,4 @@
-//! Decides which principal a JWT stands for, and which of its rights the token gets.
+//! Decides which principal a JWT stands for, and which of its permissions the token gets.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub struct SignedIn {
     pub credential: Credential,
     /// Whether the identity has an exact `sub`, and no `narrow`.
     pub may_write: bool,
-    /// The principal, with only the rights that this token gets.
+    /// The principal, with only the permissions that this token gets.
     pub principal: Arc<Principal>,
     /// The principal as the rules have it.
     pub registered: Arc<Principal>,
@@ -159,7 +159,7 @@ pub fn sign_in(
     let (id, registered, identity) = choose(rules, jwt, issuer, chosen)?;
     let customer =
         identity.narrow.as_deref().map(|pointer| customer_of(jwt, pointer)).transpose()?;
-    let principal = rights_of(registered, identity, customer)?;
+    let principal = permissions_of(registered, identity, customer)?;
     let token = credential_hash(id, identity, issuer, fetched.is_none().then_some(key));
     Ok(SignedIn {
         credential: Credential { principal: id, token },
@@ -327,7 +327,7 @@ fn customer_of<'a>(jwt: &'a Jwt, pointer: &str) -> Result<&'a str, JwtRefusal> {
     })
 }
 
-fn rights_of(
+fn permissions_of(
     registered: &Principal,
     identity: &Identity,
     customer: Option<&str>,

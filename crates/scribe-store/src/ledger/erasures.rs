@@ -43,7 +43,7 @@ pub enum State {
     Requested,
     /// A request that another entry has confirmed.
     Confirmed,
-    /// A request, hold, rule or right that has ended.
+    /// A request, hold, rule or permission that has ended.
     Ended,
     /// It holds. Of an erasure: no node that has applied it serves the values.
     InForce,
@@ -64,7 +64,7 @@ pub struct Erasures {
     retention: Reach,
     /// The ranges of the entries that record a loss of more than one version.
     lost_ranges: Vec<Keys>,
-    /// Holds, rules of retention and rights that are in force.
+    /// Holds, rules of retention and permissions that are in force.
     rules: BTreeSet<LeafIndex>,
     guard: Option<LeafIndex>,
     closed: Closed,
@@ -242,7 +242,7 @@ impl Erasures {
         self.head(*self.erases_between(self.done(), TreeSize::new(u64::MAX)).first()?)
     }
 
-    /// The holds, rules of retention and rights that are in force, oldest first.
+    /// The holds, rules of retention and permissions that are in force, oldest first.
     pub fn rules(&self) -> impl Iterator<Item = &Logged> {
         self.rules.iter().filter_map(|index| self.get(*index))
     }
@@ -263,14 +263,14 @@ impl Erasures {
         })
     }
 
-    /// A principal's rights to erase.
-    pub fn rights_of(&self, principal: u64) -> impl Iterator<Item = &Logged> {
+    /// A principal's permissions to erase.
+    pub fn permissions_of(&self, principal: u64) -> impl Iterator<Item = &Logged> {
         self.rules().filter(move |rule| rule.erasure.action == Action::Allow { principal })
     }
 
-    /// Whether one right of the principal has all these keys.
+    /// Whether one permission of the principal has all these keys.
     pub fn may_erase(&self, principal: u64, keys: &Keys) -> bool {
-        self.rights_of(principal).any(|right| right.erasure.keys.contains(keys))
+        self.permissions_of(principal).any(|permission| permission.erasure.keys.contains(keys))
     }
 
     /// The guard in force: its delay, and whether it demands a second author.

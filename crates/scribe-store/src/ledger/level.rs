@@ -125,7 +125,7 @@ impl<'a> Feature<'a> {
     pub const FIELD_INDEXES: Feature<'static> =
         Feature::new("a field index", FormatLevel::FIELD_INDEXES);
 
-    /// Erasures, and their holds, rules and rights.
+    /// Erasures, and their holds, rules and permissions.
     pub const ERASURE: Feature<'static> = Feature::new("erasure", FormatLevel::ERASURE);
 
     /// An archive whose log is encrypted.

@@ -36,7 +36,7 @@ fn id_of(file: &File) -> Option<FileId> {
 }
 
 fn give(file: &File, path: &Path, owner: &Metadata) {
-    // Root may lack this right, as in a container. The work itself is done then, too.
+    // Root may lack this permission, as in a container. The work itself is done then, too.
     if let Err(error) = fchown(file, Some(owner.uid()), Some(owner.gid())) {
         tracing::warn!(path = %path.display(), %error, "cannot give a file to the directory's owner");
     }

@@ -184,7 +184,7 @@ impl Arguments {
 }
 
 /// # Errors
-/// Input that is cut off or no text, a missing right, a ledger that takes no events for `--retry-for`, a gap.
+/// Input that is cut off or no text, a missing permission, a ledger that takes no events for `--retry-for`, a gap.
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = arguments.key.bytes()?;
     let format = arguments.format()?;

@@ -109,7 +109,7 @@ impl Arguments {
 }
 
 /// # Errors
-/// No right, a hold, a bad range or a bad list (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
+/// No permission, a hold, a bad range or a bad list (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let keys = match arguments.again {
         Some(_) => None,

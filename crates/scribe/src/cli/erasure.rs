@@ -128,7 +128,7 @@ enum Verb {
 }
 
 /// # Errors
-/// No right or no such entry (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
+/// No permission or no such entry (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::List { out, node } => {

@@ -221,8 +221,8 @@ impl Source {
 }
 
 /// # Errors
-/// A wrong filter or no right (exit 1), a query that is stopped or a node that cannot be reached (exit 2), or a proof
-/// that fails (exit 3).
+/// A wrong filter or no permission (exit 1), a query that is stopped or a node that cannot be reached (exit 2), or a
+/// proof that fails (exit 3).
 pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     arguments.filter = arguments.filter.or(arguments.filter_flag.take());
     let request = arguments.request()?;

@@ -84,7 +84,7 @@ struct Shown {
     /// What the first start appends again.
     later_erasures: usize,
     later_holds: usize,
-    /// Later rules, ends, guards, rights and requests that an operator must repeat.
+    /// Later rules, ends, guards, permissions and requests that an operator must repeat.
     not_repeated: Vec<u64>,
     /// Entries whose value is gone without an erasure.
     lost: Vec<u64>,

@@ -71,7 +71,7 @@ impl WatchedKeys {
         Ok(if is_one { WatchedKeys::One(bytes) } else { WatchedKeys::Prefix(bytes) })
     }
 
-    /// An index after their versions up to that point, and not after a later one. It needs only the right to read them.
+    /// An index after their versions up to that point, and not after a later one. It needs only the permission to read them.
     async fn end(&self, client: &Client, at: Option<At>) -> Result<u64, Error> {
         match self {
             WatchedKeys::One(key) => {

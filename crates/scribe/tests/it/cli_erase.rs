@@ -166,7 +166,7 @@ fn holds_guard_and_retention_decide_what_is_erased() {
 }
 
 #[test]
-fn right_to_erase_is_given_shown_and_taken() {
+fn permission_to_erase_is_given_shown_and_taken() {
     let node = Served::start();
     for line in ["put c/1 a", "put c/2 b"] {
         run(&node, 0, line);

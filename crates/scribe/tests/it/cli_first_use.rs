@@ -89,7 +89,7 @@ fn words_of_other_programs_mean_the_same() {
 }
 
 #[test]
-fn right_for_one_key_is_enough_to_watch_it() {
+fn permission_for_one_key_is_enough_to_watch_it() {
     let node = Served::start();
     for line in ["put a/1 x", "put a/10 y", "put a/1 z"] {
         run(&node, 0, line);

@@ -1,4 +1,4 @@
-//! Imports that are repeated: with a file that has grown or changed, after an upgrade, with few rights, on three nodes.
+//! Imports that are repeated: with a file that has grown or changed, after an upgrade, with few permissions, on three nodes.
 
 use std::fs;
 use std::io::Write as _;
@@ -88,7 +88,7 @@ fn a_grown_file_brings_no_erased_record_back() {
 }
 
 #[test]
-fn a_prefix_right_is_enough_to_compare() {
+fn a_prefix_permission_is_enough_to_compare() {
     let node = Served::start();
     let add = "scribe access add shop --read shop/ --write shop/ --read import/ --write import/ >shop &&
         scribe access add blind --write shop/ --read import/ --write import/ >blind &&

@@ -55,13 +55,13 @@ fn each_row_arrives_once_and_a_forgotten_one_stays_away() {
 #[test]
 fn changed_row_waits_for_a_token_that_may_read_the_stream() {
     let node = Served::start();
-    let rights = "hr --write hr --write sources/hr/ --read sources/hr/";
+    let permissions = "hr --write hr --write sources/hr/ --read sources/hr/";
     let send = "s --token-file token --row-key id";
-    step(&node, 0, "", &format!("scribe access add {rights} --keep-open >token"));
+    step(&node, 0, "", &format!("scribe access add {permissions} --keep-open >token"));
     let two = "x 50 >day-1; x 21 70 | sed 's/^50,.*/50,renamed/' >day-2";
     step(&node, 1, "hint: add --read hr", &format!("{two}; {send} --dry-run"));
     step(&node, 1, "50 events appended to hr; 1 file is held back", send);
-    step(&node, 0, "21 events", &format!("scribe access change {rights} --read hr; {send}"));
+    step(&node, 0, "21 events", &format!("scribe access change {permissions} --read hr; {send}"));
     assert_eq!(stored(&node.url, "hr").len(), 71);
 }
 

@@ -51,7 +51,7 @@ fn import_that_version_0_1_0_began_is_recognized_by_an_erased_line() {
 }
 
 #[test]
-fn converted_import_refuses_erased_records_without_times_or_the_right_to_read() {
+fn converted_import_refuses_erased_records_without_times_or_the_permission_to_read() {
     let node = Served::start();
     let import = |rows: &str, convert: &str, options: &str, code, text| {
         fs::write(node.path("rows"), format!("id,at\n{rows}\n")).unwrap();

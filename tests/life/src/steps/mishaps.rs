@@ -260,9 +260,9 @@ pub fn refused(life: &mut Life<'_>) -> Done {
     }
     let n = life.any_running();
     let token = life.until("`access add` succeeds", |life| {
-        let rights = format!("--erase {prefix} --read {prefix} --write-bytes 1KiB");
+        let permissions = format!("--erase {prefix} --read {prefix} --write-bytes 1KiB");
         let name = life.fresh();
-        let ran = life.run(n, &format!("access add app{name} {rights} --key-dir keys"))?;
+        let ran = life.run(n, &format!("access add app{name} {permissions} --key-dir keys"))?;
         Ok(if ran.ok { Ok(ran.out.trim().to_owned()) } else { Err(last_words(&ran.said)) })
     })?;
     life.tell(format!("{}: POST /v1/erasures of {prefix}, as that principal", life.nodes[n].name));

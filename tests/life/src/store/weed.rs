@@ -11,7 +11,7 @@ use super::objects::{BUCKET, Objects, WAIT};
 use crate::http::{Message, own_host};
 
 /// The proxy forwards requests without their signatures.
-const RIGHTS: &str =
+const PERMISSIONS: &str =
     r#"{"identities":[{"name":"anonymous","actions":["Admin","Read","List","Write"]}]}"#;
 
 pub struct Weed {
@@ -22,7 +22,7 @@ pub struct Weed {
 impl Weed {
     pub fn start(program: &Path, dir: &Path) -> io::Result<Self> {
         fs::create_dir(dir)?;
-        fs::write(dir.join("s3.json"), RIGHTS)?;
+        fs::write(dir.join("s3.json"), PERMISSIONS)?;
         let (host, log) = (own_host(), File::create(dir.join("log"))?);
         let process = Command::new(program)
             .args(["server", "-filer", "-s3", "-master.telemetry=false", "-s3.port.iceberg=0"])

@@ -84,7 +84,7 @@ pub struct AuditReport {
     /// Those of them whose erase entry records a loss, and no order to erase.
     #[serde(skip_serializing_if = "is_zero")]
     pub lost: u64,
-    /// Erase entries. These and all other erasure entries have obeyed rights, holds, guard and retention.
+    /// Erase entries. These and all other erasure entries have obeyed permissions, holds, guard and retention.
     #[serde(skip_serializing_if = "is_zero")]
     pub erasures: u64,
     /// System entries, which have no value.

@@ -42,30 +42,30 @@ const TOKEN_HINT: &str = "send `Authorization: Bearer TOKEN`, with a token of `s
 /// Stands for all customers together, where the node shares something out. No entry has this index.
 const ALL_CUSTOMERS: u64 = u64::MAX;
 
-/// What a route needs. Rights on keys are judged by the handler, which knows the keys.
+/// What a route needs. Permissions on keys are judged by the handler, which knows the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Needs {
     /// Nothing: health checks, and the description of the API.
     Nothing,
     /// Any token, or a ledger whose hashes are public.
     Hashes,
-    /// The right `audit` or all keys to read, or a ledger whose names are public.
+    /// The permission `audit` or all keys to read, or a ledger whose names are public.
     Names,
-    /// As `Names`; for a search, the right to read its prefix. The handler judges.
+    /// As `Names`; for a search, the permission to read its prefix. The handler judges.
     Answers,
-    /// A right to read; the handler judges the keys.
+    /// A permission to read; the handler judges the keys.
     Read,
-    /// A right to read, or the right `audit`, which shows no values; the handler judges the keys.
+    /// A permission to read, or the permission `audit`, which shows no values; the handler judges the keys.
     List,
-    /// Any token; the handler wants the right to read each key, or the caller as the author.
+    /// Any token; the handler wants the permission to read each key, or the caller as the author.
     Receipts,
-    /// A right to write; the handler judges the keys.
+    /// A permission to write; the handler judges the keys.
     Write,
     /// Any token, or a ledger whose names are public; the handler judges the keys of each erasure entry.
     Erasures,
-    /// Any token, or an operator; the handler judges the right to erase.
+    /// Any token, or an operator; the handler judges the permission to erase.
     Erase,
-    /// The right `status`.
+    /// The permission `status`.
     Status,
     /// An operator of a member's machine.
     Operator,
@@ -124,7 +124,7 @@ enum Who {
     },
     Principal {
         credential: Credential,
-        /// With only the rights that the token gets.
+        /// With only the permissions that the token gets.
         principal: Arc<Principal>,
         /// Only for a JWT.
         signed_in: Option<Arc<SignedIn>>,
@@ -231,7 +231,7 @@ impl Caller {
         app.requests.take((id, self.customer_number()), u64::from(*most))
     }
 
-    /// Checks that a refusal for the lack of a right may leave: only current rules refuse.
+    /// Checks that a refusal for the lack of a permission may leave: only current rules refuse.
     ///
     /// # Errors
     /// 503: the node does not know the current rules, or they have changed.
@@ -258,7 +258,7 @@ impl Caller {
             let now_ms = app.node.base().later_time_ms();
             let now = signed_in.check_again(&rules, now_ms)?;
             let now = now.filter(|_| !jwt::is_key_withdrawn(app, signed_in, now_ms));
-            return expect_same_rights(&signed_in.registered, now);
+            return expect_same_permissions(&signed_in.registered, now);
         }
         let token = match &self.who {
             Who::Principal { credential, .. } => Some(&credential.token),
@@ -268,7 +268,7 @@ impl Caller {
         match &self.who {
             Who::Principal { credential, principal, .. } => {
                 let now = rules.principal(credential, app.node.base().later_time_ms())?;
-                expect_same_rights(principal, Some(now))
+                expect_same_permissions(principal, Some(now))
             }
             // An open ledger shows values, a closed one at most names.
             Who::Anyone if rules.is_closed() && !self.rules.is_closed() => {
@@ -309,7 +309,7 @@ impl Caller {
         Claimant { principal: self.id(), customer: self.customer_number() }
     }
 
-    /// The principal with the rights that the token gets, and its id.
+    /// The principal with the permissions that the token gets, and its id.
     pub(crate) fn principal(&self) -> Option<(u64, &Principal)> {
         match &self.who {
             Who::Principal { credential, principal, .. } => Some((credential.principal, principal)),
@@ -325,7 +325,7 @@ impl Caller {
         }
     }
 
-    /// The id of the principal, if the token acts in its name: as the author of entries, and with its rights to erase.
+    /// The id of the principal, if the token acts in its name: as the author of entries, and with its permissions to erase.
     pub(crate) fn author_id(&self) -> Option<u64> {
         self.principal().filter(|_| self.expect_writer().is_ok()).map(|(id, _)| id)
     }
@@ -376,7 +376,7 @@ impl Caller {
     /// Checks what a route needs.
     ///
     /// # Errors
-    /// 401 without a token, 403 without the right.
+    /// 401 without a token, 403 without the permission.
     pub(crate) fn check(&self, needs: Needs) -> Result<(), ApiError> {
         let principal = match &self.who {
             Who::Operator { .. } => return Ok(()),
@@ -396,7 +396,7 @@ impl Caller {
         if matches!(needs, Needs::Write | Needs::Erase) {
             self.expect_writer()?;
         }
-        let right = match needs {
+        let permission = match needs {
             Needs::Nothing | Needs::Hashes | Needs::Receipts | Needs::Answers => return Ok(()),
             Needs::Erasures | Needs::Erase => return Ok(()),
             _ if self.rules.is_closed() && self.is_public(needs) => return Ok(()),
@@ -420,7 +420,7 @@ impl Caller {
             }
         };
         Err(NotAllowed::forbidden(format!(
-            "permission denied: this requires {right}, which `{}` does not have",
+            "permission denied: this requires {permission}, which `{}` does not have",
             principal.name
         ))
         .into())
@@ -448,11 +448,11 @@ impl Caller {
     /// # Errors
     /// 401 or 403.
     pub(crate) fn reads_name(&self, name: &str) -> Result<(), ApiError> {
-        // A right that covers the name as a key is that of a folder above it, or of the same name.
+        // A permission that covers the name as a key is that of a folder above it, or of the same name.
         self.reads(name.as_bytes())
     }
 
-    /// Turns a refusal to read into the right to see what leaves show, if the caller is an auditor.
+    /// Turns a refusal to read into the permission to see what leaves show, if the caller is an auditor.
     ///
     /// # Errors
     /// The refusal, for all others.
@@ -464,8 +464,8 @@ impl Caller {
         }
     }
 
-    /// Checks that the caller may ask for the receipt of a version. Without the right to read the key it must name an
-    /// index: that index is returned, for [`Self::wrote`].
+    /// Checks that the caller may ask for the receipt of a version. Without the permission to read the key it must name
+    /// an index: that index is returned, for [`Self::wrote`].
     ///
     /// # Errors
     /// 401 or 403.
@@ -542,7 +542,7 @@ impl Caller {
 }
 
 /// Compares a principal as it was when a request began with what it is now.
-fn expect_same_rights(
+fn expect_same_permissions(
     before: &Arc<Principal>,
     now: Option<&Arc<Principal>>,
 ) -> Result<(), ApiError> {

@@ -33,8 +33,8 @@ pub(crate) struct Operator {
 }
 
 impl Operator {
-    /// Confirms, right before the change, that position still gives the right. This node may lag: a majority says whether
-    /// the ledger was closed.
+    /// Confirms, right before the change, that position still gives the permission. This node may lag: a majority says
+    /// whether the ledger was closed.
     ///
     /// # Errors
     /// The ledger is closed, or no majority answers.
@@ -60,7 +60,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Operator {
         let by_socket = matches!(watch.peer(), Peer::Operator { .. });
         match watch.peer() {
             Peer::Operator { .. } => {}
-            // A closed ledger has refused the request before: there, position gives no right.
+            // A closed ledger has refused the request before: there, position gives no permission.
             Peer::Address(peer) => check(peer, parts.version, &parts.method, &parts.headers)
                 .map_err(ApiError::leaving_request_unread)?,
         }

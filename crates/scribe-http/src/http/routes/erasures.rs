@@ -1,4 +1,4 @@
-//! `/v1/erasures`: erasures, holds, retention, the guard and the right to erase.
+//! `/v1/erasures`: erasures, holds, retention, the guard and the permission to erase.
 
 mod order;
 
@@ -44,7 +44,9 @@ pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> b
     caller.check(Needs::Names).is_ok()
         || caller.principal().is_some_and(|(_, principal)| reaches_into(principal, &erasure.keys))
         || caller.author_id().is_some_and(|id| {
-            erasures.rights_of(id).any(|right| right.erasure.keys.overlaps(&erasure.keys))
+            erasures
+                .permissions_of(id)
+                .any(|permission| permission.erasure.keys.overlaps(&erasure.keys))
         })
 }
 
@@ -52,7 +54,8 @@ pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> b
 /// name. The caller may need its receipt to verify a read, but no list shows it unasked.
 pub(super) fn names_no_stranger(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
     let keys = &erasure.keys;
-    let may_erase = |id| erasures.rights_of(id).any(|right| right.erasure.keys.contains(keys));
+    let may_erase =
+        |id| erasures.permissions_of(id).any(|permission| permission.erasure.keys.contains(keys));
     let is_own = |(_, principal): (u64, &Principal)| {
         principal.write_all
             || principal

@@ -59,7 +59,7 @@ impl Exchange {
         Exchange { app, caller, fields: request.headers().clone(), of_order }
     }
 
-    /// Reads the body of an operator, or of a principal with some right to erase. The node judges the keys.
+    /// Reads the body of an operator, or of a principal with some permission to erase. The node judges the keys.
     async fn read<T: DeserializeOwned + Send + 'static>(
         &mut self,
         operator: Result<Operator, ApiError>,
@@ -75,7 +75,7 @@ impl Exchange {
         }
         if let Some((id, principal)) = self.caller.principal() {
             app.node.base().barrier().await?;
-            if app.node.base().with_erasures(|all| all.rights_of(id).next().is_none())? {
+            if app.node.base().with_erasures(|all| all.permissions_of(id).next().is_none())? {
                 let name = &principal.name;
                 return Err(ApiError::forbidden(format!("`{name}` may not erase")).hint(format!(
                     "an operator can grant it: `scribe access change {name} --erase PREFIX/`, with its other permissions"

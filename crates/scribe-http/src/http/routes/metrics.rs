@@ -24,7 +24,7 @@ fn add_certificates(out: &mut Scrape, app: &App) {
     );
 }
 
-/// When each principal's last token expires. The label is its id: the right to read metrics does not show names.
+/// When each principal's last token expires. The label is its id: the permission to read metrics does not show names.
 async fn add_tokens(out: &mut Scrape, app: &App) {
     let Ok(rules) = app.node.base().access().await else { return };
     let principals = rules.to_wire().principals;

@@ -1,4 +1,4 @@
-//! The table of routes. One row gives a route its handler, its right, its parameters, its metrics and its description.
+//! The table of routes. One row gives a route its handler, its permission, its parameters, its metrics and its description.
 
 use std::sync::LazyLock;
 
@@ -28,7 +28,7 @@ pub(crate) struct RouteSpec {
     pub(crate) path: &'static str,
     pub(crate) id: &'static str,
     summary: &'static str,
-    /// The right that a request needs on a closed ledger.
+    /// The permission that a request needs on a closed ledger.
     pub(crate) needs: Needs,
     /// How current the rules of access must be. `Other` is for writes and for routes that tell of no key.
     purpose: Purpose,

@@ -42,7 +42,7 @@ pub enum Purpose {
     Other,
 }
 
-/// Who sends a request. The caller checks the rights to keys.
+/// Who sends a request. The caller checks the permissions to keys.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Admitted {

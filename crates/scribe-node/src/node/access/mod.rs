@@ -32,7 +32,7 @@ use crate::access::rules::{Writer, encode, parse};
 use crate::access::sign_in::SignedIn;
 use crate::limits;
 use crate::sequencer::job::Job;
-use crate::sequencer::rights::invalid_change;
+use crate::sequencer::permissions::invalid_change;
 use crate::store::system_entries::system_entries;
 
 /// How long an answered change waits for the other members to follow it. Longer than their lease on the old rules.

@@ -1,7 +1,7 @@
 //! Keeps one customer's name out of another customer's erase entries. Pure.
 //!
 //! A hold on `t/cedar/` cuts an erasure of `t/` into ranges that begin or end with that name. A reader of `t/birch/` needs
-//! the receipt of the entry that covers its keys. So such a range is cut again wherever a principal's right begins or ends.
+//! the receipt of the entry that covers its keys. So such a range is cut again wherever a principal's permission begins or ends.
 //!
 //! The customers of an identity with `narrow` are not registered. Below their common prefix, the range is therefore cut into
 //! the widest prefixes that avoid its bounds: `t/a`, `t/b`, `t/ca` and so on.
@@ -18,18 +18,18 @@ use crate::access::rules::Rules;
 use crate::access::sign_in::is_in_customer_name;
 
 #[derive(Debug, Default)]
-pub(super) struct RightBorders {
-    /// The keys at which a right to read or write begins or ends.
+pub(super) struct PermissionBorders {
+    /// The keys at which a permission to read or write begins or ends.
     borders: BTreeSet<Vec<u8>>,
     /// The prefixes that a customer's name follows.
     pub(super) narrowed: BTreeSet<Keys>,
 }
 
-impl RightBorders {
+impl PermissionBorders {
     pub(super) fn of(rules: &Rules) -> Self {
         let (principals, identities) =
             (rules.principals().values(), sign_in_rules(rules).identities);
-        let rights = principals
+        let permissions = principals
             .clone()
             .flat_map(|it| it.read.iter().chain(&it.write))
             .map(|name| keys_of(name));
@@ -37,7 +37,7 @@ impl RightBorders {
             identities.get(&principal.name).into_iter().flatten().any(|it| it.narrow.is_some())
         });
         Self {
-            borders: rights.flat_map(|keys| [Some(keys.start), keys.end]).flatten().collect(),
+            borders: permissions.flat_map(|keys| [Some(keys.start), keys.end]).flatten().collect(),
             narrowed: of_customers.flat_map(|it| &it.read).map(|name| keys_of(name)).collect(),
         }
     }

@@ -25,9 +25,9 @@ pub enum Order {
         /// Whether a key is deleted if its current value is erased.
         tombstones: bool,
     },
-    /// Sets a hold, a rule of retention, the guard or a right. A new rule of retention runs at once.
+    /// Sets a hold, a rule of retention, the guard or a permission. A new rule of retention runs at once.
     Rule(Action, Keys),
-    /// Ends a hold, a rule of retention or a right. Or cancels a request, and the others of its transaction.
+    /// Ends a hold, a rule of retention or a permission. Or cancels a request, and the others of its transaction.
     End(LeafIndex),
     /// Confirms a request, and the others of its transaction.
     Confirm {

@@ -50,7 +50,7 @@ impl Erasing {
                 let whole =
                     Action::Erase { ground, below: size.max(TreeSize::new(2)), only_last: false };
                 let whole = template(whole, keys);
-                // First: without the right, a principal may not learn how many values there are.
+                // First: without the permission, a principal may not learn how many values there are.
                 self.expect_allowed(&whole, &order.writer)?;
                 let terms = Terms { scope, below, is_counted, tombstones };
                 (self.plan_erasure(terms, whole, indexes).await?, tombstones)
@@ -306,7 +306,7 @@ impl Erasing {
         let judged =
             self.base.with_erasures(|all| planned.iter().try_for_each(|one| judge(all, one)))?;
         Ok(judged.map_err(|broken| match broken {
-            // The right to confirm is checked by now, so the author is the request's own.
+            // The permission to confirm is checked by now, so the author is the request's own.
             Broken::Forbidden(rule) if planned.iter().any(|one| one.erasure.basis.is_some()) => {
                 let hint = match planned.iter().all(|one| one.erasure.erases()) {
                     true => "another principal with permission to erase these keys confirms it, or the operator of another node",

@@ -13,7 +13,7 @@ use std::io;
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
-use super::borders::RightBorders;
+use super::borders::PermissionBorders;
 use super::matching::Found;
 use super::survey::{Erased, Survey, size_at_age};
 use super::view::{LedgerView, fold_entry};
@@ -112,7 +112,7 @@ pub(super) struct HoldsAround {
     pub(super) holds: Erasures,
     /// The time at which their ages count.
     pub(super) now_ms: u64,
-    pub(super) borders: RightBorders,
+    pub(super) borders: PermissionBorders,
 }
 
 /// The holds on these keys that are in force, or have ended after the first `since` entries.

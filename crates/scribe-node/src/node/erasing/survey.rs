@@ -8,7 +8,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::Erasing;
-use super::borders::RightBorders;
+use super::borders::PermissionBorders;
 use super::order::Ordered;
 use super::view::LedgerView;
 use crate::ledger::erasures::compact::CompactErasures as _;
@@ -226,9 +226,8 @@ impl Erasing {
                         (TreeSize::EMPTY, below),
                         Erased::Current { counts_lost: has_lost },
                     )?),
-                    Action::Retain { age_ms } if !has_ended => {
-                        total.add(due(&store, &keys, age_ms, now_ms, &RightBorders::default())?.1)
-                    }
+                    Action::Retain { age_ms } if !has_ended => total
+                        .add(due(&store, &keys, age_ms, now_ms, &PermissionBorders::default())?.1),
                     Action::Hold { age_ms } => {
                         total.add(Survey::of_hold(&store, &keys, age_ms, now_ms)?)
                     }
@@ -243,8 +242,8 @@ impl Erasing {
         Ok(found.await?)
     }
 
-    pub(super) async fn right_borders(&self) -> Result<RightBorders, ReadError> {
-        Ok(RightBorders::of(&*self.base.access().await?))
+    pub(super) async fn permission_borders(&self) -> Result<PermissionBorders, ReadError> {
+        Ok(PermissionBorders::of(&*self.base.access().await?))
     }
 
     /// What a rule of retention for these keys makes due now.
@@ -255,7 +254,7 @@ impl Erasing {
     ) -> Result<(Vec<Due>, Survey), ReadError> {
         let (store, keys, now_ms) =
             (self.base.store.clone(), keys.clone(), self.base.ledger_time_ms());
-        let borders = self.right_borders().await?;
+        let borders = self.permission_borders().await?;
         Ok(blocking::io(move || due(&store, &keys, age_ms, now_ms, &borders)).await?)
     }
 
@@ -284,7 +283,7 @@ fn due(
     keys: &Keys,
     age_ms: u64,
     now_ms: u64,
-    borders: &RightBorders,
+    borders: &PermissionBorders,
 ) -> io::Result<(Vec<Due>, Survey)> {
     let (mut due, mut total) = (Vec::new(), Survey::default());
     for (keys, age_ms) in

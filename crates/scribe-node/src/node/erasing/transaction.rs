@@ -8,7 +8,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::Erasing;
-use super::borders::RightBorders;
+use super::borders::PermissionBorders;
 use super::matching::Found;
 use super::order::{Kept, OrderError, Scope, invalid};
 use super::plan::{HoldsAround, Planner, entry, holds_since, version_entries};
@@ -80,8 +80,11 @@ impl Erasing {
             None => self.base.ledger_time_ms(),
         };
         // An entry that repeats another ledger's keeps its keys.
-        let borders =
-            if scope.except_held { self.right_borders().await? } else { RightBorders::default() };
+        let borders = if scope.except_held {
+            self.permission_borders().await?
+        } else {
+            PermissionBorders::default()
+        };
         let around = HoldsAround { holds: around, now_ms, borders };
         let store = self.base.store.clone();
         let planned = blocking::io(move || plan(&store, &around, &terms, &whole, indexes));

@@ -46,7 +46,7 @@ pub(crate) struct ProvedState {
     /// The checkpoint, and the signature of the ledger's newest key on it.
     pub(super) signed: SignedCheckpoint,
     report: PolicyReport,
-    /// The size up to the ledger's last entry about rights or keys when the signature was checked. A later one may replace the key.
+    /// The size up to the ledger's last entry about permissions or keys when the signature was checked. A later one may replace the key.
     rules_size: TreeSize,
 }
 

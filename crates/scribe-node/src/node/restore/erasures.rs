@@ -54,7 +54,7 @@ pub struct Carried {
     pub lost: Vec<LeafIndex>,
     /// Later objects that are missing or damaged. They may have had more erasures.
     pub unread: Vec<String>,
-    /// Later rules of retention, ends, guards, rights and requests that still count there. Only an operator may repeat them.
+    /// Later rules of retention, ends, guards, permissions and requests that still count there. Only an operator may repeat them.
     pub not_repeated: Vec<(LeafIndex, Erasure)>,
 }
 

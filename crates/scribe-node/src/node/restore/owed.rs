@@ -141,7 +141,7 @@ impl LaterEntries {
         owed
     }
 
-    /// The later entries that cancel a request of the copy, or end one of its rights. One stands for a transaction.
+    /// The later entries that cancel a request of the copy, or end one of its permissions. One stands for a transaction.
     fn withdrawals(&self, own: &[Numbered]) -> Vec<Numbered> {
         let ended = |(_, entry): &Numbered| match entry.action {
             Action::End { of } if !entry.requested && self.size.contains(of) => Some(of),
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn cancelled_request_and_ended_right_of_the_copy_are_named() {
+    fn cancelled_request_and_ended_permission_of_the_copy_are_named() {
         let owed = listed(&[ends(3), ends(4), ends(1), ends(7)]).owed(&numbered(1, &[hold("c/")]));
         assert_eq!(owed.left, [numbered(SIZE, &[ends(3)]), numbered(13, &[ends(7)])].concat());
     }

@@ -47,7 +47,7 @@ fn only_the_order_and_the_spacing_of_fields_do_not_matter() {
 }
 
 #[test]
-fn only_a_row_whose_bytes_differ_needs_the_right_to_read() {
+fn only_a_row_whose_bytes_differ_needs_the_permission_to_read() {
     let (mut folder, command) = start(csv(&["id"]));
     command.ledger.hides_events.set(true);
     for (name, text, sent_and_held) in [

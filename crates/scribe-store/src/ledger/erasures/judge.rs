@@ -1,4 +1,4 @@
-//! Whether an erasure entry may follow those before it: rights, holds, the guard and retention.
+//! Whether an erasure entry may follow those before it: permissions, holds, the guard and retention.
 
 use scribe_proof::author::Author;
 use scribe_proof::erasure::{Action, Erasure, Ground};
@@ -21,7 +21,7 @@ pub struct Facts<'a> {
 /// The rule that an erasure entry breaks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
-    /// Its author lacks the right.
+    /// Its author lacks the permission.
     #[error("{0}")]
     Forbidden(String),
     /// A hold is in the way.

@@ -158,14 +158,14 @@ fn hold_of_the_longest_key_leaves_ranges_that_can_be_written() {
 }
 
 #[test]
-fn principal_erases_only_within_a_right_and_sets_no_rule() {
+fn principal_erases_only_within_a_permission_and_sets_no_rule() {
     let mut ledger = Ledger::default();
     ledger.refuses(
         "p7",
         &erase("people/1/", Ground::Request),
         "p7 has no permission to erase the keys below `people/1/`",
     );
-    let right = ledger.set(Action::Allow { principal: 7 }, "people/");
+    let permission = ledger.set(Action::Allow { principal: 7 }, "people/");
     ledger.write("p7", &erase("people/1/", Ground::Request)).unwrap();
     ledger.refuses("p7", &erase("people", Ground::Request), "no permission");
     ledger.refuses("p8", &erase("people/1/", Ground::Request), "no permission");
@@ -175,12 +175,12 @@ fn principal_erases_only_within_a_right_and_sets_no_rule() {
     {
         ledger.refuses("p7", &entry(action, "people/"), "only an operator");
     }
-    ledger.refuses("p7", &entry(Action::End { of: right }, ""), "only an operator");
+    ledger.refuses("p7", &entry(Action::End { of: permission }, ""), "only an operator");
     ledger.refuses("", &erase("people/", Ground::Request), "only an operator");
     ledger.refuses("x1", &erase("people/", Ground::Request), "only an operator");
-    ledger.set(Action::End { of: right }, "");
+    ledger.set(Action::End { of: permission }, "");
     ledger.refuses("p7", &erase("people/1/", Ground::Request), "no permission");
-    ledger.refuses("n1", &entry(Action::End { of: right }, ""), "is no request that waits");
+    ledger.refuses("n1", &entry(Action::End { of: permission }, ""), "is no request that waits");
 }
 
 #[test]

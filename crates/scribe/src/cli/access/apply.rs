@@ -14,7 +14,7 @@ use serde::Deserialize;
 use super::change::{Changes, change_with_sign_in};
 use super::in_force;
 use super::issuers::{self, IdentityTable, IssuerTable};
-use super::rights::sentence;
+use super::permissions::sentence;
 use crate::cli::common::erasure::orders::is_confirmed;
 use crate::cli::common::files::read_text;
 use crate::cli::output::{Failure, say};

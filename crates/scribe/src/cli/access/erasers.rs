@@ -1,4 +1,4 @@
-//! The right to erase. It is an erasure entry, and no part of the principal's own entry.
+//! The permission to erase. It is an erasure entry, and no part of the principal's own entry.
 
 use scribe_client::erasure_list::entries;
 use scribe_client::wire::{ErasureRequest, ErasureView};
@@ -8,7 +8,7 @@ use crate::access::reach::keys_of;
 use crate::cli::common::erasure::erasures::send;
 use crate::cli::output::{Failure, say};
 
-/// The rights that are in force.
+/// The permissions that are in force.
 pub(super) struct Erasers(Vec<ErasureView>);
 
 impl Erasers {
@@ -17,7 +17,7 @@ impl Erasers {
         Ok(Erasers(all.into_iter().filter(|one| one.state == "in_force").collect()))
     }
 
-    /// The rights of a principal, each with the index of its entry.
+    /// The permissions of a principal, each with the index of its entry.
     pub(super) fn of(&self, id: u64) -> impl Iterator<Item = (u64, Keys)> {
         let own = self.0.iter().filter(move |view| view.principal == Some(id));
         own.filter_map(|view| Some((view.index, view.keys().ok()??)))
@@ -34,13 +34,13 @@ impl Erasers {
     }
 }
 
-/// Makes these the principal's rights to erase, and no others.
+/// Makes these the principal's permissions to erase, and no others.
 pub(super) async fn give(client: &Client, id: u64, names: &[String]) -> Result<(), Failure> {
     let held: Vec<(u64, Keys)> = Erasers::read(client).await?.of(id).collect();
     let mut wanted: Vec<Keys> = names.iter().map(|name| keys_of(name)).collect();
     wanted.sort();
     wanted.dedup();
-    // Rights end first: after a failure the principal may do less, and never more.
+    // Permissions end first: after a failure the principal may do less, and never more.
     for (index, keys) in held.iter().filter(|(_, keys)| !wanted.contains(keys)) {
         send(client, &ErasureRequest::end(*index)).await?;
         say(format_args!("p{id} no longer erases {keys}"));

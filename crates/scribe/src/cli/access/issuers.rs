@@ -178,12 +178,12 @@ pub(super) fn identity_in_words(identity: &Identity) -> String {
     );
     let with =
         if claims.is_empty() { String::new() } else { format!(" with {}", claims.join(" and ")) };
-    let rights = match &identity.narrow {
+    let permissions = match &identity.narrow {
         Some(pointer) => format!("only reads, as the customer in {pointer}"),
         None if identity.may_write() => "has all rights of the principal".to_owned(),
         None => "only reads".to_owned(),
     };
-    format!("a token of `{}`{with} {rights}", identity.issuer)
+    format!("a token of `{}`{with} {permissions}", identity.issuer)
 }
 
 pub(super) fn change_in_words(change: &SignInChange) -> String {

@@ -4,7 +4,7 @@ mod apply;
 mod change;
 mod erasers;
 mod issuers;
-mod rights;
+mod permissions;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -21,7 +21,7 @@ use scribe_http::http::server::operators::SOCKET_FILE;
 
 use self::change::change;
 use self::erasers::Erasers;
-use self::rights::{Rights, sentence};
+use self::permissions::{Permissions, sentence};
 use super::args::{OutputArgs, read_key, socket_client};
 use super::output::{Failure, Output, print_raw, say, show_key, show_time};
 use super::settings::{self, Flags};
@@ -67,7 +67,7 @@ enum Verb {
         /// Name of the principal, such as shop
         name: String,
         #[command(flatten)]
-        rights: Rights,
+        permissions: Permissions,
         #[command(flatten)]
         token: TokenArgs,
         /// If authentication is disabled, leave it disabled until you run `scribe access close`
@@ -79,7 +79,7 @@ enum Verb {
         /// Name of the principal
         name: String,
         #[command(flatten)]
-        rights: Rights,
+        permissions: Permissions,
     },
     /// Create an additional token for a principal; existing tokens remain valid
     Token {
@@ -185,9 +185,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let client = socket_client(&socket)?;
     match arguments.verb {
-        Verb::Add { name, rights, token, keep_open } => {
+        Verb::Add { name, permissions, token, keep_open } => {
             let mut principal = Principal { name, ..Principal::default() };
-            rights.give(&mut principal);
+            permissions.give(&mut principal);
             let (secret, stored) = new_token(&token)?;
             principal.tokens.push(stored.clone());
             let add = |_: &Access| Ok(vec![AccessChange::Add(principal.clone())]);
@@ -210,23 +210,23 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                     "authentication is now enabled: every request needs a token, even from this machine",
                 );
             }
-            match rights.erase.is_empty() {
+            match permissions.erase.is_empty() {
                 true => Ok(()),
-                false => give_erase(&client, id, name, &rights).await,
+                false => give_erase(&client, id, name, &permissions).await,
             }
         }
-        Verb::Change { name, rights } => {
+        Verb::Change { name, permissions } => {
             let (mut said, mut found) = (String::new(), 0);
             let (_, changed) = change(&client, true, |access| {
                 let (id, mut principal) = find(access, &name)?;
-                rights.give(&mut principal);
+                permissions.give(&mut principal);
                 (said, found) = (format!("p{id} is {}", sentence(&principal)), id);
                 Ok(vec![AccessChange::Set { id, principal }])
             })
             .await?;
             say(said);
             say(in_force(&changed));
-            give_erase(&client, found, &name, &rights).await
+            give_erase(&client, found, &name, &permissions).await
         }
         Verb::Token { name, token } => {
             let (secret, stored) = new_token(&token)?;
@@ -287,8 +287,13 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-async fn give_erase(client: &Client, id: u64, name: &str, rights: &Rights) -> Result<(), Failure> {
-    erasers::give(client, id, &rights.erase).await.map_err(|failure| {
+async fn give_erase(
+    client: &Client,
+    id: u64,
+    name: &str,
+    permissions: &Permissions,
+) -> Result<(), Failure> {
+    erasers::give(client, id, &permissions.erase).await.map_err(|failure| {
         failure
             .after(format!(
                 "`{name}` has its other permissions, but the erase permissions were not set"
@@ -462,8 +467,8 @@ fn list(
         );
     }
     for KnownPrincipal { id, principal } in &access.principals {
-        let (rights, erases) = (sentence(principal), erasers.in_words(*id));
-        output.print(format_args!("p{id}\t{rights}{erases}"), &())?;
+        let (permissions, erases) = (sentence(principal), erasers.in_words(*id));
+        output.print(format_args!("p{id}\t{permissions}{erases}"), &())?;
         for token in &principal.tokens {
             let end = match token.expires_ms {
                 Some(expires_ms) => format!("ends {}", show_time(expires_ms)),

@@ -43,7 +43,7 @@ struct Summary {
 }
 
 /// # Errors
-/// Input that is cut off or no text, a missing right, a ledger that takes no events for `--retry-for`.
+/// Input that is cut off or no text, a missing permission, a ledger that takes no events for `--retry-for`.
 pub(super) async fn run(
     arguments: &Arguments,
     key: &[u8],

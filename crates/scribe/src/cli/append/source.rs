@@ -162,7 +162,7 @@ impl Job {
         let output = arguments.client.output();
         let failed = |error: Error| failure(error, &header.name);
         let source = self.source().map_err(failed)?;
-        let daily_limit = remote.expect_rights(header, arguments.writes()).map_err(failed)?;
+        let daily_limit = remote.expect_permissions(header, arguments.writes()).map_err(failed)?;
         let source = source.with_settled_format().map_err(failed)?;
         if arguments.check {
             return self.check(source);

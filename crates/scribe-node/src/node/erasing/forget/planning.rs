@@ -165,7 +165,7 @@ impl Erasing {
         Ok(remains)
     }
 
-    /// Without the right to erase, a principal may not learn how many values there are.
+    /// Without the permission to erase, a principal may not learn how many values there are.
     pub(super) async fn allowed_selection(
         &self,
         request: &ForgetRequest,
@@ -192,7 +192,7 @@ impl Erasing {
         let around = HoldsAround {
             holds: if reference.is_some() { holds } else { without_pauses(&holds) },
             now_ms: self.base.ledger_time_ms(),
-            borders: self.right_borders().await?,
+            borders: self.permission_borders().await?,
         };
         self.read_store(move |store| {
             let view = match reference {

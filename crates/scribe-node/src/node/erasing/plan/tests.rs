@@ -312,7 +312,7 @@ fn no_part_around_a_hold_names_one_customer_to_another() {
     let table = Table::new(
         "t/a/e t/p/e t/pr/e t/pr.x t/pro t/pro-1/e t/pro/a t/pro/e t/pro/z t/pro0/e t/prof/e t/q/e t/~",
     );
-    let mut borders = RightBorders::default();
+    let mut borders = PermissionBorders::default();
     borders.narrowed.insert(Keys::of_name("t/"));
     for held in ["t/pro/", "t/pro/e", "t/p/", "t/pr.x", "t/zz/"] {
         let holds = table.clone().with(&hold(held, None)).erasures;

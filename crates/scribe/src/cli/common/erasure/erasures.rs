@@ -61,7 +61,7 @@ pub(crate) struct RangeArgs {
 
 impl RangeArgs {
     pub(crate) fn keys(&self) -> Result<Keys, Failure> {
-        // In rights, indexes and retention, such a name is a prefix. A hold of one key would hold nothing.
+        // In permissions, indexes and retention, such a name is a prefix. A hold of one key would hold nothing.
         if self.key.as_ref().is_some_and(|key| key.as_encoded_bytes().ends_with(b"/")) {
             return Err(Failure::user("KEY ends in /, but names only one key").hint(
                 "--prefix selects all keys under it; for exactly this key, write it as base64:…",

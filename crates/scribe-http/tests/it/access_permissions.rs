@@ -70,7 +70,7 @@ async fn history_names_authors_and_tells_an_auditor_nothing_of_values() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn state_entry_needs_the_right_to_see_all_names() {
+async fn state_entry_needs_the_permission_to_see_all_names() {
     let server = TestServer::start().await;
     assert_eq!(server.get("/v1/answer?proves=latest&key=a").await.status, 200);
     let state = format!("/v1/entries/{}?raw=true", server.node.base().applied_size().get() - 1);
@@ -91,7 +91,7 @@ async fn path_that_the_table_of_routes_lacks_reaches_no_handler() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn right_to_one_key_watches_that_key_alone() {
+async fn permission_to_one_key_watches_that_key_alone() {
     let server = TestServer::start().await;
     server.must_put("config2", b"hidden").await;
     server.must_put("config", b"shown").await;

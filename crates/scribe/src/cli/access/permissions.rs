@@ -1,4 +1,4 @@
-//! Rights as flags and as words.
+//! Permissions as flags and as words.
 
 use scribe_client::wire::Principal;
 
@@ -7,7 +7,7 @@ use crate::cli::settings::units::{format_bytes, parse_bytes};
 
 /// The rights of a principal. A name that ends in / means all keys below it, any other name exactly that key.
 #[derive(Debug, clap::Args)]
-pub(super) struct Rights {
+pub(super) struct Permissions {
     /// Allow reading this key, or all keys under a prefix ending in /, such as orders/; can be repeated
     #[arg(long, value_name = "NAME")]
     read: Vec<String>,
@@ -44,8 +44,8 @@ fn parse_name(text: &str) -> Result<String, String> {
     }
 }
 
-impl Rights {
-    /// Makes these the principal's rights, and no others.
+impl Permissions {
+    /// Makes these the principal's permissions, and no others.
     pub(super) fn give(&self, principal: &mut Principal) {
         principal.read.clone_from(&self.read);
         principal.write.clone_from(&self.write);
@@ -58,7 +58,7 @@ impl Rights {
     }
 }
 
-/// Name and rights: `` `shop`, reads below `orders/`, writes nothing ``.
+/// Name and permissions: `` `shop`, reads below `orders/`, writes nothing ``.
 pub(super) fn sentence(principal: &Principal) -> String {
     let mut words = vec![
         format!("`{}`", principal.name),
