@@ -5,7 +5,7 @@ use bytes::Bytes;
 /// The events of one request, in order.
 #[derive(Debug)]
 pub struct EventList {
-    /// The request's body, unpacked.
+    /// The request's body, decompressed.
     pub body: Bytes,
     /// Events that are not in the body as they are stored: OTLP records as JSON.
     pub made: Bytes,

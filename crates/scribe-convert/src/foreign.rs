@@ -22,7 +22,7 @@ pub(crate) const GZIP: &[u8] = b"\x1f\x8b";
 
 const SAVE_AS_CSV: &str = "save the table as \"CSV UTF-8\"";
 const SAVE_AS_UTF_8: &str = "save it as UTF-8";
-const UNPACK: &str = "unpack it first";
+const DECOMPRESS: &str = "unpack it first";
 
 const SIGNATURES: [Signature; 16] = [
     Signature::of(b"PK\x03\x04")
@@ -35,10 +35,10 @@ const SIGNATURES: [Signature; 16] = [
         .text("binary Ion", "docs/from-qldb.md shows how to turn it into text"),
     Signature::of(b"Obj\x01").events("Avro"),
     Signature::of(b"ElfFile\0").events("a Windows event log"),
-    Signature::of(GZIP).text("gzip inside gzip", UNPACK),
-    Signature::of(b"\x28\xb5\x2f\xfd").text("data compressed with zstd", UNPACK),
-    Signature::of(b"BZh91A").text("data compressed with bzip2", UNPACK),
-    Signature::of(b"\xfd7zXZ").text("data compressed with xz", UNPACK).events("xz"),
+    Signature::of(GZIP).text("gzip inside gzip", DECOMPRESS),
+    Signature::of(b"\x28\xb5\x2f\xfd").text("data compressed with zstd", DECOMPRESS),
+    Signature::of(b"BZh91A").text("data compressed with bzip2", DECOMPRESS),
+    Signature::of(b"\xfd7zXZ").text("data compressed with xz", DECOMPRESS).events("xz"),
     Signature::of(b"\x04\x22\x4d\x18").events("LZ4"),
     Signature::of(b"\xff\x06\0\0sNaPpY").events("Snappy"),
     Signature::of(b"\x78\x9c").events("deflate"),

@@ -1,4 +1,4 @@
-//! The one reader of users' text: it unpacks gzip, and turns UTF-16 or a named encoding into UTF-8.
+//! The one reader of users' text: it decompresses gzip, and turns UTF-16 or a named encoding into UTF-8.
 //!
 //! The encoding comes from the byte order mark, else from the user, else it is UTF-8. A fault of the text is an
 //! [`io::Error`] of the kind `InvalidData` that names the cause and the next step.
@@ -79,11 +79,11 @@ impl<R: BufRead> Text<R> {
     /// The input cannot be read, or is plainly no text.
     pub fn open(input: R, encoding: Option<Encoding>) -> io::Result<Text<R>> {
         let (start, input) = peek(input)?;
-        let packed = start.starts_with(GZIP);
+        let compressed = start.starts_with(GZIP);
         let input = Cursor::new(start).chain(input);
-        let (mut start, input) = peek(match packed {
-            true => Unpacked::Gzip(Box::new(GzipMembers(Some(GzDecoder::new(input))))),
-            false => Unpacked::Plain(input),
+        let (mut start, input) = peek(match compressed {
+            true => Decompressed::Gzip(Box::new(GzipMembers(Some(GzDecoder::new(input))))),
+            false => Decompressed::Plain(input),
         })?;
         if let Some(Rejection { format, hint }) = rejected_as_text(&start) {
             let error = Error::input(format!("the input must be text, found {format}"));
@@ -101,7 +101,7 @@ impl<R: BufRead> Text<R> {
             return Err(invalid_data(error.hint(hint).because_of(TextFault::OtherEncoding)));
         }
         start.drain(..mark);
-        let saved_as = match (packed, source == UTF_8, mark) {
+        let saved_as = match (compressed, source == UTF_8, mark) {
             (true, ..) => Some("gzip"),
             (_, false, _) => Some(source.name()),
             (.., 1..) => Some(UTF_8_WITH_MARK),
@@ -152,7 +152,7 @@ impl<R: BufRead> Read for Text<R> {
     }
 }
 
-enum Unpacked<R> {
+enum Decompressed<R> {
     Plain(R),
     Gzip(Box<GzipMembers<R>>),
 }
@@ -180,12 +180,12 @@ impl<R: BufRead> Read for GzipMembers<R> {
     }
 }
 
-impl<R: BufRead> Read for Unpacked<R> {
+impl<R: BufRead> Read for Decompressed<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
         match self {
-            Unpacked::Plain(input) => input.read(buffer),
-            Unpacked::Gzip(input) => input.read(buffer).map_err(|error| match error.kind() {
+            Decompressed::Plain(input) => input.read(buffer),
+            Decompressed::Gzip(input) => input.read(buffer).map_err(|error| match error.kind() {
                 InvalidData | InvalidInput | UnexpectedEof => invalid_data(
                     Error::input(format!(
                         "a gzip file must be whole, found it cut off or damaged: {error}"
@@ -266,7 +266,7 @@ pub fn utf8(record: &[u8]) -> Result<&str, Error> {
 }
 
 struct Decoded<R> {
-    input: BufReader<Peeked<Unpacked<Peeked<R>>>>,
+    input: BufReader<Peeked<Decompressed<Peeked<R>>>>,
     /// `None` for UTF-8.
     decoder: Option<Decoder>,
     output: Cursor<Vec<u8>>,

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use scribe_client::event_list::EventList;
 use scribe_convert::input::without_mark;
 
+use super::compression::{BodyCompression, foreign};
 use super::envelope::is_like_otlp;
 use super::extent::{End, begins, extent};
 use super::found::{Found, NESTING_MAX, Unreadable};
 use super::message::Message;
 use super::otlp;
-use super::packing::{Packing, foreign};
 use super::reader::{self, Doubt, Layout, Sink, Syntax, event_of_line};
 
 /// What the content type says about a body.
@@ -47,21 +47,21 @@ impl Events {
     pub fn read(
         body: Bytes,
         format: Format,
-        packing: Option<Packing>,
+        compression: Option<BodyCompression>,
         layout: &Layout,
         room: usize,
     ) -> Result<Events, Unreadable> {
         // A file that is sent as it is comes without Content-Encoding.
-        let seen = Packing::of(&body);
-        let (body, unpacked) = match seen.or(packing).filter(|_| !body.is_empty()) {
-            Some(packing) => {
-                let body = Bytes::from(packing.unpack(&body, room)?);
+        let seen = BodyCompression::of(&body);
+        let (body, decompressed) = match seen.or(compression).filter(|_| !body.is_empty()) {
+            Some(compression) => {
+                let body = Bytes::from(compression.decompress(&body, room)?);
                 let length = body.len();
                 (body, length)
             }
             None => (body, 0),
         };
-        let mut found = Found::new(&body, room - unpacked);
+        let mut found = Found::new(&body, room - decompressed);
         let text = without_mark(&body);
         if format == Format::Protobuf {
             otlp::records(Message::Protobuf(&body), &mut found)?;
@@ -80,8 +80,9 @@ impl Events {
         } else if reader::read(&mut &*text, layout, &mut found)? {
             found.is_corrected |= was_split_into_lines(text, &found);
         }
-        let is_corrected = found.is_corrected || seen == Some(Packing::Zstd) && packing.is_none();
-        let (room_used, unopened) = (unpacked + found.room_used(), found.unopened.take());
+        let is_corrected =
+            found.is_corrected || seen == Some(BodyCompression::Zstd) && compression.is_none();
+        let (room_used, unopened) = (decompressed + found.room_used(), found.unopened.take());
         let dropped_fields = found.dropped_fields.take();
         let (made, spans) = found.finish();
         let list = EventList { body, made: made.into(), spans };

@@ -1,8 +1,8 @@
-//! The compressions of rotated logs: their endings and their decoders. A request's body may have only those of `packing.rs`.
+//! The compressions of rotated logs: their endings and their decoders. A request's body may have only those of `compression.rs`.
 
 use std::io::{self, BufRead, ErrorKind, Read};
 
-use super::packing::{Packing, Zstd, damaged};
+use super::compression::{BodyCompression, Zstd, damaged};
 
 /// What `gzip`, `zstd`, `xz` and `bzip2` add to a file's name, after a dot.
 pub const ENDINGS: [&str; 4] = ["gz", "zst", "xz", "bz2"];
@@ -26,9 +26,9 @@ pub(super) enum Compression {
 impl Compression {
     /// By the first bytes of a file.
     pub(super) fn of(start: &[u8]) -> Option<Compression> {
-        match (Packing::of(start), start) {
-            (Some(Packing::Gzip), _) => Some(Compression::Gzip),
-            (Some(Packing::Zstd), _) => Some(Compression::Zstd),
+        match (BodyCompression::of(start), start) {
+            (Some(BodyCompression::Gzip), _) => Some(Compression::Gzip),
+            (Some(BodyCompression::Zstd), _) => Some(Compression::Zstd),
             (None, [0xfd, b'7', b'z', b'X', b'Z', 0, ..]) => Some(Compression::Xz),
             // A first block, or the end mark of an empty file.
             (None, [b'B', b'Z', b'h', b'1'..=b'9', rest @ ..])

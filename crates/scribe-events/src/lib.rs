@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! body.rs      the events of a request to a stream
-//! input.rs     the events of a file or a pipe, of any length; text.rs unpacks and decodes it first
+//! input.rs     the events of a file or a pipe, of any length; text.rs decompresses and decodes it first
 //! reader.rs    what both share: lines, arrays and envelopes
 //! review.rs    what a user should know about an input before it is stored
 //! ```
@@ -14,13 +14,13 @@
 
 pub mod body;
 pub mod compressed_files;
+pub mod compression;
 pub mod envelope;
 mod extent;
 pub mod found;
 pub mod input;
 pub mod message;
 mod otlp;
-pub mod packing;
 pub mod reader;
 pub mod review;
 pub mod text;

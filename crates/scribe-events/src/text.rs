@@ -1,11 +1,11 @@
-//! Opens a file or a pipe as UTF-8 text: unpacks it, decodes it, and refuses what is plainly no text.
+//! Opens a file or a pipe as UTF-8 text: decompresses it, decodes it, and refuses what is plainly no text.
 
 use std::io::{self, BufRead, BufReader, Read};
 
 use scribe_convert::input::{Encoding, Text, without_mark};
 
 use super::compressed_files::Compression;
-use super::packing::{DamagedData, Packing, foreign, is_tar};
+use super::compression::{BodyCompression, DamagedData, foreign, is_tar};
 
 pub const BUFFER_LENGTH: usize = 1 << 16;
 
@@ -49,7 +49,7 @@ pub fn open(
         return Ok(OpenText { text: Box::new(input), is_compressed, verbatim_from });
     }
     let mark_length = start.len() - without_mark(start).len();
-    let kind = foreign(start).filter(|_| Packing::of(start).is_none());
+    let kind = foreign(start).filter(|_| BodyCompression::of(start).is_none());
     let mut text = Text::open(input, encoding)?;
     if let Some(kind) = kind.filter(|_| scrutiny != Scrutiny::None) {
         let rule = format!("the input must be text, gzip, zstd, xz or bzip2, found {kind}");

@@ -41,8 +41,8 @@ targets! {
     manifest => crate::store::fuzzing::manifest,
     /// Keys and values of the key index.
     index_record => crate::store::fuzzing::index_record,
-    /// A packed file or piece.
-    packed_bytes => scribe_store::pack::fuzzing::packed_bytes,
+    /// A compressed file or piece.
+    packed_bytes => scribe_store::compress::fuzzing::packed_bytes,
     /// A file of `summaries/`.
     segment_summary => crate::store::view::selecting::summary::fuzzing::fuzz,
     /// The columns in such a file.

@@ -32,7 +32,7 @@ pub fn hash(text: &Value) -> Look<Hash> {
     Hash::from_hex(text.as_str().unwrap_or_default()).map_err(|error| format!("{text}: {error}"))
 }
 
-/// Short values pack well. Long ones must fill real segments and `archive_keep`, so they repeat nothing within a block.
+/// Short values compress well. Long ones must fill real segments and `archive_keep`, so they repeat nothing within a block.
 fn filler(length: usize) -> Vec<u8> {
     if length <= READ_LENGTH_MAX {
         return vec![b'.'; length];

@@ -12,8 +12,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use scribe_oracle::{Breach, Chronicle, Rule};
 
+use crate::compression::Seen;
 use crate::node::{Node, Role, Settings};
-use crate::packing::Seen;
 use crate::secrets::Secrets;
 use crate::states::State;
 use crate::steps::events::Event;
@@ -288,12 +288,12 @@ impl<'a> Life<'a> {
     }
 
     pub fn spawn(&mut self, n: usize) -> Done {
-        self.draw_packing(n);
+        self.draw_compression(n);
         let node = &self.nodes[n];
         let shown = node
             .settings
             .iter()
-            .chain(&node.packing)
+            .chain(&node.compression)
             .filter(|(name, _)| !["archive_interval", "archive_endpoint"].contains(name));
         let settings: Vec<_> = shown.map(|(name, value)| format!("{name}={value}")).collect();
         let version = if node.program == self.setup.program { "" } else { "the release; " };

@@ -1,10 +1,10 @@
 //! Draws the life of a ledger from a seed, and runs it with the real binary and the documented commands (README.md).
 
+mod compression;
 mod http;
 mod judge;
 mod life;
 mod node;
-mod packing;
 mod plan;
 mod run;
 mod secrets;
@@ -25,8 +25,8 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use parking_lot::Mutex;
 
+use crate::compression::Seen;
 use crate::life::Setup;
-use crate::packing::Seen;
 use crate::plan::Plan;
 use crate::run::{Finding, Lived, Runner};
 use crate::steps::Step;

@@ -46,7 +46,7 @@ pub struct Node {
     pub id: u64,
     pub settings: Settings,
     /// More settings, in which members may differ.
-    pub packing: Settings,
+    pub compression: Settings,
     /// Flags of `scribe serve`.
     pub flags: Vec<String>,
     pub http: SocketAddr,
@@ -59,8 +59,20 @@ impl Node {
         let ([http, raft], dir) = (free_addresses()?, home.join(&name));
         fs::create_dir(&dir)?;
         let (program, role, flags) = (program.to_owned(), Role::Aside, Vec::new());
-        let (server, packing) = (Server::new(dir.join("log")), Settings::new());
-        Ok(Self { name, dir, program, role, id: 0, settings, packing, flags, http, raft, server })
+        let (server, compression) = (Server::new(dir.join("log")), Settings::new());
+        Ok(Self {
+            name,
+            dir,
+            program,
+            role,
+            id: 0,
+            settings,
+            compression,
+            flags,
+            http,
+            raft,
+            server,
+        })
     }
 
     /// `scribe` with these arguments, on this machine. Its directories are `data` and `keys`.
@@ -76,7 +88,7 @@ impl Node {
             .env("SCRIBE_HTTP_ADDR", self.http.to_string())
             .env("SCRIBE_RAFT_ADDR", self.raft.to_string());
         command.envs(TIMERS);
-        for (name, value) in self.settings.iter().chain(&self.packing) {
+        for (name, value) in self.settings.iter().chain(&self.compression) {
             command.env(format!("SCRIBE_{}", name.to_uppercase()), value);
         }
         command

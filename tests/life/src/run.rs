@@ -10,8 +10,8 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use scribe_oracle::Breach;
 
+use crate::compression::Seen;
 use crate::life::{Done, Life, Setup, Stop};
-use crate::packing::Seen;
 use crate::plan::{Birth, Plan};
 use crate::states::State;
 use crate::steps::{STEPS, Step, ledger};

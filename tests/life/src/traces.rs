@@ -6,7 +6,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use memchr::memmem;
-use scribe_oracle::{Rule, packed, segment};
+use scribe_oracle::{Rule, compressed, segment};
 
 use crate::life::{Done, Life, Look};
 use crate::node::Role;
@@ -49,14 +49,14 @@ fn written_part(path: &Path) -> Vec<u8> {
     bytes
 }
 
-/// The plain bytes of a file or piece. Empty if it does not unpack: a node frees a file that it has replaced.
+/// The plain bytes of a file or piece. Empty if it does not decompress: a node frees a file that it has replaced.
 pub fn plain(stored: &[u8]) -> Vec<u8> {
-    packed::plain(stored).unwrap_or_default().into_owned()
+    compressed::plain(stored).unwrap_or_default().into_owned()
 }
 
-/// The first of these traces in a file, plain or packed.
+/// The first of these traces in a file, plain or compressed.
 pub fn look_for(traces: &[Trace], name: &str, file: &[u8]) -> Look<(), (&'static str, String)> {
-    let file = packed::searchable(file);
+    let file = compressed::searchable(file);
     let Some(trace) = traces.iter().find(|trace| trace.is_in(&file)) else { return Ok(()) };
     Err((trace.what, format!("{name} has {}", trace.bytes.escape_ascii())))
 }

@@ -54,7 +54,7 @@ pub fn url_of(folder: &Path) -> String {
     format!("file://{}", folder.display())
 }
 
-/// `archive_keep`, in plain segments. So the nodes that use it pack no files.
+/// `archive_keep`, in plain segments. So the nodes that use it compress no files.
 pub const SEGMENTS_KEPT: usize = 3;
 
 /// Segment files in a data directory, whole or not.

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use scribe_node::node::{ErasureOrder, Node, Order, OrderError, Ordered, Writer};
-use scribe_oracle::packed;
+use scribe_oracle::compressed;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::LeafIndex;
 use scribe_store::ledger::batch::Batch;
@@ -42,14 +42,14 @@ pub fn files_in(folder: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
 }
 
-/// The plain bytes of a file or piece that may be packed. Empty if it is gone.
+/// The plain bytes of a file or piece that may be compressed. Empty if it is gone.
 pub fn read_plain(path: &Path) -> Vec<u8> {
-    let read = || Some(packed::plain(&std::fs::read(path).unwrap_or_default())?.into_owned());
+    let read = || Some(compressed::plain(&std::fs::read(path).unwrap_or_default())?.into_owned());
     // A node frees a file that it has replaced, also during this read.
     read().or_else(read).unwrap_or_else(|| panic!("{} does not unpack", path.display()))
 }
 
-/// The files below a folder that have one of these byte strings, plain or packed.
+/// The files below a folder that have one of these byte strings, plain or compressed.
 pub fn files_with(folder: &Path, secrets: &[Vec<u8>]) -> Vec<PathBuf> {
     let has = |path: &PathBuf| {
         // A node may remove a file meanwhile.
@@ -57,7 +57,7 @@ pub fn files_with(folder: &Path, secrets: &[Vec<u8>]) -> Vec<PathBuf> {
         // Allocated files end with megabytes of zeros.
         let used = bytes.chunks(4_096).rposition(|page| page != &[0; 4_096][..page.len()]);
         let bytes = &bytes[..bytes.len().min(used.map_or(0, |page| (page + 2) * 4_096))];
-        let bytes = packed::searchable(bytes);
+        let bytes = compressed::searchable(bytes);
         secrets.iter().any(|secret| memchr::memmem::find(&bytes, secret).is_some())
     };
     files_in(folder).into_iter().filter(has).collect()

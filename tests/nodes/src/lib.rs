@@ -3,10 +3,10 @@
 pub mod archive_erasure_support;
 pub mod archive_support;
 pub mod clocks;
+pub mod compression_support;
 pub mod erasure_support;
 pub mod files;
 pub mod namespaces;
-pub mod packing_support;
 pub mod peer_support;
 pub mod publishing;
 pub mod slow_disk;

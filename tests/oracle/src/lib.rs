@@ -50,6 +50,7 @@
 mod book;
 mod checked;
 mod chronicle;
+pub mod compressed;
 mod entries;
 mod erasures;
 mod event;
@@ -59,7 +60,6 @@ pub mod history;
 mod invariants;
 mod judge;
 pub mod mix;
-pub mod packed;
 mod places;
 pub mod segment;
 mod violation;

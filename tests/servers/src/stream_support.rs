@@ -37,10 +37,10 @@ pub fn stored_text(node: &Node, key: &str) -> Vec<String> {
 }
 
 pub fn gzip(body: &[u8], mtime: u32) -> Vec<u8> {
-    let mut packer =
+    let mut compressor =
         flate2::GzBuilder::new().mtime(mtime).write(Vec::new(), flate2::Compression::fast());
-    packer.write_all(body).unwrap();
-    packer.finish().unwrap()
+    compressor.write_all(body).unwrap();
+    compressor.finish().unwrap()
 }
 
 /// A field of protobuf that holds a message or a string.

@@ -82,7 +82,7 @@ impl Clients {
             tokio::spawn(crate::sign_in::govern(Arc::clone(&self), Arc::clone(&outsiders)));
             tokio::spawn(outsiders.run(Arc::clone(&self)));
         }
-        tokio::spawn(crate::packing::raise_level(Arc::clone(&self)));
+        tokio::spawn(crate::compression::raise_level(Arc::clone(&self)));
         for task in tasks {
             task.await?;
             self.running.fetch_sub(1, Relaxed);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use scribe_node::cluster::files::create_cluster;
 use scribe_node::consensus::PeerAddress;
-use scribe_oracle::{NodeId, packed, segment};
+use scribe_oracle::{NodeId, compressed, segment};
 use scribe_store::world::disk::Disk as _;
 use turmoil::Sim;
 
@@ -143,13 +143,16 @@ impl Cluster {
         })
     }
 
-    /// Counts the plain and the packed files that the disks have in the end.
+    /// Counts the plain and the compressed files that the disks have in the end.
     pub fn count_files(&mut self) {
         for machine in self.machines.clone() {
             let disk = machine.disk.lock().clone();
             for path in disk.files() {
                 let file = disk.bytes(&path).unwrap_or_default();
-                match (packed::is_packed(&file), path.extension().is_some_and(|end| end == "seg")) {
+                match (
+                    compressed::is_compressed(&file),
+                    path.extension().is_some_and(|end| end == "seg"),
+                ) {
                     (true, true) => self.count("segments_packed"),
                     (true, false) => self.count("other_files_packed"),
                     (false, true) if segment::sealed(&file).is_some() => {

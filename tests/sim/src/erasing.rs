@@ -9,7 +9,7 @@ use memchr::memmem;
 use parking_lot::{Mutex, MutexGuard};
 use scribe_node::node::Entry;
 use scribe_oracle::{
-    ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, packed, segment,
+    ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, compressed, segment,
 };
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -20,10 +20,10 @@ use tokio::time::sleep;
 use crate::chance::Chance;
 use crate::clients::{self, Clients};
 use crate::cluster::{Cluster, Counts};
+use crate::compression::COPY_OPERATIONS;
 use crate::http;
 use crate::machine::{Machine, Presence};
 use crate::options::Fault;
-use crate::packing::COPY_OPERATIONS;
 use crate::searches::{FIELD, PREFIX};
 
 /// Client id of the tombstones that an erasure writes.
@@ -73,7 +73,7 @@ pub struct Known {
     /// Each order that has returned, with the entries below which it must have erased all that it names.
     fulfilled: Vec<(Wish, u64)>,
     /// Plain bytes by stored bytes: the same files are searched again and again.
-    unpacked: BTreeMap<Vec<u8>, Option<Bytes>>,
+    decompressed: BTreeMap<Vec<u8>, Option<Bytes>>,
     counts: Counts,
 }
 
@@ -100,13 +100,13 @@ impl Known {
         self.values.insert(index.get(), Bytes::copy_from_slice(text));
     }
 
-    /// `None` if the file is packed, and does not unpack.
+    /// `None` if the file is compressed, and does not decompress.
     fn plain(&mut self, stored: Vec<u8>) -> Option<Bytes> {
-        if !packed::is_packed(&stored) {
+        if !compressed::is_compressed(&stored) {
             return Some(stored.into());
         }
-        let unpack = |stored: &Vec<u8>| Some(packed::plain(stored)?.into_owned().into());
-        self.unpacked.entry(stored).or_insert_with_key(unpack).clone()
+        let decompress = |stored: &Vec<u8>| Some(compressed::plain(stored)?.into_owned().into());
+        self.decompressed.entry(stored).or_insert_with_key(decompress).clone()
     }
 
     /// Offset, key and leaf index of each value of a client in these bytes.
@@ -116,11 +116,11 @@ impl Known {
         found.filter_map(|at| Some((at, self.places.get(marker(&file[at..])?)?))).collect()
     }
 
-    /// Counts the values of a wish in a machine's packed files. So the search is not blind when it finds none later.
-    fn count_packed(&mut self, machine: &Machine, wish: &Wish) {
+    /// Counts the values of a wish in a machine's compressed files. So the search is not blind when it finds none later.
+    fn count_compressed(&mut self, machine: &Machine, wish: &Wish) {
         let disk = machine.disk.lock().clone();
         let files = disk.files().into_iter().filter_map(|path| disk.bytes(&path));
-        for stored in files.filter(|stored| packed::is_packed(stored)) {
+        for stored in files.filter(|stored| compressed::is_compressed(stored)) {
             let file = self.plain(stored).unwrap_or_default();
             let found = self.values_in(&file).into_iter();
             let named = found.filter(|(_, (key, index))| wish.names(key, *index)).count();
@@ -130,7 +130,7 @@ impl Known {
 
     /// Looks for the text of each value whose erasure is done, in a file of any kind.
     fn search(&self, file: &[u8]) -> Result<(), String> {
-        for (at, (key, index)) in self.values_in(&packed::searchable(file)) {
+        for (at, (key, index)) in self.values_in(&compressed::searchable(file)) {
             if self.erasures.is_done(key, *index) {
                 let done = self.erasures.done();
                 return Err(format!(
@@ -379,7 +379,7 @@ impl Erasing {
                 false => (clients::key(chance.below(options.keys)), chance.percent(30)),
             };
             let (wish, mut order) = self.draw(&mut chance, &clients, &key);
-            self.known().count_packed(machine, &wish);
+            self.known().count_compressed(machine, &wish);
             let reference = format!("order-{number}");
             for key in
                 (0..options.keys).map(clients::key).filter(|key| tombstones && wish.keys.has(key))

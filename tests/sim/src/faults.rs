@@ -10,11 +10,11 @@ use turmoil::Sim;
 use crate::archive::{self, store::Trouble};
 use crate::chance::Chance;
 use crate::cluster::Cluster;
+use crate::compression::COPY_OPERATIONS;
 use crate::links::SlowLinks;
 use crate::machine::{self, Machine, name};
 use crate::operator::Operator;
 use crate::options::{Fault, Options};
-use crate::packing::COPY_OPERATIONS;
 use crate::requests::Request;
 use crate::trace::Trace;
 

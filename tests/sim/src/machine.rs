@@ -23,10 +23,10 @@ use tokio::sync::mpsc;
 
 use crate::archive::store::Store;
 use crate::chance::Chance;
+use crate::compression::{CopyCuts, CuttingDisk};
 use crate::image::Image;
 use crate::kept::Kept;
 use crate::options::Options;
-use crate::packing::{CopyCuts, CuttingDisk};
 use crate::requests::{self, Request};
 use crate::trace::Trace;
 
@@ -123,8 +123,8 @@ pub struct Machine {
     /// Whether a sync may have gone to the wrong place: the node may have lost its newest writes without noticing.
     pub misdirected: AtomicBool,
     pub copy_cuts: Arc<CopyCuts>,
-    /// Draws how each process packs.
-    packing: Mutex<Chance>,
+    /// Draws how each process compresses.
+    compression: Mutex<Chance>,
     presence: Mutex<Presence>,
     /// Whether its node votes, as far as the operator knows for certain.
     voter: AtomicBool,
@@ -190,7 +190,7 @@ impl Machine {
             // The operator promotes these. The others become voters by themselves.
             stay_learner: id.is_multiple_of(2),
             publish_interval_ms: options.publish_interval_ms,
-            // Ledgers of earlier releases go on in their formats, and `packing.rs` raises some of them.
+            // Ledgers of earlier releases go on in their formats, and `compression.rs` raises some of them.
             first_level: match Chance::new(options.seed, "first level").percent(50) {
                 true if store.is_none() => FormatLevel::BASE,
                 _ => FormatLevel::NEW_LEDGER,
@@ -217,7 +217,7 @@ impl Machine {
             damaged: AtomicBool::new(false),
             misdirected: AtomicBool::new(false),
             copy_cuts: Arc::default(),
-            packing: Mutex::new(chance),
+            compression: Mutex::new(chance),
             presence: Mutex::new(match founder {
                 true => Presence::Member,
                 false => Presence::Waiting,
@@ -255,11 +255,11 @@ impl Machine {
             self.trace.line(format_args!("{} has lost its key index", self.name));
             MemoryIndex::keep_for(&self.options.data_dir);
         }
-        let draw = || *self.packing.lock().pick(&[None, None, Some(true), Some(false)]);
+        let draw = || *self.compression.lock().pick(&[None, None, Some(true), Some(false)]);
         // A new bucket: a process knows nothing of the pieces that the last one saw.
         let mut archive = self.store.as_ref().map(|store| store.options_of(self.id));
         if let Some(archive) = &mut archive {
-            archive.bucket = archive.bucket.clone().with_packing(draw());
+            archive.bucket = archive.bucket.clone().with_compression(draw());
         }
         // Voters with and without columns must sign the same results.
         let query_columns =

@@ -12,6 +12,7 @@ mod chance;
 mod clients;
 mod cluster;
 mod columns;
+mod compression;
 mod court;
 mod erasing;
 mod faults;
@@ -26,7 +27,6 @@ mod many;
 mod operator;
 mod options;
 mod outsiders;
-mod packing;
 mod panics;
 mod planted;
 mod probes;
@@ -357,11 +357,11 @@ fn run_many(args: &ManyArgs) -> Outcome {
     for feature in &floor::FEATURES {
         println!("{}", feature.sums(&totals));
     }
-    let [packed, plain, cuts, erased] =
+    let [compressed, plain, cuts, erased] =
         ["segments_packed", "segments_plain", "power_cuts_in_copies", "erased_from_packed_files"]
             .map(|name| totals.get(name).copied().unwrap_or_default());
     println!(
-        "sealed files in the end: packed {packed}, plain {plain}; power cuts within a copy {cuts}; values found in a \
+        "sealed files in the end: packed {compressed}, plain {plain}; power cuts within a copy {cuts}; values found in a \
          packed file before their erasure {erased}"
     );
     print_counts(&totals);

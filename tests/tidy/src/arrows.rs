@@ -30,14 +30,14 @@ const FLOORS: [&str; 22] = [
     "store",
     "access",
     "ledger",
-    "pack",
+    "compress",
     "world",
 ];
 
 /// The rooms of `node/` from top to bottom, and the files below all of them.
 const ROOMS: [&str; 10] = [
     "erasing",
-    "packing",
+    "compression",
     "access",
     "writing",
     "proving",

@@ -54,14 +54,14 @@ pub fn files(data: &Path, keys: &Path, kind: FileKind) -> Result<Vec<PathBuf>> {
     })
 }
 
-/// How many of these files are packed.
-pub fn count_packed(files: &[PathBuf]) -> u64 {
-    let is_packed = |path: &&PathBuf| {
+/// How many of these files are compressed.
+pub fn count_compressed(files: &[PathBuf]) -> u64 {
+    let is_compressed = |path: &&PathBuf| {
         let mut start = [0; 16];
         let read = File::open(path).and_then(|file| file.read_exact_at(&mut start, 0));
-        read.is_ok() && scribe_oracle::packed::is_packed(&start)
+        read.is_ok() && scribe_oracle::compressed::is_compressed(&start)
     };
-    files.iter().filter(is_packed).count() as u64
+    files.iter().filter(is_compressed).count() as u64
 }
 
 /// All non-empty files below a directory, sorted.

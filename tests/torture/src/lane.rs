@@ -220,10 +220,10 @@ impl Bench {
         episode: &Episode,
         summary: &mut Summary,
     ) -> Result<()> {
-        // Packing could give a full disk room again, so it begins after that phase.
-        let packs_from = episode.phases.iter().position(|(kind, _)| *kind != Kind::DiskFull);
+        // Compression could give a full disk room again, so it begins after that phase.
+        let compresses_from = episode.phases.iter().position(|(kind, _)| *kind != Kind::DiskFull);
         for (number, (kind, count)) in episode.phases.iter().enumerate() {
-            if Some(number) == packs_from {
+            if Some(number) == compresses_from {
                 let (leader, raise) =
                     (world.cluster.leader().await?, ["cluster", "raise-level", "6", "--yes"]);
                 world.cluster.operate_until_done(leader, &raise).await?;

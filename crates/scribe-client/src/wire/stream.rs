@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use super::MEDIA_NOTE;
 
-/// Longest body of a request to a stream, also after it is unpacked.
+/// Longest body of a request to a stream, also after it is decompressed.
 pub const STREAM_BODY_LENGTH_MAX: usize = 16 * 1_024 * 1_024;
 
 /// Response to `POST /v1/streams/{key}` (200): every event of the request is in the ledger.

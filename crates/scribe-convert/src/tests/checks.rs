@@ -24,9 +24,9 @@ fn with_meta(name: &str, field: &str) -> Mapping {
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packed.write_all(bytes).unwrap();
-    packed.finish().unwrap()
+    let mut compressed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    compressed.write_all(bytes).unwrap();
+    compressed.finish().unwrap()
 }
 
 fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -47,9 +47,9 @@ fn each_way_to_save_a_text_gives_the_same() {
         assert_eq!(csv(&saved).unwrap(), csv(text).unwrap());
         assert_eq!(Document::read(&saved[..], 100).unwrap().into_string().unwrap(), text);
     }
-    let packed = gzip(text.as_bytes());
-    for end in 2..packed.len() {
-        refused(csv(&packed[..end]), "gzip");
+    let compressed = gzip(text.as_bytes());
+    for end in 2..compressed.len() {
+        refused(csv(&compressed[..end]), "gzip");
     }
     refused(csv(b"\xd0\xcf\x11\xe0\xa1\xb1"), "Excel");
 }

@@ -16,8 +16,8 @@ use crate::sorting_support::when_sorted;
 use crate::test_cluster::eventually;
 use crate::test_ledger::{TestLedger, append_all, delete, put};
 
-async fn evicting(pack: bool) -> TestLedger {
-    let bucket = Bucket::in_store(store()).with_packing(Some(pack));
+async fn evicting(compress: bool) -> TestLedger {
+    let bucket = Bucket::in_store(store()).with_compression(Some(compress));
     TestLedger::start_with(|options| {
         options.archive =
             archive(&store()).map(|it| ArchiveOptions { bucket, keep_bytes: Some(1), ..it });
@@ -66,8 +66,8 @@ fn watched(node: &Node, keys: Option<Keys>, mut from: LeafIndex, size: TreeSize)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn search_history_and_scan_read_each_byte_once() {
-    for pack in [false, true] {
-        let ledger = evicting(pack).await;
+    for compress in [false, true] {
+        let ledger = evicting(compress).await;
         let node = &ledger.node;
         add_index(node).await;
         append_all(node, (0..5_000).map(|n| put(&format!("e/{}", n % 50), &event(n % 50, n % 23))))

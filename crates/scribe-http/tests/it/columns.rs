@@ -108,8 +108,8 @@ fn with_larger_segments(options: &mut NodeOptions) {
     (options.segment_leaves_max, options.segment_bytes_max) = (600, 1 << 20);
 }
 
-/// For tests that count reads of the archive: packing reads on there if its segment is evicted meanwhile.
-fn without_packing(options: &mut NodeOptions) {
+/// For tests that count reads of the archive: compression reads on there if its segment is evicted meanwhile.
+fn without_compression(options: &mut NodeOptions) {
     options.pack_files = Some(false);
 }
 
@@ -190,7 +190,7 @@ async fn columns_change_no_answer_even_if_damaged_or_foreign() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn evicted_segments_are_counted_without_the_archive_also_after_an_erasure() {
     let mut ledger = filled(|options| options.archive = archive(&store())).await;
-    without_packing(&mut ledger.options);
+    without_compression(&mut ledger.options);
     restart_with(&mut ledger, None).await;
     with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
     archive_all(&ledger.node).await;
@@ -387,7 +387,7 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
     let objects = store();
     let evicting = |options: &mut NodeOptions| {
         with_larger_segments(options);
-        without_packing(options);
+        without_compression(options);
         options.query_columns = None;
         options.archive = archive(&objects);
         options.archive.iter_mut().for_each(|it| it.keep_bytes = Some(1));

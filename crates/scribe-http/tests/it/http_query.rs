@@ -144,12 +144,12 @@ fn reads(node: &Node) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn summaries_eviction_and_packing_change_no_result_and_no_count() {
-    for pack in [false, true] {
-        let bucket = Bucket::in_store(store()).with_packing(Some(pack));
+async fn summaries_eviction_and_compression_change_no_result_and_no_count() {
+    for compress in [false, true] {
+        let bucket = Bucket::in_store(store()).with_compression(Some(compress));
         let mut ledger = TestLedger::start_with(|options| {
             options.archive = archive(&store()).map(|it| ArchiveOptions { bucket, ..it });
-            options.pack_files = Some(pack);
+            options.pack_files = Some(compress);
         })
         .await;
         // One day for each 100 events. One event is late, and some cannot be judged.

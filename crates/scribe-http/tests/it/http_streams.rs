@@ -128,8 +128,8 @@ async fn odd_otlp_records_are_kept_and_refuse_no_batch() {
 async fn body_that_is_damaged_or_too_large_appends_nothing() {
     let server = TestServer::start().await;
     let before = server.node.base().applied_size();
-    let packed = gzip(numbered(3_000).join("\n").as_bytes(), 0);
-    post(&server, "s", GZIP, &packed[..packed.len() - 4]).await.problem(400, "bad_request");
+    let compressed = gzip(numbered(3_000).join("\n").as_bytes(), 0);
+    post(&server, "s", GZIP, &compressed[..compressed.len() - 4]).await.problem(400, "bad_request");
     post(&server, "s", GZIP, b"{}").await.problem(400, "bad_request");
     let bomb = [gzip(b"{}\n", 0), gzip(&vec![b' '; MIB], 0).repeat(64)].concat();
     let problem = post(&server, "s", GZIP, &bomb).await.problem(413, "body_too_large");
@@ -163,9 +163,9 @@ async fn repeated_request_doubles_nothing_unless_it_has_another_name() {
     let server = TestServer::start().await;
     let events = numbered(2_500);
     let body = events.join("\n").into_bytes();
-    let (packed, later) = (gzip(&body, 1), gzip(&body, 2));
+    let (compressed, later) = (gzip(&body, 1), gzip(&body, 2));
     let (one, other) = tokio::join!(
-        post(&server, "s?keep_repeats=false", GZIP, &packed),
+        post(&server, "s?keep_repeats=false", GZIP, &compressed),
         post(&server, "s?keep_repeats=false", &[], &body)
     );
     let (one, other) = (ok(one), ok(other));

@@ -174,7 +174,7 @@ async fn file_and_query_agree_for_random_questions() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn voters_agree_with_and_without_summaries_packing_and_eviction() {
+async fn voters_agree_with_and_without_summaries_compression_and_eviction() {
     let shared = store();
     let mut cluster = TestCluster::with(3, |options| options.archive = archive(&shared)).await;
     let policy = all_announced(&cluster).await;
@@ -183,12 +183,12 @@ async fn voters_agree_with_and_without_summaries_packing_and_eviction() {
     fill(&leader, 100).await;
     archive_all(&leader).await;
     drop(leader);
-    for (id, keep_bytes, packs) in [(1, Some(1), true), (2, None, false), (3, None, true)] {
+    for (id, keep_bytes, compresses) in [(1, Some(1), true), (2, None, false), (3, None, true)] {
         cluster.stop_and_release(id).await;
         cluster.change(id, |options| {
             options.archive =
                 archive(&Arc::clone(&shared)).map(|it| ArchiveOptions { keep_bytes, ..it });
-            options.pack_files = Some(packs);
+            options.pack_files = Some(compresses);
         });
         cluster.start(id).await;
     }

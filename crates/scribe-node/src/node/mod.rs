@@ -9,6 +9,7 @@ pub mod api;
 pub(crate) mod archiving;
 pub mod base;
 mod clock;
+mod compression;
 pub(crate) mod duties;
 pub mod erasing;
 pub mod error;
@@ -17,7 +18,6 @@ mod leading;
 pub(crate) mod members;
 pub mod metrics;
 pub mod options;
-mod packing;
 pub mod proving;
 pub mod reading;
 pub mod repair;
@@ -104,7 +104,7 @@ pub struct Inner {
     pub proofs: proving::Proofs,
     pub writing: writing::Writing,
     pub access: access::Access,
-    packing: packing::Packing,
+    compression: compression::Compression,
     pub erasing: erasing::Erasing,
     clock: clock::Clock,
     pub rotation: rotation::KeyRotation,

@@ -76,11 +76,11 @@ pub struct NodeOptions {
     pub descriptors: Descriptors,
     /// How fast the scrubber reads; 0 turns it off.
     pub scrub_bytes_per_second: u64,
-    /// How fast an erasure goes through segments and archive, and how fast segments are packed; 0 for no limit.
+    /// How fast an erasure goes through segments and archive, and how fast segments are compressed; 0 for no limit.
     pub erase_bytes_per_second: u64,
     /// Least time from the end of one pass of erasure to the start of the next.
     pub erase_interval_ms: u64,
-    /// Whether files are packed, from format level 6 on. `None`: derived files, and the segments that have a second copy.
+    /// Whether files are compressed, from format level 6 on. `None`: derived files, and the segments that have a second copy.
     pub pack_files: Option<bool>,
     /// Whether sealed segments get columns, which speed up queries. `None`: yes, except those evicted to an encrypted archive.
     pub query_columns: Option<bool>,
@@ -150,8 +150,8 @@ impl NodeOptions {
         self.archive.as_ref().filter(|own| own.bucket.url() == bucket.url())
     }
 
-    /// A restore or a catch-up packs on its way if the plain segments would leave fewer free bytes than this.
-    pub(super) fn packs_ahead_below(&self) -> Option<u64> {
+    /// A restore or a catch-up compresses on its way if the plain segments would leave fewer free bytes than this.
+    pub(super) fn compresses_ahead_below(&self) -> Option<u64> {
         let reserve = self.disk_reserve_bytes.max(limits::DISK_RESERVE_BYTES);
         (self.pack_files != Some(false)).then_some(reserve.saturating_mul(2))
     }

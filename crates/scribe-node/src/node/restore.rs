@@ -111,9 +111,16 @@ pub async fn restore(
             None if until != Until::END => Room::on_disk(&store)?,
             None => Room::in_archive(options, bucket),
         };
-        let Fetched { cut, cursor } =
-            fetch(&store, bucket, until, &room, options.packs_ahead_below(), false, &mut progress)
-                .await?;
+        let Fetched { cut, cursor } = fetch(
+            &store,
+            bucket,
+            until,
+            &room,
+            options.compresses_ahead_below(),
+            false,
+            &mut progress,
+        )
+        .await?;
         let end = on_disk(&store, move |store| finish(store, address)).await?;
         // Also without a cut: a ledger that is alive may have erased more since its pieces were listed.
         let later = match cut || !on_disk(&store, erasures::uncovered_marks).await?.is_empty() {
@@ -159,9 +166,16 @@ pub async fn follow(
     let owner = bucket.owner().await?.ok_or_else(|| no_archive(bucket))?;
     let store = open(options, bucket, &owner, Until::END, FOLLOWS).await?;
     let room = Room::in_archive(options, bucket);
-    let fetched =
-        fetch(&store, bucket, Until::END, &room, options.packs_ahead_below(), true, &mut progress)
-            .await;
+    let fetched = fetch(
+        &store,
+        bucket,
+        Until::END,
+        &room,
+        options.compresses_ahead_below(),
+        true,
+        &mut progress,
+    )
+    .await;
     close(&store).await?;
     // Keys of its own: it shows what the ledger's keys signed, and signs nothing that leaves it.
     KeyDir::open_or_create(&options.key_dir, Some(&owner.origin), FOLLOWER)

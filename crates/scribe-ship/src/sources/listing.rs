@@ -121,15 +121,15 @@ impl ListedFile {
     /// The name of the log, and then oldest first by the usual names of rotation: `log.2`, `log.1`, `log`.
     pub(super) fn name_order(&self) -> (&[u8], Reverse<Option<u32>>, &[u8]) {
         let path = self.path.as_os_str().as_bytes();
-        let unpacked = without_ending(path);
-        let digits = unpacked.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
-        let (stem, number) = unpacked.split_at(unpacked.len() - digits);
+        let decompressed = without_ending(path);
+        let digits = decompressed.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
+        let (stem, number) = decompressed.split_at(decompressed.len() - digits);
         let (stem, turn) =
             match (stem, str::from_utf8(number).ok().and_then(|text| text.parse().ok())) {
                 ([stem @ .., b'.'], Some(turn)) if digits <= 4 => (stem, Some(turn)),
                 // A date: the earlier one is the older file.
                 ([stem @ .., b'.' | b'-'], _) if digits > 4 => (stem, Some(u32::MAX)),
-                _ => (unpacked, None),
+                _ => (decompressed, None),
             };
         (stem, Reverse(turn), path)
     }

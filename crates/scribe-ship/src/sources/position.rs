@@ -49,7 +49,7 @@ pub(super) struct Cursor {
     pub(super) events: u64,
     /// The sum of their lengths. It does not depend on line ends or encoding.
     pub(super) bytes: u64,
-    /// In the unpacked text; 0 unless the file is split into lines.
+    /// In the decompressed text; 0 unless the file is split into lines.
     pub(super) offset: u64,
     /// The last event is not the end of its line.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

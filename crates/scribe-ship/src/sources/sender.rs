@@ -343,7 +343,7 @@ impl<'a> Sender<'a> {
         let is_log = !is_document(&self.source.format);
         // Compression keeps a file's time. A table may have grown since the last pass, so its name counts, too.
         let is_gone = |held: &ListedFile| {
-            let is_packed = |file: &ListedFile| {
+            let is_compressed = |file: &ListedFile| {
                 file.path != held.path
                     && without_ending(file.name().as_bytes()) == held.name().as_bytes()
                     && file.stamp.modified_ns >= held.stamp.modified_ns
@@ -359,7 +359,7 @@ impl<'a> Sender<'a> {
                 file.path == held.path && is_log && !self.listed_with_held.contains(&file.id())
             };
             !listing.files.iter().any(|file| {
-                file.id() == held.id() || is_moved(file) || is_packed(file) || is_edited(file)
+                file.id() == held.id() || is_moved(file) || is_compressed(file) || is_edited(file)
             })
         };
         while let Some(place) = self.held.iter().position(is_gone) {

@@ -300,7 +300,7 @@ impl<'a> Source<'a> {
     pub(super) fn gap(&self, kind: GapKind, number: Number) -> Gap {
         let known = self.catalog.get(number);
         let position = &known.position;
-        // An offset counts the bytes of unpacked text, so the two compare only for a plain log.
+        // An offset counts the bytes of decompressed text, so the two compare only for a plain log.
         let read = if position.at_end { position.stamp.size } else { position.cursor.offset };
         let unread_bytes = known
             .size_seen

@@ -1,11 +1,11 @@
 //! The object store that holds an archive. Only this module and `service` name the library.
 
+mod compressed;
 mod encrypted;
 mod environment;
 mod folder;
 pub(crate) mod listing;
 mod owner;
-mod packed;
 mod ranges;
 
 use std::collections::BTreeSet;
@@ -37,8 +37,8 @@ use super::cursor::Place;
 use super::keyring::{KeyId, Keyring};
 use super::service::{Connector, time_to_send};
 use super::table::{Stored, Table};
+use crate::compress::format::{Compression, Head};
 use crate::limits;
-use crate::pack::format::{Head, Packing};
 use crate::world::{World, blocking};
 
 pub use super::service::{BucketStats, Lock};
@@ -50,7 +50,7 @@ pub(super) const COPIED_NAME: &str = "copied";
 /// Pieces whose [`Layout`] stays in memory, up to about 4 KiB each. Another one costs a read of its head.
 const HEADS_KEPT: usize = 4_096;
 
-/// An encrypted piece that is packed has a multiple of this length before the cipher.
+/// An encrypted piece that is compressed has a multiple of this length before the cipher.
 const PADDING: u64 = 4_096;
 
 const KEY_HINT: &str = "`archive_key_file` must name a file with every key that `scribe archive check` lists; if a key is \
@@ -71,8 +71,8 @@ pub struct Bucket {
     /// For an encrypted archive.
     keys: Option<Keyring>,
     /// The setting `archive_pack`; `None`: unless the archive is encrypted.
-    pub(crate) pack: Option<bool>,
-    pub(super) packing: Packing,
+    pub(crate) compress: Option<bool>,
+    pub(super) compression: Compression,
     known: Arc<Known>,
 }
 
@@ -96,8 +96,8 @@ enum Form {
 /// What the clones of a bucket have learned.
 struct Known {
     form: Mutex<Option<Form>>,
-    /// Whether `ledger` has named a level with packed pieces. Older programs refuse the archive then.
-    may_pack: AtomicBool,
+    /// Whether `ledger` has named a level with compressed pieces. Older programs refuse the archive then.
+    may_compress: AtomicBool,
     table: Mutex<Table>,
     /// Of the pieces of which a range was read, by name.
     heads: quick_cache::sync::Cache<String, Arc<Layout>>,
@@ -111,7 +111,7 @@ impl Default for Known {
         let heads = quick_cache::sync::Cache::new(HEADS_KEPT);
         Self {
             form: Mutex::default(),
-            may_pack: AtomicBool::new(false),
+            may_compress: AtomicBool::new(false),
             table: Mutex::default(),
             heads,
             keys_used: Mutex::default(),
@@ -135,7 +135,7 @@ pub struct Rewritable {
     pub may_keep_versions: bool,
     version: UpdateVersion,
     stored_length: u64,
-    is_packed: bool,
+    is_compressed: bool,
     /// The new object keeps it: each reader of the old one has that key.
     key_id: Option<KeyId>,
 }
@@ -188,7 +188,7 @@ impl BucketError {
         BucketError { kind, ..self }
     }
 
-    /// Whether an encrypted or packed object is damaged. The store itself works then.
+    /// Whether an encrypted or compressed object is damaged. The store itself works then.
     pub fn is_damage(&self) -> bool {
         self.kind == BucketErrorKind::Damaged
     }
@@ -341,8 +341,8 @@ impl Bucket {
             ignores_bucket_name: false,
             stats,
             keys: None,
-            pack: None,
-            packing: Packing::LOG,
+            compress: None,
+            compression: Compression::LOG,
             known,
         }
     }
@@ -421,7 +421,7 @@ impl Bucket {
         name: &str,
     ) -> Result<Option<Rewritable>, BucketError> {
         let Some((stored, meta)) = self.get_with_meta(name, None).await? else { return Ok(None) };
-        let (bytes, key_id, is_packed) = self.decoded(name, stored).await?;
+        let (bytes, key_id, is_compressed) = self.decoded(name, stored).await?;
         self.note_read(name, &meta, bytes.len());
         let may_keep_versions = self.may_keep(meta.version.as_deref());
         let version = UpdateVersion { e_tag: meta.e_tag, version: meta.version };
@@ -430,7 +430,7 @@ impl Bucket {
             may_keep_versions,
             version,
             stored_length: meta.size,
-            is_packed,
+            is_compressed,
             key_id,
         }))
     }
@@ -671,8 +671,8 @@ impl Bucket {
     }
 
     /// The same place, with the setting `archive_pack`.
-    pub fn with_packing(mut self, pack: Option<bool>) -> Bucket {
-        self.pack = pack;
+    pub fn with_compression(mut self, compress: Option<bool>) -> Bucket {
+        self.compress = compress;
         self
     }
 

@@ -79,8 +79,8 @@ pub struct Copied {
 }
 
 /// Copies an archive: checks each piece, removes what its erasures cover, and writes it under the keys of `to`. Tiles and
-/// checkpoint follow as the setting `tiles` says. A repetition writes only what is missing, has an erased value, or is not packed as asked.
-/// Unless an erasure came since, it reads only what follows the sealed segments of the last run.
+/// checkpoint follow as the setting `tiles` says. A repetition writes only what is missing, has an erased value, or is
+/// not compressed as asked. Unless an erasure came since, it reads only what follows the sealed segments of the last run.
 /// `progress` gets the bytes done and the bytes in all.
 ///
 /// # Errors
@@ -270,10 +270,10 @@ async fn copy_piece(
     let wanted = filtered(bytes).await.map_err(|error| stopped(&error))?;
     if exists || !to.create(&name, wanted.clone()).await? {
         let found = to.read_to_rewrite(&name).await?.ok_or_else(in_use)?;
-        if found.bytes == wanted && !to.would_repack(&name, &found).await? {
+        if found.bytes == wanted && !to.would_recompress(&name, &found).await? {
             return Ok(false);
         }
-        // An earlier run has copied it before an erasure, or with other packing.
+        // An earlier run has copied it before an erasure, or with other compression.
         if filtered(found.bytes.clone()).await.ok().as_ref() != Some(&wanted) {
             return Err(in_use());
         }

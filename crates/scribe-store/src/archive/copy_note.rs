@@ -30,14 +30,14 @@ pub(super) struct CopyNote {
 /// All that decides the bytes of a copy, apart from the source's objects.
 pub(super) fn settings_of(from: &Bucket, owner: &Owner, level: FormatLevel, to: &Bucket) -> Hash {
     let keys = to.keys().map(|keys| super::keyring::show_ids(keys.ids())).unwrap_or_default();
-    let pack = to.pack.map(|pack| pack.to_string()).unwrap_or_default();
+    let compress = to.compress.map(|compress| compress.to_string()).unwrap_or_default();
     let cluster = crate::codec::hex(&owner.cluster_id);
-    sha256(format!("{cluster}\n{level}\n{pack}\n{keys}\n{}\n", from.url()).as_bytes())
+    sha256(format!("{cluster}\n{level}\n{compress}\n{keys}\n{}\n", from.url()).as_bytes())
 }
 
 impl CopyNote {
-    /// The note of an earlier run with these settings. Its tables spare the next lists a request for each packed piece.
-    /// A note that cannot be read only costs time.
+    /// The note of an earlier run with these settings. Its tables spare the next lists a request for each compressed
+    /// piece. A note that cannot be read only costs time.
     pub(super) async fn read(settings: Hash, buckets: [&Bucket; 2]) -> Option<Self> {
         let note = Self::parse(&buckets[1].read(COPIED_NAME).await.ok()??)?;
         if note.settings != settings {

@@ -17,7 +17,7 @@ pub enum FetchError {
     /// The store refused or did not answer.
     #[error(transparent)]
     Bucket(BucketError),
-    /// An encrypted object is not what its key has encrypted, or a packed one does not unpack.
+    /// An encrypted object is not what its key has encrypted, or a compressed one does not decompress.
     #[error(transparent)]
     NotAuthentic(BucketError),
     /// An object is missing, or does not have the length that the store's list says.
@@ -82,7 +82,7 @@ impl Pieces {
         match Self::list_to_gap(bucket, 0).await? {
             (pieces, None) => Ok(pieces),
             (pieces, Some(gap)) => {
-                // A packed piece with a damaged head looks like a short one.
+                // A compressed piece with a damaged head looks like a short one.
                 if let Some(last) = pieces.parts.last() {
                     bucket.read(&last.object().name()).await?;
                 }

@@ -14,7 +14,7 @@
 //! | File | What it does |
 //! |---|---|
 //! | [`cursor`] | what must follow at a place of the series. Pure |
-//! | [`bucket`] | the object store, and whose archive it holds. It packs and encrypts: all other files see plain bytes |
+//! | [`bucket`] | the object store, and whose archive it holds. It compresses and encrypts: all other files see plain bytes |
 //! | `table` | which pieces follow each other without a gap, and their bytes. Pure |
 //! | [`keyring`], `cipher` | the keys and the cipher of an encrypted archive |
 //! | [`source`] | the log that is archived |

@@ -37,7 +37,7 @@ const SMALL_LENGTH: u64 = 64 * 1_024;
 /// Where a segment's pieces begin.
 type Places = Arc<[u64]>;
 
-/// What a fetch does with a packed piece that has a damaged block.
+/// What a fetch does with a compressed piece that has a damaged block.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Damaged {
     Refuse,

@@ -1,10 +1,10 @@
 //! Several uploaders, two histories of one ledger, and a store that loses answers: what was called archived is there, and
 //! the archive is one history.
 
+mod compressed;
 mod end;
 mod many;
 mod overlaps;
-mod packed;
 
 use std::fmt;
 use std::io;
@@ -344,8 +344,8 @@ async fn world(seed: u64, ignores_conditions: bool) -> Option<String> {
     let store = Arc::new(Faulty::new(seed));
     store.ignores_conditions.store(ignores_conditions, Ordering::Relaxed);
     let bucket = Bucket::in_store(Arc::clone(&store) as Arc<dyn ObjectStore>);
-    // Half of the worlds pack, each node in its own way.
-    while seed % 2 == 1 && !ignores_conditions && packed::begin(&bucket).await.is_err() {}
+    // Half of the worlds compress, each node in its own way.
+    while seed % 2 == 1 && !ignores_conditions && compressed::begin(&bucket).await.is_err() {}
     let histories =
         [Copy(Arc::new(Mutex::new(History::new()))), Copy(Arc::new(Mutex::new(History::new())))];
     let restored_at = chance.random_range(0..80);
@@ -383,7 +383,7 @@ async fn world(seed: u64, ignores_conditions: bool) -> Option<String> {
         }
         if uploaders[node].is_none() || chance.random_ratio(1, 10) {
             let mut bucket = bucket.clone();
-            (bucket.pack, bucket.packing.level) = (Some(node > 0), [3, -5, 3, 9][node]);
+            (bucket.compress, bucket.compression.level) = (Some(node > 0), [3, -5, 3, 9][node]);
             let found = Uploader::find(histories[history].clone(), bucket).await;
             uploaders[node] = found.ok();
         }

@@ -144,7 +144,7 @@ impl<S: Source> Uploader<S> {
     }
 
     /// Creates the pieces again that the store has lost before `end`, which [`Uploader::find`] found. Lists the whole
-    /// archive: one request for 1,000 pieces, and one for each packed piece that the bucket does not know.
+    /// archive: one request for 1,000 pieces, and one for each compressed piece that the bucket does not know.
     ///
     /// # Errors
     /// See [`UploadError`]. The piece before a gap must be from this log.

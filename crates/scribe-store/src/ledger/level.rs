@@ -26,8 +26,8 @@ impl FormatLevel {
     pub const ERASURE: Self = Self(5);
     /// Changes which idempotency keys an erasure removes, and adds sweeps.
     pub const SWEEPS: Self = Self(6);
-    /// The same level also allows packed files and pieces.
-    pub const PACKING: Self = Self(6);
+    /// The same level also allows compressed files and pieces.
+    pub const COMPRESSION: Self = Self(6);
     /// Adds sign-in entries: issuers of JWTs, and identities.
     pub const SIGN_IN: Self = Self(7);
     /// The level of a new ledger. Every release that may be a member must know it, because no member is asked.

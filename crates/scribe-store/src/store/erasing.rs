@@ -24,9 +24,9 @@ use super::segment::format::SealedSegment;
 use super::segment::reader::{Frames, PlacedFrame};
 use super::view::index::Forgotten;
 use super::view::{Store, View};
+use crate::compress::format::Compression;
 use crate::ledger::filter::FullFilter;
 use crate::limits;
-use crate::pack::format::Packing;
 use crate::world::disk::{DiskFile, Open};
 
 impl Store {
@@ -81,12 +81,12 @@ impl Store {
         while let Some((_, new)) = inner.next_filtered(&mut frames, below)? {
             if new.is_some() {
                 drop(frames);
-                // A packed file stays packed: the plain ones might not fit on the disk.
-                let packing = inner.log.is_packed(number).then_some(Packing::LOG);
+                // A compressed file stays compressed: the plain ones might not fit on the disk.
+                let compression = inner.log.is_compressed(number).then_some(Compression::LOG);
                 self.make_room(inner.log.stored_length(segment) + limits::REPAIR_RESERVE_BYTES);
                 let replaced = inner.rewrite(
                     segment,
-                    packing,
+                    compression,
                     |frames| inner.next_filtered(frames, below),
                     |placed| inner.judge_marks(placed),
                 );

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `incoming` | segments fetched from other nodes: checked, then installed, or put in the place of damaged files |
 //! | `erasing` | rewrites sealed segments and the key index without what was erased |
-//! | `packing` | packs sealed segments. `rewrite` makes the copy, for erasures too |
+//! | `compression` | compresses sealed segments. `rewrite` makes the copy, for erasures too |
 //! | [`check`] | compares every byte with what it was derived from, on request and in the background |
 //! | [`system_entries`] | reads the entries that the ledger writes about itself; `system_copies` keeps them on the disk |
 //! | [`view`] | what applied frames mean: tree, versions of keys, idempotency keys. Has [`Store`], the handle to all |
@@ -23,6 +23,7 @@
 //! ```
 
 pub mod check;
+pub(crate) mod compression;
 pub mod damage;
 pub(crate) mod directory;
 pub(crate) mod erasing;
@@ -36,7 +37,6 @@ pub(crate) mod incoming;
 mod key_start;
 pub mod log;
 pub mod order;
-pub(crate) mod packing;
 pub mod pass;
 pub mod paths;
 pub mod progress;

@@ -58,7 +58,7 @@ pub const ARCHIVE_SCRUB_NAME: &str = "archive-scrub";
 /// How far the logs of the other members reach, in the data directory.
 pub const FLOORS_NAME: &str = "floors";
 
-/// The copy of a segment that is being erased or packed, in the data directory.
+/// The copy of a segment that is being erased or compressed, in the data directory.
 pub const ERASING_NAME: &str = "erasing.part";
 
 /// Ends the names of these footers.

@@ -1,4 +1,4 @@
-//! Replaces the file of a sealed segment by a copy: to erase values, or to pack it.
+//! Replaces the file of a sealed segment by a copy: to erase values, or to compress it.
 //!
 //! A live file is never written. The old and the new file are both valid, so a crash anywhere does no harm. **The caller
 //! makes one copy at a time:** a second one could rename a copy from before an erasure over the erased file.
@@ -12,9 +12,9 @@ use super::segment::check::{check_footer, check_frames, header_of};
 use super::segment::format::{SealedSegment, SparseBuilder};
 use super::segment::reader::{Frames, PlacedFrame};
 use super::view::View;
+use crate::compress::file::{Writer, plain};
+use crate::compress::format::Compression;
 use crate::limits;
-use crate::pack::file::{Writer, plain};
-use crate::pack::format::Packing;
 use crate::world::disk::Open;
 
 /// A frame, and its new bytes if it changes.
@@ -29,7 +29,7 @@ impl View {
     pub(super) fn rewrite(
         &self,
         segment: &SealedSegment,
-        packing: Option<Packing>,
+        compression: Option<Compression>,
         next: impl Fn(&mut Frames<'_>) -> Result<Option<Copied>, CheckError>,
         judge: impl Fn(&PlacedFrame) -> Result<(), CheckError>,
     ) -> io::Result<bool> {
@@ -43,7 +43,7 @@ impl View {
             );
             return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
         }
-        let copied = self.write_copy(segment, packing, next, judge);
+        let copied = self.write_copy(segment, compression, next, judge);
         if let Err(CheckError::Damage(_)) = &copied {
             self.log.suspects().add(segment.number);
         }
@@ -56,14 +56,14 @@ impl View {
     fn write_copy(
         &self,
         segment: &SealedSegment,
-        packing: Option<Packing>,
+        compression: Option<Compression>,
         next: impl Fn(&mut Frames<'_>) -> Result<Option<Copied>, CheckError>,
         judge: impl Fn(&PlacedFrame) -> Result<(), CheckError>,
     ) -> Result<SealedSegment, CheckError> {
         let (sealed, name) = (self.log.sealed_records(), Path::new(ERASING_NAME));
         let (previous, path) = (segment.before(&sealed), self.directory.join(name));
         let file = self.working().and_then(|_held| self.log.disk().open(&path, Open::CREATE))?;
-        let mut writer = Writer::new(&*file, segment.file_length, packing)?;
+        let mut writer = Writer::new(&*file, segment.file_length, compression)?;
         writer.append(&header_of(segment, previous).encode())?;
         let mut frames = self.log.frames_of(segment)?;
         let mut sparse = SparseBuilder::new(segment.footer.start_size);

@@ -302,13 +302,13 @@ struct Source {
     /// If the input comes from `scribe convert`.
     checker: Option<Checker>,
     /// Whether it is gzip, which shows at its end that it is whole.
-    packed: bool,
+    compressed: bool,
 }
 
 impl Source {
     fn open(arguments: &Arguments) -> Result<Source, Failure> {
         const START_LENGTH: u64 = 128;
-        let (mut input, bar, packed) = open_as(&arguments.file, arguments.encoding)?;
+        let (mut input, bar, compressed) = open_as(&arguments.file, arguments.encoding)?;
         let mut start = Vec::new();
         let read = input.by_ref().take(START_LENGTH).read_until(b'\n', &mut start);
         read.map_err(|error| Failure::file("read", &arguments.file, &error))?;
@@ -328,7 +328,7 @@ impl Source {
             bar,
             reader,
             checker,
-            packed,
+            compressed,
         })
     }
 
@@ -336,7 +336,11 @@ impl Source {
     fn checked(mut self, arguments: &Arguments) -> Result<Source, Failure> {
         let is_file = is_file(&arguments.file);
         let is_redirected = arguments.file.as_os_str() == "-" && Path::new("/dev/stdin").is_file();
-        if !is_file && !is_redirected && !self.packed && self.reader.format != LineFormat::Export {
+        if !is_file
+            && !is_redirected
+            && !self.compressed
+            && self.reader.format != LineFormat::Export
+        {
             let ended;
             (self.input, ended) = ahead::read_ahead(self.input);
             if !ended {
@@ -417,6 +421,6 @@ fn open_as(path: &Path, reading: Option<Reading>) -> Result<(Input, ProgressBar,
         None => None,
     };
     let text = Text::open(input, encoding).and_then(Text::with_any_line_ends).map_err(failed)?;
-    let packed = text.saved_as() == Some("gzip");
-    Ok((Box::new(BufReader::with_capacity(BUFFER_LENGTH, text)), bar, packed))
+    let compressed = text.saved_as() == Some("gzip");
+    Ok((Box::new(BufReader::with_capacity(BUFFER_LENGTH, text)), bar, compressed))
 }

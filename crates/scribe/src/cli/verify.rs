@@ -38,7 +38,7 @@ use super::common::verifying::trust::{
 use super::output::{Exit, Failure, Output, say, show_key, show_kind, show_origin, show_time};
 use crate::limits;
 
-/// Bytes that tell which kind of proof a file has, also if it is packed.
+/// Bytes that tell which kind of proof a file has, also if it is compressed.
 const HEAD_LENGTH: u64 = 64 * 1_024;
 
 /// Verify a file from `prove`, `query --out` or `forget` offline
@@ -307,7 +307,7 @@ fn verify_receipt(
     let (unread, mut head) = (|error| Failure::file("read", path, &error), Vec::new());
     let file = File::open(path).map_err(unread)?;
     (&file).take(HEAD_LENGTH).read_to_end(&mut head).map_err(unread)?;
-    // A file that is packed in another way than gzip is not thereby changed.
+    // A file that is compressed in another way than gzip is not thereby changed.
     if !head.starts_with(b"\x1f\x8b")
         && let Err(error) = scribe_convert::input::Text::open(&head[..], None)
     {

@@ -75,7 +75,7 @@ fn settings_seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 fn corpora_from_the_encoders() {
     let mut seeds = settings_seeds();
     seeds.extend(crate::store::fuzzing::seeds());
-    seeds.extend(scribe_store::pack::fuzzing::seeds());
+    seeds.extend(scribe_store::compress::fuzzing::seeds());
     seeds.extend(crate::archive::fuzzing::seeds());
     seeds.extend(scribe_store::ledger::fuzzing::seeds());
     seeds.extend(crate::access::fuzzing::seeds());

@@ -63,7 +63,8 @@ pub fn with_secret(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
         return names.flat_map(|name| with_secret(&name.unwrap().path())).collect();
     }
     let bytes = std::fs::read(path).unwrap();
-    let has = String::from_utf8_lossy(&scribe_oracle::packed::searchable(&bytes)).contains(SECRET);
+    let has =
+        String::from_utf8_lossy(&scribe_oracle::compressed::searchable(&bytes)).contains(SECRET);
     has.then(|| (path.to_owned(), bytes)).into_iter().collect()
 }
 

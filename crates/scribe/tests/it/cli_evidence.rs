@@ -129,11 +129,11 @@ fn auditor_gets_a_sentence_a_table_and_receipts() {
 fn file_that_was_saved_otherwise_is_valid_and_a_changed_one_writes_nothing() {
     let served = with_evidence();
     let text = fs::read_to_string(served.path("march.evidence")).unwrap();
-    let mut packed = flate2::write::GzEncoder::new(Vec::new(), Default::default());
-    packed.write_all(text.as_bytes()).unwrap();
+    let mut compressed = flate2::write::GzEncoder::new(Vec::new(), Default::default());
+    compressed.write_all(text.as_bytes()).unwrap();
     let wide = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let windows = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n")).into_bytes();
-    for saved in [windows, wide, packed.finish().unwrap()] {
+    for saved in [windows, wide, compressed.finish().unwrap()] {
         fs::write(served.path("saved"), saved).unwrap();
         assert_eq!(verify(&served, "saved", &[]).0, 4);
     }

@@ -523,7 +523,7 @@ fn folders_links_and_saved_forms_give_the_same_events() {
 }
 
 #[test]
-fn logs_that_rotation_packs_with_xz_or_bzip2_are_sent_once() {
+fn logs_that_rotation_compresses_with_xz_or_bzip2_are_sent_once() {
     for (program, ending) in [("xz", "xz"), ("bzip2", "bz2")] {
         let node = Served::start();
         let step = |code, text, line: &str| {

@@ -49,6 +49,7 @@ mod cli_ways_back;
 mod cluster_network;
 mod cluster_process;
 mod cluster_segments;
+mod compression;
 mod embedded;
 mod equivocation;
 mod erasure_lasting;
@@ -64,7 +65,6 @@ mod monitor;
 mod next_year;
 mod old_ledger;
 mod older_copies;
-mod packing;
 mod paused_node;
 mod process_load;
 mod processes;
@@ -81,8 +81,8 @@ mod verified;
 mod witness_process;
 
 use scribe_nodes::{
-    archive_erasure_support, archive_support, clocks, erasure_support, files, namespaces,
-    packing_support, publishing, test_cluster, test_ledger,
+    archive_erasure_support, archive_support, clocks, compression_support, erasure_support, files,
+    namespaces, publishing, test_cluster, test_ledger,
 };
 use scribe_servers::{
     access_support, search_support, sorting_support, stream_support, support, test_certificates,

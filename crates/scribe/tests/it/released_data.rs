@@ -1,4 +1,4 @@
-//! What each release stored opens, whole. `tests/releases/data/` has one packed folder for each, written by its binary.
+//! What each release stored opens, whole. `tests/releases/data/` has one compressed folder for each, written by its binary.
 
 mod descriptions;
 mod from_level_4;
@@ -30,7 +30,7 @@ use self::from_level_4::{
     encrypted_archive, erasures_and_rules, field_indexes, followed_tables, unfinished_erasure,
 };
 use self::from_level_6::{
-    due_sweep, packed_archive, packed_directory, restored_before_first_start, row_histories,
+    compressed_archive, compressed_directory, due_sweep, restored_before_first_start, row_histories,
 };
 use self::from_level_7::{
     floors, forwarder, moved_rows, paused_retention, scrub_copy_and_gaps, sign_in,
@@ -72,25 +72,25 @@ releases! {
     r9840f157 = "9840f157": [directory_and_proofs], large: [
         export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
-        packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories
+        compressed_directory, compressed_archive, due_sweep, restored_before_first_start, row_histories
     ],
     r0a537a7f = "0a537a7f": [directory_and_proofs], large: [
         export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
-        packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
+        compressed_directory, compressed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows
     ],
     r687d9fce = "687d9fce": [directory_and_proofs], large: [
         export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
-        packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
+        compressed_directory, compressed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
         keyed_sources, summaries
     ],
     r3c786847 = "3c786847": [
         directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
-        packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories,
+        compressed_directory, compressed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
         keyed_sources, summaries, described_results, columns, repeats_and_pending_lines
     ], large: [evicted],
@@ -103,25 +103,25 @@ fn data() -> PathBuf {
 #[test]
 fn data_of_each_release_is_there_and_unchanged() {
     let line = |commit: &&str| {
-        let packed = fs::read(data().join(format!("{commit}.tar.gz"))).unwrap();
-        format!("{}  {commit}.tar.gz\n", sha256(&packed).to_hex())
+        let compressed = fs::read(data().join(format!("{commit}.tar.gz"))).unwrap();
+        format!("{}  {commit}.tar.gz\n", sha256(&compressed).to_hex())
     };
     let found: String = RELEASES.iter().map(line).collect();
     assert_eq!(found, text(&data(), "SHA256SUMS"), "the data of a release never changes");
 }
 
 /// All data of a release. It is unpacked once: the blank ends of its segments add up to a gigabyte.
-fn unpacked(commit: &str) -> PathBuf {
+fn decompressed(commit: &str) -> PathBuf {
     static UNPACKING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _unpacking = UNPACKING.lock();
-    let packed = data().join(format!("{commit}.tar.gz"));
+    let compressed = data().join(format!("{commit}.tar.gz"));
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let kept = cache.join(sha256(&fs::read(&packed).unwrap()).to_hex());
+    let kept = cache.join(sha256(&fs::read(&compressed).unwrap()).to_hex());
     if !kept.exists() {
         let [whole, small] = [(); 2].map(|()| tempfile::tempdir_in(cache).unwrap());
         ok(Command::new("tar")
             .arg("-xpzf")
-            .arg(packed)
+            .arg(compressed)
             .args(["--no-same-owner", "-C"])
             .arg(whole.path()));
         let with_holes = cfg!(target_os = "linux").then_some("--sparse=always");
@@ -138,7 +138,7 @@ fn unpacked(commit: &str) -> PathBuf {
 
 /// A copy of these folders and files of a release.
 fn unpack(commit: &str, names: &[&str]) -> TempDir {
-    let (all, top) = (unpacked(commit), tempfile::tempdir().unwrap());
+    let (all, top) = (decompressed(commit), tempfile::tempdir().unwrap());
     for name in names {
         let copy = top.path().join(name);
         fs::create_dir_all(copy.parent().unwrap()).unwrap();

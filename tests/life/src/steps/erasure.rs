@@ -114,7 +114,7 @@ impl Life<'_> {
     fn erase(&mut self, arguments: &str, is_named: impl Fn(&Secret) -> bool) -> Done {
         let named = self.secrets.all.iter().filter(|it| it.fate == Fate::Kept && is_named(it));
         let markers: Vec<_> = named.map(|secret| secret.marker.clone()).collect();
-        self.count_packed_secrets(&markers);
+        self.count_compressed_secrets(&markers);
         let (ran, at_once) = self.order(&format!("erase {arguments} --yes"))?;
         let told: Value = serde_json::from_str(&ran.out).unwrap_or_default();
         let n = self.any_running();

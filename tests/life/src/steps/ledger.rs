@@ -195,7 +195,7 @@ pub fn upgrade(life: &mut Life<'_>) -> Done {
     if life.nodes[n].runs() { life.restart(n) } else { Ok(()) }
 }
 
-/// From this level on, nodes pack. Only a ledger that an old release began lacks it.
+/// From this level on, nodes compress. Only a ledger that an old release began lacks it.
 pub fn raise_level(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
     if life.setup.is_recent {
@@ -204,7 +204,7 @@ pub fn raise_level(life: &mut Life<'_>) -> Done {
     fill(life)
 }
 
-/// Seals a few small segments, so that the earlier entries may be packed.
+/// Seals a few small segments, so that the earlier entries may be compressed.
 pub fn fill(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
     (0..6).try_for_each(|_| life.put(n, SMALL_SEGMENT_BYTES as usize * 5 / 8, "appended"))

@@ -217,8 +217,9 @@ pub fn flip_bit(life: &mut Life<'_>) -> Done {
         return Ok(());
     }
     let (n, number) = (life.any_running(), life.fresh());
-    // In a packed file, the bit would take the leaves of a whole block with it.
-    while life.nodes[n].packing.get("pack_files").is_some_and(|packs| packs == "true") {
+    // In a compressed file, the bit would take the leaves of a whole block with it.
+    while life.nodes[n].compression.get("pack_files").is_some_and(|compresses| compresses == "true")
+    {
         life.restart(n)?;
     }
     let (key, value) = (format!("rot/{number}"), format!("rots-{number}-x"));

@@ -9,7 +9,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use scribe_oracle::packed;
+use scribe_oracle::compressed;
 
 use self::objects::{BUCKET, Objects};
 use self::proxy::Proxy;
@@ -182,18 +182,18 @@ impl Store {
     }
 
     /// In an encrypted piece, only the padding shows it.
-    pub fn is_packed(&self, piece: &[u8]) -> bool {
+    pub fn is_compressed(&self, piece: &[u8]) -> bool {
         match self.is_encrypted {
             true => self.decrypted_length(piece.len()).is_multiple_of(4_096),
-            false => packed::is_packed(piece),
+            false => compressed::is_compressed(piece),
         }
     }
 
     /// `None` if the cipher hides it.
     fn plain_length(&self, piece: &[u8]) -> Option<usize> {
         match self.is_encrypted {
-            true => (!self.is_packed(piece)).then(|| self.decrypted_length(piece.len())),
-            false => Some(packed::plain(piece)?.len()),
+            true => (!self.is_compressed(piece)).then(|| self.decrypted_length(piece.len())),
+            false => Some(compressed::plain(piece)?.len()),
         }
     }
 

@@ -232,7 +232,7 @@ async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
     let mut ledger = TestLedger::start_with(|options| {
         options.archive = archive(&store)
             .map(|archive| ArchiveOptions { keep_bytes: Some(4 * 64 * 1_024), ..archive });
-        // Packed, all of them would fit.
+        // Compressed, all of them would fit.
         options.pack_files = Some(false);
     })
     .await;

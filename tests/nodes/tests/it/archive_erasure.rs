@@ -33,7 +33,7 @@ use scribe_store::ledger::level::FormatLevel;
 fn is_on_disk(options: &NodeOptions, text: &str) -> bool {
     let log = options.data_dir.join("log");
     let plain = |name: &String| {
-        let file = scribe_store::pack::file::open_plain(&RealDisk, &log.join(name))?;
+        let file = scribe_store::compress::file::open_plain(&RealDisk, &log.join(name))?;
         let mut bytes = vec![0; file.len()? as usize];
         file.read_exact_at(&mut bytes, 0).map(|()| bytes)
     };

@@ -20,7 +20,7 @@ const SEGMENTS: usize = 7;
 
 /// A cluster with the same sealed segments on every node. `scrub` is in bytes per second.
 async fn sealed_cluster(scrub: u64) -> TestCluster {
-    // These tests compare files and damage them by offset. `packing.rs` repairs packed ones.
+    // These tests compare files and damage them by offset. `compression.rs` repairs compressed ones.
     let cluster = TestCluster::with(3, |options| {
         (options.scrub_bytes_per_second, options.pack_files) = (scrub, Some(false));
     })

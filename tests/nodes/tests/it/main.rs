@@ -3,13 +3,13 @@
 mod append;
 mod archive;
 mod archive_bounds;
+mod archive_compression;
 mod archive_copy;
 mod archive_encryption;
 mod archive_erasure;
 mod archive_facts;
 mod archive_losses;
 mod archive_overlaps;
-mod archive_packing;
 mod archive_signing;
 mod clock;
 mod cluster;
@@ -22,6 +22,7 @@ mod cluster_repair;
 mod cluster_resync;
 mod cluster_slow_disks;
 mod cluster_stop;
+mod compression;
 mod crash;
 mod damage;
 mod damaged_tree;
@@ -31,13 +32,12 @@ mod floors;
 mod hand_over;
 mod old_ledger;
 mod older_copies;
-mod packing;
 mod peer_calls;
 mod peer_hostile;
 mod peer_join;
 mod rotation;
 
 use scribe_nodes::{
-    archive_erasure_support, archive_support, clocks, erasure_support, files, namespaces,
-    packing_support, peer_support, publishing, slow_disk, test_cluster, test_ledger,
+    archive_erasure_support, archive_support, clocks, compression_support, erasure_support, files,
+    namespaces, peer_support, publishing, slow_disk, test_cluster, test_ledger,
 };

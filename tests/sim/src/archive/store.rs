@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use object_store::PutMode;
 use parking_lot::{Mutex, MutexGuard};
-use scribe_oracle::packed;
+use scribe_oracle::compressed;
 use scribe_oracle::segment::differ_only_in_private;
 use scribe_proof::index::TreeSize;
 use scribe_proof::{Checkpoint, SignedCheckpoint};
@@ -58,8 +58,8 @@ pub(super) struct State {
     pub(super) late: Vec<(u64, String, Bytes)>,
     /// Their plain bytes.
     pieces: BTreeMap<Place, Bytes>,
-    /// What the store has in place of these, if the last put was packed.
-    packed: BTreeMap<Place, Bytes>,
+    /// What the store has in place of these, if the last put was compressed.
+    compressed: BTreeMap<Place, Bytes>,
     /// All other objects.
     others: BTreeMap<String, Bytes>,
     accepted: Accepted,
@@ -119,13 +119,13 @@ impl State {
             self.others.insert(name.to_owned(), bytes);
             return true;
         };
-        let Some(plain) = packed::plain(&bytes).map(|plain| plain.into_owned()) else {
+        let Some(plain) = compressed::plain(&bytes).map(|plain| plain.into_owned()) else {
             self.court.violated(format!("archive: n{by} puts `{name}`, which does not unpack"));
             return true;
         };
-        self.packed.remove(&place);
-        if packed::is_packed(&bytes) {
-            self.packed.insert(place, bytes);
+        self.compressed.remove(&place);
+        if compressed::is_compressed(&bytes) {
+            self.compressed.insert(place, bytes);
             self.count("pieces_packed");
         }
         let bytes = Bytes::from(plain);
@@ -181,7 +181,7 @@ impl State {
     }
 
     fn stored(&self, place: &Place) -> Option<&Bytes> {
-        self.pieces.get(place).map(|plain| self.packed.get(place).unwrap_or(plain))
+        self.pieces.get(place).map(|plain| self.compressed.get(place).unwrap_or(plain))
     }
 
     /// Notes that a machine has got any bytes of an object.
@@ -217,7 +217,7 @@ impl Store {
             trouble: None,
             late: Vec::new(),
             pieces: BTreeMap::new(),
-            packed: BTreeMap::new(),
+            compressed: BTreeMap::new(),
             others: BTreeMap::new(),
             accepted: Accepted::default(),
             changed: BTreeSet::new(),
@@ -302,8 +302,8 @@ impl Store {
         let reach = if state.chance.percent(40) { places.len().min(3) } else { places.len() };
         let Some(place) = places.get(state.chance.below(reach as u64) as usize) else { return };
         let name = if change {
-            let stored = match state.packed.contains_key(place) {
-                true => &mut state.packed,
+            let stored = match state.compressed.contains_key(place) {
+                true => &mut state.compressed,
                 false => &mut state.pieces,
             };
             let mut bytes = stored[place].to_vec();
@@ -340,7 +340,7 @@ impl Store {
                 let bytes = Bytes::copy_from_slice(state.accepted.bytes(place, length));
                 state.trace.line(format_args!("operator: puts `{}` back", place.name()));
                 state.pieces.insert(place, bytes);
-                state.packed.remove(&place);
+                state.compressed.remove(&place);
                 state.new_version(&place.name());
                 if state.court.erasing().has_begun() {
                     state.stale.insert(place);

@@ -13,7 +13,7 @@ use scribe_oracle::{Read, Request, Seen};
 use scribe_proof::TreeSize;
 
 use super::Outcome;
-use crate::damage::{FileKind, KINDS, count_packed, files, flip, truncate};
+use crate::damage::{FileKind, KINDS, count_compressed, files, flip, truncate};
 use crate::record::{Operation, Progress, SLOTS};
 use crate::trouble::{Result, Trouble, violation};
 use crate::world::World;
@@ -57,8 +57,8 @@ pub async fn flips(world: &mut World, count: u64, outcome: &mut Outcome) -> Resu
         let most = if kind.large { FLIPS_LARGE } else { FLIPS_SMALL };
         let flips = most.min(count - outcome.injected);
         let node = world.cluster.node(place)?;
-        let packed = count_packed(&files(&node.data_dir(), &node.key_dir(), kind)?);
-        outcome.count("packed files among the targets", packed);
+        let compressed = count_compressed(&files(&node.data_dir(), &node.key_dir(), kind)?);
+        outcome.count("packed files among the targets", compressed);
         let (done, places) = damage(world, place, kind, flips, round % 4 == 3)?;
         world.record().listen();
         world.cluster.start_node(place)?;
@@ -348,7 +348,7 @@ pub async fn helical(world: &mut World, count: u64, outcome: &mut Outcome) -> Re
             segments.truncate(SEALED_MIN);
             let part = (number + turn) % places.len();
             let file = segments.get(part).ok_or(Trouble::Harness("too few segments".into()))?;
-            outcome.count("packed files damaged", count_packed(std::slice::from_ref(file)));
+            outcome.count("packed files damaged", count_compressed(std::slice::from_ref(file)));
             let said = flip(file, &mut world.rng)?;
             eprintln!("  node {place}: {said}");
         }

@@ -12,10 +12,10 @@ use hyper::body::Incoming;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{MEDIA_JSON, MEDIA_NDJSON, Problem, StreamAppended};
 use scribe_events::body::{Events, Format};
+use scribe_events::compression::BodyCompression;
 use scribe_events::envelope::{PATH_STEPS_MAX, is_kubernetes_list, is_path};
 use scribe_events::found::{BODY_LENGTH_MAX, ROOM_MAX, Unreadable};
 use scribe_events::message;
-use scribe_events::packing::Packing;
 use scribe_events::reader::{Doubt, Layout};
 use scribe_proof::index::LeafIndex;
 use scribe_store::bulk_hash::bulk_sha256_of;
@@ -46,7 +46,7 @@ const ROOM_LARGE: usize = BODY_LENGTH_MAX + 8 * MIB;
 struct Head {
     key: Bytes,
     format: Format,
-    packing: Option<Packing>,
+    compression: Option<BodyCompression>,
     layout: Layout,
     idempotency_key: Option<String>,
     /// Whether a request with the body of an earlier one is appended, too.
@@ -165,7 +165,7 @@ impl Head {
         Ok(Head {
             key,
             format,
-            packing: packing_of(fields)?,
+            compression: compression_of(fields)?,
             layout: Layout {
                 only_lines: format == Format::Lines,
                 events_in: events_in.map(str::to_owned),
@@ -202,13 +202,13 @@ fn format_of(fields: &HeaderMap) -> Format {
     }
 }
 
-fn packing_of(fields: &HeaderMap) -> Result<Option<Packing>, ApiError> {
+fn compression_of(fields: &HeaderMap) -> Result<Option<BodyCompression>, ApiError> {
     let names = fields.get_all(CONTENT_ENCODING).iter().map(HeaderValue::as_bytes);
     let names: Vec<_> = names.map(|name| name.trim_ascii().to_ascii_lowercase()).collect();
     match &names.join(&b',')[..] {
         b"" | b"identity" => Ok(None),
-        b"gzip" | b"x-gzip" => Ok(Some(Packing::Gzip)),
-        b"zstd" => Ok(Some(Packing::Zstd)),
+        b"gzip" | b"x-gzip" => Ok(Some(BodyCompression::Gzip)),
+        b"zstd" => Ok(Some(BodyCompression::Zstd)),
         found => Err(ApiError::new(
             ErrorCode::UnsupportedEncoding,
             format!(
@@ -230,8 +230,8 @@ async fn read_events(
     head: &Head,
     body: &Bytes,
 ) -> Result<(Events, (RequestNameSource, [u8; 32]), Portion), ApiError> {
-    let (format, packing) = (head.format, head.packing);
-    let guess = match packing.or(Packing::of(body)) {
+    let (format, compression) = (head.format, head.compression);
+    let guess = match compression.or(BodyCompression::of(body)) {
         Some(_) => body.len() * 16,
         None if format == Format::Protobuf || head.layout.is_otlp => body.len() * 8,
         None => body.len() / 8,
@@ -243,7 +243,7 @@ async fn read_events(
         let (body, key, given) = (body.clone(), head.key.clone(), head.idempotency_key.clone());
         let (layout, keep_repeats) = (head.layout.clone(), head.keep_repeats);
         let read = move || {
-            let events = Events::read(body, format, packing, &layout, room)?;
+            let events = Events::read(body, format, compression, &layout, room)?;
             shrink(&mut share, events.room_used);
             // The events of Kubernetes have IDs, so only a retry has the same body.
             if given.is_none() && keep_repeats.unwrap_or_else(|| !is_kubernetes_list(events.body()))
@@ -274,7 +274,7 @@ async fn read_events(
     }
 }
 
-/// What makes two requests the same one. The body counts unpacked, because gzip may hold the time of packing.
+/// What makes two requests the same one. The body counts decompressed, because gzip may hold the time of compression.
 fn name_of(key: &[u8], idempotency_key: Option<&str>, format: Format, body: &[u8]) -> [u8; 32] {
     let (kind, rest) = match (idempotency_key, format) {
         (Some(given), _) => (b'k', given.as_bytes()),

@@ -43,7 +43,7 @@ pub(crate) trait DiskBound: Send + Sync {
     /// Fetches and checks a segment from the archive. After `false` the leader sends what is still missing.
     async fn fetch(&self, wanted: &Missing) -> bool;
 
-    /// Evicts or packs what it may.
+    /// Evicts or compresses what it may.
     async fn free_space(&self);
 }
 

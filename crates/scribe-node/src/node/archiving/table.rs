@@ -1,4 +1,4 @@
-//! The leader's table of pieces. The file `PIECES` keeps it over a restart, which saves a request for each packed piece.
+//! The leader's table of pieces. The file `PIECES` keeps it over a restart, which saves a request for each compressed piece.
 
 use std::io::Read as _;
 use std::time::Duration;

@@ -337,7 +337,7 @@ async fn append(
         }
         let level = applied.borrow().level;
         // The pieces matter more than the mark: an older program also stops at the frame that raises the level.
-        // Without the mark, the bucket packs no piece.
+        // Without the mark, the bucket compresses no piece.
         if marked < level && Instant::now() >= mark_from {
             match archive.options.bucket.raise(level).await {
                 Ok(()) => marked = level,

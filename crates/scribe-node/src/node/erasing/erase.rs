@@ -109,7 +109,7 @@ impl Erasing {
             }
             let rewritten = || self.state.stats.rewritten_bytes.load(Ordering::Relaxed);
             let before = rewritten();
-            let _copying = self.packing.pause().await;
+            let _copying = self.compression.pause().await;
             let pass = self.base.slowly(|store| Ok(Pass::of_files(store))).await?;
             let erase = |number| self.erase_on_disk(number, below);
             let note = |pass: Pass, _| async move {

@@ -33,8 +33,8 @@ use tokio::time::Instant;
 
 use super::archiving::Archiving;
 use super::base::Base;
+use super::compression::Compression;
 use super::members::Members;
-use super::packing::Packing;
 use super::proving::Proofs;
 use super::reading::Reading;
 use super::writing::Writing;
@@ -48,7 +48,7 @@ pub struct Erasing {
     writing: Writing,
     archiving: Archiving,
     proofs: Proofs,
-    packing: Packing,
+    compression: Compression,
     state: Arc<State>,
 }
 
@@ -76,9 +76,18 @@ impl Erasing {
         writing: Writing,
         archiving: Archiving,
         proofs: Proofs,
-        packing: Packing,
+        compression: Compression,
     ) -> Self {
-        Self { base, members, reading, writing, archiving, proofs, packing, state: Arc::default() }
+        Self {
+            base,
+            members,
+            reading,
+            writing,
+            archiving,
+            proofs,
+            compression,
+            state: Arc::default(),
+        }
     }
 }
 

@@ -87,9 +87,9 @@ impl Members {
                     feature = feature.name,
                     "format level raised"
                 );
-                // A joining node learns from a footer that it may pack. If this roll is lost, the next seal says it.
-                if before < FormatLevel::PACKING
-                    && feature.level >= FormatLevel::PACKING
+                // A joining node learns from a footer that it may compress. If this roll is lost, the next seal says it.
+                if before < FormatLevel::COMPRESSION
+                    && feature.level >= FormatLevel::COMPRESSION
                     && self.base.store.log().sealed_records().len() > limits::SEGMENTS_KEPT_AS_LOG
                 {
                     self.base.consensus.propose(Proposal::Roll, term).await.result().await;

@@ -129,14 +129,14 @@ pub(super) async fn expect_same_job(
     }
 }
 
-/// Fetches everything that the store lacks. Evicts older segments on the way, if `room` says so. Else packs them, if
-/// they would leave less than `packs_below` free.
+/// Fetches everything that the store lacks. Evicts older segments on the way, if `room` says so. Else compresses them,
+/// if they would leave less than `compresses_below` free.
 pub(super) async fn fetch(
     store: &Store,
     bucket: &Bucket,
     until: Until,
     room: &Room,
-    packs_below: Option<u64>,
+    compresses_below: Option<u64>,
     follows: bool,
     progress: &mut impl FnMut(u64, u64),
 ) -> Result<Fetched, RestoreError> {
@@ -147,12 +147,13 @@ pub(super) async fn fetch(
     let (pieces, gap) = Pieces::list_to_gap(bucket, first).await?;
     let mut done: u64 = sealed.iter().map(|segment| segment.file_length).sum();
     let total = done + pieces.bytes_from(first);
-    let may_pack = !room.evicts() && bucket.archive_level().await? >= Some(FormatLevel::PACKING);
-    let packs_below = packs_below.filter(|_| may_pack);
-    // A restore that ends earlier may end below that level. So it packs only when the disk is nearly full.
-    let packs_all =
-        until == Until::END && packs_below.is_some_and(|free| store.is_tight(total - done, free));
-    if until == Until::END && !room.evicts() && !packs_all {
+    let may_compress =
+        !room.evicts() && bucket.archive_level().await? >= Some(FormatLevel::COMPRESSION);
+    let compresses_below = compresses_below.filter(|_| may_compress);
+    // A restore that ends earlier may end below that level. So it compresses only when the disk is nearly full.
+    let compresses_all = until == Until::END
+        && compresses_below.is_some_and(|free| store.is_tight(total - done, free));
+    if until == Until::END && !room.evicts() && !compresses_all {
         room.expect_free(store, total - done)?;
     }
     let mut read = pieces.read(bucket, first);
@@ -204,13 +205,13 @@ pub(super) async fn fetch(
             room.copy(&footer, &whole).await?;
             on_disk(store, move |store| {
                 install(store, &footer, &whole)?;
-                if packs_all
-                    || packs_below.is_some_and(|free| store.is_tight(footer.file_length, free))
+                if compresses_all
+                    || compresses_below.is_some_and(|free| store.is_tight(footer.file_length, free))
                 {
                     // The next segment finds a disk that is really full, and says what to do.
                     let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
                     store
-                        .pack_ahead()
+                        .compress_ahead()
                         .or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })?;
                 }
                 room.evict(store)

@@ -117,7 +117,7 @@ impl Room {
             new.claim(owner, segment.footer.level).await?;
         }
         // Not by the old archive's level: the restore may end before the frame that raised it.
-        if segment.footer.level >= FormatLevel::PACKING {
+        if segment.footer.level >= FormatLevel::COMPRESSION {
             new.raise(segment.footer.level).await?;
         }
         let bucket = new.clone();

@@ -25,12 +25,12 @@ use super::base::duty::Duty as _;
 use super::base::lease::Lease;
 use super::base::tasks::Tasks;
 use super::base::{Base, RECOVERY_TIMEOUT};
+use super::compression::{self, Compression};
 use super::duties::background::{self, start_scrubber};
 use super::duties::{repair, run, upkeep, waiting};
 use super::erasing::{Erasing, erase, finish, retain};
 use super::members::Members;
 use super::options::{NodeOptions, StartError};
-use super::packing::{self, Packing};
 use super::proving::{Proofs, sort};
 use super::reading::Reading;
 use super::serving::Service;
@@ -283,7 +283,7 @@ impl Node {
             );
             let proofs = Proofs::new(base(), members.clone(), reading.clone());
             let writing = Writing::new(base(), proofs.clone());
-            let packing = Packing::new(base(), archiving.clone());
+            let compression = Compression::new(base(), archiving.clone());
             Inner {
                 access: Access::new(base(), members.clone(), writing.clone(), archiving.clone()),
                 erasing: Erasing::new(
@@ -293,7 +293,7 @@ impl Node {
                     writing.clone(),
                     archiving.clone(),
                     proofs.clone(),
-                    packing.clone(),
+                    compression.clone(),
                 ),
                 clock: clock::Clock::new(base(), members.clone()),
                 rotation: rotation::KeyRotation::new(base(), members.clone()),
@@ -303,7 +303,7 @@ impl Node {
                 archiving,
                 proofs,
                 writing,
-                packing,
+                compression,
                 key_lock: Mutex::new(Some(key_lock)),
                 open_report,
                 disk_room: Arc::clone(disk_room),
@@ -348,8 +348,8 @@ impl Node {
         if !self.base().options.importing {
             // After the eviction, and before a leader can offer a snapshot.
             self.start_in(
-                |node| &node.inner.packing,
-                packing::PackSegments::new(&self.inner.packing),
+                |node| &node.inner.compression,
+                compression::CompressSegments::new(&self.inner.compression),
             );
         }
     }
@@ -386,7 +386,7 @@ impl Node {
             self.start_in(|node| &node.inner.erasing, erase::EraseInFiles);
             self.start_in(|node| &node.inner.erasing, erase::EraseInArchive);
             self.start_in(|node| &node.inner.erasing, finish::FinishErasures);
-            self.start_in(|node| &node.inner.packing, packing::PackRuns);
+            self.start_in(|node| &node.inner.compression, compression::CompressRuns);
             self.start_in(|node| &node.inner.erasing, retain::Retain::default());
             let period = Duration::from_millis(self.base().options.archive_scrub_ms);
             if !period.is_zero() && self.inner.archiving.evicted().is_some() {

@@ -38,7 +38,7 @@ pub(crate) fn open_store(
         disk_reserve_bytes: options.disk_reserve_bytes,
         log: log_options(options),
         index,
-        packs_index: options.pack_files != Some(false),
+        compresses_index: options.pack_files != Some(false),
         caches: CacheSizes {
             entry_bytes: options.entry_cache_bytes,
             index_bytes: options.index_cache_bytes,

@@ -45,7 +45,7 @@ fn stored_piece(name: String, length: u64, e_tag: Option<&str>) -> Option<Stored
 
 impl Bucket {
     /// All pieces whose names begin with `folder`, in order, with their plain lengths in bytes. Other objects are left out.
-    /// Reads the head of each packed piece that it does not know yet. A truncated piece counts as shorter.
+    /// Reads the head of each compressed piece that it does not know yet. A truncated piece counts as shorter.
     ///
     /// # Errors
     /// As [`Bucket::read`].
@@ -146,11 +146,11 @@ impl Bucket {
             let mut known = before.lengths(segment).into_iter();
             for (at, piece) in segment.iter().enumerate() {
                 let (known, length) = (known.next(), self.decrypted_length(piece.length));
-                // A packed piece is shorter than its place.
+                // A compressed piece is shorter than its place.
                 let is_plain = segment
                     .get(at + 1)
                     .is_some_and(|next| next.place.offset - piece.place.offset == length);
-                if known.is_none() && !is_plain && self.may_be_packed(piece.length) {
+                if known.is_none() && !is_plain && self.may_be_compressed(piece.length) {
                     unknown.push((pieces.len(), piece.place));
                 }
                 pieces.push((piece.place, known.unwrap_or(length)));

@@ -59,7 +59,7 @@ impl Bucket {
                     self.create_erased_note().await?;
                 }
                 self.replace(OWNER_NAME, owner.to_text(level, self.keys.is_some()).into()).await?;
-                self.known.may_pack.fetch_or(level >= FormatLevel::PACKING, Relaxed);
+                self.known.may_compress.fetch_or(level >= FormatLevel::COMPRESSION, Relaxed);
                 Ok(())
             }
             _ => Ok(()),
@@ -76,7 +76,7 @@ impl Bucket {
     ) -> Result<Option<(Owner, FormatLevel)>, BucketError> {
         let Some((owner, level, form)) = self.read_owner().await? else { return Ok(None) };
         self.accept(form)?;
-        self.known.may_pack.fetch_or(level >= FormatLevel::PACKING, Relaxed);
+        self.known.may_compress.fetch_or(level >= FormatLevel::COMPRESSION, Relaxed);
         Ok(Some((owner, level)))
     }
 
@@ -132,8 +132,8 @@ impl Bucket {
         // The place may have been another ledger's when this bucket first read it.
         self.take_form_of(owner);
         self.known
-            .may_pack
-            .store(found.is_some_and(|(_, level)| level >= FormatLevel::PACKING), Relaxed);
+            .may_compress
+            .store(found.is_some_and(|(_, level)| level >= FormatLevel::COMPRESSION), Relaxed);
         self.expect_not_replaced(OWNER_NAME, described).await
     }
 

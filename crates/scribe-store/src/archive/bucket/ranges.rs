@@ -7,15 +7,15 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use object_store::Error;
 
-use super::packed::looks_packed;
+use super::compressed::looks_compressed;
 use super::{Bucket, BucketError, Layout, PADDING, compute};
 use crate::archive::cipher::{self, CHUNK_LENGTH, SEALED_CHUNK_LENGTH};
 use crate::archive::cursor::Place;
 use crate::archive::keyring::HEAD_LENGTH;
-use crate::pack::format::Head;
+use crate::compress::format::Head;
 
 const ATTEMPTS: usize = 3;
-/// Holds the head of a packed piece of up to 31 MiB.
+/// Holds the head of a compressed piece of up to 31 MiB.
 const FIRST_READ: u64 = 4_096;
 
 /// Why an attempt has no result.
@@ -77,8 +77,8 @@ impl Bucket {
         }
     }
 
-    /// Whether a piece of this stored length can be a packed one.
-    pub(super) fn may_be_packed(&self, stored: u64) -> bool {
+    /// Whether a piece of this stored length can be a compressed one.
+    pub(super) fn may_be_compressed(&self, stored: u64) -> bool {
         stored > 0 && (self.keys.is_none() || self.decrypted_length(stored).is_multiple_of(PADDING))
     }
 
@@ -121,14 +121,14 @@ impl Bucket {
             Layout { e_tag: meta.e_tag, stored_length: meta.size, key: None, head: None };
         if is_encrypted {
             layout.key = Some(Arc::new(self.unlock(name, &start)?.0));
-            if !self.may_be_packed(meta.size) {
+            if !self.may_be_compressed(meta.size) {
                 return Ok(layout);
             }
             start = self.decrypted_part(name, &layout, 0..FIRST_READ).await?;
         }
-        if looks_packed(&start) {
+        if looks_compressed(&start) {
             let length =
-                Head::length_of(&start).map_err(|error| self.badly_packed(name, &error))?;
+                Head::length_of(&start).map_err(|error| self.badly_compressed(name, &error))?;
             if length > start.len() {
                 start = self.decrypted_part(name, &layout, 0..length as u64).await?;
             }
@@ -148,9 +148,11 @@ impl Bucket {
         };
         let blocks = head.blocks(range.clone());
         let Range { start, end } = head.plain_range(blocks.clone());
-        let packed = self.decrypted_part(name, &layout, head.stored_range(blocks.clone())).await?;
-        let plain = compute((end - start) as usize, move || head.unpack(blocks, &packed)).await?;
-        Ok(part(&plain.map_err(|error| self.badly_packed(name, &error))?.into(), start, range))
+        let compressed =
+            self.decrypted_part(name, &layout, head.stored_range(blocks.clone())).await?;
+        let plain =
+            compute((end - start) as usize, move || head.decompress(blocks, &compressed)).await?;
+        Ok(part(&plain.map_err(|error| self.badly_compressed(name, &error))?.into(), start, range))
     }
 
     async fn decrypted_part(

@@ -100,7 +100,7 @@ impl<'a> Checker<'a> {
             return Err(damage(sealed.body_length, reason).into());
         }
         let log = &self.inner.log;
-        log.reopen_packed(sealed.number);
+        log.reopen_compressed(sealed.number);
         let mut levels: Vec<LevelRun> = Vec::new();
         let whole = check_frames(log.frames_of(sealed)?, sealed, previous, &|| None, |placed| {
             self.inner.judge_erased(placed)?;

@@ -59,7 +59,7 @@ fn store_options() -> StoreOptions {
     StoreOptions {
         log: log_options(),
         index: IndexKind::Memory,
-        packs_index: false,
+        compresses_index: false,
         caches: CacheSizes {
             entry_bytes: 4_096,
             latest_bytes: 4_096,

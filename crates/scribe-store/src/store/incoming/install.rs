@@ -130,7 +130,7 @@ impl View {
         // and a leader has applied all committed entries, these included.)
         self.tree.write_levels(loaded.levels())?;
         self.tree.sync()?;
-        self.index_packing.reached(segment.footer.level);
+        self.index_compression.reached(segment.footer.level);
         if !self.index_rebuilding.load(Ordering::Acquire)
             && self.indexed_or_none(segment.number as usize).is_some_and(|later| later.is_empty())
         {

@@ -27,8 +27,8 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use tokio::sync::watch;
 
 use super::fetch::remove_all_but;
+use crate::compress::file::plain;
 use crate::limits;
-use crate::pack::file::plain;
 use crate::store::damage::{CheckError, invalid, is_damage};
 use crate::store::paths::{INCOMING_DIR, LOG_DIR, file_path, parse_file_name};
 use crate::store::segment::check::{check_footer, check_frames, header_of};

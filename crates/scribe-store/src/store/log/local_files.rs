@@ -8,34 +8,34 @@ use crate::store::segment::format::SealedSegment;
 struct FileLengths {
     plain: u64,
     /// `None` if the file is plain.
-    packed: Option<u64>,
+    compressed: Option<u64>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct LocalFiles {
     lengths: BTreeMap<u32, FileLengths>,
-    /// The plain files that this process has not tried to pack.
-    pub(super) unpacked: BTreeSet<u32>,
+    /// The plain files that this process has not tried to compress.
+    pub(super) decompressed: BTreeSet<u32>,
     pub(super) plain_bytes: u64,
     pub(super) stored_bytes: u64,
 }
 
 impl LocalFiles {
-    /// Notes the file of a segment, in place of an earlier one. `packed` is its length if it is packed.
-    pub(super) fn insert(&mut self, segment: &SealedSegment, packed: Option<u64>) {
+    /// Notes the file of a segment, in place of an earlier one. `compressed` is its length if it is compressed.
+    pub(super) fn insert(&mut self, segment: &SealedSegment, compressed: Option<u64>) {
         let plain = segment.file_length;
         self.remove(segment.number);
-        self.lengths.insert(segment.number, FileLengths { plain, packed });
-        self.unpacked.extend(packed.is_none().then_some(segment.number));
+        self.lengths.insert(segment.number, FileLengths { plain, compressed });
+        self.decompressed.extend(compressed.is_none().then_some(segment.number));
         self.plain_bytes += plain;
-        self.stored_bytes += packed.unwrap_or(plain);
+        self.stored_bytes += compressed.unwrap_or(plain);
     }
 
     pub(super) fn remove(&mut self, number: u32) {
-        if let Some(FileLengths { plain, packed }) = self.lengths.remove(&number) {
-            self.unpacked.remove(&number);
+        if let Some(FileLengths { plain, compressed }) = self.lengths.remove(&number) {
+            self.decompressed.remove(&number);
             self.plain_bytes -= plain;
-            self.stored_bytes -= packed.unwrap_or(plain);
+            self.stored_bytes -= compressed.unwrap_or(plain);
         }
     }
 
@@ -43,8 +43,8 @@ impl LocalFiles {
         self.lengths.keys().copied().collect()
     }
 
-    /// `None` unless the file is here, and packed.
-    pub(super) fn packed_length(&self, number: u32) -> Option<u64> {
-        self.lengths.get(&number)?.packed
+    /// `None` unless the file is here, and compressed.
+    pub(super) fn compressed_length(&self, number: u32) -> Option<u64> {
+        self.lengths.get(&number)?.compressed
     }
 }

@@ -7,6 +7,7 @@
 //! The first failed write or sync stops the store, and every later call fails with that error. Nothing is tried
 //! again: after a failed sync, the next one may report success without having written anything.
 
+pub(crate) mod compressed;
 mod evict;
 pub mod evicted;
 pub mod files;
@@ -17,7 +18,6 @@ pub(crate) mod lost_end;
 mod next_segment;
 mod open_files;
 pub mod options;
-pub(crate) mod packed;
 pub(crate) mod queue;
 mod read;
 pub mod recovery;
@@ -63,7 +63,7 @@ use super::segment::frame::{
     self, FRAME_LENGTH_MAX, Frame, FramePosition, LogId, LogIndex, Vote, private_crc,
 };
 use super::segment::reader::Frames;
-use crate::pack::file::Blocks;
+use crate::compress::file::Blocks;
 use crate::world::disk::{Disk, DiskFile};
 use crate::world::worker::Condition;
 
@@ -72,7 +72,7 @@ pub use self::queue::Flushed;
 /// Offsets in a segment are 32-bit numbers, and the last frame may begin right below the limit.
 const SEGMENT_BYTES_CEILING: u64 = 1 << 31;
 
-/// Unpacked blocks of sealed files that stay in memory: 16 MiB.
+/// Decompressed blocks of sealed files that stay in memory: 16 MiB.
 const CACHED_BLOCKS: usize = 256;
 /// Sparse tables of evicted segments that stay in memory: about 6 MiB.
 const CACHED_SPARSE_TABLES: usize = 1_024;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::shared::Shared;
-use crate::pack::file::plain;
+use crate::compress::file::plain;
 use crate::store::damage::corrupt;
 use crate::store::paths::file_path;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SPARSE_BYTES};

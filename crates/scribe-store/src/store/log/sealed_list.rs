@@ -9,8 +9,8 @@ use super::files::manifest::{ManifestFile, ManifestRecord, Replay};
 use super::options::SealedDamage;
 use super::state::show;
 use crate::bulk_hash::BulkHasher;
+use crate::compress::file::{compressed_length, open_plain};
 use crate::limits::MIB;
-use crate::pack::file::{open_plain, packed_length};
 use crate::store::error::{IoContext, StoreError};
 use crate::store::paths::{
     EVICTED_ENDING, INCOMING_DIR, LOG_DIR, MANIFEST_NAME, evicted_path, file_path, parse_file_name,
@@ -24,7 +24,7 @@ use crate::world::disk::Disk;
 
 /// Reads or rebuilds the MANIFEST.
 ///
-/// Purged frames and packed files have a durable record. So a MANIFEST that ends before them is damaged, not torn.
+/// Purged frames and compressed files have a durable record. So a MANIFEST that ends before them is damaged, not torn.
 pub(crate) fn open_manifest(
     disk: &dyn Disk,
     dir: &Path,
@@ -46,7 +46,7 @@ pub(crate) fn open_manifest(
                     let sealed = replay_sealed(disk, dir, records, evicted, damage)?;
                     let lacking = if !has_all_purged(&sealed, purged) {
                         format!("{}, up to which the log was purged", show(purged))
-                    } else if !has_all_packed(disk, &log_dir, &sealed)? {
+                    } else if !has_all_compressed(disk, &log_dir, &sealed)? {
                         "a packed segment".to_owned()
                     } else {
                         return Ok((file, sealed));
@@ -108,7 +108,7 @@ pub(crate) fn open_manifest(
         return Err(StoreError::damaged(&path, 0, reason));
     }
     // Recovery would take such a file for a damaged end of the log, which may be cut.
-    if !has_all_packed(disk, &log_dir, &sealed)? {
+    if !has_all_compressed(disk, &log_dir, &sealed)? {
         let reason = format!(
             "MANIFEST and footers list segments only up to {}, but a later one is sealed and packed",
             show(sealed.last().map(|last| last.last_log_id))
@@ -126,7 +126,7 @@ fn has_all_purged(sealed: &[SealedSegment], purged: Option<LogId>) -> bool {
     purged.map(|purged| purged.index) <= end
 }
 
-fn has_all_packed(
+fn has_all_compressed(
     disk: &dyn Disk,
     log_dir: &Path,
     sealed: &[SealedSegment],
@@ -134,7 +134,7 @@ fn has_all_packed(
     let end = sealed.last().map(|last| last.last_log_id.index);
     for first in own_segments(disk, log_dir)?.into_iter().filter(|first| Some(*first) > end) {
         let path = file_path(log_dir, first);
-        if packed_length(disk, &path).context("read", &path)?.is_some() {
+        if compressed_length(disk, &path).context("read", &path)?.is_some() {
             return Ok(false);
         }
     }

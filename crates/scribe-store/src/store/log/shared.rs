@@ -15,7 +15,7 @@ use super::open_files::OpenFiles;
 use super::options::{LogIdentity, LogOptions, LogStats};
 use super::queue::Queue;
 use super::state::{Cut, LogState};
-use crate::pack::file::Blocks;
+use crate::compress::file::Blocks;
 use crate::store::damage::Suspects;
 use crate::store::lock::DirLock;
 use crate::store::segment::format::SparseEntry;

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The table has room for a record of each leaf. So the place of every part is known before the first record is written.
-//! These are the plain bytes: a finished file may be replaced by a packed one.
+//! These are the plain bytes: a finished file may be replaced by a compressed one.
 
 use std::cell::RefCell;
 use std::io;
@@ -26,8 +26,8 @@ use scribe_proof::order::RunReader;
 use scribe_proof::tree::HashReader;
 
 use super::record::{Encoded, RECORD_LENGTH_MAX};
-use crate::pack::file::{Blocks, Writer, plain};
-use crate::pack::format::{Packing, pack, saves_enough};
+use crate::compress::file::{Blocks, Writer, plain};
+use crate::compress::format::{Compression, compress, saves_enough};
 use crate::store::damage::{corrupt, is_damage};
 use crate::world::disk::{Disk, DiskFile, Open};
 
@@ -46,9 +46,9 @@ const SYNC_LENGTH: usize = 4 << 20;
 const BUFFER_LENGTH: usize = 256 * 1_024;
 /// Memory for a run's blocks, about 1 KiB each with short keys. A billion leaves have five runs in files.
 const CACHED_BLOCKS_BYTES: u64 = 2 << 20;
-/// Unpacked blocks that a packed run keeps, 16 KiB each. They go with the run, so also with an erasure.
-const UNPACKED_BLOCKS: usize = 64;
-/// Places among the records that tell whether a run is worth packing.
+/// Decompressed blocks that a compressed run keeps, 16 KiB each. They go with the run, so also with an erasure.
+const DECOMPRESSED_BLOCKS: usize = 64;
+/// Places among the records that tell whether a run is worth compressing.
 const SAMPLES: u64 = 8;
 /// Roots of a run's subtrees that stay in memory, about 100 bytes each.
 const CACHED_NODES: usize = 8_192;
@@ -135,7 +135,7 @@ impl Entry {
 pub(super) struct FileRun {
     /// Locked during each read: a replaced file is cut to nothing.
     stored: RwLock<Stored>,
-    /// Whether it is packed, or stays plain.
+    /// Whether it is compressed, or stays plain.
     is_settled: AtomicBool,
     pub(super) count: u64,
     /// Where the records begin in the file.
@@ -160,15 +160,15 @@ impl Stored {
         Stored { file, _closer }
     }
 
-    /// From now on, a packed file reads as its plain bytes.
-    pub(super) fn unpack_reads(&mut self, path: &Path) -> io::Result<()> {
+    /// From now on, a compressed file reads as its plain bytes.
+    pub(super) fn decompress_reads(&mut self, path: &Path) -> io::Result<()> {
         self.file = plain_bytes(&self.file, path)?;
         Ok(())
     }
 }
 
 fn plain_bytes(file: &Arc<dyn DiskFile>, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-    plain(Arc::clone(file), path, Some(&Blocks::new(UNPACKED_BLOCKS)))
+    plain(Arc::clone(file), path, Some(&Blocks::new(DECOMPRESSED_BLOCKS)))
 }
 
 /// Closes a large file on a thread of its own. To free a removed file takes up to seconds, and
@@ -217,9 +217,9 @@ impl FileRun {
         let count = (leaves.end - leaves.start).checked_sub(lacking);
         let count = count.filter(|_| is_read && found == header(leaves, lacking));
         Ok(count.map(|count| {
-            let is_packed = !Arc::ptr_eq(&raw, &file);
+            let is_compressed = !Arc::ptr_eq(&raw, &file);
             let stored = Stored { file, ..Stored::new(raw, count) };
-            FileRun { is_settled: is_packed.into(), ..FileRun::new(stored, leaves, count) }
+            FileRun { is_settled: is_compressed.into(), ..FileRun::new(stored, leaves, count) }
         }))
     }
 
@@ -242,8 +242,8 @@ impl FileRun {
         self.is_settled.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn is_worth_packing(&self) -> io::Result<bool> {
-        let (bytes, block) = (self.bytes()?, u64::from(Packing::RUN.block_length));
+    pub(super) fn is_worth_compressing(&self) -> io::Result<bool> {
+        let (bytes, block) = (self.bytes()?, u64::from(Compression::RUN.block_length));
         // With few records for its leaves, most of the file is a hole, which takes no room.
         if bytes < self.records_offset {
             return Ok(false);
@@ -252,17 +252,18 @@ impl FileRun {
         for (number, part) in (0..).zip(sample.chunks_mut(block as usize)) {
             self.read(part, self.records_offset + number * block.max(bytes / SAMPLES))?;
         }
-        Ok(saves_enough(sample.len() as u64, pack(&sample, Packing::RUN)?.len() as u64))
+        Ok(saves_enough(sample.len() as u64, compress(&sample, Compression::RUN)?.len() as u64))
     }
 
     /// Fills an empty file, and syncs it. Ends if `go_on` fails.
-    pub(super) fn pack_into(
+    pub(super) fn compress_into(
         &self,
         copy: &dyn DiskFile,
         go_on: &dyn Fn() -> io::Result<()>,
     ) -> io::Result<()> {
         let length = self.records_offset + self.bytes()?;
-        let (mut writer, mut bytes) = (Writer::new(copy, length, Some(Packing::RUN))?, Vec::new());
+        let (mut writer, mut bytes) =
+            (Writer::new(copy, length, Some(Compression::RUN))?, Vec::new());
         for offset in (0..length).step_by(BUFFER_LENGTH) {
             go_on()?;
             bytes.resize((length - offset).min(BUFFER_LENGTH as u64) as usize, 0);
@@ -272,7 +273,7 @@ impl FileRun {
         writer.finish()
     }
 
-    /// Takes the packed copy, and gives the plain file for it.
+    /// Takes the compressed copy, and gives the plain file for it.
     pub(super) fn swap(&self, copy: &mut Stored) {
         std::mem::swap(&mut *self.stored.write(), copy);
         self.settle();

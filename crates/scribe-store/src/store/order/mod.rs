@@ -5,14 +5,14 @@
 //! derived: a missing or damaged file is made again.
 //!
 //! From the first state on, the node keeps up with the ledger, and merges large runs before they are due (`ahead`).
-//! An erasure changes records of a field index (`erase`). Finished runs are packed later (`packing`).
+//! An erasure changes records of a field index (`erase`). Finished runs are compressed later (`compression`).
 
 mod ahead;
+pub(crate) mod compression;
 mod erase;
 mod file;
 mod matches;
 mod memory;
-pub(crate) mod packing;
 pub(crate) mod record;
 mod run;
 #[cfg(test)]
@@ -123,8 +123,8 @@ pub struct Sorter {
     ahead: Mutex<Vec<Arc<Ahead>>>,
     /// The state that a caller got last, while its runs are kept. Locked as `ahead`.
     last_asked: Mutex<Option<Sorted>>,
-    /// The run whose packed copy is being written. Locked as `ahead`.
-    packing: Mutex<Option<Arc<Run>>>,
+    /// The run whose compressed copy is being written. Locked as `ahead`.
+    compression: Mutex<Option<Arc<Run>>>,
     /// Where the newest runs end.
     sorted_size: AtomicU64,
     /// See [`Sorter::kept_from`].
@@ -222,7 +222,7 @@ impl Sorter {
             kept: Mutex::new(Kept { newest, edition, ..Kept::default() }),
             ahead: Mutex::new(ahead.collect()),
             last_asked: Mutex::default(),
-            packing: Mutex::default(),
+            compression: Mutex::default(),
         }
     }
 
@@ -462,7 +462,7 @@ impl Sorter {
     fn try_remove_all_but(&self, kept: &[Arc<Run>]) -> io::Result<()> {
         let files = kept.iter().filter(|run| run.is_file());
         let mut names: Vec<String> = files.map(|run| run.name()).collect();
-        names.extend(self.keep_packing(kept));
+        names.extend(self.keep_compressed(kept));
         for ahead in self.ahead.lock().iter() {
             names.extend([name(&ahead.leaves, ahead.edition), ahead.temporary.clone()]);
         }

@@ -10,7 +10,7 @@ use scribe_proof::order::MemoryRun;
 use scribe_scale::scaled;
 
 use super::*;
-use crate::pack::format::{is_packed, unpack};
+use crate::compress::format::{decompress, is_compressed};
 use crate::world::disk::simulated::SimDisk;
 
 struct Made(Vec<Bytes>);
@@ -372,12 +372,12 @@ fn disk_with_a_run(made: &Made) -> (SimDisk, Vec<u8>) {
 }
 
 #[test]
-fn packed_runs_serve_the_state_before_a_restart_and_a_merge() {
+fn compressed_runs_serve_the_state_before_a_restart_and_a_merge() {
     let (made, disk) = (Made::new(9_300), SimDisk::new());
     let (order, [size, then]) = (open(&disk), [7_000, 9_300].map(TreeSize::new));
     let (sorted, plain) = (order.at(size, &made).unwrap(), disk.used_bytes());
-    while order.pack_run(&made, 0).unwrap() > 0 {}
-    assert!(disk.files().iter().all(|path| is_packed(&disk.bytes(path).unwrap())));
+    while order.compress_run(&made, 0).unwrap() > 0 {}
+    assert!(disk.files().iter().all(|path| is_compressed(&disk.bytes(path).unwrap())));
     assert!(2 * disk.used_bytes() < plain, "{} {plain}", disk.used_bytes());
     for run in &sorted.runs {
         let (question, mut shown, mut expected) = (Question::prefix(b"12"), Vec::new(), Vec::new());
@@ -386,24 +386,24 @@ fn packed_runs_serve_the_state_before_a_restart_and_a_merge() {
         assert!(shown == expected);
     }
     let order = open(&disk);
-    assert_eq!((order.sorted_size().get(), order.has_run_to_pack()), (4_096, false));
+    assert_eq!((order.sorted_size().get(), order.has_run_to_compress()), (4_096, false));
     assert_eq!(order.at(then, &made).unwrap().state, made.state(then));
 }
 
 #[test]
-fn power_cut_during_packing_keeps_the_run_and_no_copy() {
+fn power_cut_during_compression_keeps_the_run_and_no_copy() {
     let made = Made::new(5_200);
     let (before, plain) = disk_with_a_run(&made);
     for step in 0..50 {
         let disk = before.kill();
         let order = open(&disk);
         disk.crash_at(disk.operations() + step);
-        let has_ended = order.pack_run(&made, 0).is_ok();
+        let has_ended = order.compress_run(&made, 0).is_ok();
         for disk in (0..8).map(|seed| disk.crash(seed)).chain([disk.kill()]) {
             assert_eq!(open(&disk).sorted_size().get(), 4_096, "cut at {step}");
             assert_eq!(disk.files(), [Path::new(FIRST_RUN)]);
             let found = disk.bytes(Path::new(FIRST_RUN)).unwrap();
-            assert!(found == plain || unpack(&found, u64::MAX).unwrap() == plain);
+            assert!(found == plain || decompress(&found, u64::MAX).unwrap() == plain);
         }
         if has_ended {
             return assert!(step > 3);
@@ -432,19 +432,19 @@ fn run_stays_plain_until_its_copy_has_room() {
     let (disk, plain) = disk_with_a_run(&made);
     let order = open(&disk);
     disk.set_capacity(Some(1 << 20));
-    assert_eq!(order.pack_run(&made, 900 << 10).unwrap(), 0);
-    order.pack_run(&Filling(&disk), 0).unwrap_err();
+    assert_eq!(order.compress_run(&made, 900 << 10).unwrap(), 0);
+    order.compress_run(&Filling(&disk), 0).unwrap_err();
     assert_eq!(disk.files(), [Path::new(FIRST_RUN)]);
     assert!(disk.bytes(Path::new(FIRST_RUN)).unwrap() == plain);
     disk.set_capacity(None);
-    assert!(order.pack_run(&made, 0).unwrap() > 0);
+    assert!(order.compress_run(&made, 0).unwrap() > 0);
 }
 
 #[test]
-fn damaged_packed_run_is_made_again() {
+fn damaged_compressed_run_is_made_again() {
     let (made, size) = (Made::new(9_300), TreeSize::new(9_300));
     let ((before, _), expected) = (disk_with_a_run(&made), made.state(size));
-    assert!(open(&before).pack_run(&made, 0).unwrap() > 0);
+    assert!(open(&before).compress_run(&made, 0).unwrap() > 0);
     let length = before.bytes(Path::new(FIRST_RUN)).unwrap().len() as u64;
     for offset in [0, 20, 30, 200, length * 3 / 4, length - 1] {
         let disk = before.kill();
@@ -466,9 +466,9 @@ fn run_that_would_save_little_stays_plain() {
     for source in [&random as &dyn Leaves, &sparse] {
         let order = open(&SimDisk::new());
         order.at(TreeSize::new(4_096), source).unwrap();
-        assert!(order.has_run_to_pack());
-        assert_eq!(order.pack_run(source, 0).unwrap(), 0);
-        assert!(!order.has_run_to_pack());
+        assert!(order.has_run_to_compress());
+        assert_eq!(order.compress_run(source, 0).unwrap(), 0);
+        assert!(!order.has_run_to_compress());
     }
 }
 

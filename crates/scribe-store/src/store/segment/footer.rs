@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::format::{SEGMENT_FORMAT, SealedSegment, SegmentError, TRAILER_LENGTH, parse_trailer};
-use crate::pack::file::open_plain;
+use crate::compress::file::open_plain;
 use crate::store::error::{IoContext, StoreError};
 use crate::world::disk::Disk;
 

@@ -34,7 +34,7 @@ use tokio::sync::{Semaphore, watch};
 
 use self::applier::Applier;
 use self::index::KeyIndex;
-use self::index::fjall::options::IndexPacking;
+use self::index::fjall::options::IndexCompression;
 use self::masking::mask_table::Mask;
 use self::open_segment::{OpenSegment, SealJob};
 use self::reading::cache::Caches;
@@ -61,7 +61,7 @@ pub(crate) struct View {
     pub(crate) directory: PathBuf,
     pub(crate) tree: TreeFiles,
     pub(crate) index: Box<dyn KeyIndex>,
-    pub(crate) index_packing: IndexPacking,
+    pub(crate) index_compression: IndexCompression,
     /// The leaves sorted by key, for answers.
     pub(crate) order: Sorter,
     /// Set while the index is being rebuilt or lacks a segment: sealed keys cannot be read then.

@@ -10,7 +10,7 @@ use scribe_proof::tree::{LEVEL_MAX, TreeBuilder};
 use tokio::sync::{Semaphore, watch};
 
 use super::applier::Applier;
-use super::index::fjall::options::IndexPacking;
+use super::index::fjall::options::IndexCompression;
 use super::masking::mask_table::Mask;
 use super::options::{OpenReport, StoreOptions};
 use super::reading::cache::Caches;
@@ -68,11 +68,16 @@ impl Store {
         let tree = TreeFiles::open(disk, &directory.join("tree"))?;
         report.tree_segments_rebuilt = rebuild::update_tree(directory, &log, &tree, &sealed)?;
         let applied = sealed.last().map_or_else(Applied::default, applied_at_end);
-        let index_packing = IndexPacking::new(options.packs_index);
-        index_packing.reached(applied.level);
+        let index_compression = IndexCompression::new(options.compresses_index);
+        index_compression.reached(applied.level);
         let index_trouble = watch::Sender::new(false);
-        let index =
-            rebuild::open_index(directory, options, &index_packing, &index_trouble, &mut report)?;
+        let index = rebuild::open_index(
+            directory,
+            options,
+            &index_compression,
+            &index_trouble,
+            &mut report,
+        )?;
         let deleted = &mut report.index_deleted;
         match rebuild::update_index(directory, &log, &tree, &*index, &sealed, deleted) {
             Ok(ingested) => report.index_segments_ingested = ingested,
@@ -92,7 +97,7 @@ impl Store {
             directory: directory.to_owned(),
             tree,
             index,
-            index_packing,
+            index_compression,
             order,
             index_rebuilding: AtomicBool::new(report.index_incomplete.is_some()),
             index_trouble,

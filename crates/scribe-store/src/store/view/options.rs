@@ -16,7 +16,7 @@ pub struct StoreOptions {
     /// Kind of the key index.
     pub index: IndexKind,
     /// Whether a new key index is compressed, once the format level allows it.
-    pub packs_index: bool,
+    pub compresses_index: bool,
     /// Sizes of the caches.
     pub caches: CacheSizes,
     /// Free space that merging tables of the key index must leave, bytes.

@@ -14,7 +14,7 @@ use scribe_proof::tree::{TreeBuilder, level_length};
 use tokio::sync::watch;
 
 use super::index::fjall::FjallIndex;
-use super::index::fjall::options::{IndexOptions, IndexPacking};
+use super::index::fjall::options::{IndexCompression, IndexOptions};
 use super::index::memory::MemoryIndex;
 use super::index::{IndexKind, IndexedSegment, KeyIndex};
 use super::open_segment::{OpenSegment, identity, ingest};
@@ -195,7 +195,7 @@ fn take_frame(
 pub(crate) fn open_index(
     directory: &Path,
     options: &StoreOptions,
-    packing: &IndexPacking,
+    compression: &IndexCompression,
     trouble: &watch::Sender<bool>,
     report: &mut OpenReport,
 ) -> Result<Box<dyn KeyIndex>, StoreError> {
@@ -212,7 +212,7 @@ pub(crate) fn open_index(
                 disk_reserve_bytes: options.disk_reserve_bytes,
                 trouble: trouble.clone(),
             };
-            let open = || FjallIndex::open(&path, index_options.clone(), packing.clone());
+            let open = || FjallIndex::open(&path, index_options.clone(), compression.clone());
             let index = match open() {
                 Ok(index) => index,
                 Err(error) => {

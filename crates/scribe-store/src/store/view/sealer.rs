@@ -105,7 +105,7 @@ impl View {
         self.tree.sync()?;
         // Crash here: tree files longer than the last recorded segment needs. The next open cuts them.
 
-        self.index_packing.reached(self.view.read().applied.level);
+        self.index_compression.reached(self.view.read().applied.level);
         // An index that lacks segments is completed from their files, this segment included.
         if !self.index_rebuilding.load(Ordering::Acquire)
             && let Err(error) = self.seal_index(segment, &sealed)

@@ -182,7 +182,7 @@ settings! {
     "archive_pack", Kind::Text, "auto",
         "compress new archive objects (requires format level 6): true, false, or auto, which compresses unless the \
          archive is encrypted",
-        /// Whether the archive's pieces are packed; `None`: unless they are encrypted.
+        /// Whether the archive's pieces are compressed; `None`: unless they are encrypted.
         archive_pack: Option<bool> = flag_or_auto;
     "archive_scrub", Kind::Duration(0, 3_650 * 24 * HOUR_MS), "0s",
         "read and check the whole archive once per this period, such as 90d; 0s disables the check",
@@ -190,7 +190,7 @@ settings! {
     "pack_files", Kind::Text, "auto",
         "compress older files on the local disk (requires format level 6): true, false, or auto, which skips segments \
          that could not be repaired from an archive or another node",
-        /// Whether files are packed; `None`: those that can be repaired.
+        /// Whether files are compressed; `None`: those that can be repaired.
         pack_files: Option<bool> = flag_or_auto;
     "query_columns", Kind::Text, "auto",
         "keep columns of sealed segments, which make queries much faster: true, false, or auto, which drops those of \

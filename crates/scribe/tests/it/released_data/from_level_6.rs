@@ -1,4 +1,4 @@
-//! Released ledgers with packed files and pieces, sweeps, and the other files that came with 0.1.2.
+//! Released ledgers with compressed files and pieces, sweeps, and the other files that came with 0.1.2.
 //!
 //! Each test first asserts that the stored bytes have the format in question, and then opens them.
 
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use scribe_oracle::packed::is_packed;
+use scribe_oracle::compressed::is_compressed;
 use scribe_proof::hash::sha256;
 use serde_json::{Value, json};
 
@@ -19,8 +19,8 @@ use crate::test_cluster::eventually;
 const FIRST_SEGMENT: &str = "data/log/0000000000000000.seg";
 const FIRST_PIECE: &str = "archive/log/0000000000/0000000000";
 
-fn count_packed(folder: &Path) -> usize {
-    files_in(folder).iter().filter(|path| is_packed(&fs::read(path).unwrap())).count()
+fn count_compressed(folder: &Path) -> usize {
+    files_in(folder).iter().filter(|path| is_compressed(&fs::read(path).unwrap())).count()
 }
 
 fn begins_with(home: &Path, name: &str, beginning: &str) -> bool {
@@ -57,11 +57,11 @@ pub fn compare_outputs(ledger: &Opened, home: &Path) {
     }
 }
 
-pub async fn packed_directory(commit: &str) {
+pub async fn compressed_directory(commit: &str) {
     let top = unpack(commit, &["compressed"]);
     let home = &top.path().join("compressed");
-    assert!(is_packed(&fs::read(home.join(FIRST_SEGMENT)).unwrap()));
-    assert_ne!(count_packed(&home.join("data/order")), 0, "a sorted run is packed");
+    assert!(is_compressed(&fs::read(home.join(FIRST_SEGMENT)).unwrap()));
+    assert_ne!(count_compressed(&home.join("data/order")), 0, "a sorted run is packed");
     assert!(begins_with(home, "data/summaries/0000000000", "SCRDAY1\n"));
     assert!(begins_with(home, "data/PIECES", "SCRPIEC1"));
     assert_eq!(count_sweeps(&stored::<Value>(home, "responses")["/v1/erasures"]), 1);
@@ -75,27 +75,27 @@ pub async fn packed_directory(commit: &str) {
     let ledger = Opened::compared(home, &with_archive(home), 6).await;
     compare_outputs(&ledger, home);
 
-    // Today's erasure rewrites a segment and a piece that the release has packed.
+    // Today's erasure rewrites a segment and a piece that the release has compressed.
     let rewritten = [FIRST_SEGMENT, FIRST_PIECE].map(|name| home.join(name));
     assert!(rewritten.iter().all(|path| contains(path, b"published")));
     let erasure = ledger.order(json!({"action": "erase", "key": "packed/last"})).await.json();
     ledger.wait_done(&erasure["entries"][0]).await;
     ledger.stop().await;
     for path in &rewritten {
-        assert!(is_packed(&fs::read(path).unwrap()), "{}", path.display());
+        assert!(is_compressed(&fs::read(path).unwrap()), "{}", path.display());
         assert!(!contains(path, b"published"), "{}", path.display());
     }
     run(home, "audit data --key-dir keys --vkey ledger.vkey --checkpoint last.checkpoint");
 }
 
-pub async fn packed_archive(commit: &str) {
+pub async fn compressed_archive(commit: &str) {
     let names = ["archive", "former", "keys", "entries", "responses", "last.checkpoint"]
         .map(|name| format!("compressed/{name}"));
     let top = unpack(commit, &names.each_ref().map(String::as_str));
     let home = &top.path().join("compressed");
     let pieces = home.join("archive/log");
-    assert!(is_packed(&fs::read(home.join(FIRST_PIECE)).unwrap()));
-    assert!(count_packed(&pieces) < files_in(&pieces).len(), "other pieces are plain");
+    assert!(is_compressed(&fs::read(home.join(FIRST_PIECE)).unwrap()));
+    assert!(count_compressed(&pieces) < files_in(&pieces).len(), "other pieces are plain");
     assert!(begins_with(home, "archive/erased", "scribe-erased/v1\n"));
     assert!(begins_with(home, "former/moved", "scribe-moved/v1\n"));
     // The archive moved before the sweep.
@@ -117,7 +117,7 @@ pub async fn packed_archive(commit: &str) {
     ledger.stop().await;
 }
 
-/// The release stopped with an erasure that is more than a day old by now. Its archive is packed, and then encrypted.
+/// The release stopped with an erasure that is more than a day old by now. Its archive is compressed, and then encrypted.
 pub async fn due_sweep(commit: &str) {
     let top = unpack(commit, &["unswept"]);
     let home = &top.path().join("unswept");

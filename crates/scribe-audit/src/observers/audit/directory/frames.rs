@@ -19,7 +19,7 @@ use crate::store::segment::frame::{
 use crate::store::segment::reader::Scanner;
 use crate::world::disk::{DiskFile, PAGE_LENGTH, Unreadable};
 
-/// A failed read of a segment file. Its offset counts stored bytes, also in a packed file.
+/// A failed read of a segment file. Its offset counts stored bytes, also in a compressed file.
 pub(crate) fn unreadable(name: &str, error: &io::Error) -> AuditError {
     let mut failed = AuditError::io(name, error);
     if let (AuditError::Finding(finding), Some(gone)) = (&mut failed, Unreadable::of(error)) {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use scribe_proof::hash::Hash;
 use scribe_proof::{LeafIndex, LeafKind, TreeSize};
-use scribe_store::pack::file::open_plain;
+use scribe_store::compress::file::open_plain;
 use sha2::{Digest as _, Sha256};
 
 use super::derived::{IndexCopy, TreeReader, record_fingerprint};
@@ -424,7 +424,7 @@ impl Job {
     }
 }
 
-/// Opens a segment file, which may be packed.
+/// Opens a segment file, which may be compressed.
 pub(crate) fn open_file(
     path: &std::path::Path,
     name: &str,

@@ -12,7 +12,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::order::{MemoryRun, Record, runs};
 
 use super::*;
-use crate::pack::format::{is_packed, unpack};
+use crate::compress::format::{decompress, is_compressed};
 use crate::store::order::TakeLeaf;
 use crate::world::disk::simulated::SimDisk;
 
@@ -65,7 +65,8 @@ impl Events {
     fn left_on(&self, disk: &SimDisk) -> BTreeSet<u64> {
         let (erased, mut left) = (self.erased.lock(), BTreeSet::new());
         for bytes in disk.files().iter().map(|path| disk.bytes(path).unwrap()) {
-            let bytes = if is_packed(&bytes) { unpack(&bytes, u64::MAX).unwrap() } else { bytes };
+            let bytes =
+                if is_compressed(&bytes) { decompress(&bytes, u64::MAX).unwrap() } else { bytes };
             let records = bytes.windows(RECORD_LENGTH).filter_map(FieldRecord::parse);
             left.extend(
                 records
@@ -174,7 +175,7 @@ fn state_is_the_same_on_every_way_or_superseded() {
         for merge in sorter.catch_up(TreeSize::new(size), &events).unwrap() {
             sorter.merge_ahead(&merge, &events).unwrap();
         }
-        sorter.pack_run(&events, 0).unwrap();
+        sorter.compress_run(&events, 0).unwrap();
     }
     assert!(computed > 0 && superseded > 0, "{computed} {superseded}");
 }
@@ -184,7 +185,7 @@ fn erasure_reads_only_its_leaves_and_writes_only_its_runs() {
     let (events, disk) = (Events::default(), SimDisk::new());
     let sorter = open(&disk);
     let before = sorter.at(TreeSize::new(41_000), &events).unwrap().runs;
-    assert!(sorter.pack_run(&events, 0).unwrap() > 0);
+    assert!(sorter.compress_run(&events, 0).unwrap() > 0);
     // Leaf 33,000 has no record.
     events.erase(41_000, [1, 20_000, 33_000]);
     assert_eq!(events.left_on(&disk), [1, 20_000].into());
@@ -293,8 +294,8 @@ fn damaged_run_or_full_disk_does_not_hold_an_erasure_up() {
 }
 
 #[test]
-fn erasure_during_packing_leaves_no_copy_of_an_old_record() {
-    // Leaf 5,000 is in another run, so the packed one is only renamed.
+fn erasure_during_compression_leaves_no_copy_of_an_old_record() {
+    // Leaf 5,000 is in another run, so the compressed one is only renamed.
     for (erased, is_kept) in [(1, false), (5_000, true)] {
         let (events, disk) = (Arc::new(Events::default()), SimDisk::new());
         let sorter = Arc::new(open(&disk));
@@ -313,7 +314,7 @@ fn erasure_during_packing_leaves_no_copy_of_an_old_record() {
         let later = Arc::clone(&events);
         *events.on_look.lock() =
             Some(Box::new(move || *later.on_look.lock() = Some(Box::new(erase))));
-        assert_eq!(sorter.pack_run(&*events, 0).unwrap() > 0, is_kept);
+        assert_eq!(sorter.compress_run(&*events, 0).unwrap() > 0, is_kept);
         assert!(disk.files().iter().all(|path| path.to_str().unwrap().ends_with("-5201.run")));
         assert_eq!(events.left_on(&disk), BTreeSet::new());
         assert_eq!(events.sorted(&open(&disk), 5_201).unwrap(), events.roots(5_201));

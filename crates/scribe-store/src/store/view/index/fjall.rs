@@ -38,7 +38,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use self::known_keys::KnownKeys;
 use self::lengths::check_lengths;
 use self::merge::{Forget, Merger, merge_all};
-use self::options::{IndexOptions, IndexPacking, damaged, index_error};
+use self::options::{IndexCompression, IndexOptions, damaged, index_error};
 use super::{
     Forgotten, IndexedSegment, KeyIndex, ScanRange, Scanned, SegmentBatch, TAG_ERASURE,
     TAG_VERSION, encode_remembered, encode_segment, encode_version, escape_into, parse_remembered,
@@ -63,7 +63,7 @@ const FILES_OPEN_MIN: usize = 10;
 pub struct FjallIndex {
     directory: PathBuf,
     options: IndexOptions,
-    packing: IndexPacking,
+    compression: IndexCompression,
     forget: Arc<Forget>,
     open: RwLock<Option<Arc<Open>>>,
     /// Set under the lock of `open`. A rebuild that runs on must not touch the index of the next process.
@@ -96,16 +96,16 @@ impl FjallIndex {
     pub fn open(
         directory: &Path,
         options: IndexOptions,
-        packing: IndexPacking,
+        compression: IndexCompression,
     ) -> io::Result<Self> {
         remove_dir(&deleting(directory))?;
         remove_dir(&beside(directory))?;
         let forget = Arc::default();
-        let open = open_database(directory, &options, &packing, &forget)?;
+        let open = open_database(directory, &options, &compression, &forget)?;
         Ok(Self {
             directory: directory.to_owned(),
             options,
-            packing,
+            compression,
             forget,
             open: RwLock::new(Some(Arc::new(open))),
             closed: AtomicBool::new(false),
@@ -176,19 +176,20 @@ impl FjallIndex {
         }
         wait_and_close(open.take());
         change()?;
-        let database = open_database(&self.directory, &self.options, &self.packing, &self.forget)?;
+        let database =
+            open_database(&self.directory, &self.options, &self.compression, &self.forget)?;
         *open = Some(Arc::new(database));
         Ok(())
     }
 
-    /// Replaces an empty, plain index by a packed one: a new ledger has its index before it has its level.
-    fn pack_if_empty(&self) -> io::Result<()> {
+    /// Replaces an empty, plain index by a compressed one: a new ledger has its index before it has its level.
+    fn compress_if_empty(&self) -> io::Result<()> {
         let is_due = |open: Arc<Open>| {
             let policy = &open.versions.config.data_block_compression_policy;
             open.versions.table_count() == 0 && *policy == CompressionPolicy::disabled()
         };
         // A repair fills the index beside this one.
-        let is_wanted = self.packing.is_on() && !*self.options.trouble.borrow();
+        let is_wanted = self.compression.is_on() && !*self.options.trouble.borrow();
         if is_wanted && is_due(self.handle()?) && self.beside()?.map(drop).is_some() {
             self.switch()?;
         }
@@ -237,7 +238,7 @@ fn remove_dir(directory: &Path) -> io::Result<()> {
 fn open_database(
     directory: &Path,
     options: &IndexOptions,
-    packing: &IndexPacking,
+    compression: &IndexCompression,
     forget: &Arc<Forget>,
 ) -> io::Result<Open> {
     let started = Instant::now();
@@ -254,7 +255,7 @@ fn open_database(
         }
         // The database can panic on damage.
         let result = catch_unwind(AssertUnwindSafe(|| {
-            try_open(directory, options, packing, forget.clone())
+            try_open(directory, options, compression, forget.clone())
         }));
         match result {
             Ok(Ok(open)) => return Ok(open),
@@ -273,7 +274,7 @@ fn open_database(
 fn try_open(
     directory: &Path,
     options: &IndexOptions,
-    packing: &IndexPacking,
+    compression: &IndexCompression,
     forget: Arc<dyn Factory>,
 ) -> ::fjall::Result<Open> {
     let database = Database::builder(directory)
@@ -290,9 +291,8 @@ fn try_open(
         KeyspaceCreateOptions::default()
             .data_block_compression_policy(CompressionPolicy::all(compression))
     };
-    let compression = if packing.is_on() { CompressionType::Lz4 } else { CompressionType::None };
-    let versions =
-        database.keyspace("versions", || with(compression).expect_point_read_hits(true))?;
+    let codec = if compression.is_on() { CompressionType::Lz4 } else { CompressionType::None };
+    let versions = database.keyspace("versions", || with(codec).expect_point_read_hits(true))?;
     // Hashes gain nothing, and a search of the files must be able to show that an erased one is gone.
     let remembered = database.keyspace("remembered", || with(CompressionType::None))?;
     let keyspaces = [versions.clone(), remembered.clone()];
@@ -336,7 +336,7 @@ impl KeyIndex for FjallIndex {
         if merging_failed && !*self.options.trouble.borrow() {
             self.reopen(|| Ok(()))?;
         }
-        self.pack_if_empty()?;
+        self.compress_if_empty()?;
         let open = self.handle()?;
         self.forget.expired.fetch_max(batch.expired.get(), Ordering::Relaxed);
         open.merger.wait_for_room(&open.remembered)?;
@@ -629,7 +629,7 @@ impl KeyIndex for FjallIndex {
         if RealDisk.free_bytes(&self.directory)? < needed {
             return Ok(None);
         }
-        Ok(Some(Box::new(Self::open(&directory, self.options.clone(), self.packing.clone())?)))
+        Ok(Some(Box::new(Self::open(&directory, self.options.clone(), self.compression.clone())?)))
     }
 
     fn switch(&self) -> io::Result<()> {

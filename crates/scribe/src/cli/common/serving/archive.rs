@@ -51,7 +51,7 @@ pub(crate) fn open(url: &str, config: &Config) -> Result<Bucket, Failure> {
         Failure { exit: Exit::User, ..error.into() }
             .hint("`archive_key_file` has one key a line; for a new archive, `scribe archive keygen FILE` makes it")
     })?;
-    Ok(bucket.with_keys(keys).with_packing(config.archive_pack))
+    Ok(bucket.with_keys(keys).with_compression(config.archive_pack))
 }
 
 /// Reads the archive's keys again at each SIGHUP. Never resolves.

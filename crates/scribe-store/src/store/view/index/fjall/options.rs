@@ -45,19 +45,19 @@ impl IndexOptions {
 
 /// Whether a new index compresses its versions. Earlier releases cannot open such an index. Clone = another handle.
 #[derive(Debug, Clone, Default)]
-pub struct IndexPacking {
+pub struct IndexCompression {
     is_wanted: bool,
     has_level: Arc<AtomicBool>,
 }
 
-impl IndexPacking {
+impl IndexCompression {
     pub(crate) fn new(is_wanted: bool) -> Self {
         Self { is_wanted, has_level: Arc::default() }
     }
 
     /// The ledger has committed this level.
     pub(crate) fn reached(&self, level: FormatLevel) {
-        self.has_level.fetch_or(level >= FormatLevel::PACKING, Ordering::Relaxed);
+        self.has_level.fetch_or(level >= FormatLevel::COMPRESSION, Ordering::Relaxed);
     }
 
     pub(super) fn is_on(&self) -> bool {

@@ -361,13 +361,13 @@ fn open_finishes_an_interrupted_deletion() {
 #[test]
 fn only_versions_are_compressed_and_only_if_wanted_at_the_level() {
     use crate::ledger::level::FormatLevel;
-    let (low, high) = (FormatLevel::ERASURE, FormatLevel::PACKING);
+    let (low, high) = (FormatLevel::ERASURE, FormatLevel::COMPRESSION);
     let fill = |is_wanted, levels: [FormatLevel; 2]| {
-        let (dir, packing) = (tempfile::tempdir().unwrap(), IndexPacking::new(is_wanted));
+        let (dir, compression) = (tempfile::tempdir().unwrap(), IndexCompression::new(is_wanted));
         let path = dir.path().join("index");
-        let index = FjallIndex::open(&path, IndexOptions::default(), packing.clone()).unwrap();
+        let index = FjallIndex::open(&path, IndexOptions::default(), compression.clone()).unwrap();
         for (number, level) in (0..).zip(levels) {
-            packing.reached(level);
+            compression.reached(level);
             ingest_keys(&index, number);
         }
         drop(index);
@@ -382,11 +382,11 @@ fn only_versions_are_compressed_and_only_if_wanted_at_the_level() {
         });
         (names_lz4, open.versions.disk_space())
     };
-    let (names_lz4, packed) = fill(true, [high, high]);
+    let (names_lz4, compressed) = fill(true, [high, high]);
     assert_eq!(names_lz4, [true, false]);
     for (is_wanted, levels) in [(true, [low, low]), (false, [high, high]), (true, [low, high])] {
         let (names_lz4, plain) = fill(is_wanted, levels);
         assert_eq!(names_lz4, [false, false]);
-        assert!(2 * packed < plain, "{packed} {plain}");
+        assert!(2 * compressed < plain, "{compressed} {plain}");
     }
 }

@@ -18,7 +18,7 @@ const START_LENGTH: usize = 8 + 4;
 /// A section's stored length, plain length and CRC.
 const SECTION_LENGTH: usize = 3 * 4;
 const ENTRIES_LENGTH_MAX: usize = (COLUMNS_MAX + 4) * (NAME_LENGTH_MAX + 35 + 3 * SECTION_LENGTH);
-/// The most that one section unpacks to. A segment whose tokens would need more gets no columns.
+/// The most that one section decompresses to. A segment whose tokens would need more gets no columns.
 const PLAIN_LENGTH_MAX: usize = 128 * MIB;
 const ZSTD_LEVEL: i32 = 3;
 
@@ -84,12 +84,12 @@ fn plain_sections(column: &Column) -> [Vec<u8>; 3] {
 
 /// The bytes that a column's sections would take, or an upper bound if that is small.
 pub(super) fn stored_length(column: &Column) -> usize {
-    let packed = |plain: &Vec<u8>| {
-        zstd::bulk::compress(plain, ZSTD_LEVEL).map_or(plain.len(), |packed| packed.len())
+    let compressed = |plain: &Vec<u8>| {
+        zstd::bulk::compress(plain, ZSTD_LEVEL).map_or(plain.len(), |compressed| compressed.len())
     };
     plain_sections(column)
         .iter()
-        .map(|plain| if plain.len() < 64 { plain.len() } else { packed(plain) })
+        .map(|plain| if plain.len() < 64 { plain.len() } else { compressed(plain) })
         .sum()
 }
 
@@ -125,10 +125,10 @@ pub(crate) fn encode_none(segment: &[u8]) -> Vec<u8> {
 
 /// Returns `None` if the columns of the values and the metadata would take more than `values_length_max` bytes.
 pub(crate) fn encode(table: &Table, segment: &[u8], values_length_max: u64) -> Option<Vec<u8>> {
-    let mut packer = zstd::bulk::Compressor::new(ZSTD_LEVEL).ok()?;
+    let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL).ok()?;
     let (mut entries, mut sections, mut values_length) = (Vec::new(), Vec::new(), 0);
     let mut add = |entries: &mut Vec<u8>, plain: &[u8]| {
-        let stored = packer.compress(plain).ok().filter(|_| plain.len() <= PLAIN_LENGTH_MAX)?;
+        let stored = compressor.compress(plain).ok().filter(|_| plain.len() <= PLAIN_LENGTH_MAX)?;
         entries.extend(
             [stored.len() as u32, plain.len() as u32, crc32c::crc32c(&stored)]
                 .map(u32::to_be_bytes)
@@ -192,8 +192,8 @@ pub(crate) struct ColumnReader<'a> {
 }
 
 thread_local! {
-    /// A context costs more to create than a small section does to unpack.
-    static UNPACKER: std::cell::RefCell<Option<zstd::bulk::Decompressor<'static>>> = const { std::cell::RefCell::new(None) };
+    /// A context costs more to create than a small section does to decompress.
+    static DECOMPRESSOR: std::cell::RefCell<Option<zstd::bulk::Decompressor<'static>>> = const { std::cell::RefCell::new(None) };
 }
 
 impl<'a> ColumnReader<'a> {
@@ -269,11 +269,11 @@ impl<'a> ColumnReader<'a> {
         let mut stored = vec![0; section.stored_length as usize];
         (self.read_at)(&mut stored, section.offset)?;
         (crc32c::crc32c(&stored) == section.crc).then_some(())?;
-        let plain = UNPACKER.with_borrow_mut(|unpacker| {
-            if unpacker.is_none() {
-                *unpacker = zstd::bulk::Decompressor::new().ok();
+        let plain = DECOMPRESSOR.with_borrow_mut(|decompressor| {
+            if decompressor.is_none() {
+                *decompressor = zstd::bulk::Decompressor::new().ok();
             }
-            unpacker.as_mut()?.decompress(&stored, section.plain_length as usize).ok()
+            decompressor.as_mut()?.decompress(&stored, section.plain_length as usize).ok()
         });
         plain.filter(|plain| plain.len() == section.plain_length as usize)
     }

@@ -1,4 +1,4 @@
-//! Packed files. They read as their plain bytes, and a damaged block reads as a lost sector does: [`Unreadable`].
+//! Compressed files. They read as their plain bytes, and a damaged block reads as a lost sector does: [`Unreadable`].
 
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::io::{self, IoSlice};
@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quick_cache::UnitWeighter;
 use quick_cache::sync::Cache;
 
-use super::format::{Head, PackError, Packer, Packing, START_LENGTH, is_packed};
+use super::format::{
+    BlockCompressor, Compression, CompressionError, Head, START_LENGTH, is_compressed,
+};
 use crate::limits::MIB;
 use crate::world::disk::{Disk, DiskFile, Open, Unreadable, read_around, read_full_at};
 
@@ -22,7 +24,7 @@ const OWN_BLOCKS: usize = 8;
 /// What a full cache drops depends on its hashes, and a simulated run must repeat.
 type FixedCache<K, V> = Cache<K, V, UnitWeighter, BuildHasherDefault<DefaultHasher>>;
 
-/// Unpacked blocks of some files.
+/// Decompressed blocks of some files.
 #[derive(Debug)]
 pub(crate) struct Blocks {
     /// By a number that no other content gets, and the block.
@@ -46,7 +48,7 @@ impl Blocks {
     }
 }
 
-/// Opens a file that may be packed, to read its plain bytes.
+/// Opens a file that may be compressed, to read its plain bytes.
 ///
 /// # Errors
 /// What the disk refuses; [`Unreadable`] if the head is damaged.
@@ -60,27 +62,27 @@ pub(crate) fn plain(
     path: &Path,
     blocks: Option<&Arc<Blocks>>,
 ) -> io::Result<Arc<dyn DiskFile>> {
-    let Some(start) = packed_start(&*file)? else { return Ok(file) };
+    let Some(start) = compressed_start(&*file)? else { return Ok(file) };
     let damaged = |error| unreadable(path, 0, error);
     // The file's own length bounds what a damaged head can ask for.
     let length = file.len()?.min(Head::length_of(&start).map_err(damaged)? as u64);
     let head = Head::parse(&read_up_to(&*file, 0..length)?).map_err(damaged)?;
     let blocks = blocks.cloned().unwrap_or_else(|| Blocks::new(OWN_BLOCKS));
     let number = blocks.next_number().into();
-    Ok(Arc::new(PackedFile { file, path: path.to_owned(), head, blocks, number }))
+    Ok(Arc::new(CompressedFile { file, path: path.to_owned(), head, blocks, number }))
 }
 
-/// The stored length of a packed file; `None` for a plain one.
-pub(crate) fn packed_length(disk: &dyn Disk, path: &Path) -> io::Result<Option<u64>> {
+/// The stored length of a compressed file; `None` for a plain one.
+pub(crate) fn compressed_length(disk: &dyn Disk, path: &Path) -> io::Result<Option<u64>> {
     let file = disk.open(path, Open::READ)?;
-    packed_start(&*file)?.map(|_| file.len()).transpose()
+    compressed_start(&*file)?.map(|_| file.len()).transpose()
 }
 
-fn packed_start(file: &dyn DiskFile) -> io::Result<Option<[u8; START_LENGTH]>> {
+fn compressed_start(file: &dyn DiskFile) -> io::Result<Option<[u8; START_LENGTH]>> {
     let mut start = [0; START_LENGTH];
     // A plain file that has lost its first sector still serves the others.
     read_around(file, &mut start, 0, &mut Vec::new())?;
-    Ok(is_packed(&start).then_some(start))
+    Ok(is_compressed(&start).then_some(start))
 }
 
 fn read_up_to(file: &dyn DiskFile, range: Range<u64>) -> io::Result<Vec<u8>> {
@@ -90,12 +92,12 @@ fn read_up_to(file: &dyn DiskFile, range: Range<u64>) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn unreadable(path: &Path, offset: u64, error: PackError) -> io::Error {
+fn unreadable(path: &Path, offset: u64, error: CompressionError) -> io::Error {
     Unreadable::error(path.to_owned(), offset, error.into())
 }
 
 #[derive(Debug)]
-struct PackedFile {
+struct CompressedFile {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     head: Head,
@@ -103,12 +105,12 @@ struct PackedFile {
     number: AtomicU64,
 }
 
-impl PackedFile {
-    fn unpack(&self, block: usize, out: &mut [u8]) -> io::Result<()> {
+impl CompressedFile {
+    fn decompress(&self, block: usize, out: &mut [u8]) -> io::Result<()> {
         let range = self.head.stored_range(block..block + 1);
         let stored = read_up_to(&*self.file, range.clone())?;
-        let unpacked = self.head.unpack_into(block..block + 1, &stored, out);
-        unpacked.map_err(|error| unreadable(&self.path, range.start, error))
+        let decompressed = self.head.decompress_into(block..block + 1, &stored, out);
+        decompressed.map_err(|error| unreadable(&self.path, range.start, error))
     }
 }
 
@@ -116,7 +118,7 @@ fn read_only() -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "a packed file is never written"))
 }
 
-impl DiskFile for PackedFile {
+impl DiskFile for CompressedFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         let wanted = offset..offset.saturating_add(buffer.len() as u64);
         let Some(block) = self.head.blocks(wanted).next() else { return Ok(0) };
@@ -125,12 +127,12 @@ impl DiskFile for PackedFile {
         let count = buffer.len().min(length - start);
         // A scan takes whole blocks, and leaves the cache to the reads of single entries.
         if count == length {
-            return self.unpack(block, &mut buffer[..count]).map(|()| count);
+            return self.decompress(block, &mut buffer[..count]).map(|()| count);
         }
         let key = (self.number.load(Ordering::Relaxed), block);
         let cached = self.blocks.cache.get_or_insert_with(&key, || {
             let mut bytes = vec![0; length];
-            self.unpack(block, &mut bytes).map(|()| Arc::new(bytes))
+            self.decompress(block, &mut bytes).map(|()| Arc::new(bytes))
         })?;
         buffer[..count].copy_from_slice(&cached[start..][..count]);
         Ok(count)
@@ -179,10 +181,10 @@ impl DiskFile for PackedFile {
     }
 }
 
-/// Fills an empty file from front to back, packed or plain.
+/// Fills an empty file from front to back, compressed or plain.
 pub(crate) struct Writer<'a> {
     file: &'a dyn DiskFile,
-    packer: Option<Packer>,
+    compressor: Option<BlockCompressor>,
     /// Less than a block, which waits for its rest.
     plain: Vec<u8>,
     step: Vec<u8>,
@@ -193,18 +195,20 @@ impl<'a> Writer<'a> {
     pub(crate) fn new(
         file: &'a dyn DiskFile,
         plain_length: u64,
-        packing: Option<Packing>,
+        compression: Option<Compression>,
     ) -> io::Result<Self> {
-        let packer = packing.map(|packing| Packer::new(plain_length, packing)).transpose()?;
-        let offset = packer.as_ref().map_or(0, |packer| packer.head.length() as u64);
-        Ok(Self { file, packer, plain: Vec::new(), step: Vec::new(), offset })
+        let compressor = compression
+            .map(|compression| BlockCompressor::new(plain_length, compression))
+            .transpose()?;
+        let offset = compressor.as_ref().map_or(0, |compressor| compressor.head.length() as u64);
+        Ok(Self { file, compressor, plain: Vec::new(), step: Vec::new(), offset })
     }
 
     pub(crate) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        match &mut self.packer {
-            Some(packer) => {
+        match &mut self.compressor {
+            Some(compressor) => {
                 self.plain.extend_from_slice(bytes);
-                let taken = packer.pack(&self.plain, &mut self.step)?;
+                let taken = compressor.compress(&self.plain, &mut self.step)?;
                 self.plain.drain(..taken);
             }
             None => self.step.extend_from_slice(bytes),
@@ -221,7 +225,7 @@ impl<'a> Writer<'a> {
     /// Makes the content durable. Until then the file must not have a name that counts.
     pub(crate) fn finish(self) -> io::Result<()> {
         self.file.write_all_at(&self.step, self.offset)?;
-        if let Some(Packer { head, .. }) = &self.packer {
+        if let Some(BlockCompressor { head, .. }) = &self.compressor {
             let encoded = head.encode();
             if !self.plain.is_empty() || encoded.len() != head.length() {
                 let rule = format!("the copy does not have {} bytes", head.plain_length());

@@ -1,4 +1,4 @@
-//! Reads packed files and pieces by `docs/format-pack.md`, with another decoder than the ledger's. Checks zstd's
+//! Reads compressed files and pieces by `docs/format-pack.md`, with another decoder than the ledger's. Checks zstd's
 //! checksums, and no CRC.
 
 use std::borrow::Cow;
@@ -9,32 +9,32 @@ const SKIPPABLE: [u8; 4] = [0x50, 0x2a, 0x4d, 0x18];
 const FRAME: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 const BLOCK_LENGTH_MAX: usize = 1 << 20;
 
-/// Whether these bytes begin a packed file or piece. The first 16 are enough.
-pub fn is_packed(stored: &[u8]) -> bool {
+/// Whether these bytes begin a compressed file or piece. The first 16 are enough.
+pub fn is_compressed(stored: &[u8]) -> bool {
     stored.starts_with(&SKIPPABLE) && stored.get(8..16) == Some(b"SCRPACK1")
 }
 
-/// The plain bytes of a file or piece that may be packed, to compare or to parse them. `None` if it does not unpack.
+/// The plain bytes of a file or piece that may be compressed, to compare or to parse them. `None` if it does not decompress.
 pub fn plain(stored: &[u8]) -> Option<Cow<'_, [u8]>> {
-    if !is_packed(stored) {
+    if !is_compressed(stored) {
         return Some(stored.into());
     }
     let length = u64::from_be_bytes(*stored[16..].first_chunk()?);
     let (mut decoder, mut plain) = (FrameDecoder::new(), Vec::new());
     let mut rest = skip(stored)?;
     while rest.starts_with(&FRAME) {
-        rest = unpack_block(&mut decoder, rest, &mut plain)?;
+        rest = decompress_block(&mut decoder, rest, &mut plain)?;
     }
     let is_all = rest.is_empty() || skip(rest)?.is_empty();
     (is_all && plain.len() as u64 == length).then_some(plain.into())
 }
 
-/// Any file, with each good block unpacked in its place, to search it. It needs no head: an unfinished copy has none.
+/// Any file, with each good block decompressed in its place, to search it. It needs no head: an unfinished copy has none.
 pub fn searchable(stored: &[u8]) -> Cow<'_, [u8]> {
     let (mut decoder, mut found, mut rest) = (FrameDecoder::new(), Vec::new(), stored);
     while let Some(at) = memchr::memmem::find(rest, &FRAME) {
         found.extend_from_slice(&rest[..at]);
-        rest = unpack_frame(&mut decoder, &rest[at..], &mut found).unwrap_or_else(|| {
+        rest = decompress_frame(&mut decoder, &rest[at..], &mut found).unwrap_or_else(|| {
             found.extend(FRAME);
             &rest[at + FRAME.len()..]
         });
@@ -46,15 +46,15 @@ pub fn searchable(stored: &[u8]) -> Cow<'_, [u8]> {
     found.into()
 }
 
-/// As [`unpack_block`], but also for the sections of columns, which have no checksum.
-fn unpack_frame<'a>(
+/// As [`decompress_block`], but also for the sections of columns, which have no checksum.
+fn decompress_frame<'a>(
     decoder: &mut FrameDecoder,
     stored: &'a [u8],
     out: &mut Vec<u8>,
 ) -> Option<&'a [u8]> {
     const HAS_CHECKSUM: u8 = 0x04;
     if stored.get(FRAME.len())? & HAS_CHECKSUM != 0 {
-        return unpack_block(decoder, stored, out);
+        return decompress_block(decoder, stored, out);
     }
     let mut rest = stored;
     decoder.set_max_window_size(8 * BLOCK_LENGTH_MAX as u64);
@@ -71,7 +71,7 @@ fn skip(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// Appends the first block to `out` if it is good, and returns what follows it.
-fn unpack_block<'a>(
+fn decompress_block<'a>(
     decoder: &mut FrameDecoder,
     mut stored: &'a [u8],
     out: &mut Vec<u8>,

@@ -1,4 +1,4 @@
-//! Packed segments: under power cuts, beside erasures, and damaged.
+//! Compressed segments: under power cuts, beside erasures, and damaged.
 
 use std::io;
 use std::path::Path;
@@ -7,8 +7,8 @@ use scribe_proof::erasure::Erasure;
 
 use super::erasing::{DIR, compare, erasure, files, filled, frames_with, open_on, pass};
 use super::model::*;
+use crate::compress::format::{decompress, is_compressed};
 use crate::ledger::level::FormatLevel;
-use crate::pack::format::{is_packed, unpack};
 use crate::store::segment::frame::FrameKind;
 use crate::store::view::Store;
 use crate::store::{Finished, Verdict};
@@ -19,38 +19,39 @@ fn ledger() -> (SimDisk, Model, [Erasure; 1]) {
     let (model, erasures) = (Model::of(&some_ops(30)), [erasure(3, 40)]);
     let mut frames = frames_with(&model, &erasures);
     let level = frames.iter_mut().find(|frame| frame.kind == FrameKind::Level).unwrap();
-    level.public = FormatLevel::PACKING.get().to_be_bytes().to_vec().into();
+    level.public = FormatLevel::COMPRESSION.get().to_be_bytes().to_vec().into();
     (filled(&frames), model, erasures)
 }
 
-fn pack_all(store: &Store) -> io::Result<()> {
-    while let Some(number) = store.next_to_pack(usize::MAX) {
-        store.pack_segment(number)?;
+fn compress_all(store: &Store) -> io::Result<()> {
+    while let Some(number) = store.next_to_compress(usize::MAX) {
+        store.compress_segment(number)?;
     }
     Ok(())
 }
 
 fn plain_files(disk: &SimDisk, store: &Store) -> Vec<Vec<u8>> {
-    let plain =
-        |file: Vec<u8>| if is_packed(&file) { unpack(&file, 1 << 20).unwrap() } else { file };
+    let plain = |file: Vec<u8>| {
+        if is_compressed(&file) { decompress(&file, 1 << 20).unwrap() } else { file }
+    };
     files(disk, store).into_iter().map(plain).collect()
 }
 
 #[test]
-fn nothing_is_packed_below_its_level() {
+fn nothing_is_compressed_below_its_level() {
     let store = open_on(&filled(&frames_with(&Model::of(&some_ops(30)), &[erasure(3, 40)])));
     assert!(store.log().sealed().len() > 2);
-    assert_eq!(store.next_to_pack(usize::MAX), None);
+    assert_eq!(store.next_to_compress(usize::MAX), None);
 }
 
 #[test]
-fn power_cut_at_any_step_of_packing_and_erasing_loses_nothing() {
+fn power_cut_at_any_step_of_compression_and_erasing_loses_nothing() {
     let (before, model, erasures) = ledger();
-    let never_packed = before.kill();
-    let store = open_on(&never_packed);
+    let never_compressed = before.kill();
+    let store = open_on(&never_compressed);
     pass(&store).unwrap();
-    let wanted = files(&never_packed, &store);
-    let work = |store: &Store| pack_all(store).and_then(|()| pass(store));
+    let wanted = files(&never_compressed, &store);
+    let work = |store: &Store| compress_all(store).and_then(|()| pass(store));
     for step in 0.. {
         let disk = before.kill();
         let store = open_on(&disk);
@@ -63,8 +64,11 @@ fn power_cut_at_any_step_of_packing_and_erasing_loses_nothing() {
             work(&store).unwrap_or_else(|error| panic!("step {step}: {error}"));
             assert!(plain_files(&image, &store) == wanted, "step {step}");
             let stored = files(&image, &store);
-            let packed: Vec<bool> = stored.iter().map(|file| is_packed(file)).collect();
-            assert!(packed[0] && packed.ends_with(&[false, false]), "step {step}: {packed:?}");
+            let compressed: Vec<bool> = stored.iter().map(|file| is_compressed(file)).collect();
+            assert!(
+                compressed[0] && compressed.ends_with(&[false, false]),
+                "step {step}: {compressed:?}"
+            );
             assert_eq!(store.log().sealed_bytes_here(), stored.concat().len() as u64);
             store.shutdown();
         }
@@ -76,14 +80,14 @@ fn power_cut_at_any_step_of_packing_and_erasing_loses_nothing() {
 }
 
 #[test]
-fn changed_bit_in_an_open_packed_file_is_found_and_repaired() {
+fn changed_bit_in_an_open_compressed_file_is_found_and_repaired() {
     let (disk, model, erasures) = ledger();
     let store = open_on(&disk);
     let (plain, path) = (files(&disk, &store).remove(0), segment_path(&store, Path::new(DIR), 0));
     // Both magics, the lengths, the table, its CRC, and the block.
     for offset in [0, 4, 9, 23, 26, 31, 33, 38, 44, 300] {
-        pack_all(&store).unwrap();
-        assert!(is_packed(&files(&disk, &store)[0]));
+        compress_all(&store).unwrap();
+        assert!(is_compressed(&files(&disk, &store)[0]));
         store.scrub_segment(0).unwrap();
         disk.flip(&path, offset, 0x10);
         assert!(store.scrub_segment(0).is_err(), "byte {offset}");
@@ -101,18 +105,18 @@ fn full_disk_leaves_the_plain_files() {
     let store = open_on(&disk);
     let old = files(&disk, &store);
     disk.set_capacity(Some(disk.used_bytes()));
-    assert_eq!(pack_all(&store).unwrap_err().kind(), io::ErrorKind::StorageFull);
+    assert_eq!(compress_all(&store).unwrap_err().kind(), io::ErrorKind::StorageFull);
     assert!(files(&disk, &store) == old);
     disk.set_capacity(None);
-    pack_all(&store).unwrap();
+    compress_all(&store).unwrap();
     assert!(files(&disk, &store) != old && plain_files(&disk, &store) == old);
 }
 
 #[test]
-fn manifest_that_has_lost_the_record_of_a_packed_file_is_rebuilt() {
+fn manifest_that_has_lost_the_record_of_a_compressed_file_is_rebuilt() {
     let (disk, model, erasures) = ledger();
     let store = open_on(&disk);
-    pack_all(&store).unwrap();
+    compress_all(&store).unwrap();
     let sealed = store.log().sealed();
     store.shutdown();
     let manifest = disk.open(&Path::new(DIR).join("MANIFEST"), Open::READ_WRITE).unwrap();
@@ -123,11 +127,11 @@ fn manifest_that_has_lost_the_record_of_a_packed_file_is_rebuilt() {
 }
 
 #[test]
-fn packing_keeps_the_order_of_eviction() {
+fn compression_keeps_the_order_of_eviction() {
     let store = open_on(&ledger().0);
     store.log().purge(store.log().sealed().last().unwrap().last_log_id).unwrap();
     let before = store.log().evictable();
-    pack_all(&store).unwrap();
+    compress_all(&store).unwrap();
     assert!(before.len() > 2 && store.log().evictable() == before);
 }
 

@@ -1,4 +1,4 @@
-//! Packing in a run: an operator raises the format level, and the power is cut while a node copies a segment.
+//! Compression in a run: an operator raises the format level, and the power is cut while a node copies a segment.
 
 use std::any::Any;
 use std::io;
@@ -17,7 +17,7 @@ use crate::chance::Chance;
 use crate::clients::Clients;
 use crate::http;
 
-/// The disk operations of a packed copy, from its creation to the last sync of a directory, and one more.
+/// The disk operations of a compressed copy, from its creation to the last sync of a directory, and one more.
 pub const COPY_OPERATIONS: u64 = 9;
 
 /// Raises the level in two of three seeds, in the first half of the faults. Most ledgers begin above it.

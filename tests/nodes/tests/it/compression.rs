@@ -1,4 +1,4 @@
-//! Packed segments on real nodes: who packs, and that erasure, repair and a join see through it.
+//! Compressed segments on real nodes: who compresses, and that erasure, repair and a join see through it.
 
 use std::fs;
 use std::path::Path;
@@ -8,11 +8,11 @@ use scribe_node::node::Node;
 use scribe_node::node::restore::{RestoreError, Until};
 
 use crate::archive_support::{archive, restore, store};
+use crate::compression_support::{
+    COMPRESSED, compressed_files, compressed_ledger, fill, first_compressed, length, secret,
+};
 use crate::erasure_support::{erase, files_with, read_plain, wait_done};
 use crate::files::{flip, segment_files};
-use crate::packing_support::{
-    PACKED, fill, first_packed, length, packed_files, packed_ledger, secret,
-};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, check_log, options};
 
@@ -24,7 +24,7 @@ fn sealed_bytes(node: &Node) -> [u64; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
+async fn lone_node_compresses_at_level_6_with_an_archive_or_when_it_is_told_to() {
     let mut alone = TestLedger::start().await;
     let old = TestLedger::start_with(|options| {
         crate::test_ledger::from_level_2(options);
@@ -38,10 +38,10 @@ async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
     for ledger in [&alone, &old, &unwilling] {
         fill(&ledger.node).await;
     }
-    // This one begins later, so the others have had their turn when it has packed.
-    packed_ledger().await;
+    // This one begins later, so the others have had their turn when it has compressed.
+    compressed_ledger().await;
     for ledger in [&alone, &old, &unwilling] {
-        assert_eq!(packed_files(&ledger.options.data_dir), Vec::<&Path>::new());
+        assert_eq!(compressed_files(&ledger.options.data_dir), Vec::<&Path>::new());
         let [stored, plain] = sealed_bytes(&ledger.node);
         assert_eq!(stored, plain);
     }
@@ -50,7 +50,7 @@ async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
     let before = fs::read(&files[0]).unwrap();
     alone.options.pack_files = Some(true);
     alone.restart().await;
-    let first = first_packed(&alone.options.data_dir).await;
+    let first = first_compressed(&alone.options.data_dir).await;
     assert!(read_plain(&first) == before && length(&first) < before.len() as u64 / 4);
     eventually("the metrics have the sizes of the files", async || {
         let sealed = files.iter().take(alone.node.sealed_segments());
@@ -58,13 +58,13 @@ async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
         sealed_bytes(&alone.node) == [sealed.map(|path| length(path)).sum::<u64>(), plain]
     })
     .await;
-    assert!(packed_files(&alone.options.data_dir).len() <= alone.node.sealed_segments() - 2);
+    assert!(compressed_files(&alone.options.data_dir).len() <= alone.node.sealed_segments() - 2);
     alone.check_log(alone.node.base().applied_size().get()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn erased_value_leaves_a_packed_file_and_the_file_shrinks() {
-    let (ledger, first) = packed_ledger().await;
+async fn erased_value_leaves_a_compressed_file_and_the_file_shrinks() {
+    let (ledger, first) = compressed_ledger().await;
     let (data_dir, secrets) = (&ledger.options.data_dir, [secret().into_bytes()]);
     let before = fs::read(&first).unwrap();
     assert_eq!(memchr::memmem::find(&before, &secrets[0]), None);
@@ -77,7 +77,7 @@ async fn erased_value_leaves_a_packed_file_and_the_file_shrinks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_pack_and_a_node_joins_from_their_files() {
+async fn members_compress_and_a_node_joins_from_their_files() {
     let mut cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
     let is_raised =
@@ -86,7 +86,7 @@ async fn members_pack_and_a_node_joins_from_their_files() {
     fill(cluster.node(leader)).await;
     let mut firsts = Vec::new();
     for id in cluster.ids() {
-        firsts.push(first_packed(&cluster.data_dir(id)).await);
+        firsts.push(first_compressed(&cluster.data_dir(id)).await);
     }
 
     let joined = cluster.join_with(leader, |options| options.pack_files = Some(false)).await;
@@ -135,8 +135,8 @@ async fn erase_interval_holds_the_next_pass_back_while_the_erasure_is_in_force()
 const ALL_OF_THE_DISK: u64 = u64::MAX / 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restore_onto_a_small_disk_packs_on_its_way() {
-    let (ledger, first) = packed_ledger().await;
+async fn restore_onto_a_small_disk_compresses_on_its_way() {
+    let (ledger, first) = compressed_ledger().await;
     // The marks come before their erase entry.
     wait_done(&ledger.node, erase(&ledger.node, "ada/").await).await;
     let place = tempfile::tempdir().unwrap();
@@ -144,12 +144,12 @@ async fn restore_onto_a_small_disk_packs_on_its_way() {
     new.disk_reserve_bytes = ALL_OF_THE_DISK;
     let bucket = &ledger.options.archive.as_ref().unwrap().bucket;
     restore(&new, bucket, Until::END, |_, _| {}).await.unwrap();
-    let packed = packed_files(&new.data_dir);
-    assert!(packed.len() >= PACKED && read_plain(&packed[0]) == read_plain(&first));
+    let compressed = compressed_files(&new.data_dir);
+    assert!(compressed.len() >= COMPRESSED && read_plain(&compressed[0]) == read_plain(&first));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_with_a_small_disk_packs_while_it_joins() {
+async fn node_with_a_small_disk_compresses_while_it_joins() {
     let mut cluster = TestCluster::with(3, crate::test_ledger::from_level_2).await;
     let leader = cluster.leader().await;
     fill(cluster.node(leader)).await;
@@ -161,11 +161,11 @@ async fn node_with_a_small_disk_packs_while_it_joins() {
     let sealed_level = || cluster.node(leader).sealed_list().last().unwrap().footer.level.get();
     eventually("a footer has the level", async || sealed_level() == 6).await;
     let joined = cluster.join_with(leader, |options| {
-        // At this pace the background packs only one segment.
+        // At this pace the background compresses only one segment.
         (options.disk_reserve_bytes, options.erase_bytes_per_second) = (ALL_OF_THE_DISK, 1);
     });
     let joined = joined.await;
-    let first = first_packed(&cluster.data_dir(joined)).await;
+    let first = first_compressed(&cluster.data_dir(joined)).await;
     assert!(read_plain(&first) == read_plain(&segment_files(&cluster.data_dir(leader))[0]));
 }
 
@@ -179,13 +179,13 @@ async fn good_blocks_of_a_damaged_piece_serve_a_repair_and_a_restore() {
     .await;
     fill(&ledger.node).await;
     let data_dir = ledger.options.data_dir.clone();
-    let good = read_plain(&first_packed(&data_dir).await);
+    let good = read_plain(&first_compressed(&data_dir).await);
     let bucket = ledger.options.archive.clone().unwrap().bucket;
     let pieces = bucket.pieces("log/0000000000").await.unwrap();
     let name = pieces.iter().max_by_key(|(_, length)| *length).unwrap().0.name().as_str().into();
     let whole = objects.get(&name).await.unwrap().bytes().await.unwrap();
     for (on_disk, in_archive) in [(7, 2), (2, 7)] {
-        let (first, mut piece) = (first_packed(&data_dir).await, whole.to_vec());
+        let (first, mut piece) = (first_compressed(&data_dir).await, whole.to_vec());
         ledger.node.shutdown().await;
         piece[whole.len() * in_archive / 10] ^= 1;
         objects.put(&name, piece.into()).await.unwrap();

@@ -1,10 +1,10 @@
-//! Ledgers whose older segments are packed.
+//! Ledgers whose older segments are compressed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use scribe_node::node::Node;
-use scribe_oracle::packed::is_packed;
+use scribe_oracle::compressed::is_compressed;
 use scribe_proof::sha256;
 
 use crate::archive_support::{archive, store};
@@ -15,9 +15,9 @@ use crate::test_ledger::{TestLedger, append_all, put};
 pub const SEALED: usize = 4;
 
 /// The newest two stay plain.
-pub const PACKED: usize = SEALED - 2;
+pub const COMPRESSED: usize = SEALED - 2;
 
-/// It repeats itself, so no packed file has it as it is.
+/// It repeats itself, so no compressed file has it as it is.
 pub fn secret() -> String {
     "secret ".repeat(100)
 }
@@ -39,26 +39,26 @@ pub async fn fill(node: &Node) {
     }
 }
 
-pub fn packed_files(data_dir: &Path) -> Vec<PathBuf> {
+pub fn compressed_files(data_dir: &Path) -> Vec<PathBuf> {
     let mut files = segment_files(data_dir);
-    files.retain(|path| fs::read(path).is_ok_and(|file| is_packed(&file)));
+    files.retain(|path| fs::read(path).is_ok_and(|file| is_compressed(&file)));
     files
 }
 
-/// Waits until the first segments are packed, and returns the first.
-pub async fn first_packed(data_dir: &Path) -> PathBuf {
+/// Waits until the first segments are compressed, and returns the first.
+pub async fn first_compressed(data_dir: &Path) -> PathBuf {
     let is_done = async || {
         let all = segment_files(data_dir);
-        all.get(..PACKED).is_some_and(|first| packed_files(data_dir).starts_with(first))
+        all.get(..COMPRESSED).is_some_and(|first| compressed_files(data_dir).starts_with(first))
     };
     eventually("the older segments are packed", is_done).await;
     segment_files(data_dir).swap_remove(0)
 }
 
-pub async fn packed_ledger() -> (TestLedger, PathBuf) {
+pub async fn compressed_ledger() -> (TestLedger, PathBuf) {
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store())).await;
     fill(&ledger.node).await;
-    let first = first_packed(&ledger.options.data_dir).await;
+    let first = first_compressed(&ledger.options.data_dir).await;
     (ledger, first)
 }
 

@@ -1,13 +1,13 @@
 //! Fuzz target: the container.
 
-use super::format::{Head, Packing, START_LENGTH, pack, pad, unpack};
+use super::format::{Compression, Head, START_LENGTH, compress, decompress, pad};
 
 /// Small blocks, so that a short input has several.
-const SMALL: Packing = Packing { block_length: 1 << 10, level: 1 };
+const SMALL: Compression = Compression { block_length: 1 << 10, level: 1 };
 const PLAIN_LENGTH_MAX: u64 = 1 << 20;
 
-fn packed(plain: &[u8]) -> Vec<u8> {
-    pack(plain, SMALL).expect("any bytes can be packed")
+fn compressed(plain: &[u8]) -> Vec<u8> {
+    compress(plain, SMALL).expect("any bytes can be packed")
 }
 
 /// Makes the CRCs right, which a fuzzer cannot: the rules after them and the decoder must get its bytes, too.
@@ -24,12 +24,12 @@ fn with_right_crcs(data: &[u8]) -> Option<Vec<u8>> {
 }
 
 fn read(stored: &[u8]) {
-    let whole = unpack(stored, PLAIN_LENGTH_MAX);
+    let whole = decompress(stored, PLAIN_LENGTH_MAX);
     let Ok(head) = Head::parse(stored) else { return assert!(whole.is_err()) };
     assert_eq!(head.encode(), stored[..head.length()], "a second form");
     let last = head.blocks(head.plain_length().saturating_sub(1)..u64::MAX);
     let rest = stored.get(head.stored_range(last.clone()).start as usize..);
-    let block = head.unpack(last.clone(), rest.unwrap_or_default());
+    let block = head.decompress(last.clone(), rest.unwrap_or_default());
     if let Ok(whole) = whole {
         assert_eq!(whole.len() as u64, head.plain_length());
         assert_eq!(block.as_deref(), Ok(&whole[head.plain_range(last).start as usize..]));
@@ -41,21 +41,21 @@ fn read(stored: &[u8]) {
 pub fn packed_bytes(data: &[u8]) {
     read(data);
     read(&with_right_crcs(data).unwrap_or_default());
-    let (mut stored, most) = (packed(data), data.len() as u64);
+    let (mut stored, most) = (compressed(data), data.len() as u64);
     let at = crc32c::crc32c(data) as usize;
-    assert!(unpack(&stored[..at % stored.len()], most).is_err());
+    assert!(decompress(&stored[..at % stored.len()], most).is_err());
     pad(&mut stored, 16);
-    assert_eq!(unpack(&stored, most).as_deref(), Ok(data));
+    assert_eq!(decompress(&stored, most).as_deref(), Ok(data));
     let at = at % stored.len();
     stored[at] ^= 1;
-    assert!(unpack(&stored, most).is_err());
+    assert!(decompress(&stored, most).is_err());
 }
 
 /// Inputs as this program writes them: target, name, bytes.
 pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
-    let example = packed(&b"scribe\n".repeat(200));
+    let example = compressed(&b"scribe\n".repeat(200));
     let mut padded = example.clone();
     pad(&mut padded, 64);
-    let all = [("empty", packed(b"")), ("example", example), ("padded", padded)];
+    let all = [("empty", compressed(b"")), ("example", example), ("padded", padded)];
     all.map(|(name, bytes)| ("packed_bytes", name, bytes)).into()
 }

@@ -1,4 +1,4 @@
-//! Unpacks gzip and zstd, within a given amount of memory.
+//! Decompresses gzip and zstd, within a given amount of memory.
 
 use std::io::{self, BufRead, ErrorKind, Read};
 
@@ -9,27 +9,29 @@ use scribe_convert::foreign::rejected_as_events;
 use super::found::{BODY_LENGTH_MAX, Unreadable};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Packing {
+pub enum BodyCompression {
     Gzip,
     Zstd,
 }
 
-impl Packing {
+impl BodyCompression {
     /// By the first bytes of a file.
-    pub fn of(start: &[u8]) -> Option<Packing> {
+    pub fn of(start: &[u8]) -> Option<BodyCompression> {
         match start {
-            [0x1f, 0x8b, 0x08, ..] => Some(Packing::Gzip),
+            [0x1f, 0x8b, 0x08, ..] => Some(BodyCompression::Gzip),
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-                Some(Packing::Zstd)
+                Some(BodyCompression::Zstd)
             }
             _ => None,
         }
     }
 
-    pub(super) fn unpack(self, packed: &[u8], room: usize) -> Result<Vec<u8>, Unreadable> {
+    pub(super) fn decompress(self, compressed: &[u8], room: usize) -> Result<Vec<u8>, Unreadable> {
         let (name, window, reader): (_, _, Box<dyn Read>) = match self {
-            Packing::Gzip => ("gzip", 0, Box::new(flate2::bufread::MultiGzDecoder::new(packed))),
-            Packing::Zstd => ("zstd", room / 3, Box::new(Zstd::new(packed, room / 3))),
+            BodyCompression::Gzip => {
+                ("gzip", 0, Box::new(flate2::bufread::MultiGzDecoder::new(compressed)))
+            }
+            BodyCompression::Zstd => ("zstd", room / 3, Box::new(Zstd::new(compressed, room / 3))),
         };
         let most = (room - window).min(BODY_LENGTH_MAX);
         let mut body = Vec::new();
@@ -52,12 +54,12 @@ impl Packing {
     }
 }
 
-/// What an unpacked body is, if it is plainly no text.
+/// What a decompressed body is, if it is plainly no text.
 pub fn foreign(body: &[u8]) -> Option<&'static str> {
     match body {
         [b'B', b'Z', b'h', _, b'1', b'A', b'Y', b'&', ..] => Some("bzip2"),
         _ if is_tar(body) => Some("a tar file"),
-        _ if Packing::of(body).is_some() => Some("data that is compressed twice"),
+        _ if BodyCompression::of(body).is_some() => Some("data that is compressed twice"),
         _ => rejected_as_events(body),
     }
 }
@@ -68,26 +70,26 @@ pub(crate) fn is_tar(body: &[u8]) -> bool {
 
 /// Reads all frames of zstd, and compares their checksums. The library's own reader does neither.
 pub struct Zstd<R> {
-    packed: R,
+    compressed: R,
     frame: FrameDecoder,
 }
 
 impl<R: BufRead> Zstd<R> {
     /// A frame whose window is above `window_max` gives `FileTooLarge`.
-    pub fn new(packed: R, window_max: usize) -> Zstd<R> {
+    pub fn new(compressed: R, window_max: usize) -> Zstd<R> {
         let mut frame = FrameDecoder::new();
         frame.set_max_window_size(window_max as u64);
-        Zstd { packed, frame }
+        Zstd { compressed, frame }
     }
 
     fn begin_frame(&mut self) -> io::Result<()> {
-        match self.frame.reset(&mut self.packed) {
+        match self.frame.reset(&mut self.compressed) {
             Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
                 length,
                 ..
             })) => {
                 let skipped =
-                    io::copy(&mut self.packed.by_ref().take(length.into()), &mut io::sink())?;
+                    io::copy(&mut self.compressed.by_ref().take(length.into()), &mut io::sink())?;
                 if skipped == u64::from(length) {
                     Ok(())
                 } else {
@@ -108,14 +110,14 @@ impl<R: BufRead> Read for Zstd<R> {
         while self.frame.can_collect() == 0 {
             if !self.frame.is_finished() {
                 let one = BlockDecodingStrategy::UptoBlocks(1);
-                self.frame.decode_blocks(&mut self.packed, one).map_err(damaged_frame)?;
+                self.frame.decode_blocks(&mut self.compressed, one).map_err(damaged_frame)?;
                 continue;
             }
             let given = self.frame.get_checksum_from_data();
             if given.is_some() && given != self.frame.get_calculated_checksum() {
                 return Err(damaged_frame("its checksum differs"));
             }
-            if self.packed.fill_buf()?.is_empty() {
+            if self.compressed.fill_buf()?.is_empty() {
                 return Ok(0);
             }
             self.begin_frame()?;

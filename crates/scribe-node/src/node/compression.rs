@@ -1,4 +1,4 @@
-//! Packs sealed segments and sorted runs. It copies a segment as an erasure does, and takes turns with it.
+//! Compresses sealed segments and sorted runs. It copies a segment as an erasure does, and takes turns with it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,35 +18,35 @@ use crate::world::blocking;
 
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
-pub(crate) struct PackSegments {
+pub(crate) struct CompressSegments {
     /// The catch-up has only a weak handle.
-    _ahead: Option<Arc<PackAhead>>,
+    _ahead: Option<Arc<CompressAhead>>,
 }
 
-impl PackSegments {
+impl CompressSegments {
     /// Also bounds each catch-up, unless the eviction does that already.
-    pub(crate) fn new(packing: &Packing) -> Self {
-        let (store, copying) = (packing.base.store.clone(), Arc::clone(&packing.copying));
-        let free_min = packing.base.options.packs_ahead_below();
-        let ahead = free_min.map(|free_min| Arc::new(PackAhead { store, copying, free_min }));
+    pub(crate) fn new(compression: &Compression) -> Self {
+        let (store, copying) = (compression.base.store.clone(), Arc::clone(&compression.copying));
+        let free_min = compression.base.options.compresses_ahead_below();
+        let ahead = free_min.map(|free_min| Arc::new(CompressAhead { store, copying, free_min }));
         if let Some(ahead) = &ahead {
-            packing.base.consensus.catch_up().bound_by(Arc::<PackAhead>::downgrade(ahead));
+            compression.base.consensus.catch_up().bound_by(Arc::<CompressAhead>::downgrade(ahead));
         }
         Self { _ahead: ahead }
     }
 }
 
-/// Lets a node catch up on a disk that has room only for packed segments.
-struct PackAhead {
+/// Lets a node catch up on a disk that has room only for compressed segments.
+struct CompressAhead {
     store: Store,
     copying: Arc<Mutex<()>>,
     free_min: u64,
 }
 
 #[async_trait::async_trait]
-impl DiskBound for PackAhead {
+impl DiskBound for CompressAhead {
     fn applies(&self, bytes: u64, last: &SealedSegment) -> bool {
-        last.footer.level >= FormatLevel::PACKING && self.store.is_tight(bytes, self.free_min)
+        last.footer.level >= FormatLevel::COMPRESSION && self.store.is_tight(bytes, self.free_min)
     }
 
     async fn fetch(&self, _: &Missing) -> bool {
@@ -55,29 +55,31 @@ impl DiskBound for PackAhead {
 
     async fn free_space(&self) {
         let (store, copying) = (self.store.clone(), Arc::clone(&self.copying).lock_owned().await);
-        let packed = blocking::io(move || {
+        let compressed = blocking::io(move || {
             // The copy goes on if the leader hangs up, so it keeps the lock itself.
             let _copying = copying;
-            store.pack_ahead()
+            store.compress_ahead()
         });
-        if let Err(error) = packed.await {
-            PackSegments::log(&error.to_string());
+        if let Err(error) = compressed.await {
+            CompressSegments::log(&error.to_string());
         }
     }
 }
 
-impl Duty<Packing> for PackSegments {
+impl Duty<Compression> for CompressSegments {
     const NAME: &'static str = "pack";
 
-    async fn step(&mut self, packing: &Packing) -> Step {
-        let copying = packing.copying.lock().await;
-        let Some(number) = packing.base.store.next_to_pack(packing.packable_segments()) else {
+    async fn step(&mut self, compression: &Compression) -> Step {
+        let copying = compression.copying.lock().await;
+        let Some(number) =
+            compression.base.store.next_to_compress(compression.compressible_segments())
+        else {
             return Ok(Wake::after(IDLE_PAUSE));
         };
         let began = Instant::now();
-        let read = packing.base.slowly(move |store| store.pack_segment(number)).await?;
+        let read = compression.base.slowly(move |store| store.compress_segment(number)).await?;
         drop(copying);
-        packing.base.keep_pace(began, read).await;
+        compression.base.keep_pace(began, read).await;
         Ok(Wake::now())
     }
 
@@ -87,27 +89,28 @@ impl Duty<Packing> for PackSegments {
 }
 
 /// Runs are derived, so they need no second copy.
-pub(crate) struct PackRuns;
+pub(crate) struct CompressRuns;
 
-impl Duty<Packing> for PackRuns {
+impl Duty<Compression> for CompressRuns {
     const NAME: &'static str = "pack runs";
 
-    async fn step(&mut self, packing: &Packing) -> Step {
-        let (store, options) = (&packing.base.store, &packing.base.options);
-        if options.pack_files == Some(false) || store.applied().level < FormatLevel::PACKING {
+    async fn step(&mut self, compression: &Compression) -> Step {
+        let (store, options) = (&compression.base.store, &compression.base.options);
+        if options.pack_files == Some(false) || store.applied().level < FormatLevel::COMPRESSION {
             return Ok(Wake::after(IDLE_PAUSE));
         }
         // More than the reserve, where writes are refused.
         let free_min = options.disk_reserve_bytes.saturating_mul(2);
-        let mut subjects = packing.base.sorting().fields_in_memory().unwrap_or_default();
-        subjects.push(packing.base.sorting().keys.clone());
-        subjects.retain(|subject| subject.sorter(store).has_run_to_pack());
+        let mut subjects = compression.base.sorting().fields_in_memory().unwrap_or_default();
+        subjects.push(compression.base.sorting().keys.clone());
+        subjects.retain(|subject| subject.sorter(store).has_run_to_compress());
         for subject in subjects {
             let began = Instant::now();
-            let read = packing.base.slowly(move |store| {
-                subject.with_source(store, |from| subject.sorter(store).pack_run(from, free_min))
+            let read = compression.base.slowly(move |store| {
+                subject
+                    .with_source(store, |from| subject.sorter(store).compress_run(from, free_min))
             });
-            packing.base.keep_pace(began, read.await?).await;
+            compression.base.keep_pace(began, read.await?).await;
         }
         Ok(Wake::after(IDLE_PAUSE))
     }
@@ -118,27 +121,27 @@ impl Duty<Packing> for PackRuns {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Packing {
+pub(crate) struct Compression {
     base: Arc<Base>,
     archiving: Archiving,
-    /// Held while a segment is packed, and for a whole pass of an erasure: a copy from before an erasure must not replace
-    /// the erased file.
+    /// Held while a segment is compressed, and for a whole pass of an erasure: a copy from before an erasure must not
+    /// replace the erased file.
     copying: Arc<Mutex<()>>,
 }
 
-impl Packing {
+impl Compression {
     pub(crate) fn new(base: Arc<Base>, archiving: Archiving) -> Self {
         Self { base, archiving, copying: Arc::default() }
     }
 
-    /// No segment is packed until the guard is dropped.
+    /// No segment is compressed until the guard is dropped.
     pub(crate) async fn pause(&self) -> MutexGuard<'_, ()> {
         self.copying.lock().await
     }
 
-    /// How many of the first segments may be packed. One bad bit ruins a whole block, so by default only those that
+    /// How many of the first segments may be compressed. One bad bit ruins a whole block, so by default only those that
     /// have a second copy.
-    fn packable_segments(&self) -> usize {
+    fn compressible_segments(&self) -> usize {
         let has_others = || self.base.consensus.members().len() > 1 || self.base.follows_archive();
         match (self.base.options.pack_files, self.archiving.archive()) {
             (Some(false), _) => 0,

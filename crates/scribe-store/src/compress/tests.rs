@@ -6,12 +6,14 @@ use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::file::{Writer, open_plain};
-use super::format::{Head, PackError, Packing, START_LENGTH, is_packed, pack, pad, unpack};
+use super::format::{
+    Compression, CompressionError, Head, START_LENGTH, compress, decompress, is_compressed, pad,
+};
 use crate::store::damage::is_damage;
 use crate::world::disk::simulated::SimDisk;
 use crate::world::disk::{Disk as _, Open, read_full_at};
 
-const SMALL: Packing = Packing { block_length: 1_024, level: 3 };
+const SMALL: Compression = Compression { block_length: 1_024, level: 3 };
 
 fn events(length: usize) -> Vec<u8> {
     (0..).flat_map(|number| format!("{{\"event\":{number}}}\n").into_bytes()).take(length).collect()
@@ -32,7 +34,7 @@ fn file_gives_the_plain_bytes_at_any_offset() {
         plain.chunks(random.random_range(1..3_000)).for_each(|part| writer.append(part).unwrap());
         writer.finish().unwrap();
         let stored = disk.bytes(path).unwrap();
-        assert_eq!(stored, pack(&plain, SMALL).unwrap());
+        assert_eq!(stored, compress(&plain, SMALL).unwrap());
         assert_eq!(zstd::decode_all(&stored[..]).unwrap(), plain);
         let file = open_plain(&disk, path).unwrap();
         assert_eq!(file.len().unwrap(), length as u64);
@@ -48,14 +50,14 @@ fn file_gives_the_plain_bytes_at_any_offset() {
 #[test]
 fn each_changed_bit_and_each_cut_is_found() {
     let plain = events(2_100);
-    let mut stored = pack(&plain, SMALL).unwrap();
-    (0..stored.len()).for_each(|end| assert!(unpack(&stored[..end], 9_999).is_err(), "{end}"));
+    let mut stored = compress(&plain, SMALL).unwrap();
+    (0..stored.len()).for_each(|end| assert!(decompress(&stored[..end], 9_999).is_err(), "{end}"));
     pad(&mut stored, 64);
-    assert_eq!((stored.len() % 64, unpack(&stored, 9_999).unwrap()), (0, plain.clone()));
+    assert_eq!((stored.len() % 64, decompress(&stored, 9_999).unwrap()), (0, plain.clone()));
     assert_eq!(zstd::decode_all(&stored[..]).unwrap(), plain);
     for bit in 0..8 * stored.len() {
         stored[bit / 8] ^= 1 << (bit % 8);
-        assert!(unpack(&stored, 9_999).is_err(), "bit {bit}");
+        assert!(decompress(&stored, 9_999).is_err(), "bit {bit}");
         stored[bit / 8] ^= 1 << (bit % 8);
     }
 }
@@ -63,7 +65,7 @@ fn each_changed_bit_and_each_cut_is_found() {
 #[test]
 fn damaged_block_leaves_the_others_readable() {
     let (plain, disk, path) = (events(3_000), SimDisk::new(), Path::new("/f"));
-    let stored = pack(&plain, SMALL).unwrap();
+    let stored = compress(&plain, SMALL).unwrap();
     disk.open(path, Open::CREATE_NEW).unwrap().write_all_at(&stored, 0).unwrap();
     disk.flip(path, Head::parse(&stored).unwrap().stored_range(1..2).start + 9, 4);
     let (file, mut found) = (open_plain(&disk, path).unwrap(), [0; 9]);
@@ -75,29 +77,32 @@ fn damaged_block_leaves_the_others_readable() {
 
 #[test]
 fn block_with_another_length_than_the_head_names_is_refused() {
-    let honest = pack(&events(1_024), SMALL).unwrap();
+    let honest = compress(&events(1_024), SMALL).unwrap();
     for length in [1_023, 1_025, 8 << 20] {
         let block = zstd::bulk::compress(&vec![0; length], 1).unwrap();
         let entry = [block.len() as u32, crc32c::crc32c(&block)].map(u32::to_be_bytes);
         let head = with_crc([&honest[..START_LENGTH], entry.as_flattened()].concat());
-        let refused = unpack(&[head, block].concat(), u64::MAX).unwrap_err();
+        let refused = decompress(&[head, block].concat(), u64::MAX).unwrap_err();
         assert!(refused.to_string().contains("does not unpack to the length"), "{refused}");
     }
-    assert_eq!(unpack(&honest, 1_023), Err(PackError::TooLong { found: 1_024, allowed: 1_023 }));
+    assert_eq!(
+        decompress(&honest, 1_023),
+        Err(CompressionError::TooLong { found: 1_024, allowed: 1_023 })
+    );
 }
 
 #[test]
 fn plain_bytes_with_one_of_the_magics_are_plain() {
-    assert!(!is_packed(b"\x50\x2a\x4d\x18 a frame's header"));
-    assert!(!is_packed(b"12345678SCRPACK1"));
+    assert!(!is_compressed(b"\x50\x2a\x4d\x18 a frame's header"));
+    assert!(!is_compressed(b"12345678SCRPACK1"));
 }
 
 #[test]
-fn example_of_the_manual_unpacks() {
+fn example_of_the_manual_decompresses() {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/format-pack.md");
     let page = std::fs::read_to_string(page).unwrap();
     let example = page.split("```hex\n").nth(1).unwrap().split("```").next().unwrap();
     let bytes = example.lines().flat_map(|line| line.split('#').next().unwrap().split_whitespace());
     let stored: Vec<u8> = bytes.map(|byte| u8::from_str_radix(byte, 16).unwrap()).collect();
-    assert_eq!(unpack(&stored, 9_999).unwrap(), b"scribe\n".repeat(200));
+    assert_eq!(decompress(&stored, 9_999).unwrap(), b"scribe\n".repeat(200));
 }

@@ -1,11 +1,11 @@
-//! Packed pieces: callers see plain bytes, and each loss or change is found.
+//! Compressed pieces: callers see plain bytes, and each loss or change is found.
 
 use super::*;
 use crate::archive::BucketError;
 use crate::archive::bucket::Owner;
 use crate::archive::fetch::Pieces;
 use crate::archive::keyring::{ArchiveKey, HEAD_LENGTH, Keyring};
-use crate::pack::format::is_packed;
+use crate::compress::format::is_compressed;
 
 const NAME: &str = "log/0000000000/0000000000";
 
@@ -15,7 +15,7 @@ fn owner() -> Owner {
 
 pub(super) async fn begin(bucket: &Bucket) -> Result<(), BucketError> {
     bucket.claim(&owner(), FormatLevel::BASE).await?;
-    bucket.raise(FormatLevel::PACKING).await
+    bucket.raise(FormatLevel::COMPRESSION).await
 }
 
 async fn in_memory(keys: Option<Keyring>) -> Bucket {
@@ -45,18 +45,18 @@ async fn stored(bucket: &Bucket, name: &str) -> Bytes {
 }
 
 #[tokio::test]
-async fn piece_is_packed_only_at_its_level_if_wanted_and_worth_it() {
-    let put = async |bucket: &Bucket, pack: Option<bool>, bytes: &Bytes| {
-        bucket.clone().with_packing(pack).replace(NAME, bytes.clone()).await.unwrap();
+async fn piece_is_compressed_only_at_its_level_if_wanted_and_worth_it() {
+    let put = async |bucket: &Bucket, compress: Option<bool>, bytes: &Bytes| {
+        bucket.clone().with_compression(compress).replace(NAME, bytes.clone()).await.unwrap();
         stored(bucket, NAME).await
     };
     let (bucket, plain) = (Bucket::in_store(Arc::new(InMemory::new())), text(0, 200_000));
     bucket.claim(&owner(), FormatLevel::BASE).await.unwrap();
     bucket.raise(FormatLevel::new(5)).await.unwrap();
     assert!(put(&bucket, Some(true), &plain).await == plain);
-    bucket.raise(FormatLevel::PACKING).await.unwrap();
-    let packed = put(&bucket, None, &plain).await;
-    assert!(packed.len() < 50_000 && zstd::decode_all(&packed[..]).unwrap() == plain);
+    bucket.raise(FormatLevel::COMPRESSION).await.unwrap();
+    let compressed = put(&bucket, None, &plain).await;
+    assert!(compressed.len() < 50_000 && zstd::decode_all(&compressed[..]).unwrap() == plain);
     assert!(put(&bucket, Some(false), &plain).await == plain);
     let noise: Bytes = SmallRng::seed_from_u64(1).random_iter::<u8>().take(9_000).collect();
     assert!(put(&bucket, None, &noise).await == noise);
@@ -66,7 +66,7 @@ async fn piece_is_packed_only_at_its_level_if_wanted_and_worth_it() {
     let chunks = put(&bucket, Some(true), &plain).await.len() - HEAD_LENGTH;
     let padded = crate::archive::cipher::plain_length(chunks as u64).unwrap();
     assert!(padded < 50_000 && padded.is_multiple_of(4_096), "{padded}");
-    // An erasure keeps it packed, also without the setting.
+    // An erasure keeps it compressed, also without the setting.
     let old = bucket.read_to_rewrite(NAME).await.unwrap().unwrap();
     bucket.rewrite(NAME, &old, text(1, 200_000)).await.unwrap();
     assert!(stored(&bucket, NAME).await.len() < 51_000);
@@ -84,7 +84,7 @@ async fn reader_with_the_head_of_a_replaced_piece_gets_the_new_bytes() {
         for (round, block_length) in
             (0..).zip([None, Some(1 << 16), Some(1 << 10), Some(1 << 16), None])
         {
-            (writer.pack, writer.packing.block_length) =
+            (writer.compress, writer.compression.block_length) =
                 (Some(block_length.is_some()), block_length.unwrap_or(0));
             let plain = text(round, 600_000);
             writer.replace(NAME, plain.clone()).await.unwrap();
@@ -141,7 +141,7 @@ async fn each_lost_piece_is_found_by_the_leader_after_its_restart_and_by_a_new_o
     let pieces = bucket.pieces(LOG_PREFIX).await.unwrap();
     assert_eq!(restarted().pieces(LOG_PREFIX).await.unwrap(), pieces);
     assert_eq!(gets() - before, 1, "only `ledger` is read");
-    assert!(is_packed(&stored(&bucket, &pieces[1].0.name()).await));
+    assert!(is_compressed(&stored(&bucket, &pieces[1].0.name()).await));
     for (place, _) in &pieces[..pieces.len() - 1] {
         for leader in [restarted(), anew(&bucket), bucket.clone()] {
             leader.claim(&owner(), FormatLevel::BASE).await.unwrap();

@@ -1,4 +1,4 @@
-//! Lets lives mix plain and packed files, and counts both, so that a run shows its mix.
+//! Lets lives mix plain and compressed files, and counts both, so that a run shows its mix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use scribe_oracle::packed;
+use scribe_oracle::compressed;
 
 use crate::life::Life;
 use crate::node::{Role, Settings};
@@ -38,21 +38,21 @@ impl Seen {
     }
 }
 
-fn is_packed(path: &Path) -> io::Result<bool> {
+fn is_compressed(path: &Path) -> io::Result<bool> {
     let mut start = [0; 16];
     File::open(path)?.read_exact(&mut start)?;
-    Ok(packed::is_packed(&start))
+    Ok(compressed::is_compressed(&start))
 }
 
 impl Life<'_> {
-    /// Draws how a node packs until its next start. A ledger begins with the defaults, and a release has no such settings.
-    pub fn draw_packing(&mut self, n: usize) {
+    /// Draws how a node compresses until its next start. A ledger begins with the defaults, and a release has no such settings.
+    pub fn draw_compression(&mut self, n: usize) {
         self.starts += 1;
         // With dice of its own: a step's other choices must not depend on the number of starts.
         let mut dice = StdRng::seed_from_u64(self.step_seed.rotate_left(32) ^ self.starts);
         let draw = |name| (name, ["auto", "true", "true", "false"][dice.random_range(0..4)].into());
         if self.starts > 1 && self.nodes[n].program == self.setup.program {
-            self.nodes[n].packing = Settings::from(["pack_files", "archive_pack"].map(draw));
+            self.nodes[n].compression = Settings::from(["pack_files", "archive_pack"].map(draw));
         }
     }
 
@@ -63,9 +63,9 @@ impl Life<'_> {
                     let name = path.display().to_string();
                     let is_segment = name.ends_with(".seg") && !name.ends_with("next.seg");
                     if (kinds == RUNS || is_segment)
-                        && let Ok(is_packed) = is_packed(&path)
+                        && let Ok(is_compressed) = is_compressed(&path)
                     {
-                        self.seen.add(kinds[usize::from(is_packed)], name);
+                        self.seen.add(kinds[usize::from(is_compressed)], name);
                     }
                 }
             }
@@ -74,17 +74,17 @@ impl Life<'_> {
 
     pub fn count_pieces(&mut self) {
         for (name, bytes) in self.objects("log/").unwrap_or_default() {
-            self.seen.add(PIECES[usize::from(self.store.is_packed(&bytes))], name);
+            self.seen.add(PIECES[usize::from(self.store.is_compressed(&bytes))], name);
         }
     }
 
-    /// Counts the markers that the search finds in a packed segment. So it is not blind when it finds none later.
-    pub fn count_packed_secrets(&mut self, markers: &[String]) {
+    /// Counts the markers that the search finds in a compressed segment. So it is not blind when it finds none later.
+    pub fn count_compressed_secrets(&mut self, markers: &[String]) {
         for n in self.with_role(Role::Voter) {
             let mut files = files_below(&self.nodes[n].dir.join("data/log"));
-            files.retain(|(path, _)| is_packed(path).unwrap_or(false));
+            files.retain(|(path, _)| is_compressed(path).unwrap_or(false));
             for stored in files.iter().filter_map(|(path, _)| fs::read(path).ok()) {
-                let file = packed::searchable(&stored);
+                let file = compressed::searchable(&stored);
                 let found = markers.iter().filter(|it| Trace::new("", it.as_bytes()).is_in(&file));
                 found.for_each(|marker| self.seen.add(ERASED, marker));
             }

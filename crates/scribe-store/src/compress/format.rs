@@ -18,7 +18,7 @@ const SKIPPABLE: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
 /// Magic and length of a skippable frame.
 const SKIPPABLE_LENGTH: usize = 8;
 const MAGIC: [u8; 8] = *b"SCRPACK1";
-/// The part of a head before its table. It tells [`is_packed`] and [`Head::length_of`].
+/// The part of a head before its table. It tells [`is_compressed`] and [`Head::length_of`].
 pub(crate) const START_LENGTH: usize = 28;
 const ENTRY_LENGTH: usize = 8;
 const CRC_LENGTH: usize = 4;
@@ -26,14 +26,14 @@ const BLOCK_LENGTHS: RangeInclusive<u32> = 1 << 10..=1 << 20;
 /// Bounds a head at 128 MiB. That is enough for a sorted run of 256 GiB.
 const BLOCKS_MAX: u64 = 1 << 24;
 
-/// How to pack. A reader needs to know neither number.
+/// How to compress. A reader needs to know neither number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Packing {
+pub(crate) struct Compression {
     pub(crate) block_length: u32,
     pub(crate) level: i32,
 }
 
-impl Packing {
+impl Compression {
     /// Segments and pieces. Blocks of four times the size save a tenth more, and triple the time of a read.
     pub(crate) const LOG: Self = Self { block_length: 64 << 10, level: 3 };
     /// Sorted runs, which are searched in many places.
@@ -42,7 +42,7 @@ impl Packing {
 
 /// Why bytes are no container. Each is damage.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PackError {
+pub(crate) enum CompressionError {
     #[error("the head of the packed bytes is damaged: {0}")]
     Head(&'static str),
     #[error("packed block {0} is damaged: {1}")]
@@ -53,18 +53,18 @@ pub(crate) enum PackError {
     Rest,
 }
 
-impl From<PackError> for io::Error {
-    fn from(error: PackError) -> Self {
+impl From<CompressionError> for io::Error {
+    fn from(error: CompressionError) -> Self {
         io::Error::new(io::ErrorKind::InvalidData, error)
     }
 }
 
 /// Whether these bytes begin a container. It takes both magics: a plain piece begins with a CRC, which may be anything.
-pub(crate) fn is_packed(start: &[u8]) -> bool {
+pub(crate) fn is_compressed(start: &[u8]) -> bool {
     start.starts_with(&SKIPPABLE) && start.get(SKIPPABLE_LENGTH..16) == Some(&MAGIC)
 }
 
-/// Packing that saves less than a quarter is not worth the slower reads.
+/// Compression that saves less than a quarter is not worth the slower reads.
 pub(crate) fn saves_enough(plain: u64, stored: u64) -> bool {
     stored <= plain - plain / 4
 }
@@ -81,50 +81,53 @@ pub(crate) struct Head {
 
 impl Head {
     /// A head without its blocks yet.
-    fn new(plain_length: u64, block_length: u32) -> Result<Self, PackError> {
+    fn new(plain_length: u64, block_length: u32) -> Result<Self, CompressionError> {
         if !BLOCK_LENGTHS.contains(&block_length) {
-            return Err(PackError::Head("a block must have 1 KiB to 1 MiB"));
+            return Err(CompressionError::Head("a block must have 1 KiB to 1 MiB"));
         }
         let allowed = BLOCKS_MAX * u64::from(block_length);
         if plain_length > allowed {
-            return Err(PackError::TooLong { found: plain_length, allowed });
+            return Err(CompressionError::TooLong { found: plain_length, allowed });
         }
         Ok(Self { plain_length, block_length, ends: Vec::new(), crcs: Vec::new() })
     }
 
-    fn parse_start(bytes: &[u8]) -> Result<Self, PackError> {
-        let start = bytes.first_chunk::<START_LENGTH>().ok_or(PackError::Head("it is cut"))?;
-        if !is_packed(start) {
-            return Err(PackError::Head("it has another magic"));
+    fn parse_start(bytes: &[u8]) -> Result<Self, CompressionError> {
+        let start =
+            bytes.first_chunk::<START_LENGTH>().ok_or(CompressionError::Head("it is cut"))?;
+        if !is_compressed(start) {
+            return Err(CompressionError::Head("it has another magic"));
         }
         let words = start.as_chunks::<4>().0;
         let word = |at: usize| u32::from_be_bytes(words[at]);
         let head = Self::new(u64::from(word(4)) << 32 | u64::from(word(5)), word(6))?;
         match u32::from_le_bytes(words[1]) as usize == head.length() - SKIPPABLE_LENGTH {
             true => Ok(head),
-            false => Err(PackError::Head("its length does not fit its number of blocks")),
+            false => Err(CompressionError::Head("its length does not fit its number of blocks")),
         }
     }
 
     /// The length of the head that begins with these [`START_LENGTH`] bytes.
-    pub(crate) fn length_of(start: &[u8]) -> Result<usize, PackError> {
+    pub(crate) fn length_of(start: &[u8]) -> Result<usize, CompressionError> {
         Ok(Self::parse_start(start)?.length())
     }
 
     /// Reads the head at the start of `bytes`.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, PackError> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, CompressionError> {
         let mut head = Self::parse_start(bytes)?;
         let whole = bytes.get(..head.length()).and_then(<[u8]>::split_last_chunk::<CRC_LENGTH>);
-        let (covered, crc) = whole.ok_or(PackError::Head("it is cut"))?;
+        let (covered, crc) = whole.ok_or(CompressionError::Head("it is cut"))?;
         if crc32c::crc32c(covered).to_be_bytes() != *crc {
-            return Err(PackError::Head("its CRC is wrong"));
+            return Err(CompressionError::Head("its CRC is wrong"));
         }
         // No version of zstd needs more for bytes that it cannot shorten.
         let allowed = 1..=head.block_length + head.block_length / 8;
         for [length, crc] in covered[START_LENGTH..].as_chunks::<4>().0.as_chunks::<2>().0 {
             let length = u32::from_be_bytes(*length);
             if !allowed.contains(&length) {
-                return Err(PackError::Head("a block is empty, or longer than zstd makes it"));
+                return Err(CompressionError::Head(
+                    "a block is empty, or longer than zstd makes it",
+                ));
             }
             head.push(length, u32::from_be_bytes(*crc));
         }
@@ -190,20 +193,20 @@ impl Head {
         at(blocks.start)..at(blocks.end)
     }
 
-    /// Unpacks blocks. `stored` begins with the first one, and `out` is as long as their [`Self::plain_range`].
-    pub(crate) fn unpack_into(
+    /// Decompresses blocks. `stored` begins with the first one, and `out` is as long as their [`Self::plain_range`].
+    pub(crate) fn decompress_into(
         &self,
         blocks: Range<usize>,
         mut stored: &[u8],
         mut out: &mut [u8],
-    ) -> Result<(), PackError> {
+    ) -> Result<(), CompressionError> {
         thread_local! {
             // A new context costs about as much as a block.
             static ZSTD: RefCell<Decompressor<'static>> = RefCell::default();
         }
         let length = |range: Range<u64>| (range.end - range.start) as usize;
         for block in blocks {
-            let damaged = |rule| PackError::Block(block, rule);
+            let damaged = |rule| CompressionError::Block(block, rule);
             let from = stored.split_off(..length(self.stored_range(block..block + 1)));
             let to = out.split_off_mut(..length(self.plain_range(block..block + 1)));
             let (from, to) = from.zip(to).ok_or(damaged("it is cut"))?;
@@ -212,8 +215,9 @@ impl Head {
                 return Err(damaged("its CRC is wrong"));
             }
             // This call writes only into `to`, and allocates no window, whatever the frame asks for.
-            let unpacked = ZSTD.with_borrow_mut(|zstd| zstd.decompress_to_buffer(from, &mut *to));
-            if unpacked.ok() != Some(to.len()) {
+            let decompressed =
+                ZSTD.with_borrow_mut(|zstd| zstd.decompress_to_buffer(from, &mut *to));
+            if decompressed.ok() != Some(to.len()) {
                 return Err(damaged("it does not unpack to the length that the head names"));
             }
         }
@@ -225,39 +229,43 @@ impl Head {
         let mut out = vec![0; self.plain_length as usize];
         for (block, to) in out.chunks_mut(self.block_length as usize).enumerate() {
             let from = stored.get(self.stored_range(block..block + 1).start as usize..);
-            if self.unpack_into(block..block + 1, from.unwrap_or_default(), to).is_err() {
+            if self.decompress_into(block..block + 1, from.unwrap_or_default(), to).is_err() {
                 to.fill(GONE);
             }
         }
         out
     }
 
-    /// As [`Self::unpack_into`], into new memory.
-    pub(crate) fn unpack(&self, blocks: Range<usize>, stored: &[u8]) -> Result<Vec<u8>, PackError> {
+    /// As [`Self::decompress_into`], into new memory.
+    pub(crate) fn decompress(
+        &self,
+        blocks: Range<usize>,
+        stored: &[u8],
+    ) -> Result<Vec<u8>, CompressionError> {
         let plain = self.plain_range(blocks.clone());
         let mut out = vec![0; (plain.end - plain.start) as usize];
-        self.unpack_into(blocks, stored, &mut out)?;
+        self.decompress_into(blocks, stored, &mut out)?;
         Ok(out)
     }
 }
 
 /// Makes a container block by block.
-pub(super) struct Packer {
+pub(super) struct BlockCompressor {
     zstd: Compressor<'static>,
     /// Complete after the last block.
     pub(super) head: Head,
 }
 
-impl Packer {
-    pub(super) fn new(plain_length: u64, packing: Packing) -> io::Result<Self> {
-        let head = Head::new(plain_length, packing.block_length).map_err(io::Error::other)?;
-        let mut zstd = Compressor::new(packing.level)?;
+impl BlockCompressor {
+    pub(super) fn new(plain_length: u64, compression: Compression) -> io::Result<Self> {
+        let head = Head::new(plain_length, compression.block_length).map_err(io::Error::other)?;
+        let mut zstd = Compressor::new(compression.level)?;
         zstd.set_parameter(CParameter::ChecksumFlag(true))?;
         Ok(Self { zstd, head })
     }
 
     /// Appends the next blocks to `out`, as far as `plain` has them whole. Returns the bytes that it took.
-    pub(super) fn pack(&mut self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<usize> {
+    pub(super) fn compress(&mut self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<usize> {
         let mut rest = plain;
         loop {
             let next = self.head.plain_range(self.head.ends.len()..self.head.ends.len() + 1);
@@ -273,11 +281,11 @@ impl Packer {
 }
 
 /// A whole container.
-pub(crate) fn pack(plain: &[u8], packing: Packing) -> io::Result<Vec<u8>> {
-    let mut packer = Packer::new(plain.len() as u64, packing)?;
-    let mut out = vec![0; packer.head.length()];
-    packer.pack(plain, &mut out)?;
-    out[..packer.head.length()].copy_from_slice(&packer.head.encode());
+pub(crate) fn compress(plain: &[u8], compression: Compression) -> io::Result<Vec<u8>> {
+    let mut compressor = BlockCompressor::new(plain.len() as u64, compression)?;
+    let mut out = vec![0; compressor.head.length()];
+    compressor.compress(plain, &mut out)?;
+    out[..compressor.head.length()].copy_from_slice(&compressor.head.encode());
     Ok(out)
 }
 
@@ -291,16 +299,22 @@ pub(crate) fn pad(stored: &mut Vec<u8>, unit: usize) {
 }
 
 /// The plain bytes of a whole container, which may be padded.
-pub(crate) fn unpack(stored: &[u8], plain_length_max: u64) -> Result<Vec<u8>, PackError> {
+pub(crate) fn decompress(
+    stored: &[u8],
+    plain_length_max: u64,
+) -> Result<Vec<u8>, CompressionError> {
     let head = Head::parse(stored)?;
     if head.plain_length > plain_length_max {
-        return Err(PackError::TooLong { found: head.plain_length, allowed: plain_length_max });
+        return Err(CompressionError::TooLong {
+            found: head.plain_length,
+            allowed: plain_length_max,
+        });
     }
-    let plain = head.unpack(head.blocks(0..head.plain_length), &stored[head.length()..])?;
+    let plain = head.decompress(head.blocks(0..head.plain_length), &stored[head.length()..])?;
     let rest = &stored[head.stored_length() as usize..];
     let padding = rest.strip_prefix(&SKIPPABLE).and_then(<[u8]>::split_first_chunk::<4>);
     let is_padding = padding.is_some_and(|(length, zeros)| {
         u32::from_le_bytes(*length) as usize == zeros.len() && zeros.iter().all(|byte| *byte == 0)
     });
-    if rest.is_empty() || is_padding { Ok(plain) } else { Err(PackError::Rest) }
+    if rest.is_empty() || is_padding { Ok(plain) } else { Err(CompressionError::Rest) }
 }

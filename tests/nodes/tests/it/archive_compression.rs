@@ -1,4 +1,4 @@
-//! A ledger's way from a plain archive to a packed one, and the bytes that its operator sees.
+//! A ledger's way from a plain archive to a compressed one, and the bytes that its operator sees.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ async fn bytes(store: &Arc<dyn ObjectStore>) -> (u64, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_restored() {
+async fn evicted_archive_of_an_older_level_is_compressed_by_a_copy_then_erased_and_restored() {
     let (old, new) = (store(), store());
     let evicting =
         |store| archive(store).map(|archive| ArchiveOptions { keep_bytes: Some(1), ..archive });
@@ -49,8 +49,8 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     let (from, to) = (Bucket::in_store(Arc::clone(&old)), Bucket::in_store(Arc::clone(&new)));
     let owner = from.owner().await.unwrap().unwrap();
     // The second copy mends a first one with the wrong setting.
-    let unpacked = to.clone().with_packing(Some(false));
-    copy::copy(&from, &owner, &unpacked, Some(false), |_, _, _| {}).await.unwrap();
+    let decompressed = to.clone().with_compression(Some(false));
+    copy::copy(&from, &owner, &decompressed, Some(false), |_, _, _| {}).await.unwrap();
     copy::copy(&from, &owner, &to, Some(false), |_, _, _| {}).await.unwrap();
     assert!(pieces(&from).await == pieces(&to).await && holds(&to, SECRET).await);
 
@@ -66,7 +66,7 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     assert!(stored < plain / 5 && !holds(&to, SECRET).await, "{stored} of {plain}");
     assert_eq!(ledger.value("key/0").unwrap(), "v".repeat(1_000));
 
-    for (size, is_packed) in
+    for (size, is_compressed) in
         [(TreeSize::new(before_level.get() - 1), false), (ledger.node.base().applied_size(), true)]
     {
         let (home, third) = (tempfile::tempdir().unwrap(), store());
@@ -77,6 +77,6 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
         let (stored, plain) = bytes(&third).await;
         let says_6 =
             bucket.read("ledger").await.unwrap().unwrap().starts_with(b"scribe-archive/v6");
-        assert_eq!((stored < plain, says_6), (is_packed, is_packed));
+        assert_eq!((stored < plain, says_6), (is_compressed, is_compressed));
     }
 }
