@@ -1,8 +1,8 @@
 //! The error codes of the HTTP API: what a program may branch on.
 //!
 //! Every refusal has one code, in the `code` member of an `application/problem+json` body. A code keeps its spelling,
-//! status and meaning for ever. A later version may add codes: judge an unknown code by its HTTP status. Messages may
-//! change.
+//! status and meaning for ever. A later version may add codes: classify an unknown code by its HTTP status. Messages
+//! may change.
 
 use std::fmt;
 use std::str::FromStr;

@@ -76,7 +76,7 @@ impl Failure {
             Some(ErrorCode::Internal | ErrorCode::Damaged) => Effect::Unknown,
             Some(ErrorCode::NotPublished) => Effect::Appended,
             Some(_) => Effect::None,
-            // A newer node's code: judged by its status.
+            // A newer node's code: classified by its status.
             None if problem.is_from_node() && matches!(problem.status, ..500 | 503) => Effect::None,
             // A proxy that finds the request too large does not forward it whole.
             None if matches!(problem.status, 411 | 413 | 414 | 431) => Effect::None,
@@ -419,10 +419,10 @@ mod tests {
         }
     }
 
-    /// What other clients test their judgement with. Proxies send no code.
+    /// What other clients test their classification with. Proxies send no code.
     // [RETRY-4] [ERROR-2]
     #[test]
-    fn answers_are_judged_as_the_clients_vectors_say() {
+    fn answers_are_classified_as_the_clients_vectors_say() {
         let from_node = ErrorCode::ALL.iter().map(|code| (code.status(), Some(code.as_str())));
         let newer =
             [400, 404, 409, 500, 501, 502, 503].map(|status| (status, Some("a_newer_code")));

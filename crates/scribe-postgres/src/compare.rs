@@ -510,17 +510,17 @@ impl<'a> Comparison<'a> {
             }
             waiting.push(pair);
             if waiting.len() >= KEYS_GET_MAX || bytes > WAITING_BYTES_MAX {
-                self.judge(std::mem::take(&mut waiting), &layout, cut, &mut values, compared)
+                self.evaluate(std::mem::take(&mut waiting), &layout, cut, &mut values, compared)
                     .await?;
                 bytes = 0;
             }
         }
         compared.rows += progress.rows;
-        self.judge(waiting, &layout, cut, &mut values, compared).await
+        self.evaluate(waiting, &layout, cut, &mut values, compared).await
     }
 
     /// Counts and shows the differences. A value with other bytes may still mean the row, as after `ADD COLUMN`.
-    async fn judge(
+    async fn evaluate(
         &self,
         pairs: Vec<Pair>,
         layout: &Layout,

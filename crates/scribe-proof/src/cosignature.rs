@@ -30,7 +30,7 @@ pub fn sign(text: &str, key: &SigningKey, timestamp_s: u64) -> Result<Signature,
 
 /// Checks a cosignature over the text of a checkpoint and returns its time, in seconds since 1970.
 ///
-/// The caller judges whether that time is plausible: this crate has no clock.
+/// The caller checks whether that time is plausible: this crate has no clock.
 ///
 /// # Errors
 /// [`NoteError::WrongKeyType`], [`NoteError::Timestamp`], or [`NoteError::BadSignature`], also if another key signed.

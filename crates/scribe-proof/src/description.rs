@@ -5,14 +5,14 @@
 //! use scribe_proof::Metadata;
 //! use scribe_proof::description::Descriptions;
 //! use scribe_proof::filter::{Content, Filter, Version};
-//! use scribe_proof::query::{Judge, Outcome, Query};
+//! use scribe_proof::query::{Evaluator, Outcome, Query};
 //!
 //! let mut query = Query::new(Filter::parse_described("@who:ann")?);
 //! query.streams = Descriptions::parse(br#"[{"keys":"audit/app","time":"at","who":["user.name"]}]"#)?;
 //! let metadata = Metadata::default();
 //! let event = Content::Value(br#"{"at":"2026-03-01T09:00:00Z","user":{"name":"ann"}}"#, &metadata);
-//! let judged = Judge::new(&query).judge(&Version::new(b"audit/app", b"", 1, event));
-//! assert_eq!((judged.outcome, judged.event_ms), (Outcome::Result, Some(1_772_355_600_000)));
+//! let evaluated = Evaluator::new(&query).evaluate(&Version::new(b"audit/app", b"", 1, event));
+//! assert_eq!((evaluated.outcome, evaluated.event_ms), (Outcome::Result, Some(1_772_355_600_000)));
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 

@@ -5,20 +5,20 @@
 //! ```
 //! use scribe_proof::Metadata;
 //! use scribe_proof::filter::{Content, Filter, Version};
-//! use scribe_proof::query::{Judge, Outcome, Query, Undecided};
+//! use scribe_proof::query::{Evaluator, Outcome, Query, Undecided};
 //!
-//! let mut judge = Judge::new(&Query::new(Filter::parse("action:team.* rows>10")?));
+//! let mut evaluator = Evaluator::new(&Query::new(Filter::parse("action:team.* rows>10")?));
 //! let metadata = Metadata::default();
 //! let event = Content::Value(br#"{"action":"team.add","rows":11}"#, &metadata);
-//! assert_eq!(judge.judge(&Version::new(b"audit", b"", 1, event)).outcome, Outcome::Result);
-//! let erased = judge.judge(&Version::new(b"audit", b"", 2, Content::Erased));
+//! assert_eq!(evaluator.evaluate(&Version::new(b"audit", b"", 1, event)).outcome, Outcome::Result);
+//! let erased = evaluator.evaluate(&Version::new(b"audit", b"", 2, Content::Erased));
 //! assert_eq!(erased.outcome, Outcome::Undecided(Undecided::Erased));
-//! assert_eq!((judge.tally().results, judge.tally().undecided()), (1, 1));
+//! assert_eq!((evaluator.tally().results, evaluator.tally().undecided()), (1, 1));
 //! # Ok::<(), scribe_proof::filter::FilterError>(())
 //! ```
 
 pub(crate) mod column_name;
-pub(crate) mod judge;
+pub(crate) mod evaluator;
 mod layout;
 mod question;
 mod report;
@@ -26,7 +26,7 @@ mod table;
 mod tally;
 mod timeline;
 
-pub use judge::{Judge, Judged, Outcome};
+pub use evaluator::{EvaluatedVersion, Evaluator, Outcome};
 pub use question::{Query, field_of_index};
 pub use report::{Gap, Open, Report, counted, grouped, moment, period};
 pub use table::{ENTRY_COLUMNS, csv_row, value_cell};
@@ -37,5 +37,5 @@ pub use timeline::Timeline;
 #[doc(hidden)]
 pub use {
     column_name::{ColumnName, TokenKind, each_token},
-    judge::columns::{ByteSet, Clues, ColumnJudge, Reach, RowShape, RowTimes, Token},
+    evaluator::columns::{ByteSet, Clues, ColumnEvaluator, Reach, RowShape, RowTimes, Token},
 };

@@ -3,7 +3,7 @@
 use scribe_proof::Metadata;
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{Content, EventTime, Field, Filter, LEVELS_MAX, Version, quoted};
-use scribe_proof::query::{Judge, Outcome, Query};
+use scribe_proof::query::{Evaluator, Outcome, Query};
 
 /// A line with a filter, and then a value. A mistake lies inside the filter. NOT turns a decided outcome round, and leaves
 /// an undecided one. Each text that a field has is found by its own term.
@@ -24,7 +24,7 @@ pub fn filter(data: &[u8]) {
     let outcome = |filter| {
         let mut query = Query::new(filter);
         query.time = Field::parse("t").ok();
-        Judge::new(&query).judge(&version).outcome
+        Evaluator::new(&query).evaluate(&version).outcome
     };
     match Filter::parse(&format!("-({text})")) {
         Ok(negated) => {
@@ -79,8 +79,9 @@ pub fn descriptions(data: &[u8]) {
         }
         let roles = reader.roles(&version).expect("a described query");
         for name in roles.who.iter().filter(|name| name.len() < 500).take(4) {
-            let judged = Judge::new(&query_of(&format!("@who={}", quoted(name)))).judge(&version);
-            assert_eq!((judged.outcome, judged.lacking), (Outcome::Result, None));
+            let evaluated =
+                Evaluator::new(&query_of(&format!("@who={}", quoted(name)))).evaluate(&version);
+            assert_eq!((evaluated.outcome, evaluated.lacking), (Outcome::Result, None));
         }
     }
 }

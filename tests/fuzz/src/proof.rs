@@ -253,7 +253,7 @@ pub fn rotation(data: &[u8]) {
     assert_eq!(keys.signing(1), [&new, &old]);
 }
 
-/// Bytes as a policy, which then judges a checkpoint.
+/// Bytes as a policy, which then evaluates a checkpoint.
 pub fn policy(data: &[u8]) {
     let Some((text, policy)) = read(data, Policy::parse) else {
         return;

@@ -1,8 +1,8 @@
 //! Draws the life of a ledger from a seed, and runs it with the real binary and the documented commands (README.md).
 
+mod checker;
 mod compression;
 mod http;
-mod judge;
 mod life;
 mod node;
 mod plan;

@@ -166,7 +166,7 @@ fn take(life: &mut Life<'_>, step: &Step, seed: u64, states: &[State]) -> Done {
     life.tell(format!("== {}:{seed} in {states:?}", step.name));
     (life.dice, life.step_seed) = (StdRng::seed_from_u64(seed), seed);
     (step.run)(life)?;
-    life.judge(false)?;
-    life.judge_erasures()?;
+    life.check(false)?;
+    life.check_erasures()?;
     life.look_for_index()
 }

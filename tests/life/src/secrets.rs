@@ -4,8 +4,8 @@ use scribe_oracle::{Breach, Rule};
 use scribe_proof::Hash;
 use serde_json::{Value, json};
 
+use crate::checker::hash;
 use crate::http::Message;
-use crate::judge::hash;
 use crate::life::{Done, Life, Look};
 use crate::node::Role;
 use crate::states::State;

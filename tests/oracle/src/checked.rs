@@ -1,4 +1,4 @@
-//! Counts what a judge checked: a run in which nothing was checked must not pass.
+//! Counts what a checker examined: a run in which nothing was checked must not pass.
 
 use std::fmt;
 

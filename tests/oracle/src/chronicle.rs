@@ -1,7 +1,7 @@
-//! Judges the whole life of a ledger, in which disks are lost and the ledger is restored.
+//! Checks the whole life of a ledger, in which disks are lost and the ledger is restored.
 //!
-//! A [`Judge`](crate::Judge) knows one history. A [`Chronicle`] lets a restore cut it, and remembers what each key has
-//! signed across such cuts.
+//! A [`Checker`](crate::Checker) knows one history. A [`Chronicle`] lets a restore cut it, and remembers what each key
+//! has signed across such cuts.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Judges erasures: what is covered is served no more and leaves the files, and nothing else does.
+//! Checks erasures: what is covered is served no more and leaves the files, and nothing else does.
 
 use std::collections::BTreeMap;
 
@@ -84,7 +84,7 @@ impl Erasures {
         self.erased_by(key, index).is_some_and(|by| by < self.done)
     }
 
-    /// A node has served a put. [`Self::finish`] judges it, when all erasures are known.
+    /// A node has served a put. [`Self::finish`] checks it, when all erasures are known.
     pub fn served(&mut self, node: &str, key: &[u8], index: u64, served: Served) {
         let new = || Put { key: key.to_vec(), with_value: None, without: BTreeMap::new() };
         let put = self.puts.entry(index).or_insert_with(new);
@@ -98,7 +98,7 @@ impl Erasures {
         }
     }
 
-    /// Judges all reads. Returns the number of puts that were served as erased.
+    /// Checks all reads. Returns the number of puts that were served as erased.
     pub fn finish(&self) -> Result<u64, String> {
         for (index, put) in &self.puts {
             let first = self.erased_by(&put.key, *index);
@@ -124,7 +124,7 @@ impl Erasures {
         Ok(self.puts.values().filter(|put| !put.without.is_empty()).count() as u64)
     }
 
-    /// Judges a sealed segment of a member or of the archive. Returns the number of its marks; 0 for any other file.
+    /// Checks a sealed segment of a member or of the archive. Returns the number of its marks; 0 for any other file.
     pub fn sealed_file(&self, file: &[u8]) -> Result<u64, String> {
         let Some((_, mut size)) = segment::sealed(file) else { return Ok(0) };
         let newest_done = self.entries.range(..self.done).next_back().map_or(0, |(by, _)| *by);
@@ -205,7 +205,7 @@ mod tests {
         erasures
     }
 
-    fn judged(key: &str, index: u64, served: Served) -> Result<u64, String> {
+    fn checked(key: &str, index: u64, served: Served) -> Result<u64, String> {
         let mut erasures = erasures();
         erasures.served("n1", key.as_bytes(), index, served);
         erasures.finish()
@@ -213,17 +213,17 @@ mod tests {
 
     #[test]
     fn only_covered_values_go_and_only_once_the_node_knows() {
-        assert_eq!(judged("a", 4, Served::Value { applied: 9 }), Ok(0));
-        assert!(judged("a", 4, Served::Value { applied: 10 }).is_err());
-        assert_eq!(judged("a", 4, Served::Erased { by: 9 }), Ok(1));
-        assert!(judged("a", 4, Served::Erased { by: 8 }).is_err());
-        assert_eq!(judged("a", 4, Served::Nothing { applied: 9 }), Ok(1));
-        assert!(judged("a", 4, Served::Nothing { applied: 10 }).is_err());
+        assert_eq!(checked("a", 4, Served::Value { applied: 9 }), Ok(0));
+        assert!(checked("a", 4, Served::Value { applied: 10 }).is_err());
+        assert_eq!(checked("a", 4, Served::Erased { by: 9 }), Ok(1));
+        assert!(checked("a", 4, Served::Erased { by: 8 }).is_err());
+        assert_eq!(checked("a", 4, Served::Nothing { applied: 9 }), Ok(1));
+        assert!(checked("a", 4, Served::Nothing { applied: 10 }).is_err());
         for (key, index) in [("a", 5), ("ab", 4)] {
-            assert_eq!(judged(key, index, Served::Value { applied: 10 }), Ok(0));
-            assert!(judged(key, index, Served::Erased { by: 9 }).is_err());
-            assert!(judged(key, index, Served::Gone).is_err());
-            assert!(judged(key, index, Served::Nothing { applied: 9 }).is_err());
+            assert_eq!(checked(key, index, Served::Value { applied: 10 }), Ok(0));
+            assert!(checked(key, index, Served::Erased { by: 9 }).is_err());
+            assert!(checked(key, index, Served::Gone).is_err());
+            assert!(checked(key, index, Served::Nothing { applied: 9 }).is_err());
         }
     }
 

@@ -1,6 +1,6 @@
-//! What a [`Judge`](crate::Judge) is told, as plain data.
+//! What a [`Checker`](crate::Checker) is told, as plain data.
 //!
-//! Values are kept as SHA-256 ([`scribe_proof::sha256`]), so that an hour of a run fits into memory. The judge
+//! Values are kept as SHA-256 ([`scribe_proof::sha256`]), so that an hour of a run fits into memory. The checker
 //! recognises a write by its value: give each write of a key its own.
 
 use std::fmt;
@@ -22,11 +22,11 @@ pub struct NodeId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId(pub u64);
 
-/// An operation, as [`Judge::invoked`](crate::Judge::invoked) numbered it.
+/// An operation, as [`Checker::invoked`](crate::Checker::invoked) numbered it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OperationId(pub(crate) usize);
 
-/// A watch, as [`Judge::watch_began`](crate::Judge::watch_began) numbered it.
+/// A watch, as [`Checker::watch_began`](crate::Checker::watch_began) numbered it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatchId(pub(crate) usize);
 

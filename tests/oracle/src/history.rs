@@ -4,7 +4,7 @@
 //! places: a write by its index, a read by the tree size or the versions that it saw. Places must follow real time
 //! (`places.rs`). A write of unknown outcome may have taken effect at any time after it was sent.
 //!
-//! A [`Judge`](crate::Judge) checks more, and during the run, by the same places and the same sweep.
+//! A [`Checker`](crate::Checker) checks more, and during the run, by the same places and the same sweep.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;

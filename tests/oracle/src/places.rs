@@ -59,7 +59,7 @@ pub(crate) fn sweep(spans: &[Span]) -> Vec<Misplaced> {
         if taken[number] > span.last {
             let after = floor.1.filter(|_| floor.0 > span.last);
             misplaced.push(Misplaced { span: number, after });
-            // Later spans are judged as if this one had fitted: one violation is reported once.
+            // Later spans are checked as if this one had fitted: one violation is reported once.
             taken[number] = span.last;
         }
     }

@@ -1,4 +1,4 @@
-//! The promises, and what a judge says when one is broken.
+//! The promises, and what a checker says when one is broken.
 
 use std::fmt;
 

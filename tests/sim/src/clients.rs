@@ -191,7 +191,7 @@ impl Client {
         let watch = self
             .all
             .court
-            .tell(|judge, at| Ok(judge.watch_began(at, Filter::All, LeafIndex::new(0))));
+            .tell(|checker, at| Ok(checker.watch_began(at, Filter::All, LeafIndex::new(0))));
         let Some(watch) = watch else { return };
         let mut next = LeafIndex::new(0);
         let mut machine = self.machine();
@@ -318,7 +318,7 @@ impl Client {
         let (client, node) = (ClientId(self.id), Some(NodeId(machine.id)));
         let court = self.all.court.clone();
         let began =
-            court.tell(|judge, at| Ok(judge.invoked(at, client, node, Asked::Write(asked))));
+            court.tell(|checker, at| Ok(checker.invoked(at, client, node, Asked::Write(asked))));
         let Some(operation) = began else {
             return true;
         };
@@ -362,7 +362,7 @@ impl Client {
             asked.consistency = Consistency::Stale { min_index: None };
         }
         let asked = Asked::Read(asked);
-        let began = court.tell(|judge, at| Ok(judge.invoked(at, client, node, asked)));
+        let began = court.tell(|checker, at| Ok(checker.invoked(at, client, node, asked)));
         let Some(operation) = began else { return };
         let reply = self
             .ask(&machine, |reply| match stale {
@@ -474,9 +474,9 @@ impl Client {
             };
             next = LeafIndex::new(entry.index.get() + 1);
             self.all.court.erasing().served(&machine.name, Some(size), found);
-            self.all.court.tell(|judge, at| match watch {
-                Some(watch) => judge.watch_event(at, watch, &entry),
-                None => judge.entry_seen(at, NodeId(machine.id), &entry),
+            self.all.court.tell(|checker, at| match watch {
+                Some(watch) => checker.watch_event(at, watch, &entry),
+                None => checker.entry_seen(at, NodeId(machine.id), &entry),
             });
         }
         next

@@ -314,8 +314,8 @@ impl Cluster {
             self.restarts.remove(&id);
             let machine = self.machine(id);
             if machine.is_down() && machine.is_present() {
-                self.court.tell(|judge, at| {
-                    judge.node_started(at, NodeId(id));
+                self.court.tell(|checker, at| {
+                    checker.node_started(at, NodeId(id));
                     Ok(())
                 });
                 self.count("starts");

@@ -1,11 +1,11 @@
-//! The judge of a run ([`scribe_oracle::Judge`]), shared by all that report to it, and the first violation.
+//! The checker of a run ([`scribe_oracle::Checker`]), shared by all that report to it, and the first violation.
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use scribe_node::node::Entry;
 use scribe_oracle::{
-    Checked, Judge, Moment, NodeId, OperationId, Outcome, Proved, Seen, Version, Violation,
+    Checked, Checker, Moment, NodeId, OperationId, Outcome, Proved, Seen, Version, Violation,
 };
 use scribe_proof::answer::Found;
 use scribe_proof::index::TreeSize;
@@ -21,11 +21,11 @@ pub struct Court(Arc<Mutex<Inner>>, Arc<Erasing>);
 
 #[derive(Debug)]
 struct Inner {
-    judge: Judge,
+    checker: Checker,
     /// Counts events. The simulated clock stands still while many things happen.
     moment: u64,
     violation: Option<String>,
-    is_judge_dismissed: bool,
+    is_checker_dismissed: bool,
     /// Least tree size with all acknowledged entries.
     reached: u64,
     trace: Trace,
@@ -35,10 +35,10 @@ impl Court {
     pub fn new(trace: Trace) -> Self {
         Self(
             Arc::new(Mutex::new(Inner {
-                judge: Judge::new(),
+                checker: Checker::new(),
                 moment: 0,
                 violation: None,
-                is_judge_dismissed: false,
+                is_checker_dismissed: false,
                 reached: 0,
                 trace,
             })),
@@ -46,7 +46,7 @@ impl Court {
         )
     }
 
-    /// What judges the erasures, and each value that is missing.
+    /// What checks the erasures, and each value that is missing.
     pub fn erasing(&self) -> &Arc<Erasing> {
         &self.1
     }
@@ -55,29 +55,29 @@ impl Court {
         self.0.lock().trace.line(line);
     }
 
-    /// Entries up to this size were acknowledged to somebody who is no client of the judge.
+    /// Entries up to this size were acknowledged to somebody who is no client of the checker.
     pub fn reach(&self, size: TreeSize) {
         let mut inner = self.0.lock();
         inner.reached = inner.reached.max(size.get());
     }
 
-    /// From now on the judge is told nothing. It still gives its verdict on what it has heard.
-    pub fn dismiss_judge(&self) {
-        self.0.lock().is_judge_dismissed = true;
+    /// From now on the checker is told nothing. It still gives its verdict on what it has heard.
+    pub fn dismiss_checker(&self) {
+        self.0.lock().is_checker_dismissed = true;
     }
 
-    /// Tells the judge something. Does nothing after a violation.
+    /// Tells the checker something. Does nothing after a violation.
     pub fn tell<T>(
         &self,
-        what: impl FnOnce(&mut Judge, Moment) -> Result<T, Violation>,
+        what: impl FnOnce(&mut Checker, Moment) -> Result<T, Violation>,
     ) -> Option<T> {
         let mut inner = self.0.lock();
-        if inner.violation.is_some() || inner.is_judge_dismissed {
+        if inner.violation.is_some() || inner.is_checker_dismissed {
             return None;
         }
         inner.moment += 1;
         let moment = Moment(inner.moment);
-        match what(&mut inner.judge, moment) {
+        match what(&mut inner.checker, moment) {
             Ok(told) => Some(told),
             Err(violation) => {
                 inner.trace.line(format_args!("VIOLATION {violation}"));
@@ -93,7 +93,7 @@ impl Court {
             let sizes = appended.iter().map(|one| one.index.tree_size().get());
             inner.reached = sizes.fold(inner.reached, u64::max);
         }
-        self.tell(|judge, at| judge.returned(at, operation, outcome));
+        self.tell(|checker, at| checker.returned(at, operation, outcome));
     }
 
     pub fn reached(&self) -> u64 {
@@ -124,13 +124,13 @@ impl Court {
         let versions = found.versions.iter();
         let versions = versions.map(|found| (found.key.clone(), found.index, found.kind)).collect();
         let answer = Proved { tree_size: found.at(), start, end, versions };
-        self.tell(|judge, at| {
-            judge.proved(at, NodeId(machine.id), answer);
+        self.tell(|checker, at| {
+            checker.proved(at, NodeId(machine.id), answer);
             Ok(())
         });
     }
 
-    /// Adds a violation that the judge cannot find.
+    /// Adds a violation that the checker cannot find.
     pub fn violated(&self, text: impl Into<String>) {
         let mut inner = self.0.lock();
         let text = text.into();
@@ -142,15 +142,15 @@ impl Court {
         self.0.lock().violation.clone()
     }
 
-    /// Ends the run: the judge compares all that it was told.
+    /// Ends the run: the checker compares all that it was told.
     pub fn finish(&self) -> Checked {
         let mut inner = self.0.lock();
-        let judge = std::mem::take(&mut inner.judge);
-        let so_far = judge.checked();
+        let checker = std::mem::take(&mut inner.checker);
+        let so_far = checker.checked();
         if inner.violation.is_some() {
             return so_far;
         }
-        match judge.finish() {
+        match checker.finish() {
             Ok(checked) => checked,
             Err(violation) => {
                 inner.trace.line(format_args!("VIOLATION {violation}"));
@@ -166,7 +166,7 @@ fn value(entry: &Entry) -> Option<Hash> {
     entry.private.as_ref().map(|private| sha256(&private.value))
 }
 
-/// An entry in the judge's form; `None` if it is damaged.
+/// An entry in the checker's form; `None` if it is damaged.
 pub fn entry(entry: &Entry) -> Option<scribe_oracle::Entry> {
     let leaf = entry.parsed().ok()?;
     Some(scribe_oracle::Entry {
@@ -179,7 +179,7 @@ pub fn entry(entry: &Entry) -> Option<scribe_oracle::Entry> {
     })
 }
 
-/// A version in the judge's form; `None` if it is damaged.
+/// A version in the checker's form; `None` if it is damaged.
 pub fn seen(found: &Entry) -> Option<Seen> {
     let leaf = found.parsed().ok()?;
     Some(Seen {

@@ -1,4 +1,4 @@
-//! An operator erases values while the faults go on. What nodes serve, and what their disks and the store hold, is judged.
+//! An operator erases values while the faults go on. What nodes serve, and what their disks and the store hold, is checked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -141,7 +141,7 @@ impl Known {
         Ok(())
     }
 
-    fn judge_file(&mut self, stored: &[u8], may_be_damaged: bool) -> Result<(), String> {
+    fn check_file(&mut self, stored: &[u8], may_be_damaged: bool) -> Result<(), String> {
         let plain = self.plain(stored.to_vec());
         self.search(plain.as_deref().unwrap_or(stored))?;
         let marks = match may_be_damaged {
@@ -220,15 +220,15 @@ impl Erasing {
                 let is_raw =
                     damaged || !path.parent().is_some_and(|folder| folder.ends_with("log"));
                 let name = path.strip_prefix(&machine.options().data_dir).unwrap_or(&path);
-                let judged = known.judge_file(&disk.bytes(&path).unwrap_or_default(), is_raw);
-                judged.map_err(|found| {
+                let checked = known.check_file(&disk.bytes(&path).unwrap_or_default(), is_raw);
+                checked.map_err(|found| {
                     format!("erasure: {} of {}: {found}", name.display(), machine.name)
                 })?;
             }
         }
         for (number, (file, is_whole)) in objects {
-            let judged = known.judge_file(&file, !is_whole);
-            judged.map_err(|found| format!("erasure: segment {number} in the store: {found}"))?;
+            let checked = known.check_file(&file, !is_whole);
+            checked.map_err(|found| format!("erasure: segment {number} in the store: {found}"))?;
         }
         Ok(())
     }
@@ -281,7 +281,7 @@ impl Erasing {
         Ok(())
     }
 
-    /// Judges all reads, and whether the ledger has erased what was ordered: no more and no less.
+    /// Checks all reads, and whether the ledger has erased what was ordered: no more and no less.
     pub fn finish(&self) -> Result<(), String> {
         let mut known = self.known();
         for (index, erasure) in known.erasures.entries() {
@@ -384,9 +384,9 @@ impl Erasing {
             for key in
                 (0..options.keys).map(clients::key).filter(|key| tombstones && wish.keys.has(key))
             {
-                // The judge takes a write that never returns as one that may be there.
+                // The checker takes a write that never returns as one that may be there.
                 let delete = Asked::Write(AskedWrite::delete(key));
-                court.tell(|judge, at| Ok(judge.invoked(at, ClientId(ERASER), None, delete)));
+                court.tell(|checker, at| Ok(checker.invoked(at, ClientId(ERASER), None, delete)));
             }
             let acknowledged = wish.below.map_or(court.reached(), TreeSize::get);
             self.known().wishes.insert(reference.clone(), wish.clone());

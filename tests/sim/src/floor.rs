@@ -234,7 +234,7 @@ impl Feature {
     }
 }
 
-/// Simulated minutes from which on even the rarest form of request must have been judged.
+/// Simulated minutes from which on even the rarest form of request must have been checked.
 const FORMS_MINUTES_MIN: u64 = 30;
 
 /// The forms of requests, the rare faults and the kinds of files that a run lacks.

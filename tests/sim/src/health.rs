@@ -125,7 +125,7 @@ impl LastingFault {
     }
 
     /// Call this after each step of the world. Returns whether the cluster has passed.
-    pub fn judge(&mut self, sim: &Sim<'_>, cluster: &Cluster, court: &Court, now_ms: u64) -> bool {
+    pub fn check(&mut self, sim: &Sim<'_>, cluster: &Cluster, court: &Court, now_ms: u64) -> bool {
         self.links.iter_mut().for_each(|links| links.deliver(sim));
         let others = cluster.ids().into_iter().filter(|id| *id != self.victim.id);
         let waiting = Vec::from_iter(

@@ -1,4 +1,4 @@
-//! Clients that use a node's HTTP server, over connections in memory. [`scribe_oracle::mix`] draws and judges their
+//! Clients that use a node's HTTP server, over connections in memory. [`scribe_oracle::mix`] draws and checks their
 //! requests.
 
 use std::sync::atomic::Ordering::Relaxed;
@@ -85,14 +85,14 @@ impl HttpClients {
     }
 
     /// Compares all responses with the entries of a whole ledger.
-    pub fn judge(&self, entries: &[Entry]) -> Result<(), String> {
+    pub fn check(&self, entries: &[Entry]) -> Result<(), String> {
         // No request is sent before the key is known.
         let Some(key) = self.key.get() else { return Ok(()) };
         let mut ledger = Ledger::default();
         for entry in entries {
             ledger.push(row(entry).ok_or_else(|| format!("entry {} does not parse", entry.index))?);
         }
-        self.mix.lock().judge(&ledger, key)
+        self.mix.lock().check(&ledger, key)
     }
 }
 

@@ -146,7 +146,8 @@ impl Probes {
         let value = format!("{:.<1$}", format!("probe {} {}", self.round, self.tried), self.length);
         let asked = Asked::Write(AskedWrite::put(key.clone(), value.as_bytes()));
         let node = Some(NodeId(machine.id));
-        let operation = court.tell(|judge, at| Ok(judge.invoked(at, ClientId(PROBE), node, asked)));
+        let operation =
+            court.tell(|checker, at| Ok(checker.invoked(at, ClientId(PROBE), node, asked)));
         let (sender, receiver) = oneshot::channel();
         drop(inbox.send(Request::Write(put(key, value, self.writer), sender)));
         Some(Stage::Writing(operation, receiver))

@@ -152,8 +152,8 @@ impl Bench {
         // Torture has no archive.
         for form in scribe_oracle::mix::forms().iter().filter(|form| !form.ends_with("=archived")) {
             let name = format!("judged {form}");
-            let judged = summary.requests.get(&name).copied().unwrap_or(0);
-            summary.at_least(&name, judged as f64, 1.0);
+            let checked = summary.requests.get(&name).copied().unwrap_or(0);
+            summary.at_least(&name, checked as f64, 1.0);
         }
         Ok(())
     }

@@ -60,8 +60,8 @@ impl MixedLoad {
     }
 
     /// Compares the responses since the last call with the ledger.
-    pub fn judge(&self, key: &VerifierKey) -> Result<()> {
-        lock(&self.mix).judge(&lock(&self.ledger), key).map_err(Trouble::Violation)
+    pub fn check(&self, key: &VerifierKey) -> Result<()> {
+        lock(&self.mix).check(&lock(&self.ledger), key).map_err(Trouble::Violation)
     }
 
     pub fn counts(&self) -> BTreeMap<String, u64> {

@@ -1,6 +1,6 @@
-//! Tells the oracle's [`Judge`] what clients were promised, and what the nodes give.
+//! Tells the oracle's [`Checker`] what clients were promised, and what the nodes give.
 //!
-//! Each writer settles every unknown outcome before its next write. So the judge knows the index of each write. It
+//! Each writer settles every unknown outcome before its next write. So the checker knows the index of each write. It
 //! compares each entry that a node shows with that write.
 
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use scribe_client::wire::{self, EntryView, Kind};
 use scribe_oracle::{
-    Answer, Appended, ClientId, Entry, Filter, Invariant, Judge, Moment, NodeId, OperationId,
+    Answer, Appended, Checker, ClientId, Entry, Filter, Invariant, Moment, NodeId, OperationId,
     Outcome, Request, Seen, Violation, WatchId,
 };
 use scribe_proof::tree::Frontier;
@@ -70,8 +70,8 @@ struct Silence {
 
 #[derive(Debug)]
 pub struct Record {
-    /// The judge, and the number of events so far. That number is the judge's clock.
-    judge: Mutex<(Judge, u64)>,
+    /// The checker, and the number of events so far. That number is the checker's clock.
+    checker: Mutex<(Checker, u64)>,
     watch: WatchId,
     /// Leaf indexes of the acknowledged versions, oldest first; by writer and slot.
     versions: Vec<Mutex<Vec<Vec<u64>>>>,
@@ -122,10 +122,10 @@ pub fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 impl Record {
     pub fn new(writers: u32) -> Record {
-        let mut judge = Judge::new();
+        let mut checker = Checker::new();
         Record {
-            watch: judge.watch_began(Moment(0), Filter::All, LeafIndex::new(0)),
-            judge: Mutex::new((judge, 0)),
+            watch: checker.watch_began(Moment(0), Filter::All, LeafIndex::new(0)),
+            checker: Mutex::new((checker, 0)),
             versions: (0..writers).map(|_| Mutex::new(vec![Vec::new(); SLOTS as usize])).collect(),
             acknowledged: AtomicU64::new(0),
             reached: AtomicU64::new(0),
@@ -180,28 +180,28 @@ impl Record {
         lock(&self.violations).first().cloned().map_or(Ok(()), Err)
     }
 
-    fn with_judge<T>(&self, event: impl FnOnce(&mut Judge, Moment) -> T) -> T {
-        let (judge, events) = &mut *lock(&self.judge);
+    fn with_checker<T>(&self, event: impl FnOnce(&mut Checker, Moment) -> T) -> T {
+        let (checker, events) = &mut *lock(&self.checker);
         *events += 1;
-        event(judge, Moment(*events))
+        event(checker, Moment(*events))
     }
 
-    /// Tells the judge of an event, and keeps the violation that it finds.
-    fn tell(&self, event: impl FnOnce(&mut Judge, Moment) -> std::result::Result<(), Violation>) {
-        if let Err(found) = self.with_judge(event) {
+    /// Tells the checker of an event, and keeps the violation that it finds.
+    fn tell(&self, event: impl FnOnce(&mut Checker, Moment) -> std::result::Result<(), Violation>) {
+        if let Err(found) = self.with_checker(event) {
             self.keep(trouble_of(&found, ""));
         }
     }
 
     /// Call this before a request leaves. All attempts of a write are one operation.
     pub fn invoked(&self, client: u32, request: Request) -> OperationId {
-        self.with_judge(|judge, at| judge.invoked(at, ClientId(client.into()), None, request))
+        self.with_checker(|checker, at| checker.invoked(at, ClientId(client.into()), None, request))
     }
 
     /// Takes the versions that a read through a node saw, one for each of its keys.
     pub fn answered(&self, id: OperationId, through: &str, saw: Vec<Option<Seen>>) {
         let answer = Outcome::Answered(Answer { tree_size: None, saw });
-        if let Err(found) = self.with_judge(|judge, at| judge.returned(at, id, answer)) {
+        if let Err(found) = self.with_checker(|checker, at| checker.returned(at, id, answer)) {
             self.keep(trouble_of(&found, &format!("a read through {through}: ")));
         }
     }
@@ -212,7 +212,7 @@ impl Record {
             timestamp_ms: Some(appended.timestamp_ms),
             leaf_hash: Some(appended.leaf_hash.into()),
         };
-        self.tell(|judge, at| judge.returned(at, id, Outcome::Acknowledged(vec![entry])));
+        self.tell(|checker, at| checker.returned(at, id, Outcome::Acknowledged(vec![entry])));
         let slot = (operation.n % SLOTS) as usize;
         lock(&self.versions[operation.writer as usize])[slot].push(appended.index);
         self.reached.fetch_max(appended.index + 1, Ordering::Relaxed);
@@ -251,7 +251,9 @@ impl Record {
                 return false;
             }
         };
-        self.tell(|judge, at| judge.checkpoint_held(at, from, checkpoint.size, checkpoint.root));
+        self.tell(|checker, at| {
+            checker.checkpoint_held(at, from, checkpoint.size, checkpoint.root)
+        });
         let (sizes, largest) = &mut *lock(&self.notes);
         if sizes.last().is_none_or(|size| *size < checkpoint.size.get()) {
             note.clone_into(largest);
@@ -271,11 +273,11 @@ impl Record {
     /// Takes the next entry of the watch.
     pub fn watched(&self, entry: &EntryView) {
         let entry = told(entry, WATCHED_VALUE_MAX);
-        self.tell(|judge, at| judge.watch_event(at, self.watch, &entry));
+        self.tell(|checker, at| checker.watch_event(at, self.watch, &entry));
     }
 
     pub fn watched_size(&self) -> u64 {
-        self.with_judge(|judge, _| judge.watch_next(self.watch).get())
+        self.with_checker(|checker, _| checker.watch_next(self.watch).get())
     }
 
     /// Compares the next entry that a node gives with all that is known of it.
@@ -285,7 +287,7 @@ impl Record {
             return violation(format!("node {place} gives entry {found} where {due} is due"));
         }
         let seen = told(entry, u64::MAX);
-        self.with_judge(|judge, at| judge.entry_seen(at, NodeId(place), &seen))
+        self.with_checker(|checker, at| checker.entry_seen(at, NodeId(place), &seen))
             .map_err(|found| trouble_of(&found, &format!("through node {place}: ")))?;
         progress.next += 1;
         progress.frontier.append(entry.leaf_hash.into());

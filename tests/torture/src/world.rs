@@ -164,7 +164,7 @@ impl World {
             }
         });
         let mut read = futures::future::try_join_all(each).await?;
-        self.load.shared.mixed.judge(&self.key)?;
+        self.load.shared.mixed.check(&self.key)?;
         read.pop().ok_or(Trouble::Harness("no node runs".into()))
     }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use scribe_proof::description::Roles;
 use scribe_proof::field_index::covers;
 use scribe_proof::filter::{Content, Version};
-use scribe_proof::query::{Judge, Judged, Outcome, Report, Undecided};
+use scribe_proof::query::{EvaluatedVersion, Evaluator, Outcome, Report, Undecided};
 use scribe_proof::{Entry, Included, LeafKind};
 
 use super::reads::{Proved, milliseconds, not_asked, open};
@@ -85,7 +85,7 @@ impl VerifiedQuery {
     }
 
     /// The results of the next page, as [`QueryPages::next`] reads it. A version whose value is erased between the page
-    /// and its receipt is judged as an erased one: it may become undecided, and is then counted so.
+    /// and its receipt is evaluated as an erased one: it may become undecided, and is then counted so.
     ///
     /// # Errors
     /// [`Error::Verification`], or as [`QueryPages::next`].
@@ -101,13 +101,15 @@ impl VerifiedQuery {
         let wanted = keys.iter().zip(&page.entries).map(|(key, told)| (&key[..], told.entry.index));
         let proved = self.verifying.prove(wanted.collect()).await?;
         let (request, query) = (&self.pages.request, self.pages.query_of(&page));
-        let (mut judge, mut last, mut results) = (Judge::new(&query), self.pages.last, Vec::new());
+        let (mut evaluator, mut last, mut results) =
+            (Evaluator::new(&query), self.pages.last, Vec::new());
         for (proved, told) in proved.into_iter().zip(&page.entries) {
             let index = told.entry.index;
             expect_asked(request, &proved.0, last, page.tree_size)?;
             last = Some(index);
             let version = self.opened(proved, told).await?;
-            let Judged { outcome, event_ms, .. } = judge.judge(&version.as_version());
+            let EvaluatedVersion { outcome, event_ms, .. } =
+                evaluator.evaluate(&version.as_version());
             let undecided = match outcome {
                 Outcome::Result => None,
                 Outcome::Undecided(reason) => Some(reason),

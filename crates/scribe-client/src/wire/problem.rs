@@ -178,7 +178,7 @@ impl Problem {
         self.code.parse().ok()
     }
 
-    /// Whether the same request may succeed later; unknown codes are judged by their status.
+    /// Whether the same request may succeed later; unknown codes are classified by their status.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self.error_code() {

@@ -130,11 +130,11 @@ async fn only_a_cosignature_by_the_configured_key_counts() {
     ] {
         let error = answered(move |_| Response::text(body.clone())).await.unwrap_err();
         assert!(error.to_string().contains(expected), "{what}: {error}");
-        let judged = matches!(
+        let checked = matches!(
             error,
             NoCosignature::NotCosigned(_) | NoCosignature::Malformed(WitnessError::Lines(_))
         );
-        assert!(judged, "{what}: {error:?}");
+        assert!(checked, "{what}: {error:?}");
     }
     let both = line(&stranger, NOW_S) + &line(&witness_key(), NOW_S);
     let found = answered(move |_| Response::text(both.clone())).await;

@@ -493,7 +493,7 @@ async fn limits_hold_for_one_client_and_not_for_others() {
     assert_eq!(server.node.base().applied_size(), size);
 }
 
-/// A request whose body comes slowly is judged by the rules at its end, too.
+/// A request whose body comes slowly is checked by the rules at its end, too.
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_request_learns_nothing_after_the_rules_changed() {
     let server = TestServer::start().await;
@@ -556,7 +556,7 @@ async fn writer_without_the_permission_to_read_cannot_guess_values() {
     refused.problem(403, "forbidden");
 }
 
-/// An entry is judged by its own key, also where the request names only an index, and when the key is deleted.
+/// An entry is checked by its own key, also where the request names only an index, and when the key is deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn entry_asked_for_by_index_needs_the_permission_to_its_key() {
     let server = TestServer::start().await;

@@ -152,7 +152,7 @@ async fn summaries_eviction_and_compression_change_no_result_and_no_count() {
             options.pack_files = Some(compress);
         })
         .await;
-        // One day for each 100 events. One event is late, and some cannot be judged.
+        // One day for each 100 events. One event is late, and some cannot be evaluated.
         let event = |n: u64| match n {
             150 => put("e/a", "no JSON"),
             450 => put("e/a", r#"{"user":1,"at":["2026-03-05","soon"]}"#),

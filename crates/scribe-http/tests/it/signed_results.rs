@@ -77,7 +77,7 @@ fn open(result: &SignedResult) -> Vec<&'static str> {
     result.gaps().iter().map(|gap| gap.name()).collect()
 }
 
-/// Each day of March has so many events. Some cannot be judged.
+/// Each day of March has so many events. Some cannot be evaluated.
 async fn fill(node: &scribe_node::node::Node, daily: u64) {
     for day in 0..30 {
         let event = |n: u64| {

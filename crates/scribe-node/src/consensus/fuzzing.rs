@@ -11,14 +11,14 @@ use openraft::entry::RaftEntry as _;
 use prost::Message;
 
 use super::SnapshotManifest;
-use super::peers::judge::Judge;
 use super::peers::messages;
+use super::peers::validator::MessageValidator;
 use super::raft::log_store::{entry_of, frame_of};
 use super::raft::membership;
 use crate::cluster::messages::MalformedMessage;
 use crate::limits;
 
-const JUDGE: Judge = Judge { sender: 2, own: 1, term: 5 };
+const VALIDATOR: MessageValidator = MessageValidator { sender: 2, own: 1, term: 5 };
 
 /// Decodes, encodes, and decodes again. Compares text and bytes.
 fn again<T: Debug>(
@@ -56,9 +56,9 @@ pub fn raft_message(data: &[u8]) {
             };
             if let Some(messages::Candidacy { request, .. }) =
                 again(body, messages::decode_vote_request, encode)
-                && JUDGE.vote_request(&request).is_ok()
+                && VALIDATOR.vote_request(&request).is_ok()
             {
-                assert_eq!(request.vote.leader_id.voted_for, JUDGE.sender);
+                assert_eq!(request.vote.leader_id.voted_for, VALIDATOR.sender);
             }
         }
         1 => drop(again(body, messages::decode_vote_response, messages::encode_vote_response)),
@@ -66,9 +66,9 @@ pub fn raft_message(data: &[u8]) {
             let (decode, encode) =
                 (messages::decode_transfer_request, messages::encode_transfer_request);
             if let Some(request) = again(body, decode, encode)
-                && JUDGE.transfer(&request).is_ok()
+                && VALIDATOR.transfer(&request).is_ok()
             {
-                assert_eq!(request.from_leader().leader_id.voted_for, JUDGE.sender);
+                assert_eq!(request.from_leader().leader_id.voted_for, VALIDATOR.sender);
             }
         }
         3 => drop(again(
@@ -120,7 +120,7 @@ pub fn raft_append(data: &[u8]) {
         held += frame.public.len() + frame.private.len();
     }
     assert!(held <= data.len(), "more bytes than came");
-    if JUDGE.append(&request).is_ok() {
+    if VALIDATOR.append(&request).is_ok() {
         let first = request.prev_log_id.map_or(0, |id| id.index.saturating_add(1));
         for (place, entry) in request.entries.iter().enumerate() {
             assert_eq!(entry.log_id().index, first.saturating_add(place as u64));
@@ -146,7 +146,7 @@ pub fn snapshot_offer(data: &[u8]) {
     assert!(same);
     let meta = SnapshotManifest { segments: Arc::new(segments.clone()) }.meta();
     let last = segments.last().map(|segment| segment.last_log_id);
-    if JUDGE.snapshot(&vote, &segments, None).is_ok() {
+    if VALIDATOR.snapshot(&vote, &segments, None).is_ok() {
         assert!(last.is_some_and(|last| last.term <= vote.leader_id.term));
     }
     if let Ok(meta) = meta {

@@ -199,16 +199,16 @@ impl ConsensusNode {
         answering: &BTreeSet<NodeId>,
         by_itself: bool,
     ) -> Result<(), ConsensusError> {
-        let judged = self.judged();
+        let observed = self.observed();
         let mut coming = BTreeSet::new();
         for id in ids {
-            let member = find(&judged.members, *id)?;
+            let member = find(&observed.members, *id)?;
             if !member.voter {
                 expect_caught_up(*id, answering.contains(id))?;
                 coming.insert(*id);
             }
         }
-        if coming.is_empty() && judged.settled {
+        if coming.is_empty() && observed.settled {
             return Ok(());
         }
         if coming.is_empty() {
@@ -216,12 +216,12 @@ impl ConsensusNode {
                 "a change of the membership is under way".to_owned(),
             ));
         }
-        let voters = judged.members.iter().filter(|member| member.voter).count();
+        let voters = observed.members.iter().filter(|member| member.voter).count();
         if by_itself && voters == 1 && coming.len() == 1 {
             return Err(ConsensusError::Unavailable(WAITS_FOR_SECOND.to_owned()));
         }
-        check_majority(&judged.members, answering, &BTreeSet::new(), &coming)?;
-        self.change(judged, ChangeMembers::AddVoterIds(coming), true).await
+        check_majority(&observed.members, answering, &BTreeSet::new(), &coming)?;
+        self.change(observed, ChangeMembers::AddVoterIds(coming), true).await
     }
 
     /// Removes a member for good. `answering` are the nodes that have caught up.
@@ -233,11 +233,11 @@ impl ConsensusNode {
         id: NodeId,
         answering: &BTreeSet<NodeId>,
     ) -> Result<(), ConsensusError> {
-        let judged = self.judged();
-        let members = &judged.members;
+        let observed = self.observed();
+        let members = &observed.members;
         if !find(members, id)?.voter {
             let change = ChangeMembers::RemoveNodes(BTreeSet::from([id]));
-            return self.change(judged, change, false).await;
+            return self.change(observed, change, false).await;
         }
         if members.iter().filter(|member| member.voter).count() == 1 {
             return Err(ConsensusError::Refused(format!(
@@ -247,7 +247,7 @@ impl ConsensusNode {
         let leaving = BTreeSet::from([id]);
         check_majority(members, answering, &leaving, &BTreeSet::new())?;
         let change = ChangeMembers::RemoveVoters(leaving);
-        self.change(judged, change, false).await
+        self.change(observed, change, false).await
     }
 
     /// Replaces the voter `old` by the learner `by` in one change.
@@ -260,8 +260,8 @@ impl ConsensusNode {
         by: NodeId,
         answering: &BTreeSet<NodeId>,
     ) -> Result<(), ConsensusError> {
-        let judged = self.judged();
-        let members = &judged.members;
+        let observed = self.observed();
+        let members = &observed.members;
         if !find(members, old)?.voter {
             return Err(ConsensusError::Refused(format!(
                 "only a voter is replaced, node {old} is a learner"
@@ -281,7 +281,7 @@ impl ConsensusNode {
             ChangeMembers::AddVoterIds(coming),
             ChangeMembers::RemoveVoters(leaving),
         ]);
-        self.change(judged, change, false).await
+        self.change(observed, change, false).await
     }
 
     /// Replicates a new address of a member.
@@ -293,31 +293,31 @@ impl ConsensusNode {
         id: NodeId,
         address: PeerAddress,
     ) -> Result<(), ConsensusError> {
-        let judged = self.judged();
-        if find(&judged.members, id)?.address == address {
+        let observed = self.observed();
+        if find(&observed.members, id)?.address == address {
             return Ok(());
         }
         let change = ChangeMembers::SetNodes(BTreeMap::from([(id, address)]));
-        self.change(judged, change, true).await
+        self.change(observed, change, true).await
     }
 
     /// Finishes a joint change that a lost leader left half done.
     pub(crate) async fn finish_change(&self) -> Result<(), ConsensusError> {
-        let judged = self.judged();
-        if !judged.joint {
+        let observed = self.observed();
+        if !observed.joint {
             return Ok(());
         }
         tracing::info!("finishing a half-done change of the membership");
         let change = ChangeMembers::AddVoterIds(BTreeSet::new());
-        self.change(judged, change, false).await
+        self.change(observed, change, false).await
     }
 
     /// The members as they are now. A change based on them fails if the membership has changed since.
-    fn judged(&self) -> Judged {
+    fn observed(&self) -> MembershipSnapshot {
         let metrics = self.core_metrics();
         let membership = &metrics.membership_config;
         let joint = membership.membership().get_joint_config().len() > 1;
-        Judged {
+        MembershipSnapshot {
             members: self.members(),
             joint,
             settled: !joint && *membership.log_id() <= metrics.local_committed,
@@ -325,17 +325,17 @@ impl ConsensusNode {
         }
     }
 
-    /// Makes a change, if the membership is still the judged one. Finishes it even if the caller is gone.
+    /// Makes a change, if the membership is still the observed one. Finishes it even if the caller is gone.
     async fn change(
         &self,
-        judged: Judged,
+        observed: MembershipSnapshot,
         change: ChangeMembers<NodeId, PeerAddress>,
         retain: bool,
     ) -> Result<(), ConsensusError> {
         let node = self.clone();
         let changing = spawn(async move {
-            let changed = node.change_once(judged, change, retain).await;
-            if changed.is_err() && node.judged().joint {
+            let changed = node.change_once(observed, change, retain).await;
+            if changed.is_err() && node.observed().joint {
                 spawn(node.finish_later());
             }
             changed
@@ -345,11 +345,12 @@ impl ConsensusNode {
 
     async fn change_once(
         &self,
-        judged: Judged,
+        observed: MembershipSnapshot,
         change: ChangeMembers<NodeId, PeerAddress>,
         retain: bool,
     ) -> Result<(), ConsensusError> {
-        let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: judged.log_id };
+        let unchanged =
+            Precondition::LastMembershipLogId { last_membership_log_id: observed.log_id };
         self.propose_change(change, retain, Some(unchanged)).await
     }
 
@@ -388,19 +389,19 @@ impl ConsensusNode {
     async fn finish_later(self) {
         loop {
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-            let judged = self.judged();
-            if !judged.joint || !self.is_leader() {
+            let observed = self.observed();
+            if !observed.joint || !self.is_leader() {
                 return;
             }
             let rest = ChangeMembers::AddVoterIds(BTreeSet::new());
-            if let Err(error) = self.change_once(judged, rest, false).await {
+            if let Err(error) = self.change_once(observed, rest, false).await {
                 tracing::debug!(%error, "cannot finish a half-done change of the membership yet");
             }
         }
     }
 }
 
-struct Judged {
+struct MembershipSnapshot {
     members: Vec<Member>,
     /// Whether a joint change is half done.
     joint: bool,

@@ -46,9 +46,9 @@ use self::raft::acknowledged::Acknowledged;
 
 pub use self::peers::fetch::CatchUp;
 pub(crate) use self::peers::fetch::DiskBound;
-pub use self::peers::judge::AnswerError;
-use self::peers::judge::HandOver;
 pub use self::peers::resync::others_can_lead;
+pub use self::peers::validator::AnswerError;
+use self::peers::validator::HandOver;
 pub use self::raft::log_store::LogStore;
 pub use self::raft::network::{Network, NetworkFactory, Transport};
 pub use self::raft::only_member;
@@ -411,8 +411,8 @@ impl ConsensusNode {
             // A leader without a majority stops sending, so that followers it still reaches can elect another.
             quorum_loss_probe_interval: Some(2 * options.election_timeout_max_ms),
             backoff: Some("100ms 200ms 400ms ...5s".to_owned()),
-            // `raft::acknowledged` judges first: the core hears only of a shorter log that resyncs. A permission for one answer
-            // could be used up by an answer that was on its way.
+            // `raft::acknowledged` validates first: the core hears only of a shorter log that resyncs. A permission for
+            // one answer could be used up by an answer that was on its way.
             allow_log_reversion: Some(true),
             // A restarted leader must stand for election again: the state machine is rebuilt from the log.
             enable_leader_restore: Some(false),

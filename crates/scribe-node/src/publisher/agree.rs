@@ -34,8 +34,8 @@ pub(super) enum Agreement {
     Open { answered: usize, voters: usize },
 }
 
-/// Judges the answers so far. `own` is the leader's root, `voters` the number of all voters.
-pub(super) fn judge(
+/// Evaluates the answers so far. `own` is the leader's root, `voters` the number of all voters.
+pub(super) fn evaluate_agreement(
     own: Hash,
     leader_votes: bool,
     found: &BTreeMap<NodeId, Found>,
@@ -136,7 +136,7 @@ pub(super) async fn ask_majority(
     let leader_votes = voters.contains(&own_id);
     let others = voters.iter().copied().filter(|id| *id != own_id);
     let mut answers = Answers {
-        agreement: judge(own, leader_votes, &BTreeMap::new(), voters.len()),
+        agreement: evaluate_agreement(own, leader_votes, &BTreeMap::new(), voters.len()),
         awaited: late.awaited(others.clone()),
         asked: ask(consensus, others, size, what),
         missing: Vec::new(),
@@ -180,7 +180,7 @@ impl Answers {
                     );
                 }
                 self.found.insert(id, voter);
-                self.agreement = judge(own, leader_votes, &self.found, voters);
+                self.agreement = evaluate_agreement(own, leader_votes, &self.found, voters);
             }
             Err(reason) => {
                 tracing::debug!(node = id, %size, reason, "a voter did not cosign");
@@ -231,7 +231,7 @@ mod tests {
     }
 
     fn verdict(roots: &[(NodeId, u8)], voters: usize) -> Agreement {
-        judge(Hash([1; 32]), true, &found(roots), voters)
+        evaluate_agreement(Hash([1; 32]), true, &found(roots), voters)
     }
 
     #[test]
@@ -274,6 +274,9 @@ mod tests {
     #[test]
     fn leader_without_a_vote_does_not_count_itself() {
         let voters = found(&[(2, 1)]);
-        assert!(matches!(judge(Hash([1; 32]), false, &voters, 3), Agreement::Open { .. }));
+        assert!(matches!(
+            evaluate_agreement(Hash([1; 32]), false, &voters, 3),
+            Agreement::Open { .. }
+        ));
     }
 }

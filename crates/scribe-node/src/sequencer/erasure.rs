@@ -1,4 +1,4 @@
-//! Erasure entries on their way into a frame. The leader judges them by the erasure entries before them.
+//! Erasure entries on their way into a frame. The leader validates them by the erasure entries before them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -36,8 +36,8 @@ impl Unit {
     }
 }
 
-/// Judges the erasure entries of a unit that would begin at leaf `first`.
-pub(super) fn judge_erasures(
+/// Validates the erasure entries of a unit that would begin at leaf `first`.
+pub(super) fn validate_erasures(
     unit: &Unit,
     store: &Store,
     first: LeafIndex,
@@ -64,13 +64,15 @@ pub(super) fn judge_erasures(
                 .check()
                 .and_then(|()| erasure.check_at(first))
                 .map_err(|rule| invalid(&rule))?;
-            Ok(erasures
-                .judge(erasure, &Facts { author: &author, now_ms, newest_ms: planned.newest_ms })?)
+            Ok(erasures.validate(
+                erasure,
+                &Facts { author: &author, now_ms, newest_ms: planned.newest_ms },
+            )?)
         })
     })
 }
 
-/// Whether no entry changes how another one is judged. An audit judges them one after the other.
+/// Whether no entry changes how another one is validated. An audit validates them one after the other.
 fn are_independent<'a>(mut erasures: impl ExactSizeIterator<Item = &'a Erasure>) -> bool {
     let mut closed = BTreeSet::new();
     let (mut erases, mut ends) = (false, false);

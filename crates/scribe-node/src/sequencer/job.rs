@@ -168,7 +168,7 @@ pub struct JobMessage {
     subtype: u32,
     #[prost(bytes = "bytes", tag = "6")]
     body: Bytes,
-    /// The principal that writes, by its id, and the hash of its token. The leader judges both by its own rules.
+    /// The principal that writes, by its id, and the hash of its token. The leader evaluates both by its own rules.
     #[prost(uint64, optional, tag = "7")]
     principal: Option<u64>,
     #[prost(bytes = "bytes", tag = "8")]

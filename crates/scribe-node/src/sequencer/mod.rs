@@ -3,8 +3,8 @@
 //! One task does all of it, only while this node leads and has applied an entry of its own term: earlier entries are
 //! settled then. Each rule below prevents a schedule that would lose or double a write:
 //!
-//! - **The leader decides.** It judges conditions and idempotency keys against the applied state and the frames in
-//!   flight. Leaf indexes, timestamps and salts are in the frame. Followers judge nothing.
+//! - **The leader decides.** It evaluates conditions and idempotency keys against the applied state and the frames in
+//!   flight. Leaf indexes, timestamps and salts are in the frame. Followers evaluate nothing.
 //! - **Frames keep their order.** They enter the Raft log in the order they were built, bound to this term. After a
 //!   refused, void or unknown frame, the task waits for every frame in flight and starts over from the applied state.
 //!   It proposes only those writes again that *certainly* were not written.
@@ -13,7 +13,7 @@
 //!   the same term. Only the outcome under an idempotency key needs no barrier. `response.rs` enforces this.
 //! - **A refusal with an idempotency key is a write.** It is reported once the log says that the key is used up. An
 //!   earlier attempt that arrives late, at any leader, then gets the same answer and is not written.
-//! - **The leader judges who may write**, by the access entries before the write. Behind a change of the access rules,
+//! - **The leader decides who may write**, by the access entries before the write. Behind a change of the access rules,
 //!   no frame is built until the change is applied. So no entry of a principal follows its removal. The same holds
 //!   behind erasure entries, so no erasure overtakes a hold.
 //! - **An older copy writes nothing.** The first new leaf after a start waits until the node has compared its log with
@@ -53,7 +53,7 @@ use overlay::{InFlightState, Overlay};
 use response::{Commit, Finding, Placed, Recorded, Unconfirmed, decline, refuse_for_good};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::Prev;
-use searched::{Prevs, judge_conditions};
+use searched::{Prevs, evaluate_conditions};
 use smallvec::SmallVec;
 use time_marks::TimeMarks;
 use tokio::sync::{mpsc, watch};
@@ -72,9 +72,9 @@ pub(crate) use submission::{
 use submission::{Content, Idempotency, Newest, Prepared};
 
 use self::current_rules::CurrentRules;
-use self::erasure::judge_erasures;
+use self::erasure::validate_erasures;
 use self::error::AppendError;
-use self::permissions::{Written, judge_writer};
+use self::permissions::{Written, check_writer};
 use crate::access::rules::Rules;
 use crate::consensus::standing::FirstLook;
 use crate::consensus::{
@@ -391,7 +391,7 @@ impl Task {
         if self.pending.is_empty() || overlay.frames.len() >= frames_max {
             return false;
         }
-        // Writes after a change of the access rules are judged by the new rules.
+        // Writes after a change of the access rules are evaluated by the new rules.
         !overlay.frames.iter().any(InFlight::changes_rules)
     }
 
@@ -437,7 +437,7 @@ impl Task {
     }
 
     /// `placed` are the units of the frame being built.
-    fn judge(
+    fn evaluate(
         &self,
         unit: &Unit,
         rules: &Result<Arc<Rules>, AppendError>,
@@ -450,11 +450,11 @@ impl Task {
             return Ok(Verdict::Refuse { error, saw: None });
         }
         // First: without the permission, a client may not even learn the outcome of an earlier request.
-        if let Err(error) = judge_writer(unit, rules, &self.store, now_ms) {
+        if let Err(error) = check_writer(unit, rules, &self.store, now_ms) {
             return Ok(Verdict::Refuse { error, saw: None });
         }
         if let Some(idempotency) = &unit.idempotency
-            && let Some(verdict) = self.judge_idempotency(unit, idempotency, overlay)?
+            && let Some(verdict) = self.check_idempotency(unit, idempotency, overlay)?
         {
             return Ok(verdict);
         }
@@ -462,23 +462,23 @@ impl Task {
             return Ok(Verdict::Refuse { error: AppendError::UnknownOutcome, saw: None });
         }
         if !unit.erasures.is_empty()
-            && let Err(error) = judge_erasures(unit, &self.store, overlay.next_index, now_ms)?
+            && let Err(error) = validate_erasures(unit, &self.store, overlay.next_index, now_ms)?
         {
             return Ok(Verdict::Refuse { error, saw: None });
         }
         if let Some(prepared) = unit.unless_repeated() {
-            return self.judge_repeated(unit, prepared, overlay, placed);
+            return self.check_repeated(unit, prepared, overlay, placed);
         }
-        let judged = judge_conditions(unit, |at| self.current_version(unit, at, overlay))?;
-        Ok(match judged {
+        let evaluated = evaluate_conditions(unit, |at| self.current_version(unit, at, overlay))?;
+        Ok(match evaluated {
             Ok(prevs) => Verdict::Accept(prevs),
             Err((error, _)) if unit.idempotency.is_some() => Verdict::RefuseForGood(error),
             Err((error, saw)) => Verdict::Refuse { error, saw },
         })
     }
 
-    /// Judges a write without idempotency key: if it repeats the newest version, that version is the answer.
-    fn judge_repeated(
+    /// Evaluates a write without idempotency key: if it repeats the newest version, that version is the answer.
+    fn check_repeated(
         &self,
         unit: &Unit,
         prepared: &Prepared,
@@ -502,17 +502,17 @@ impl Task {
         })
     }
 
-    fn judge_idempotency(
+    fn check_idempotency(
         &self,
         unit: &Unit,
         wanted: &Idempotency,
         overlay: &Overlay,
     ) -> std::io::Result<Option<Verdict>> {
-        let own = self.judge_idempotency_key(unit, wanted, overlay)?;
+        let own = self.check_idempotency_key(unit, wanted, overlay)?;
         let (None, Some(before)) = (&own, wanted.before()) else {
             return Ok(own);
         };
-        let before = self.judge_idempotency_key(unit, &before, overlay)?;
+        let before = self.check_idempotency_key(unit, &before, overlay)?;
         // Another request under the key of another client says nothing.
         let mismatch = |verdict: &Verdict| {
             matches!(verdict, Verdict::Refuse { error: AppendError::IdempotencyMismatch, .. })
@@ -520,7 +520,7 @@ impl Task {
         Ok(before.filter(|verdict| !mismatch(verdict)))
     }
 
-    fn judge_idempotency_key(
+    fn check_idempotency_key(
         &self,
         unit: &Unit,
         wanted: &Idempotency,
@@ -633,7 +633,7 @@ impl Task {
                 }
             }
         }
-        // The versions that these writes saw may never be applied: judge again.
+        // The versions that these writes saw may never be applied: evaluate again.
         requeue.extend(frame.waiting.into_iter().map(|waiting| waiting.unit));
         pause
     }

@@ -1,4 +1,4 @@
-//! Judges writes by the access rules, for the entries before them.
+//! Checks writes by the access rules, for the entries before them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -77,8 +77,8 @@ impl Written {
     }
 }
 
-/// Judges whether the writer may do what the unit does.
-pub(super) fn judge_writer(
+/// Checks whether the writer may do what the unit does.
+pub(super) fn check_writer(
     unit: &Unit,
     rules: &Result<Arc<Rules>, AppendError>,
     store: &Store,
@@ -90,7 +90,7 @@ pub(super) fn judge_writer(
     }
     let rules = rules.as_ref().map_err(Clone::clone)?;
     if let Some(if_epoch) = unit.if_epoch {
-        return judge_change(unit, rules, if_epoch);
+        return check_change(unit, rules, if_epoch);
     }
     let Writer::Principal(credential) = &unit.writer else {
         return if rules.is_closed() { Err(NotAllowed::no_token().into()) } else { Ok(()) };
@@ -101,7 +101,7 @@ pub(super) fn judge_writer(
             .with_erasures(|all| all.may_erase(credential.principal, &Keys::one(key)))
             .unwrap_or(false)
     };
-    // The rules of erasure judge those entries.
+    // The rules of erasure check those entries.
     for prepared in unit.operations.iter().filter(|_| unit.erasures.is_empty()) {
         let key = &prepared.key;
         // A failed condition tells no more than a write does.
@@ -115,8 +115,8 @@ pub(super) fn judge_writer(
     Ok(())
 }
 
-/// Judges changes of the access rules: each must hold after those before it.
-fn judge_change(unit: &Unit, rules: &Rules, if_epoch: TreeSize) -> Result<(), AppendError> {
+/// Checks changes of the access rules: each must hold after those before it.
+fn check_change(unit: &Unit, rules: &Rules, if_epoch: TreeSize) -> Result<(), AppendError> {
     if if_epoch != rules.epoch() {
         let epoch = rules.epoch().get();
         return Err(AppendError::ConditionFailed {

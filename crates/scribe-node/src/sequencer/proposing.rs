@@ -183,7 +183,7 @@ impl Task {
         overlay: &mut Overlay,
     ) -> ControlFlow<()> {
         let now_ms = frame.now_ms();
-        let verdict = match self.judge(&unit, rules, now_ms, overlay, &frame.units) {
+        let verdict = match self.evaluate(&unit, rules, now_ms, overlay, &frame.units) {
             Ok(verdict) => verdict,
             Err(error) => {
                 decline(unit, AppendError::Unavailable(error.to_string()));

@@ -1,5 +1,5 @@
 //! Writes without an idempotency key that repeat the newest version of their key. For writes with one, see
-//! `judge_idempotency` in the module above.
+//! `check_idempotency` in the module above.
 //!
 //! A proxy that loses the answer to a PUT or DELETE sends it again. The write is compared
 //! with the newest version, if possible on the caller's task: large values must not hold up the sequencer.

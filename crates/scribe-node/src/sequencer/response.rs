@@ -23,7 +23,7 @@ pub(super) struct Placed {
     pub(super) timestamp_ms: u64,
 }
 
-/// What the leader found when it judged a write that adds no entry.
+/// What the leader found when it evaluated a write that adds no entry.
 pub(super) enum Finding {
     Refused(AppendError),
     /// The write repeats this applied version, which is the newest of its key.
@@ -102,8 +102,8 @@ impl Recorded {
     }
 }
 
-/// Responds after a read barrier that starts now, on this leader in the `term` that judged the writes. With a barrier of
-/// another leader, an old finding would look current.
+/// Responds after a read barrier that starts now, on this leader in the `term` that evaluated the writes. With a
+/// barrier of another leader, an old finding would look current.
 pub(super) fn after_barrier(consensus: &ConsensusNode, term: u64, waiting: Vec<Unconfirmed>) {
     if waiting.is_empty() {
         return;
@@ -123,7 +123,7 @@ pub(super) fn after_barrier(consensus: &ConsensusNode, term: u64, waiting: Vec<U
     });
 }
 
-/// Responds to the writes of a committed frame of refusals. The commit also proves that this node led when it judged them.
+/// Responds to the writes of a committed frame of refusals. The commit also proves that this node led when it evaluated them.
 pub(super) fn refuse_for_good(refused: Vec<Unconfirmed>) {
     for Unconfirmed { unit, finding } in refused {
         match finding {

@@ -182,11 +182,11 @@ impl Unit {
             _ => return Ok(Some(Err(AppendError::IdempotencyMismatch))),
         }
         if remembered.count == 0 {
-            // Judged again at the same tree size: the answer is the same.
+            // Evaluated again at the same tree size: the answer is the same.
             let size = remembered.first.tree_size();
             let version = |at: usize| store.latest(&self.operations[at].key, size);
-            let judged = judge_conditions(self, |at| Ok((newest(version(at)?), None)))?;
-            return Ok(judged.err().map(|(error, _)| Err(error)));
+            let evaluated = evaluate_conditions(self, |at| Ok((newest(version(at)?), None)))?;
+            return Ok(evaluated.err().map(|(error, _)| Err(error)));
         }
         let mut leaf_hashes = Vec::new();
         store.read(0, remembered.first.get(), usize::from(remembered.count), &mut leaf_hashes)?;
@@ -201,7 +201,7 @@ impl Unit {
 
 /// The versions that the leaves name as those before; or the first failed condition, and the frame in flight it rests
 /// on.
-pub(super) fn judge_conditions(
+pub(super) fn evaluate_conditions(
     unit: &Unit,
     current_version: impl Fn(usize) -> io::Result<(Newest, Option<u64>)>,
 ) -> io::Result<Result<Prevs, (AppendError, Option<u64>)>> {

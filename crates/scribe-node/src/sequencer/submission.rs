@@ -317,12 +317,12 @@ impl Collector {
 }
 
 impl Unit {
-    /// Whether it changes how later writes are judged. Such a unit is admitted also while queue or disk are full.
+    /// Whether it changes how later writes are evaluated. Such a unit is admitted also while queue or disk are full.
     pub(crate) fn changes_rules(&self) -> bool {
         self.if_epoch.is_some() || !self.erasures.is_empty()
     }
 
-    /// Tells the later writes of its call now: they are judged before this refusal is confirmed.
+    /// Tells the later writes of its call now: they are evaluated before this refusal is confirmed.
     pub(super) fn note_refusal(&self, error: &AppendError) {
         for reply in &self.replies {
             if let Reply::Slot { collector, slot } = reply {
@@ -498,7 +498,7 @@ impl Preparer {
                     (key, *condition, Content::Check)
                 }
             };
-            // Conditions are judged by the state before the transaction, which an earlier operation would change.
+            // Conditions are evaluated by the state before the transaction, which an earlier operation would change.
             let is_conditional = condition != Condition::None;
             if keys.insert(key, is_conditional).is_some_and(|earlier| earlier || is_conditional) {
                 return Err(invalid(

@@ -106,7 +106,7 @@ impl Pattern {
     }
 }
 
-/// The first place at which a nonempty `part` may begin, judging by its first and its last byte. A word is sought in whole
+/// The first place at which a nonempty `part` may begin, going by its first and its last byte. A word is sought in whole
 /// events, so this tests 16 places at once, in a form that the compiler vectorizes.
 fn find_start(text: &[u8], part: &[u8], ignores_case: bool) -> Option<usize> {
     const WIDTH: usize = 16;

@@ -78,7 +78,8 @@ impl Query {
         })
     }
 
-    /// The first actor of a version that contains a name of the filter as a part; see [`Judged`](super::Judged).
+    /// The first actor of a version that contains a name of the filter as a part; see
+    /// [`EvaluatedVersion`](super::EvaluatedVersion).
     pub fn longer_actor(&self, version: &Version<'_>) -> Option<String> {
         let who = Field::Role(Role::Who);
         let has_name = |actor: &String| {

@@ -516,7 +516,7 @@ impl<'a> Source<'a> {
                 let found = self.compare(number, file)?;
                 let reach =
                     |found: &Comparison| (found.equal + found.uncompared(), !found.is_shorter);
-                match self.judge(number, file, &found, listing) {
+                match self.evaluate(number, file, &found, listing) {
                     Verdict::Same
                         if reach(&found) >= (events, true) && found.end.cursor().bytes >= bytes =>
                     {
@@ -607,7 +607,7 @@ impl<'a> Source<'a> {
             && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         number: Number,
         file: &SurveyedFile,

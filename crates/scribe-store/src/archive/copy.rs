@@ -142,7 +142,7 @@ async fn copy_whole(
     to: &Bucket,
     progress: &mut impl FnMut(Stage, u64, u64),
 ) -> Result<(Copied, Box<Seen>), CopyError> {
-    let start = |judge| Seen::new(owner.cluster_id, judge);
+    let start = |known_orders| Seen::new(owner.cluster_id, known_orders);
     let checked =
         survey(from, start(None), Vec::new(), |done, total| progress(Stage::Check, done, total));
     let (mut pieces, mut first) = checked.await?;
@@ -186,7 +186,9 @@ async fn copy_rest(
     }
     let next = note.last.number + 1;
     let bytes = listed.bytes_from(0) - listed.bytes_from(next);
-    let start = |judge| Seen::new(owner.cluster_id, judge).after(&note.last, &note.tree, bytes);
+    let start = |known_orders| {
+        Seen::new(owner.cluster_id, known_orders).after(&note.last, &note.tree, bytes)
+    };
     let checked =
         survey(from, start(None), Vec::new(), |done, total| progress(Stage::Check, done, total));
     let (pieces, first) = checked.await?;

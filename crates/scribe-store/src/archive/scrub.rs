@@ -46,7 +46,7 @@ impl Store {
             &edge,
             |placed| {
                 has_strays = has_strays || may_have_strays(&placed.frame, placed.tree_size);
-                view.judge_marks(placed)?;
+                view.check_marks(placed)?;
                 expect_erased(self, placed, done)
             },
         )?;

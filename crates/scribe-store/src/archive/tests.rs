@@ -415,9 +415,9 @@ async fn archive_is_one_history_and_holds_what_was_called_archived() {
     let worlds = std::env::var("SCRIBE_ARCHIVE_WORLDS").ok().and_then(|text| text.parse().ok());
     let worlds = futures::stream::iter(0..worlds.unwrap_or(scaled(40, 300)));
     // A real store takes its time for each request.
-    let judged = worlds.map(async |seed| (seed, world(seed, false).await)).buffer_unordered(8);
-    let judged: Vec<_> = judged.collect().await;
-    let wrong: Vec<_> = judged.iter().filter(|(_, wrong)| wrong.is_some()).collect();
+    let checked = worlds.map(async |seed| (seed, world(seed, false).await)).buffer_unordered(8);
+    let checked: Vec<_> = checked.collect().await;
+    let wrong: Vec<_> = checked.iter().filter(|(_, wrong)| wrong.is_some()).collect();
     assert!(wrong.is_empty(), "{wrong:?}");
 }
 
@@ -506,14 +506,14 @@ async fn checkpoint_that_the_store_refuses_is_not_taken_for_sent() {
     }
 }
 
-/// The judge of the worlds would notice a store that replaces objects: the reason for [`Bucket::claim`].
+/// The checker of the worlds would notice a store that replaces objects: the reason for [`Bucket::claim`].
 #[tokio::test]
 async fn store_that_ignores_conditions_mixes_histories() {
     let mut wrong = 0;
     for seed in 0..100 {
-        // The judge may stop at the first piece that cannot be there.
-        let judged = tokio::spawn(world(seed, true)).await;
-        wrong += u32::from(!matches!(judged, Ok(None)));
+        // The checker may stop at the first piece that cannot be there.
+        let checked = tokio::spawn(world(seed, true)).await;
+        wrong += u32::from(!matches!(checked, Ok(None)));
     }
     assert!(wrong > 10, "{wrong} of 100 worlds are wrong");
 

@@ -1,6 +1,6 @@
 //! Reads an archive from its start, and checks each piece on the way.
 //!
-//! An erase entry comes after the values that it covers. So a first walk collects the erasures, and a second one judges
+//! An erase entry comes after the values that it covers. So a first walk collects the erasures, and a second one checks
 //! marks and values by them.
 
 use std::collections::BTreeMap;
@@ -102,14 +102,14 @@ pub(super) struct Seen {
     pub(super) footers: Vec<SealedSegment>,
     /// The tree at the last footer.
     pub(super) sealed_tree: Frontier,
-    /// Whether the walk has left out the first segments. It cannot judge an erasure then, and ends at one.
+    /// Whether the walk has left out the first segments. It cannot check an erasure then, and ends at one.
     is_partial: bool,
     /// A done entry that such a walk has met. It may be a sweep, which takes effect when its segment is sealed.
     possible_sweep: Option<LeafIndex>,
     /// Whether a value or a fingerprint is gone.
     pub(super) has_marks: bool,
     /// Of a second walk.
-    judge: Option<Arc<Orders>>,
+    known_orders: Option<Arc<Orders>>,
     pub(super) values: ErasedValues,
     /// Of the segment that is read.
     body: BulkHasher,
@@ -117,8 +117,8 @@ pub(super) struct Seen {
 }
 
 impl Seen {
-    /// The start of a first walk; with `judge`, of a second one.
-    pub(super) fn new(cluster_id: [u8; 16], judge: Option<Arc<Orders>>) -> Box<Self> {
+    /// The start of a first walk; with `known_orders`, of a second one.
+    pub(super) fn new(cluster_id: [u8; 16], known_orders: Option<Arc<Orders>>) -> Box<Self> {
         Box::new(Self {
             cursor: Cursor::behind(None, cluster_id),
             tree: TreeBuilder::new(),
@@ -130,7 +130,7 @@ impl Seen {
             is_partial: false,
             possible_sweep: None,
             has_marks: false,
-            judge,
+            known_orders,
             values: ErasedValues::default(),
             body: BulkHasher::default(),
             is_filtered: false,
@@ -179,7 +179,7 @@ impl Seen {
         if !(has_hash || is_filtered) || self.tree.root() != footer.footer.end_root {
             return Err("the segment's hash or root is not the one in its footer".to_owned());
         }
-        if self.judge.is_none() {
+        if self.known_orders.is_none() {
             self.sealed_tree.clone_from(self.tree.frontier());
             self.footers.push(SealedSegment { sparse: Arc::from([]), ..footer.clone() });
             let FullFilter { size, shared_below, swept_ms, .. } =
@@ -198,7 +198,7 @@ impl Seen {
         if frame.count == 0 || !frame.takes_leaves(size) {
             return Ok(());
         }
-        if self.judge.is_some() {
+        if self.known_orders.is_some() {
             check_records(frame, size, |_, _| Ok(()))?;
         }
         let batch = Batch::parse(frame.count as usize, frame.public.clone(), frame.private.clone());
@@ -217,7 +217,7 @@ impl Seen {
                     }
                     _ => {}
                 },
-                Ok(leaf) if self.judge.is_none() => self.orders.erasures.fold(index, &leaf),
+                Ok(leaf) if self.known_orders.is_none() => self.orders.erasures.fold(index, &leaf),
                 _ => {}
             }
             self.tree.append(leaf_hash(bytes), |_, _| {});
@@ -236,8 +236,8 @@ impl Seen {
         has_value: bool,
     ) -> Result<(), String> {
         self.has_marks |= !has_value;
-        let Some(judge) = &self.judge else { return Ok(()) };
-        match (judge.erasures.erased_by(key, index), has_value) {
+        let Some(known_orders) = &self.known_orders else { return Ok(()) };
+        match (known_orders.erasures.erased_by(key, index), has_value) {
             (None, true) => {}
             (None, false) => {
                 return Err(format!(
@@ -246,7 +246,8 @@ impl Seen {
             }
             (Some(_), false) => self.values.gone += 1,
             (Some(erased_by), true) => {
-                self.values.add_remaining(LeftValue { index, erased_by, piece }, &judge.erasures);
+                self.values
+                    .add_remaining(LeftValue { index, erased_by, piece }, &known_orders.erasures);
             }
         }
         Ok(())

@@ -44,7 +44,7 @@ pub const REFUSALS_TERM: u64 = 0;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IdempotencyDigest {
     /// First operation of the write within its frame. In a frame of refusals: leaves between the tree the write was
-    /// judged by and the frame.
+    /// evaluated against and the frame.
     pub first: u16,
     /// Operations (leaves) of the write; 0 if it was refused.
     pub count: u16,

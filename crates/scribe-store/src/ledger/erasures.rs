@@ -5,11 +5,11 @@
 mod closed;
 pub mod compact;
 mod entries;
-mod judge;
 mod reach;
 mod retention;
 #[cfg(test)]
 mod tests;
+mod validation;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -21,8 +21,8 @@ use scribe_proof::leaf::Leaf;
 use self::closed::Closed;
 use self::entries::Entries;
 pub use self::entries::Logged;
-pub use self::judge::{Broken, Facts};
 use self::reach::Reach;
+pub use self::validation::{Broken, Facts};
 
 /// The entry that repeats a later erasure in a ledger of this size.
 /// Returns `None` if `later` erases nothing among the first `size` entries.

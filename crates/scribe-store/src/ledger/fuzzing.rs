@@ -68,7 +68,7 @@ pub fn erasure_entries(mut data: &[u8]) {
         let Ok(leaf) = Leaf::parse(bytes) else { continue };
         if let Ok(erasure) = Erasure::of_leaf(&leaf, index) {
             assert_eq!(erasure.to_body(), leaf.body, "a second encoding");
-            let _ = all.judge(
+            let _ = all.validate(
                 &erasure,
                 &Facts { author: leaf.author, now_ms: leaf.timestamp_ms, newest_ms: 0 },
             );

@@ -76,7 +76,7 @@ fn compress_if_worth_it(store: &Store, number: u32) -> io::Result<u64> {
         segment,
         Some(Compression::LOG),
         |frames| Ok(frames.next_frame()?.map(|placed| (placed, None))),
-        // Marks are not judged: a node that catches up gets them before their erase entry.
+        // Marks are not checked: a node that catches up gets them before their erase entry.
         |_| Ok(()),
     )?;
     Ok(segment.file_length)

@@ -88,7 +88,7 @@ impl Store {
                     segment,
                     compression,
                     |frames| inner.next_filtered(frames, below),
-                    |placed| inner.judge_marks(placed),
+                    |placed| inner.check_marks(placed),
                 );
                 return Ok((segment.file_length, replaced?));
             }

@@ -26,7 +26,7 @@ use super::segment::frame::{
     self, FRAME_VERSION, FrameHeader, FrameKind, HEADER_LENGTH, LogId, LogIndex, Vote,
 };
 use super::segment::reader::{Expected, Scanner};
-use super::segment::torn_end::judge_end;
+use super::segment::torn_end::classify_end;
 use super::view::index::{
     encode_remembered, encode_segment, encode_version, parse_remembered, parse_segment,
     parse_version, parse_version_key, version_key_into,
@@ -114,7 +114,7 @@ fn valid_frame(data: &[u8]) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// A segment file: its name, header, frames up to where they stop, how the end is judged, and the footer.
+/// A segment file: its name, header, frames up to where they stop, how the end is classified, and the footer.
 pub fn segment_file(data: &[u8]) {
     check_segment_file(data);
     let Some(mut valid) = data.get(SEGMENT_HEADER_LENGTH..).and_then(valid_frame) else {
@@ -167,9 +167,9 @@ fn check_segment_file(bytes: &[u8]) -> usize {
         expected = Expected::after(found.frame.log_id, found.chain);
     }
     for group in [256, limits::SYNC_GROUP_BYTES_MAX] {
-        let mut judge = || judge_end(&mut scanner, offset, expected, "bad", group);
-        let end = judge().expect("a disk without faults");
-        assert_eq!(end, judge().expect("a disk without faults"));
+        let mut classify = || classify_end(&mut scanner, offset, expected, "bad", group);
+        let end = classify().expect("a disk without faults");
+        assert_eq!(end, classify().expect("a disk without faults"));
     }
     let footer = read_footer(&disk, &Path::new(DIR).join("s"));
     if let Ok(Ok(sealed)) = footer {

@@ -21,8 +21,8 @@ use crate::world::disk::Open;
 pub(super) type Copied = (PlacedFrame, Option<Vec<u8>>);
 
 impl View {
-    /// Copies the frames that `next` gives, checks the copy, also by `judge`, and puts it in the file's place. Returns
-    /// `false` if the segment was evicted meanwhile.
+    /// Copies the frames that `next` gives, checks the copy, also by `check_frame`, and puts it in the file's place.
+    /// Returns `false` if the segment was evicted meanwhile.
     ///
     /// # Errors
     /// Kind `InvalidData` if the segment is damaged; it is queued for its repair. Kind `StorageFull` if the copy does not fit.
@@ -31,7 +31,7 @@ impl View {
         segment: &SealedSegment,
         compression: Option<Compression>,
         next: impl Fn(&mut Frames<'_>) -> Result<Option<Copied>, CheckError>,
-        judge: impl Fn(&PlacedFrame) -> Result<(), CheckError>,
+        check_frame: impl Fn(&PlacedFrame) -> Result<(), CheckError>,
     ) -> io::Result<bool> {
         self.remove_copy()?;
         let (free, needed) = (self.log.free_bytes(), self.log.stored_length(segment));
@@ -43,7 +43,7 @@ impl View {
             );
             return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
         }
-        let copied = self.write_copy(segment, compression, next, judge);
+        let copied = self.write_copy(segment, compression, next, check_frame);
         if let Err(CheckError::Damage(_)) = &copied {
             self.log.suspects().add(segment.number);
         }
@@ -58,7 +58,7 @@ impl View {
         segment: &SealedSegment,
         compression: Option<Compression>,
         next: impl Fn(&mut Frames<'_>) -> Result<Option<Copied>, CheckError>,
-        judge: impl Fn(&PlacedFrame) -> Result<(), CheckError>,
+        check_frame: impl Fn(&PlacedFrame) -> Result<(), CheckError>,
     ) -> Result<SealedSegment, CheckError> {
         let (sealed, name) = (self.log.sealed_records(), Path::new(ERASING_NAME));
         let (previous, path) = (segment.before(&sealed), self.directory.join(name));
@@ -78,7 +78,7 @@ impl View {
         file.drop_cache();
         let file = plain(file, name, None)?;
         let (frames, edge) = (Frames::of(&file, segment, name), || self.tree.edge_of(segment));
-        let whole = check_frames(frames, segment, previous, &edge, judge)?;
+        let whole = check_frames(frames, segment, previous, &edge, check_frame)?;
         check_footer(&file, &whole, name)?;
         Ok(whole)
     }

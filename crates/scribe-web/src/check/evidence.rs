@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     /// Reads a file as the page does.
-    fn judge<'a>(policy: &str, pieces: impl Iterator<Item = &'a [u8]>, key: Option<&str>) -> Value {
+    fn check<'a>(policy: &str, pieces: impl Iterator<Item = &'a [u8]>, key: Option<&str>) -> Value {
         let mut session = Session::default();
         put(&mut session, Input::Trust, policy.as_bytes());
         session.read_trust();
@@ -312,15 +312,15 @@ mod tests {
         serde_json::from_value(file["cases"].take()).unwrap()
     }
 
-    fn judge_case(case: &Value, piece_length: usize, key: Option<&str>) -> Value {
+    fn check_case(case: &Value, piece_length: usize, key: Option<&str>) -> Value {
         let pieces = case["evidence"].as_str().unwrap().as_bytes().chunks(piece_length);
-        judge(case["policy"].as_str().unwrap(), pieces, key)
+        check(case["policy"].as_str().unwrap(), pieces, key)
     }
 
     #[test]
     fn vectors_get_their_verdict_in_pieces_of_any_length() {
         for (case, piece_length) in cases().iter().zip([7, 500, 1 << 20].into_iter().cycle()) {
-            let (found, name) = (judge_case(case, piece_length, None), &case["name"]);
+            let (found, name) = (check_case(case, piece_length, None), &case["name"]);
             assert_eq!(found["ok"], case["valid"], "{name}: {found}");
             let Some(results) = case["results"].as_array() else {
                 let expected = json!([case["step"], case["needs_newer_version"], null]);
@@ -362,10 +362,10 @@ mod tests {
         let cases = cases();
         let named = |name: &str| cases.iter().find(|case| case["name"] == name).unwrap();
         for name in ["find: all versions", "list: keys"] {
-            assert!(judge_case(named(name), 500, Some("log/"))["time_ms"].is_string());
-            assert_eq!(judge_case(named(name), 500, Some("log"))["step"], "key");
+            assert!(check_case(named(name), 500, Some("log/"))["time_ms"].is_string());
+            assert_eq!(check_case(named(name), 500, Some("log"))["step"], "key");
         }
-        let early = judge_case(named("list: as of an earlier size"), 500, None);
+        let early = check_case(named("list: as of an earlier size"), 500, None);
         assert_eq!(json!([early["at"], early["time_ms"]]), json!(["20", null]));
     }
 
@@ -393,7 +393,7 @@ mod tests {
     #[test]
     fn a_line_without_an_end_is_refused_at_the_limit() {
         let (piece, policy) = (vec![b' '; 1 << 20], cases()[0]["policy"].take());
-        let found = judge(policy.as_str().unwrap(), std::iter::repeat_n(&piece[..], 49), None);
+        let found = check(policy.as_str().unwrap(), std::iter::repeat_n(&piece[..], 49), None);
         assert_eq!(found["error"], "line 1: it is longer than 48 MiB");
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn answer(session: &Session) -> Value {
 }
 
 /// Does all that the page does with its inputs. `Err` holds the step and the error.
-fn judge(
+fn check(
     receipt: &[u8],
     trust: &str,
     key: Option<&[u8]>,
@@ -105,9 +105,9 @@ fn vectors_hold() {
         let receipt = case["receipt"].as_str().unwrap().as_bytes();
         let policy = case["policy"].as_str().unwrap();
         let (key, value) = (bytes(&case["key"]), bytes(&case["value"]));
-        let judged = judge(receipt, policy, key.as_deref(), value.as_deref());
-        assert_eq!(judged.is_ok(), case["valid"], "{}: {judged:?}", case["name"]);
-        match judged {
+        let checked = check(receipt, policy, key.as_deref(), value.as_deref());
+        assert_eq!(checked.is_ok(), case["valid"], "{}: {checked:?}", case["name"]);
+        match checked {
             Ok(answer) => assert_eq!(answer["entry"]["index"], case["index"].to_string()),
             Err((step, error)) => {
                 assert!(!step.is_empty());
@@ -166,8 +166,8 @@ fn only_a_ledger_key_may_replace_a_policy() {
         line.split(' ').nth(at).unwrap().to_owned()
     };
     let (ledger, node) = (word(0, 1), word(1, 2));
-    assert!(judge(receipt, &format!("  {ledger}\n"), None, Some(b"hello")).is_ok());
-    let refused = |trust: &str| judge(receipt, trust, None, None).unwrap_err();
+    assert!(check(receipt, &format!("  {ledger}\n"), None, Some(b"hello")).is_ok());
+    let refused = |trust: &str| check(receipt, trust, None, None).unwrap_err();
     // A node's key is not the ledger's.
     assert_eq!(refused(&node).0, "trust");
     assert_eq!(refused("").0, "trust");
@@ -222,7 +222,7 @@ fn long_and_malformed_inputs_are_refused() {
     let cases = cases();
     let policy = cases[0]["policy"].as_str().unwrap();
     for garbage in [&b""[..], b"\xff\xfe", b"hello", b"\n\n\n", &[0; 70_000]] {
-        assert_eq!(judge(garbage, policy, None, None).unwrap_err().0, "receipt");
+        assert_eq!(check(garbage, policy, None, None).unwrap_err().0, "receipt");
     }
 }
 
@@ -233,9 +233,9 @@ fn receipt_with_any_changed_byte_is_refused() {
     for at in 0..receipt.len() {
         let mut changed = receipt.to_vec();
         changed[at] ^= 1;
-        let judged = judge(&changed, &policy, Some(b"greeting"), Some(b"hello"));
+        let checked = check(&changed, &policy, Some(b"greeting"), Some(b"hello"));
         // A changed name or key id makes a signature unknown. Two cosignatures are needed, and there are only two.
-        assert!(judged.is_err(), "byte {at} is {:?}", char::from(receipt[at]));
+        assert!(checked.is_err(), "byte {at} is {:?}", char::from(receipt[at]));
     }
 }
 
@@ -245,15 +245,15 @@ fn changes_by_editors_are_undone_or_named() {
     let (receipt, policy) = (&cases[0]["receipt"], &cases[0]["policy"]);
     let (receipt, policy) = (receipt.as_str().unwrap(), policy.as_str().unwrap());
     for text in [&receipt.replace('\n', "\r\n"), &format!("{receipt}\n"), receipt.trim_end()] {
-        assert!(judge(text.as_bytes(), policy, None, None).is_ok(), "{text:?}");
+        assert!(check(text.as_bytes(), policy, None, None).is_ok(), "{text:?}");
     }
     let quoted = format!("> {}", receipt.replace('\n', "\n> "));
-    let (step, error) = judge(quoted.as_bytes(), policy, None, None).unwrap_err();
+    let (step, error) = check(quoted.as_bytes(), policy, None, None).unwrap_err();
     assert!(step == "receipt" && error.contains("quoted lines"), "{error}");
 }
 
 #[test]
-fn answers_are_judged_as_the_vectors_say() {
+fn answers_are_checked_as_the_vectors_say() {
     for case in read_cases("answer.json") {
         let text = |name: &str| case[name].as_str().unwrap_or_default();
         let name = text("name");
@@ -269,7 +269,7 @@ fn answers_are_judged_as_the_vectors_say() {
         let is_plain = text("claim") != "list" && case["system"] == false;
         let (key, value) = (bytes("key").filter(|_| is_plain), bytes("value"));
         let found =
-            judge(text("answer").as_bytes(), text("policy"), key.as_deref(), value.as_deref());
+            check(text("answer").as_bytes(), text("policy"), key.as_deref(), value.as_deref());
         match (found, case["valid"].as_bool().unwrap()) {
             (Ok(found), true) => {
                 let said = found["answer"]["versions"].as_array().unwrap().iter();

@@ -142,7 +142,7 @@ impl<'a> Attack<'a> {
     }
 
     /// Audits the changed directory. The audit must name the file, or the change must be an exception.
-    fn judge(&mut self, name: &str, change: Change, what: &str, zeros_only: bool) {
+    fn check(&mut self, name: &str, change: Change, what: &str, zeros_only: bool) {
         match (self.audit)(self.kept) {
             Err(error) => {
                 assert!(
@@ -174,7 +174,7 @@ impl<'a> Attack<'a> {
         let mut byte = [0];
         file.read_exact_at(&mut byte, offset).unwrap();
         file.write_all_at(&[byte[0] ^ mask], offset).unwrap();
-        self.judge(name, Change::Flip, &format!("flip {mask:#04x} at {offset}"), false);
+        self.check(name, Change::Flip, &format!("flip {mask:#04x} at {offset}"), false);
         file.write_all_at(&byte, offset).unwrap();
     }
 
@@ -225,16 +225,16 @@ impl<'a> Attack<'a> {
                 if length < bytes.len() {
                     fs::write(&path, &bytes[..length]).unwrap();
                     let zeros = bytes[length..].iter().all(|byte| *byte == 0);
-                    self.judge(name, Change::Truncate, &format!("cut to {length} bytes"), zeros);
+                    self.check(name, Change::Truncate, &format!("cut to {length} bytes"), zeros);
                 }
             }
             for more in [&b"x"[..], &[0; 8]] {
                 fs::write(&path, [&bytes, more].concat()).unwrap();
                 let zeros = more[0] == 0;
-                self.judge(name, Change::Append, &format!("{more:02x?} appended"), zeros);
+                self.check(name, Change::Append, &format!("{more:02x?} appended"), zeros);
             }
             fs::remove_file(&path).unwrap();
-            self.judge(name, Change::Delete, "deletion", false);
+            self.check(name, Change::Delete, "deletion", false);
             fs::write(&path, &bytes).unwrap();
         }
         for pair in all.windows(2).step_by(scaled(4, 1)) {
@@ -246,7 +246,7 @@ impl<'a> Attack<'a> {
             // Both files are wrong now. The finding names one of them.
             match (self.audit)(self.kept) {
                 Err(error) if names(&error, &pair[1]) => self.noticed += 1,
-                _ => self.judge(&pair[0], Change::Swap, &format!("swap with {}", pair[1]), false),
+                _ => self.check(&pair[0], Change::Swap, &format!("swap with {}", pair[1]), false),
             }
             swap(&a, &b);
         }

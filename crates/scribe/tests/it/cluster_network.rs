@@ -250,8 +250,8 @@ impl Run {
             .await;
         }
         let healed = self.heal();
-        self.judge_minority(minority, at, healed);
-        self.judge_majority(&majority, resumed, healed);
+        self.check_minority(minority, at, healed);
+        self.check_majority(&majority, resumed, healed);
         self.served_through(&self.nodes(), healed, "healed").await;
     }
 
@@ -285,7 +285,7 @@ impl Run {
     }
 
     /// Checks that the minority refused every operation, in time and with the right code.
-    fn judge_minority(&self, minority: u64, at: u64, healed: u64) {
+    fn check_minority(&self, minority: u64, at: u64, healed: u64) {
         let mut refusals: BTreeMap<String, usize> = BTreeMap::new();
         let mut longest = Duration::ZERO;
         for record in self.recorder.records().iter() {
@@ -316,7 +316,7 @@ impl Run {
     }
 
     /// Checks that the majority never paused for longer than an election.
-    fn judge_majority(&self, majority: &[u64], from: u64, until: u64) {
+    fn check_majority(&self, majority: &[u64], from: u64, until: u64) {
         for node in majority {
             let longest = self.longest_pause(&[*node], from, until);
             assert!(longest < SERVED_WITHIN, "node {node} paused for {longest:?}");

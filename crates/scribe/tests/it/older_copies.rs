@@ -75,7 +75,7 @@ async fn assert_is_halted(ledger: &mut TestLedger, words: &[&str]) {
     assert_eq!(LastSigned::load(&ledger.options.key_dir).unwrap(), signed);
 }
 
-/// The second write comes after the node has had time to judge a source that disagrees.
+/// The second write comes after the node has had time to check a source that disagrees.
 async fn assert_takes_writes(node: &Node) {
     publish(node, "other").await;
     // No event marks a halt that does not happen.

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::ledger::SMALL_SEGMENT_BYTES;
 use super::restore::restored;
-use crate::judge::hash;
+use crate::checker::hash;
 use crate::life::{Done, Life, Ran, last_words, refused};
 use crate::node::Role;
 use crate::states::State;

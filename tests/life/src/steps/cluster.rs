@@ -39,7 +39,7 @@ fn join(life: &mut Life<'_>, member: usize, learner: bool) -> Done<usize> {
     life.until("a node that joins catches up", |life| {
         life.ask_as_strangers_early(n);
         if life.store.is_whole() {
-            life.judge_disk(n, "a join");
+            life.check_disk(n, "a join");
         }
         let size =
             life.nodes[n].get("/v1/ledger").json().map(|ledger| ledger["tree_size"].as_u64());
@@ -49,7 +49,7 @@ fn join(life: &mut Life<'_>, member: usize, learner: bool) -> Done<usize> {
         }))
     })?;
     if life.store.is_whole() {
-        life.judge_disk(n, "a join");
+        life.check_disk(n, "a join");
     }
     if let Some(refusal) = life.outcome_of_start(n)? {
         return Err(refused("serve", &refusal).into());

@@ -23,7 +23,7 @@ impl Life<'_> {
     }
 
     /// What comes after each step. It waits for *done* if nothing holds it up, and searches the files.
-    pub fn judge_erasures(&mut self) -> Done {
+    pub fn check_erasures(&mut self) -> Done {
         let running = self.running();
         let Some(&n) = running.first().filter(|_| self.secrets.are_pending()) else {
             let is_cheap = self.segment_bytes == SMALL_SEGMENT_BYTES;
@@ -62,7 +62,7 @@ impl Life<'_> {
         self.settle()?;
         self.search_everywhere()?;
         self.compare_segments()?;
-        self.judge(true)?;
+        self.check(true)?;
         match with_receipt.filter(|_| self.store.is_whole()) {
             Some(at) => self.verify_old_receipt(n, at),
             None => Ok(()),
@@ -244,7 +244,7 @@ pub fn too_early(life: &mut Life<'_>) -> Done {
         life.note(Err(Rule::Honest
             .breach("`erase` does not name the member that is too old", last_words(&ran.said))));
     }
-    life.judge(true)
+    life.check(true)
 }
 
 /// Nothing is erased under a hold, also after a restart. Then the hold ends.
@@ -264,7 +264,7 @@ pub fn hold(life: &mut Life<'_>) -> Done {
         }
         Ok(if ran.said.contains("hold") { Ok(()) } else { Err(last_words(&ran.said)) })
     })?;
-    life.judge(true)?;
+    life.check(true)?;
     // A command that was repeated has added two.
     life.until("all holds have ended", |life| {
         let Ok(list) = life.nodes[n].get(holds).json() else {
@@ -296,12 +296,12 @@ pub fn again(life: &mut Life<'_>) -> Done {
 pub fn old_copy(life: &mut Life<'_>) -> Done {
     life.healed |= !life.store.is_whole();
     life.make_store_whole()?;
-    life.judge_erasures()?;
+    life.check_erasures()?;
     let person = life.person_with(|secret| secret.key.ends_with("/name"))?;
     life.settle()?;
     let old = life.objects("log/")?;
     life.erase_person(person)?;
-    life.judge_erasures()?;
+    life.check_erasures()?;
     if life.secrets.are_pending() {
         return Ok(());
     }

@@ -8,8 +8,8 @@ use scribe_proof::Hash;
 use serde_json::json;
 
 use super::cluster::{replace, start_member};
+use crate::checker::hash;
 use crate::http::Message;
-use crate::judge::hash;
 use crate::life::{Done, Life, Look, last_words};
 use crate::node::{Node, Role};
 use crate::states::State;
@@ -39,7 +39,7 @@ impl Life<'_> {
         events.map(|event| (event.index, event.text.clone())).collect()
     }
 
-    fn judge_results(
+    fn check_results(
         &mut self,
         what: &str,
         mut found: Vec<(u64, String)>,
@@ -234,7 +234,7 @@ fn ask_everywhere(life: &mut Life<'_>, what: &str, of_user: impl Fn(usize) -> St
         }
         let Ok((results, own_size)) = found else { continue };
         let expected = life.events_of(user, day, if is_copy { own_size } else { size });
-        life.judge_results(what, results, &expected);
+        life.check_results(what, results, &expected);
     }
     Ok(())
 }
@@ -255,7 +255,7 @@ pub fn evidence(life: &mut Life<'_>) -> Done {
     let newest =
         (0..2).flat_map(|user| life.events_of(user, 0, size)).map(|(index, _)| index).max();
     expected.retain(|(index, _)| all || Some(*index) == newest);
-    life.judge_results("an evidence file", found, &expected);
+    life.check_results("an evidence file", found, &expected);
     Ok(())
 }
 
@@ -268,7 +268,7 @@ pub fn signed_result(life: &mut Life<'_>) -> Done {
     let line = format!("query {STREAM} {filter} --out evidence");
     let found = hand_over(life, n, &line, &format!("--prefix {STREAM} --query {filter}"))?;
     let expected = life.events_of(user, day, size);
-    life.judge_results("a signed result", found, &expected);
+    life.check_results("a signed result", found, &expected);
     Ok(())
 }
 

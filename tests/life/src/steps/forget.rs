@@ -34,7 +34,7 @@ pub fn person(life: &mut Life<'_>) -> Done {
         life.order("erasure guard --delay 1ms")?;
     }
     order.run(life, Some(&held))?;
-    life.judge(true)?;
+    life.check(true)?;
     life.until("the guard ends", |life| {
         let n = life.any_running();
         let list = life.nodes[n].get("/v1/erasures?action=guard&limit=1000").json();
@@ -70,7 +70,7 @@ impl ForgetOrder {
         maybe_crash(life, &forget)?;
         if self.is_guarded {
             // Requests erase nothing.
-            life.judge(true)?;
+            life.check(true)?;
             maybe_crash(life, &confirm)?;
         }
         let n = life.any_running();

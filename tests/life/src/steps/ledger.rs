@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use scribe_oracle::Rule;
 
 use super::cluster::{replace, start_member};
-use super::transfer::judge_export;
+use super::transfer::check_export;
 use crate::http::Message;
 use crate::life::{Done, Life, last_words};
 use crate::node::Role;
@@ -65,7 +65,7 @@ pub fn audit(life: &mut Life<'_>) -> Done {
     }
     life.tell("== the audit");
     life.make_store_whole()?;
-    life.judge_erasures()?;
+    life.check_erasures()?;
     let n = life.any_running();
     life.put(n, 10, "published")?;
     let key = life.ledger_key(n)?;
@@ -119,7 +119,7 @@ pub fn read(life: &mut Life<'_>) -> Done {
         let n = life.any_running();
         let _ = life.read(n, *index, key)?;
     }
-    life.judge(true)
+    life.check(true)
 }
 
 /// Admits a principal, which closes the ledger. Returns its name and its token.
@@ -233,7 +233,7 @@ pub fn check_stopped(life: &mut Life<'_>) -> Done {
     }
     if life.nodes[n].flags.is_empty() {
         life.must(n, "export --out ../export.ndjson --data-dir data --key-dir keys")?;
-        judge_export(life)?;
+        check_export(life)?;
     }
     life.start(&[n])
 }

@@ -94,8 +94,8 @@ impl Lawsuit {
         life.settle()
     }
 
-    /// Judges the ledger that came back, and ends the lawsuit.
-    fn judge(self, life: &mut Life<'_>, way: &str) -> Done {
+    /// Checks the ledger that came back, and ends the lawsuit.
+    fn check(self, life: &mut Life<'_>, way: &str) -> Done {
         let prefix = &self.prefix;
         life.until("the operator lets retention go on", |life| {
             let is_pause = |hold: &Value| {
@@ -171,7 +171,7 @@ pub fn hold_after_export(life: &mut Life<'_>) -> Done {
     if way == 2 {
         life.order(&format!("erase --again {list} --yes"))?;
     }
-    lawsuit.judge(life, name)
+    lawsuit.check(life, name)
 }
 
 /// The ledger is restored to a point before a hold.
@@ -181,7 +181,7 @@ pub fn hold_after_point(life: &mut Life<'_>) -> Done {
     let size = life.observe_current(n)?;
     lawsuit.go_on(life)?;
     back_to(life, size)?;
-    lawsuit.judge(life, "`restore --at`")
+    lawsuit.check(life, "`restore --at`")
 }
 
 /// The whole store goes back to a state before an erasure. The next *done* speaks for that erasure, too.
@@ -191,7 +191,7 @@ pub fn archive_goes_back(life: &mut Life<'_>) -> Done {
         return Ok(());
     }
     life.heal()?;
-    life.judge_erasures()?;
+    life.check_erasures()?;
     let person = life.person_with(|secret| secret.key.ends_with("/name"))?;
     life.settle()?;
     let voters = life.running();
@@ -201,7 +201,7 @@ pub fn archive_goes_back(life: &mut Life<'_>) -> Done {
     let old = life.objects("")?;
     life.start(&voters)?;
     life.erase_person(person)?;
-    life.judge_erasures()?;
+    life.check_erasures()?;
     life.stop(&voters)?;
     life.tell("the store goes back to its state before the erasure");
     let objects = life.store.objects();
@@ -246,7 +246,7 @@ pub fn flip_bit(life: &mut Life<'_>) -> Done {
         life.note(Err(Rule::Honest.breach("a read does not call a lost value lost", read.text())));
     }
     life.erase_person(person)?;
-    life.judge_erasures()
+    life.check_erasures()
 }
 
 /// A principal erases about as many keys as its limit for writes allows. The response must be true, and a repetition finishes.

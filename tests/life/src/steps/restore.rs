@@ -99,7 +99,7 @@ fn fetch(life: &mut Life<'_>, n: usize, mut at: Option<u64>, trust: bool) -> Don
         if let Some((size, root)) = restored(&ran.out).filter(|_| ran.ok) {
             life.chronicle.reported("restore", size, root, least..=most)?;
             if at.is_none() {
-                life.judge_disk(n, "a restore");
+                life.check_disk(n, "a restore");
             }
             way.promised = size;
             way.advice = ran.out.split_once("next:").map(|(_, next)| next.to_owned());
@@ -209,7 +209,7 @@ pub fn go_on(life: &mut Life<'_>, n: usize, mut way: Way) -> Done {
     life.put(n, 10, "published")?;
     life.settle()?;
     life.back_up_keys(n)?;
-    life.judge(true)
+    life.check(true)
 }
 
 /// Lets the ledger continue in a directory that [`fetch`] has made.
@@ -305,7 +305,7 @@ pub fn beside(life: &mut Life<'_>) -> Done {
                 .ask(&Message::new("PUT /v1/keys/rival?wait=published").with_body("value"));
             let view = life.view(n)?;
             let ready = Rule::OneHistory.breach("a restored node is ready beside the old one", "");
-            let signed = life.judge_signatures(&view);
+            let signed = life.check_signatures(&view);
             life.note(signed.and(Err(ready)));
         }
     }

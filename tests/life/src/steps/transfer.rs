@@ -6,7 +6,7 @@ use scribe_oracle::Rule;
 use serde_json::Value;
 
 use super::restore::{Way, destroy_voters, go_on};
-use crate::judge::hash;
+use crate::checker::hash;
 use crate::life::{Done, Life};
 use crate::node::Role;
 use crate::secrets::Fate;
@@ -14,8 +14,8 @@ use crate::states::State;
 
 pub const IMPORT: &str = "import ../export.ndjson --data-dir data --key-dir keys";
 
-/// Judges the last line of the export that was just made. Returns its tree size.
-pub fn judge_export(life: &mut Life<'_>) -> Done<u64> {
+/// Checks the last line of the export that was just made. Returns its tree size.
+pub fn check_export(life: &mut Life<'_>) -> Done<u64> {
     let text = fs::read_to_string(life.dir.join("export.ndjson"))?;
     let erased = life.secrets.all.iter().filter(|secret| secret.fate != Fate::Kept);
     if let Some(marker) = erased.map(|secret| &secret.marker).find(|marker| text.contains(*marker))
@@ -45,7 +45,7 @@ pub fn make_export(life: &mut Life<'_>) -> Done<u64> {
         life.insist(n, line)?;
     }
     life.observe_current(n)?;
-    judge_export(life)
+    check_export(life)
 }
 
 pub fn export(life: &mut Life<'_>) -> Done {

@@ -139,8 +139,8 @@ pub fn table(counts: &BTreeMap<String, u64>) -> String {
     let mut text = format!("{:>8} {:>8}  form of request\n", "sent", "judged");
     for (name, sent) in counts {
         if let Some(form) = name.strip_prefix("sent ") {
-            let judged = counts.get(&format!("judged {form}")).unwrap_or(&0);
-            text += &format!("{sent:>8} {judged:>8}  {form}\n");
+            let checked = counts.get(&format!("judged {form}")).unwrap_or(&0);
+            text += &format!("{sent:>8} {checked:>8}  {form}\n");
         }
     }
     text

@@ -1,7 +1,7 @@
 //! The mix: each form of HTTP request that reads or writes entries, drawn at random and compared with the final ledger.
 //!
 //! A harness only moves bytes. It calls [`Mix::draw`] and [`Mix::send`], writes [`Request::to_bytes`] to a new
-//! connection, reads until that closes, and calls [`Mix::receive`]. In the end it calls [`Mix::judge`].
+//! connection, reads until that closes, and calls [`Mix::receive`]. In the end it calls [`Mix::check`].
 //!
 //! Each response shows that the ledger had reached some tree size. The largest such size of all responses before a
 //! request is its *floor*: a write must take effect at or after its floor, and a linearizable read must see it.
@@ -64,9 +64,9 @@ pub struct Sent {
 #[derive(Debug, Default)]
 pub struct Mix {
     memory: draw::Memory,
-    /// What is not judged yet, in the order of the responses.
+    /// What is not checked yet, in the order of the responses.
     received: Vec<(Sent, Response)>,
-    /// The floor after each judged response.
+    /// The floor after each checked response.
     floors: Vec<u64>,
     writes: writes::Writes,
     counts: BTreeMap<String, u64>,
@@ -98,16 +98,16 @@ impl Mix {
         next
     }
 
-    /// Tells the judge that a node has evicted these leaves, at some moment after it had this tree size.
+    /// Tells the checker that a node has evicted these leaves, at some moment after it had this tree size.
     pub fn note_eviction(&mut self, leaves: std::ops::Range<u64>, size: u64) {
         self.writes.evictions.push((leaves, size));
     }
 
-    /// Judges the responses since the last call. No request may be on its way, and `ledger` must have all entries.
+    /// Checks the responses since the last call. No request may be on its way, and `ledger` must have all entries.
     ///
     /// # Errors
     /// False responses, or an entry that no request explains.
-    pub fn judge(&mut self, ledger: &Ledger, key: &VerifierKey) -> Result<(), String> {
+    pub fn check(&mut self, ledger: &Ledger, key: &VerifierKey) -> Result<(), String> {
         // The first of each kind: one fault must not hide another.
         let mut found: BTreeMap<String, String> = BTreeMap::new();
         for (sent, response) in std::mem::take(&mut self.received) {
@@ -115,8 +115,8 @@ impl Mix {
             let request = &sent.request;
             let view = view::View { ledger, key, request, response: &response, floor };
             let shown = match request.is_write() {
-                false => view.judge_read(),
-                true => self.writes.judge(&view),
+                false => view.check_read(),
+                true => self.writes.check(&view),
             };
             let shown = shown.unwrap_or_else(|wrong| {
                 let kind = wrong.chars().take_while(|c| !c.is_ascii_digit()).collect();

@@ -11,7 +11,7 @@ use super::{FIELD, PREFIX, Verdict, require};
 
 impl View<'_> {
     /// `None` if the response states nothing about the ledger.
-    pub(super) fn judge_read(&self) -> Verdict<Option<u64>> {
+    pub(super) fn check_read(&self) -> Verdict<Option<u64>> {
         let (request, response) = (self.request, self.response);
         if response.has_failed() || (response.is_cut && !request.is_watch()) {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Each test gives the judge a true response, which must pass, and false ones, which must not.
+//! Each test gives the checker a true response, which must pass, and false ones, which must not.
 
 use scribe_proof::{LeafKind, SigningKey, sha256};
 use serde_json::{Value, json};
@@ -35,7 +35,7 @@ fn read(route: &'static str, arguments: &[(&'static str, Argument)]) -> Request 
 }
 
 /// The key gets `on` at 10 ms and `off` at 20 ms, both acknowledged. The exchanges follow, and add the `later` values.
-fn judge(later: &[&str], exchanges: &[Exchange]) -> Verdict {
+fn check(later: &[&str], exchanges: &[Exchange]) -> Verdict {
     let (mut mix, mut ledger) = (Mix::default(), Ledger::default());
     for value in ["on", "off"].iter().chain(later) {
         ledger.push(Row {
@@ -57,7 +57,7 @@ fn judge(later: &[&str], exchanges: &[Exchange]) -> Verdict {
         let sent = mix.send(request.clone(), "n1", 0);
         mix.receive(sent, Response::parse(response.as_bytes()), &mut |_| 0);
     }
-    mix.judge(&ledger, SigningKey::from_seed("ledger", &[1; 32]).unwrap().verifier_key())
+    mix.check(&ledger, SigningKey::from_seed("ledger", &[1; 32]).unwrap().verifier_key())
 }
 
 #[track_caller]
@@ -71,33 +71,33 @@ fn a_plain_put_replays_only_the_newest_version() {
     let replay = |value, index| {
         (put(2, value, Repeat::IfChanged), ok(json!({ "index": index, "replayed": true })))
     };
-    judge(&[], &[replay("off", 1)]).unwrap();
-    fails(judge(&[], &[replay("on", 0)]), "plain write is lost");
-    fails(judge(&[], &[replay("on", 1)]), "is not at index 1");
+    check(&[], &[replay("off", 1)]).unwrap();
+    fails(check(&[], &[replay("on", 0)]), "plain write is lost");
+    fails(check(&[], &[replay("on", 1)]), "is not at index 1");
     let again = (put(2, "off", Repeat::IfChanged), ok(json!({ "index": 2 })));
-    fails(judge(&["off"], &[again]), "repeats version 1");
+    fails(check(&["off"], &[again]), "repeats version 1");
 }
 
 #[test]
 fn a_refused_write_never_appears_and_a_retried_one_once() {
     let attempt = |response| (put(2, "x", Repeat::Never), response);
     let lost = [attempt(String::new()), attempt(refusal("unknown_outcome"))];
-    judge(&[], &lost).unwrap();
-    judge(&["x"], &lost).unwrap();
-    fails(judge(&["x", "x"], &lost), "entry 3 was refused, is there twice");
-    fails(judge(&["x"], &[attempt(refusal("unavailable"))]), "entry 2 was refused");
+    check(&[], &lost).unwrap();
+    check(&["x"], &lost).unwrap();
+    fails(check(&["x", "x"], &lost), "entry 3 was refused, is there twice");
+    fails(check(&["x"], &[attempt(refusal("unavailable"))]), "entry 2 was refused");
     fails(
-        judge(&["x", "x"], &[2, 3].map(|index| attempt(ok(json!({ "index": index }))))),
+        check(&["x", "x"], &[2, 3].map(|index| attempt(ok(json!({ "index": index }))))),
         "at 2 and at 3",
     );
-    fails(judge(&[], &[attempt(refusal("idempotency_mismatch"))]), "a valid write is refused");
+    fails(check(&[], &[attempt(refusal("idempotency_mismatch"))]), "a valid write is refused");
 }
 
 #[test]
 fn a_read_sees_the_state_that_it_asks_for() {
     let list = |arguments: &[(&'static str, Argument)], size: u64, index: u64| {
         let page = json!({ "keys": [{ "key": KEY, "index": index }], "tree_size": size });
-        judge(&[], &[(read("GET /v1/keys", arguments), ok(page))])
+        check(&[], &[(read("GET /v1/keys", arguments), ok(page))])
     };
     let stale = || ("?consistency", Word("stale"));
     list(&[], 2, 1).unwrap();
@@ -115,7 +115,7 @@ fn a_refusal_must_be_true() {
     let get = |ms, code| {
         let request =
             read("GET /v1/keys/{key}", &[("{key}", Key(KEY.to_owned())), ("?at", Time(ms))]);
-        judge(&[], &[(request, refusal(code))])
+        check(&[], &[(request, refusal(code))])
     };
     get(9, "not_found").unwrap();
     get(30, "future").unwrap();
@@ -127,7 +127,7 @@ fn a_refusal_must_be_true() {
 fn only_a_page_with_a_cursor_may_be_short() {
     let history = |index: u64, next: Value| {
         let request = read("GET /v1/keys/{key}/history", &[("{key}", Key(KEY.to_owned()))]);
-        judge(
+        check(
             &[],
             &[(
                 request,
@@ -144,7 +144,7 @@ fn only_a_page_with_a_cursor_may_be_short() {
 fn a_watch_neither_repeats_nor_misses() {
     let watch = |arguments: &[(&'static str, Argument)], value: &str| {
         let entry = json!({ "index": 1, "value": value, "leaf_hash": sha256(b"off").to_hex() });
-        judge(
+        check(
             &[],
             &[(read("GET /v1/watch", arguments), ok(format!("event: entry\ndata: {entry}\n\n")))],
         )

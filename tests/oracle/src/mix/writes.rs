@@ -133,7 +133,7 @@ impl View<'_> {
 
 impl Writes {
     /// Returns the tree size that the response shows; `None` if it states nothing about the ledger.
-    pub(super) fn judge(&mut self, view: &View<'_>) -> Verdict<Option<u64>> {
+    pub(super) fn check(&mut self, view: &View<'_>) -> Verdict<Option<u64>> {
         let (ledger, floor) = (view.ledger, view.floor);
         require!(floor <= ledger.size(), "the ledger has only {} entries", ledger.size());
         let (mut shown, mut last_new) = (None, None);

@@ -1,5 +1,5 @@
-//! Compares the judge with stateright on 100,000 small histories, correct and spoilt ones. stateright searches for an
-//! order of the operations that explains what clients saw; the judge and the small check only compare places.
+//! Compares the checker with stateright on 100,000 small histories, correct and spoilt ones. stateright searches for an
+//! order of the operations that explains what clients saw; the checker and the small check only compare places.
 //!
 //! For stateright the final ledger is a last read of everything. `SCRIBE_AGREEMENT_SEED` makes other histories.
 
@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use scribe_oracle::history;
 use scribe_oracle::{
-    Appended, Change, ClientId, Condition, Entry, Judge, Moment, NodeId, Outcome, Read, Request,
+    Appended, Change, Checker, ClientId, Condition, Entry, Moment, NodeId, Outcome, Read, Request,
     Seen, Step, Version, Violation, Write,
 };
 use scribe_proof::{Hash, LeafIndex, LeafKind, TreeSize, leaf_hash, sha256};
@@ -25,7 +25,7 @@ const HISTORIES: usize = 100_000;
 
 #[test]
 #[ignore = "large: `.ci/run large` runs it"]
-fn judge_agrees_with_a_search_by_stateright() {
+fn checker_agrees_with_a_search_by_stateright() {
     let seed = std::env::var("SCRIBE_AGREEMENT_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut rng = StdRng::seed_from_u64(seed);
     let (mut right, mut wrong, mut plain) = (0, 0, 0);
@@ -40,7 +40,7 @@ fn judge_agrees_with_a_search_by_stateright() {
         }
         let expected = searched(&history);
         assert!(spoilt || expected, "history {number}: {history:?}");
-        let found = judged(&history);
+        let found = checked(&history);
         assert_eq!(found.is_ok(), expected, "history {number}: {found:?} {history:?}");
         match found {
             Ok(()) => right += 1,
@@ -95,9 +95,9 @@ fn searched(history: &History) -> bool {
     tester.is_consistent()
 }
 
-/// What the judge says, told event by event.
-fn judged(history: &History) -> Result<(), Violation> {
-    let mut judge = Judge::new();
+/// What the checker says, told event by event.
+fn checked(history: &History) -> Result<(), Violation> {
+    let mut checker = Checker::new();
     let mut ids = BTreeMap::new();
     let mut now = 0;
     for event in &history.events {
@@ -107,10 +107,10 @@ fn judged(history: &History) -> Result<(), Violation> {
         match event {
             Event::Begins(_) => {
                 let client = ClientId(operation.client as u64);
-                let id = judge.invoked(Moment(now), client, None, request(&operation.asked));
+                let id = checker.invoked(Moment(now), client, None, request(&operation.asked));
                 ids.insert(number, id);
             }
-            Event::Ends(_) => judge.returned(Moment(now), ids[&number], outcome(operation))?,
+            Event::Ends(_) => checker.returned(Moment(now), ids[&number], outcome(operation))?,
         }
     }
     let entries = history.ledger.iter().enumerate().map(|(index, entry)| Entry {
@@ -124,8 +124,8 @@ fn judged(history: &History) -> Result<(), Violation> {
         timestamp_ms: None,
         leaf_hash: Some(leaf_hash(&[index as u8])),
     });
-    judge.whole_ledger(Moment(now + 1), NodeId(1), entries)?;
-    judge.finish().map(|_| ())
+    checker.whole_ledger(Moment(now + 1), NodeId(1), entries)?;
+    checker.finish().map(|_| ())
 }
 
 fn value(number: u32) -> Hash {

@@ -33,12 +33,12 @@ fn entry_lost_from_one_nodes_ledger() {
     let ledger = run.ledger.clone();
     run.give(1, &ledger).unwrap();
     run.give(2, &ledger[..1]).unwrap();
-    found(run.judge.finish(), Promise, &["node 2 ends at tree size 1"]);
+    found(run.checker.finish(), Promise, &["node 2 ends at tree size 1"]);
 }
 
 #[test]
 fn without_a_ledger_everything_is_lost() {
-    found(run().judge.finish(), Promise, &["no whole ledger was given"]);
+    found(run().checker.finish(), Promise, &["no whole ledger was given"]);
 }
 
 #[test]

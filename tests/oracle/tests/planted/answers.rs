@@ -25,7 +25,7 @@ fn prove(run: &mut Run, size: u64, keys: (&str, Option<&str>), versions: &[(&str
             .map(|(key, at, kind)| ((*key).into(), LeafIndex::new(*at), *kind))
             .collect(),
     };
-    run.judge.proved(at, NodeId(1), answer);
+    run.checker.proved(at, NodeId(1), answer);
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn kept_promise_passes() {
         run.checkpoint(node, size, run.root(size)).unwrap();
     }
     let at = run.tick();
-    run.judge.checkpoint_held(at, "a receipt", TreeSize::new(1), run.root(1)).unwrap();
+    run.checker.checkpoint_held(at, "a receipt", TreeSize::new(1), run.root(1)).unwrap();
     let checked = run.finish().unwrap();
     assert_eq!((checked.checkpoints, checked.checkpoint_pairs), (6, 15));
     // Heads of one size count once.
@@ -33,7 +33,7 @@ impl Run {
             scribe_proof::Checkpoint::new(origin, TreeSize::new(size), self.root(size));
         let note = scribe_proof::SignedCheckpoint::sign(checkpoint, &[&key]).unwrap().to_text();
         let at = self.tick();
-        self.judge.note_seen(at, NodeId(node), &note)
+        self.checker.note_seen(at, NodeId(node), &note)
     }
 }
 
@@ -83,7 +83,7 @@ fn checkpoint_beyond_the_ledger() {
 fn checkpoint_held_by_a_witness() {
     let mut run = run();
     let at = run.tick();
-    let held = run.judge.checkpoint_held(at, "witness w", TreeSize::new(2), Hash([1; 32]));
+    let held = run.checker.checkpoint_held(at, "witness w", TreeSize::new(2), Hash([1; 32]));
     found(held, Promise, &["witness w", "tree size 2"]);
 }
 
@@ -94,5 +94,5 @@ fn wrong_notes() {
     run.note(2, "example.com/a", 3).unwrap();
     found(run.note(3, "example.com/b", 3), Promise, &["example.com/b"]);
     let at = run.tick();
-    found(run.judge.note_seen(at, NodeId(1), "no note"), Promise, &["no note"]);
+    found(run.checker.note_seen(at, NodeId(1), "no note"), Promise, &["no note"]);
 }

@@ -38,18 +38,18 @@ fn everything() -> Checked {
     for node in 1..=NODES {
         run.state(node, 8, Some(run.root(8))).unwrap();
         let at = run.tick();
-        run.judge.node_started(at, NodeId(node));
+        run.checker.node_started(at, NodeId(node));
         let at = run.tick();
-        run.judge.segment_sealed(at, NodeId(node), 0, sha256(b"segment")).unwrap();
+        run.checker.segment_sealed(at, NodeId(node), 0, sha256(b"segment")).unwrap();
         let at = run.tick();
         let (size, root) = (TreeSize::new(6), run.root(6));
-        run.judge.signed(at, NodeId(node), size, root).unwrap();
+        run.checker.signed(at, NodeId(node), size, root).unwrap();
     }
     let at = run.tick();
-    let watch = run.judge.watch_began(at, Filter::All, LeafIndex::FIRST);
+    let watch = run.checker.watch_began(at, Filter::All, LeafIndex::FIRST);
     for entry in run.ledger.clone() {
         let at = run.tick();
-        run.judge.watch_event(at, watch, &entry).unwrap();
+        run.checker.watch_event(at, watch, &entry).unwrap();
     }
     let at = run.tick();
     let answer = Proved {
@@ -58,7 +58,7 @@ fn everything() -> Checked {
         end: Some(b"c".to_vec()),
         versions: vec![(b"b".to_vec(), LeafIndex::new(2), LeafKind::Delete)],
     };
-    run.judge.proved(at, NodeId(1), answer);
+    run.checker.proved(at, NodeId(1), answer);
     run.finish().unwrap()
 }
 
@@ -99,9 +99,9 @@ fn an_empty_run_does_not_reach_its_floors() {
 #[test]
 #[should_panic(expected = "moments never go back")]
 fn events_out_of_order_are_the_callers_fault() {
-    let mut judge = Judge::new();
-    judge.node_started(Moment(2), NodeId(1));
-    judge.node_started(Moment(1), NodeId(1));
+    let mut checker = Checker::new();
+    checker.node_started(Moment(2), NodeId(1));
+    checker.node_started(Moment(1), NodeId(1));
 }
 
 #[test]
@@ -123,9 +123,9 @@ fn a_ledger_without_leaf_hashes_is_the_callers_fault() {
 }
 
 #[test]
-fn many_threads_may_share_a_judge() {
+fn many_threads_may_share_a_checker() {
     fn is_send<T: Send>() {}
-    is_send::<Judge>();
+    is_send::<Checker>();
     is_send::<Violation>();
 }
 

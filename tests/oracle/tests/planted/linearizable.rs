@@ -26,9 +26,9 @@ fn operations_that_touch_overlap() {
     let put = run.write(Write::put("a", b"1"));
     let at = run.tick();
     run.append("a", Some("1"));
-    run.judge.returned(at, put, Outcome::acknowledged_at(0)).unwrap();
+    run.checker.returned(at, put, Outcome::acknowledged_at(0)).unwrap();
     let read = Request::Read(Read::of("a"));
-    let read = run.judge.invoked(at, ClientId(2), None, read);
+    let read = run.checker.invoked(at, ClientId(2), None, read);
     run.end(read, answer(None, &[None])).unwrap();
     run.finish().unwrap();
 }

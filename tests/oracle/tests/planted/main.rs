@@ -1,4 +1,4 @@
-//! For each promise: runs that break it, which the judge must find, and a run that keeps it.
+//! For each promise: runs that break it, which the checker must find, and a run that keeps it.
 
 mod support;
 

@@ -15,13 +15,13 @@ fn run() -> Run {
 impl Run {
     fn started(&mut self, node: u64) {
         let at = self.tick();
-        self.judge.node_started(at, NodeId(node));
+        self.checker.node_started(at, NodeId(node));
     }
 
     fn signed(&mut self, node: u64, size: u64) -> Result<(), Violation> {
         let at = self.tick();
         let root = self.root(size);
-        self.judge.signed(at, NodeId(node), TreeSize::new(size), root)
+        self.checker.signed(at, NodeId(node), TreeSize::new(size), root)
     }
 
     /// A transaction of two puts, of unknown outcome but in the ledger.
@@ -127,9 +127,9 @@ fn time_decreases() {
         last_timestamp_ms: Some(time),
     };
     let at = run.tick();
-    run.judge.node_state(at, NodeId(1), state(9, 2_000)).unwrap();
+    run.checker.node_state(at, NodeId(1), state(9, 2_000)).unwrap();
     let at = run.tick();
-    let early = run.judge.node_state(at, NodeId(2), state(8, 2_001));
+    let early = run.checker.node_state(at, NodeId(2), state(8, 2_001));
     found(early, Promise, &["index 7 has 2001 ms", "index 8 has 2000 ms"]);
 }
 

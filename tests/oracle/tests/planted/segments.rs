@@ -7,7 +7,7 @@ use scribe_oracle::Invariant::Segments as Promise;
 impl Run {
     fn sealed(&mut self, node: u64, number: u64, bytes: &[u8]) -> Result<(), Violation> {
         let at = self.tick();
-        self.judge.segment_sealed(at, NodeId(node), number, sha256(bytes))
+        self.checker.segment_sealed(at, NodeId(node), number, sha256(bytes))
     }
 }
 
@@ -43,6 +43,6 @@ fn node_changes_its_segment_over_a_start() {
     let mut run = Run::new();
     run.sealed(1, 0, b"a").unwrap();
     let at = run.tick();
-    run.judge.node_started(at, NodeId(1));
+    run.checker.node_started(at, NodeId(1));
     found(run.sealed(1, 0, b"b"), Promise, &["segment 0"]);
 }

@@ -1,4 +1,4 @@
-//! A ledger in memory, and a run that tells a judge what the test chooses.
+//! A ledger in memory, and a run that tells a checker what the test chooses.
 
 use scribe_oracle::*;
 use scribe_proof::{Hash, LeafIndex, LeafKind, MemoryTree, TreeSize, leaf_hash, root_at, sha256};
@@ -6,14 +6,14 @@ use scribe_proof::{Hash, LeafIndex, LeafKind, MemoryTree, TreeSize, leaf_hash, r
 pub const NODES: u64 = 3;
 
 pub struct Run {
-    pub judge: Judge,
+    pub checker: Checker,
     pub ledger: Vec<Entry>,
     now: u64,
 }
 
 impl Run {
     pub fn new() -> Run {
-        Run { judge: Judge::new(), ledger: Vec::new(), now: 0 }
+        Run { checker: Checker::new(), ledger: Vec::new(), now: 0 }
     }
 
     pub fn tick(&mut self) -> Moment {
@@ -21,7 +21,7 @@ impl Run {
         Moment(self.now)
     }
 
-    /// Appends a put, or a delete if there is no value, without telling the judge. Returns its index.
+    /// Appends a put, or a delete if there is no value, without telling the checker. Returns its index.
     pub fn append(&mut self, key: &str, value: Option<&str>) -> u64 {
         let index = self.ledger.len() as u64;
         self.ledger.push(entry(index, key, value));
@@ -36,7 +36,7 @@ impl Run {
 
     pub fn begin(&mut self, request: Request) -> OperationId {
         let at = self.tick();
-        self.judge.invoked(at, ClientId(1), Some(NodeId(1)), request)
+        self.checker.invoked(at, ClientId(1), Some(NodeId(1)), request)
     }
 
     pub fn write(&mut self, write: Write) -> OperationId {
@@ -45,7 +45,7 @@ impl Run {
 
     pub fn end(&mut self, id: OperationId, outcome: Outcome) -> Result<(), Violation> {
         let at = self.tick();
-        self.judge.returned(at, id, outcome)
+        self.checker.returned(at, id, outcome)
     }
 
     /// A correct write, appended and acknowledged. Returns the index of its first entry.
@@ -86,7 +86,7 @@ impl Run {
 
     pub fn entry_seen(&mut self, entry: &Entry) -> Result<(), Violation> {
         let at = self.tick();
-        self.judge.entry_seen(at, NodeId(2), entry)
+        self.checker.entry_seen(at, NodeId(2), entry)
     }
 
     pub fn root(&self, size: u64) -> Hash {
@@ -99,19 +99,19 @@ impl Run {
 
     pub fn checkpoint(&mut self, node: u64, size: u64, root: Hash) -> Result<(), Violation> {
         let at = self.tick();
-        self.judge.checkpoint_seen(at, NodeId(node), TreeSize::new(size), root)
+        self.checker.checkpoint_seen(at, NodeId(node), TreeSize::new(size), root)
     }
 
     pub fn state(&mut self, node: u64, size: u64, root: Option<Hash>) -> Result<(), Violation> {
         let state =
             NodeState { tree_size: TreeSize::new(size), root_hash: root, last_timestamp_ms: None };
         let at = self.tick();
-        self.judge.node_state(at, NodeId(node), state)
+        self.checker.node_state(at, NodeId(node), state)
     }
 
     pub fn give(&mut self, node: u64, ledger: &[Entry]) -> Result<(), Violation> {
         let at = self.tick();
-        self.judge.whole_ledger(at, NodeId(node), ledger.iter().cloned())
+        self.checker.whole_ledger(at, NodeId(node), ledger.iter().cloned())
     }
 
     /// The end: every node has the ledger.
@@ -119,7 +119,7 @@ impl Run {
         for node in 1..=NODES {
             self.give(node, &self.ledger.clone())?;
         }
-        self.judge.finish()
+        self.checker.finish()
     }
 }
 
@@ -161,7 +161,7 @@ pub fn only_if_absent(key: &str, value: &str) -> Write {
     Write::of([Step::put(key, value.as_bytes()).only_if(Condition::Absent)])
 }
 
-/// Demands that the judge found this promise broken, with these words in its text.
+/// Demands that the checker found this promise broken, with these words in its text.
 #[track_caller]
 pub fn found<T: std::fmt::Debug>(
     result: Result<T, Violation>,

@@ -18,18 +18,18 @@ fn run() -> Run {
 impl Run {
     fn watch(&mut self, filter: Filter, from: u64) -> WatchId {
         let at = self.tick();
-        self.judge.watch_began(at, filter, LeafIndex::new(from))
+        self.checker.watch_began(at, filter, LeafIndex::new(from))
     }
 
     fn event(&mut self, watch: WatchId, index: u64) -> Result<(), Violation> {
         let at = self.tick();
         let entry = self.ledger[index as usize].clone();
-        self.judge.watch_event(at, watch, &entry)
+        self.checker.watch_event(at, watch, &entry)
     }
 
     fn progress(&mut self, watch: WatchId, index: u64) -> Result<(), Violation> {
         let at = self.tick();
-        self.judge.watch_progress(at, watch, LeafIndex::new(index))
+        self.checker.watch_progress(at, watch, LeafIndex::new(index))
     }
 }
 
@@ -55,7 +55,7 @@ fn kept_promise_passes() {
             run.event(watch, *index).unwrap();
         }
         run.progress(watch, 4).unwrap();
-        assert_eq!(run.judge.watch_next(watch), LeafIndex::new(5));
+        assert_eq!(run.checker.watch_next(watch), LeafIndex::new(5));
     }
     let checked = run.finish().unwrap();
     assert_eq!((checked.watches, checked.watch_events), (4, 11));
@@ -138,7 +138,7 @@ fn entry_with_a_wrong_value() {
     let at = run.tick();
     let wrong = entry(0, "a", Some("x"));
     found(
-        run.judge.watch_event(at, watch, &wrong),
+        run.checker.watch_event(at, watch, &wrong),
         Invariant::Acknowledged,
         &["the value", "an event of watch 0"],
     );

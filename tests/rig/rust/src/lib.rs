@@ -1,4 +1,4 @@
-//! Starts and stops the real binary for the integration tests, the lifecycle test and torture. It judges nothing.
+//! Starts and stops the real binary for the integration tests, the lifecycle test and torture. It checks nothing.
 
 pub mod jwt;
 mod ports;

@@ -1,4 +1,4 @@
-//! The archive of a run: judges what nodes say about it and what they evict, and does what its operator would do.
+//! The archive of a run: checks what nodes say about it and what they evict, and does what its operator would do.
 //!
 //! | File | What it does |
 //! |---|---|
@@ -128,7 +128,7 @@ impl Archive {
         }
     }
 
-    /// Judges what a node says about the archive, and what it has evicted. `signed` is the size of its last signed head.
+    /// Checks what a node says about the archive, and what it has evicted. `signed` is the size of its last signed head.
     pub fn observe(
         &mut self,
         machine: &Machine,

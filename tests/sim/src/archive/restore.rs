@@ -1,4 +1,4 @@
-//! A machine that restores the ledger from the store alone, starts a node on the result, and judges it. Its directories are
+//! A machine that restores the ledger from the store alone, starts a node on the result, and checks it. Its directories are
 //! real files.
 
 use std::io;
@@ -31,7 +31,7 @@ pub const HOST: &str = "restorer";
 pub const DRILL: u64 = 100;
 /// Its number after the loss of all other machines.
 pub(super) const HEIR: u64 = 101;
-/// The judge's numbers of restored nodes begin here.
+/// The checker's numbers of restored nodes begin here.
 const FIRST_NODE: u64 = 1_000;
 /// How long a node that may not write gets to do so all the same.
 const REFUSAL_WAIT: Duration = Duration::from_millis(500);
@@ -283,7 +283,7 @@ impl Restorer {
         Ok(())
     }
 
-    /// Starts a node on the restored directory, and tells the judge its root and its entries.
+    /// Starts a node on the restored directory, and tells the checker its root and its entries.
     async fn start(&self, options: &NodeOptions, restored: &Restored) -> Result<Node, String> {
         let node = Node::start_on(options.clone(), Arc::new(RealDisk), IndexKind::Memory).await;
         let node = node.map_err(|error| format!("the node does not start: {error}"))?;
@@ -293,7 +293,7 @@ impl Restorer {
             root_hash: Some(restored.root),
             last_timestamp_ms: Some(restored.newest_ms),
         };
-        self.court.tell(|judge, at| judge.node_state(at, id, state));
+        self.court.tell(|checker, at| checker.node_state(at, id, state));
         let mut next = 0;
         while next < restored.size.get() {
             let most = (restored.size.get() - next).min(256) as usize;
@@ -306,7 +306,7 @@ impl Restorer {
             for entry in &entries {
                 self.court.erasing().served("a restored node", None, entry);
                 let entry = court::entry(entry).ok_or("an entry does not parse")?;
-                self.court.tell(|judge, at| judge.entry_seen(at, id, &entry));
+                self.court.tell(|checker, at| checker.entry_seen(at, id, &entry));
             }
             next += entries.len() as u64;
         }

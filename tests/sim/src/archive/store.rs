@@ -114,7 +114,7 @@ impl State {
         self.trace.line(format_args!("store: n{by} puts `{name}`, {} bytes", bytes.len()));
         let Some(place) = Place::parse(name) else {
             if name == CHECKPOINT {
-                self.judge_checkpoint(by, &bytes);
+                self.check_checkpoint(by, &bytes);
             }
             self.others.insert(name.to_owned(), bytes);
             return true;
@@ -155,7 +155,7 @@ impl State {
         true
     }
 
-    fn judge_checkpoint(&mut self, by: u64, note: &[u8]) {
+    fn check_checkpoint(&mut self, by: u64, note: &[u8]) {
         let Ok(signed) = SignedCheckpoint::parse(&String::from_utf8_lossy(note)) else {
             return self.court.violated("archive: its checkpoint is none");
         };
@@ -163,8 +163,9 @@ impl State {
         if by == super::restore::HEIR {
             self.heads_after_loss.push(head.clone());
         } else {
-            self.court
-                .tell(|judge, at| judge.checkpoint_held(at, "the archive", head.size, head.root));
+            self.court.tell(|checker, at| {
+                checker.checkpoint_held(at, "the archive", head.size, head.root)
+            });
         }
         self.expect_accepted("its checkpoint covers", head.size);
     }
@@ -378,7 +379,7 @@ impl Store {
         self.answers() && self.first_damaged().is_none()
     }
 
-    /// Judges a claim that needs so many entries in the store.
+    /// Checks a claim that needs so many entries in the store.
     pub fn expect_accepted(&self, claim: &str, size: TreeSize) {
         self.lock().expect_accepted(claim, size);
     }

@@ -103,7 +103,7 @@ pub fn run(
     world.compare();
     world.start_older_copies(&mut sim)?;
     world.lose_machines(&mut sim)?;
-    world.judge(|erasing, _| erasing.finish());
+    world.check(|erasing, _| erasing.finish());
     world.cluster.count_files();
     let checked = world.court.finish();
     Ok(world.report(options.seed, checked))
@@ -213,13 +213,13 @@ impl World {
                 (self.court.erasing().known().erasures.done(), self.searched);
             if done > before || (done > 0 && now >= then + SEARCH_EVERY_MS) {
                 self.searched = (now, done);
-                self.judge(Erasing::search_files);
+                self.check(Erasing::search_files);
             }
         }
         Ok(())
     }
 
-    fn judge(&self, check: impl FnOnce(&Erasing, &Cluster) -> Result<(), String>) {
+    fn check(&self, check: impl FnOnce(&Erasing, &Cluster) -> Result<(), String>) {
         if self.court.violation().is_none()
             && let Err(violation) = check(self.court.erasing(), &self.cluster)
         {
@@ -251,7 +251,7 @@ impl World {
         }
     }
 
-    /// Tells the judge what a node shows.
+    /// Tells the checker what a node shows.
     fn observe(&mut self, machine: &Machine) {
         let Some(node) = machine.node() else { return };
         let id = NodeId(machine.id);
@@ -271,13 +271,13 @@ impl World {
         }
         // A damaged node may be unable to read its tree.
         let root = node.base().root_at(applied.tree_size);
-        self.court.tell(|judge, at| {
+        self.court.tell(|checker, at| {
             let state = NodeState {
                 tree_size: applied.tree_size,
                 root_hash: root.as_ref().ok().copied(),
                 last_timestamp_ms: Some(applied.last_timestamp_ms),
             };
-            judge.node_state(at, id, state)
+            checker.node_state(at, id, state)
         });
         self.trace.line(format_args!(
             "{} has {} leaves, root {}",
@@ -287,11 +287,11 @@ impl World {
         ));
         if let Some(published) = node.checkpoint() {
             self.published.insert(published.size);
-            self.court.tell(|judge, at| judge.note_seen(at, id, &published.note));
+            self.court.tell(|checker, at| checker.note_seen(at, id, &published.note));
         }
         let signed = LastSigned::load(&self.home.join(&machine.name)).ok().flatten();
         if let Some(last) = &signed {
-            self.court.tell(|judge, at| judge.signed(at, id, last.size, last.root));
+            self.court.tell(|checker, at| checker.signed(at, id, last.size, last.root));
         }
         if let Some(archive) = &mut self.archive {
             let mut mix = self.clients.http.mix.lock();
@@ -300,8 +300,8 @@ impl World {
         let sealed = node.sealed_list();
         let told = self.sealed.entry(machine.id).or_default();
         for segment in sealed.iter().skip(*told) {
-            self.court.tell(|judge, at| {
-                judge.segment_sealed(at, id, u64::from(segment.number), segment.body_sha256)
+            self.court.tell(|checker, at| {
+                checker.segment_sealed(at, id, u64::from(segment.number), segment.body_sha256)
             });
         }
         *told = (*told).max(sealed.len());
@@ -370,7 +370,7 @@ impl World {
             || LastingFault::begin(sim, &mut self.cluster, &self.clients.options, &self.trace);
         let Some(mut fault) = is_well.then(begin).flatten() else { return Ok(()) };
         while self.court.violation().is_none()
-            && !fault.judge(sim, &self.cluster, &self.court, self.trace.now_ms())
+            && !fault.check(sim, &self.cluster, &self.court, self.trace.now_ms())
         {
             self.step(sim)?;
         }
@@ -471,9 +471,9 @@ impl World {
     /// Compares the whole ledger of every node with what clients were told and nodes showed.
     fn compare(&mut self) {
         if self.court.erasing().has_begun() {
-            self.judge(Erasing::search_files);
+            self.check(Erasing::search_files);
         }
-        self.judge(Erasing::compare_files);
+        self.check(Erasing::compare_files);
         for machine in self.cluster.machines.clone() {
             self.compare_columns(&machine, 0, true);
         }
@@ -526,15 +526,15 @@ impl World {
             // A damaged node may lag, or refuse damaged entries.
             if whole && (!damaged || self.court.violation().is_some()) {
                 let id = NodeId(machine.id);
-                self.court.tell(|judge, at| judge.whole_ledger(at, id, entries));
+                self.court.tell(|checker, at| checker.whole_ledger(at, id, entries));
             } else {
                 for entry in entries {
                     let id = NodeId(machine.id);
-                    self.court.tell(|judge, at| judge.entry_seen(at, id, &entry));
+                    self.court.tell(|checker, at| checker.entry_seen(at, id, &entry));
                 }
             }
         }
-        self.judge(|_, _| self.clients.http.judge(&longest));
+        self.check(|_, _| self.clients.http.check(&longest));
     }
 
     fn report(&self, seed: u64, checked: Checked) -> Report {

@@ -6,7 +6,7 @@
 //!   An election does commit the writes that were in flight when an image was taken, even if the ledger discarded them.
 //! - Copies of all machines cannot know while their archive is unreachable, and go on into a later segment. When it returns, they halt.
 //!
-//! Without an archive, a majority of copies can fork, so the judge is dismissed first, and these checks take its place.
+//! Without an archive, a majority of copies can fork, so the checker is dismissed first, and these checks take its place.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -114,7 +114,7 @@ impl World {
         plan.archive_is_away = are_all_copied && may_start;
         self.trace.line(format_args!("older copies: {plan:?}"));
         self.cluster.count("older_copy_seeds");
-        self.court.dismiss_judge();
+        self.court.dismiss_checker();
 
         // Every image becomes older than the ledger and its archive.
         if let Some(id) = plan.lagging {

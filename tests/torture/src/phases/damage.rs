@@ -67,7 +67,7 @@ pub async fn flips(world: &mut World, count: u64, outcome: &mut Outcome) -> Resu
         // The damaged node must serve all that was written, so nothing new may be written.
         world.load.pause().await?;
         let fate = fate(world, place).await?;
-        let (what, stays) = judge(world, place, kind, &fate, &places, outcome).await?;
+        let (what, stays) = check(world, place, kind, &fate, &places, outcome).await?;
         outcome.count(format!("{}: {what}", kind.name), done);
         if !stays {
             world.cluster.replace(place).await?;
@@ -237,8 +237,8 @@ async fn versions(client: &Client, key: &str) -> std::result::Result<Vec<u64>, E
     }
 }
 
-/// Judges what a damaged node does. Returns the words to count it under, and whether it can stay.
-async fn judge(
+/// Checks what a damaged node does. Returns the words to count it under, and whether it can stay.
+async fn check(
     world: &mut World,
     place: u64,
     kind: FileKind,

@@ -61,7 +61,7 @@ impl Obeyed {
             _ => 0,
         };
         let facts = Facts { author: leaf.author, now_ms: leaf.timestamp_ms, newest_ms };
-        if let Err(broken) = self.erasures.judge(&erasure, &facts) {
+        if let Err(broken) = self.erasures.validate(&erasure, &facts) {
             return Ok(Some(format!("the erasure entry breaks a rule: {broken}")));
         }
         Arc::make_mut(&mut self.erasures).fold(index, leaf);

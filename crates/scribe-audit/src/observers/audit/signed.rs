@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use scribe_proof::erasure::{Action, Erasure};
 use scribe_proof::evidence::signed::{ErasedCounts, ResultNote, SignedQuery, SignedResult};
 use scribe_proof::filter::{Content, Version};
-use scribe_proof::query::{Judge, Outcome, Tally};
+use scribe_proof::query::{Evaluator, Outcome, Tally};
 use scribe_proof::{LeafIndex, LeafKind, Metadata, Policy};
 
 use super::evidence::{Compared, left_out, lie, visit_entries};
@@ -44,7 +44,7 @@ pub fn compare_signed(
         asked,
         notes: &file.notes,
         rows: &file.rows,
-        judge: Judge::new(&asked.query),
+        evaluator: Evaluator::new(&asked.query),
         has_later_erasure: false,
         erased_by: BTreeMap::new(),
         compared: Compared {
@@ -100,7 +100,7 @@ struct Rescan<'a> {
     asked: &'a SignedQuery,
     /// Those that the scan has not passed, ascending. The next two fields are of the first.
     notes: &'a [ResultNote],
-    judge: Judge,
+    evaluator: Evaluator,
     has_later_erasure: bool,
     rows: &'a [(u64, bool)],
     /// How many counted versions each erase entry covers. The scan learns its ground later.
@@ -116,7 +116,7 @@ impl Rescan<'_> {
             // A source says that a value is gone before the scan reaches the entry that says why.
             let mut signed: Tally = note.tally.clone();
             signed.erased = signed.erased.saturating_add(std::mem::take(&mut signed.lost));
-            let found = self.judge.tally();
+            let found = self.evaluator.tally();
             if !self.has_later_erasure && signed != *found {
                 let reason = format!(
                     "for the leaves {:?} it counts {signed:?}, found {found:?}",
@@ -125,7 +125,7 @@ impl Rescan<'_> {
                 return Err(lie(reason).into());
             }
             self.notes = rest;
-            self.judge = Judge::new(&self.asked.query);
+            self.evaluator = Evaluator::new(&self.asked.query);
             self.has_later_erasure = false;
         }
         Ok(())
@@ -158,7 +158,7 @@ impl Rescan<'_> {
                 Content::Value(opening.value, &metadata)
             }
         };
-        let outcome = self.judge.judge(&Version::of(leaf, content)).outcome;
+        let outcome = self.evaluator.evaluate(&Version::of(leaf, content)).outcome;
         if let Some(by) = entry.erased_by.filter(|_| outcome != Outcome::LeftOut) {
             *self.erased_by.entry(by).or_default() += 1;
         }

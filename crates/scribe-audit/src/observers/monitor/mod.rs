@@ -163,7 +163,7 @@ impl Monitor {
         // Smallest first: each is compared with the largest before it, and so with all of them.
         shown.sort_by_key(|(_, signed)| signed.checkpoint().size);
         for (at, signed) in shown {
-            if let Some(refused) = self.judge(at, &signed) {
+            if let Some(refused) = self.validate(at, &signed) {
                 events.push(refused);
                 continue;
             }
@@ -209,7 +209,7 @@ impl Monitor {
     }
 
     /// Checks a checkpoint against the policy, and its origin.
-    fn judge(&self, at: usize, signed: &SignedCheckpoint) -> Option<Event> {
+    fn validate(&self, at: usize, signed: &SignedCheckpoint) -> Option<Event> {
         let node = self.nodes[at].client.url();
         if let Some(policy) = &self.policy
             && let Err(error) = policy.evaluate(signed)

@@ -340,7 +340,7 @@ impl Witness {
 
     /// Answers an `add-checkpoint` request. The checkpoint is on disk before the cosignature is returned.
     pub async fn add_checkpoint(&self, body: &[u8]) -> Outcome {
-        let outcome = self.judged(body).await.unwrap_or_else(Outcome::Refused);
+        let outcome = self.validated(body).await.unwrap_or_else(Outcome::Refused);
         let stats = &self.inner.stats;
         let counter = match &outcome {
             Outcome::Cosigned(_) => &stats.cosigned,
@@ -356,7 +356,7 @@ impl Witness {
         outcome
     }
 
-    async fn judged(&self, body: &[u8]) -> Result<Outcome, Refused> {
+    async fn validated(&self, body: &[u8]) -> Result<Outcome, Refused> {
         let request = decide::read(body)?;
         let origin = &request.checkpoint.checkpoint().origin;
         let found = self.inner.logs.values().find(|followed| followed.log.origin == *origin);

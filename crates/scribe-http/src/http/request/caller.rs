@@ -1,7 +1,7 @@
 //! Who sends a request, and what that client may do.
 //!
 //! Every request gets its [`Caller`] before it is routed. The table of routes says what each route needs. Handlers that
-//! read or write keys ask the caller for each key or range, and make every write in the caller's name; the leader judges
+//! read or write keys ask the caller for each key or range, and make every write in the caller's name; the leader checks
 //! that write again.
 //!
 //! On an open ledger the client's position decides: this machine may use the ledger, but no web page of another origin.
@@ -42,7 +42,7 @@ const TOKEN_HINT: &str = "send `Authorization: Bearer TOKEN`, with a token of `s
 /// Stands for all customers together, where the node shares something out. No entry has this index.
 const ALL_CUSTOMERS: u64 = u64::MAX;
 
-/// What a route needs. Permissions on keys are judged by the handler, which knows the keys.
+/// What a route needs. Permissions on keys are checked by the handler, which knows the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Needs {
     /// Nothing: health checks, and the description of the API.
@@ -51,19 +51,19 @@ pub(crate) enum Needs {
     Hashes,
     /// The permission `audit` or all keys to read, or a ledger whose names are public.
     Names,
-    /// As `Names`; for a search, the permission to read its prefix. The handler judges.
+    /// As `Names`; for a search, the permission to read its prefix. The handler checks.
     Answers,
-    /// A permission to read; the handler judges the keys.
+    /// A permission to read; the handler checks the keys.
     Read,
-    /// A permission to read, or the permission `audit`, which shows no values; the handler judges the keys.
+    /// A permission to read, or the permission `audit`, which shows no values; the handler checks the keys.
     List,
     /// Any token; the handler wants the permission to read each key, or the caller as the author.
     Receipts,
-    /// A permission to write; the handler judges the keys.
+    /// A permission to write; the handler checks the keys.
     Write,
-    /// Any token, or a ledger whose names are public; the handler judges the keys of each erasure entry.
+    /// Any token, or a ledger whose names are public; the handler checks the keys of each erasure entry.
     Erasures,
-    /// Any token, or an operator; the handler judges the permission to erase.
+    /// Any token, or an operator; the handler checks the permission to erase.
     Erase,
     /// The permission `status`.
     Status,
@@ -118,7 +118,7 @@ pub(crate) struct Caller {
 enum Who {
     Anyone,
     /// A health check: it needs no rules, which may be unreadable.
-    Unjudged,
+    Unchecked,
     Operator {
         uid: u32,
     },
@@ -155,7 +155,7 @@ impl Caller {
         };
         if path.starts_with("/health/") || pages::is_console(path) {
             let rules = app.node.access_in_memory().unwrap_or_default();
-            return Ok(Caller { rules, who: Who::Unjudged, is_current: true });
+            return Ok(Caller { rules, who: Who::Unchecked, is_current: true });
         }
         if let Some(text) = jwt::find(fields)
             && let Some(admitted) =
@@ -250,7 +250,7 @@ impl Caller {
     /// # Errors
     /// 401 or 503, as for a new request.
     pub(crate) async fn check_again(&self, app: &App, purpose: Purpose) -> Result<(), ApiError> {
-        if matches!(self.who, Who::Operator { .. } | Who::Unjudged) {
+        if matches!(self.who, Who::Operator { .. } | Who::Unchecked) {
             return Ok(());
         }
         if let Some(signed_in) = self.signed_in() {
@@ -284,7 +284,7 @@ impl Caller {
     /// In whose name the caller writes.
     pub(crate) fn writer(&self, app: &App) -> Writer {
         match &self.who {
-            Who::Anyone | Who::Unjudged => Writer::Anyone,
+            Who::Anyone | Who::Unchecked => Writer::Anyone,
             Who::Operator { .. } => Writer::Operator(app.node.health().node_id),
             Who::Principal { credential, .. } => Writer::Principal(*credential),
         }
@@ -380,8 +380,8 @@ impl Caller {
     pub(crate) fn check(&self, needs: Needs) -> Result<(), ApiError> {
         let principal = match &self.who {
             Who::Operator { .. } => return Ok(()),
-            Who::Unjudged if needs == Needs::Nothing => return Ok(()),
-            Who::Unjudged => return Err(NotAllowed::no_token().into()),
+            Who::Unchecked if needs == Needs::Nothing => return Ok(()),
+            Who::Unchecked => return Err(NotAllowed::no_token().into()),
             // On an open ledger, `Operator` looks at the connection.
             Who::Anyone if !self.rules.is_closed() => return Ok(()),
             Who::Anyone if self.is_public(needs) => return Ok(()),
@@ -525,7 +525,7 @@ impl Caller {
         }
     }
 
-    /// Checks that the caller may write one key, before the value is read. The leader judges again.
+    /// Checks that the caller may write one key, before the value is read. The leader checks again.
     ///
     /// # Errors
     /// 401 or 403.

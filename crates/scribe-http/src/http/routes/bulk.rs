@@ -143,7 +143,7 @@ fn reads_results(fields: &HeaderMap) -> bool {
 
 struct Upload {
     app: App,
-    /// In whose name the lines are written. The leader judges each line.
+    /// In whose name the lines are written. The leader checks each line.
     writer: Writer,
     principal: Option<u64>,
     /// The upload's JWT. The leader knows only its identity.

@@ -161,7 +161,7 @@ pub(crate) async fn order(
     Ok(fresh(json_with_status(status, &told)))
 }
 
-/// Refuses a principal before the node counts: a dry run tells of keys, too. The leader judges each entry again.
+/// Refuses a principal before the node counts: a dry run tells of keys, too. The leader checks each entry again.
 async fn check_principal(app: &App, caller: &Caller, what: &Order) -> Result<(), ApiError> {
     let Some((id, principal)) = caller.principal() else { return caller.check(Needs::Operator) };
     app.node.base().barrier().await?;

@@ -59,7 +59,7 @@ impl Exchange {
         Exchange { app, caller, fields: request.headers().clone(), of_order }
     }
 
-    /// Reads the body of an operator, or of a principal with some permission to erase. The node judges the keys.
+    /// Reads the body of an operator, or of a principal with some permission to erase. The node checks the keys.
     async fn read<T: DeserializeOwned + Send + 'static>(
         &mut self,
         operator: Result<Operator, ApiError>,

@@ -282,9 +282,9 @@ pub(crate) async fn query(
 
 fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: bool) -> QueryPage {
     let mut page = QueryPage::default();
-    for (entry, judged, _) in found.listed {
-        let mut listed = QueryEntry::new(convert::entry(&entry, View::WHOLE), judged.event_ms);
-        if let Outcome::Undecided(reason) = judged.outcome {
+    for (entry, evaluated, _) in found.listed {
+        let mut listed = QueryEntry::new(convert::entry(&entry, View::WHOLE), evaluated.event_ms);
+        if let Outcome::Undecided(reason) = evaluated.outcome {
             listed.undecided = Some(reason.name().to_owned());
         }
         listed.roles = roles_of(&wanted.query, &entry);

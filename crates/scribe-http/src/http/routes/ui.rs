@@ -1,7 +1,7 @@
 //! `GET /ui/…`: the console, a web page to read, write and verify entries. `GET /` leads browsers there.
 //!
 //! The files are in `crates/scribe-http/ui` and in the binary. They hold no data of the ledger, so everybody may read them;
-//! the page sends its own requests, which are judged like all others. A debug build with `SCRIBE_UI_DIR` reads them
+//! the page sends its own requests, which are checked like all others. A debug build with `SCRIBE_UI_DIR` reads them
 //! from that directory: save, then reload the page.
 
 use bytes::Bytes;

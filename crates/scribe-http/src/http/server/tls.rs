@@ -325,7 +325,7 @@ fn read_chain(path: &Path) -> Result<(Vec<CertificateDer<'static>>, Dates), Http
         ))
     };
     let own = validity(first)?;
-    // Clients judge a further certificate that this library cannot read.
+    // Clients check a further certificate that this library cannot read.
     let all =
         chain.iter().flat_map(validity).fold(own, |all, one| (all.0.max(one.0), all.1.min(one.1)));
     Ok((chain, Dates { own, chain: all }))

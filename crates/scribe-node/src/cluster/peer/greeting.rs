@@ -101,8 +101,8 @@ pub(crate) async fn greet(
             });
         }
     };
-    let judged = Hello::parse(&hello).and_then(|hello| {
-        let sender = judge(&hello, certificate.as_deref(), shared)?;
+    let validated = Hello::parse(&hello).and_then(|hello| {
+        let sender = validate(&hello, certificate.as_deref(), shared)?;
         shared.admit(id, sender)?;
         // Again: the node may have been removed before `Server::let_go` could find this connection.
         if let Some(sender) = sender {
@@ -110,8 +110,8 @@ pub(crate) async fn greet(
         }
         Ok((hello, sender))
     });
-    let (hello, sender) = match judged {
-        Ok(judged) => judged,
+    let (hello, sender) = match validated {
+        Ok(validated) => validated,
         Err((code, text)) => {
             return Err(Refused { code, text, io: Some((reader, sending)) });
         }
@@ -158,7 +158,7 @@ async fn read_hello(reader: &mut FrameReader<Receiving>) -> Result<Bytes, FrameE
     reader.body(&header, HELLO_LENGTH_MAX, || ()).await
 }
 
-fn judge(
+fn validate(
     hello: &Hello,
     certificate: Option<&[u8]>,
     shared: &Shared,

@@ -1,6 +1,6 @@
 //! Answers the Raft messages of peers.
 //!
-//! Malformed bytes and unknown kinds are errors. `judge` refuses what breaks a rule of Raft, because openraft does
+//! Malformed bytes and unknown kinds are errors. `validate` refuses what breaks a rule of Raft, because openraft does
 //! not check it. The core decides the rest by vote and lease, also for messages of a removed node.
 
 use std::sync::atomic::Ordering;
@@ -10,12 +10,12 @@ use bytes::Bytes;
 use openraft::raft::VoteRequest;
 use prost::Message as _;
 
-use super::judge::{AnswerError, Judge, failed};
 use super::messages::{
     self, AppendRange, AppendResponse, Candidacy, LogIdMessage, ReadIndexAnswer, SegmentRequest,
     kind,
 };
 use super::resync::Appended;
+use super::validator::{AnswerError, MessageValidator, failed};
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{CallError, Lane, ProgressHandle, Wait};
 use crate::consensus::raft::acknowledged::missed_floor;
@@ -61,7 +61,8 @@ impl ConsensusNode {
         body: Bytes,
         progress: &ProgressHandle,
     ) -> Result<Vec<Bytes>, AnswerError> {
-        let judge = Judge { sender, own: self.node_id, term: self.core_metrics().current_term };
+        let validator =
+            MessageValidator { sender, own: self.node_id, term: self.core_metrics().current_term };
         if matches!(kind, kind::VOTE | kind::PRE_VOTE | kind::TRANSFER)
             && let Some(reason) = self.restoring()
         {
@@ -71,9 +72,9 @@ impl ConsensusNode {
         match kind {
             kind::APPEND => {
                 let (request, extras) = messages::decode_append(body)?;
-                judge.append(&request)?;
+                validator.append(&request)?;
                 self.expect_append_of_same_history(sender, &request, extras.prev_chain).await?;
-                if request.vote.leader_id.term >= judge.term {
+                if request.vote.leader_id.term >= validator.term {
                     self.note_leader_message(sender);
                 }
                 let (appended, range) = (Appended::of(&request), AppendRange::of(&request));
@@ -95,7 +96,7 @@ impl ConsensusNode {
             }
             kind::VOTE | kind::PRE_VOTE => {
                 let Candidacy { request, claims_hand_over } = messages::decode_vote_request(&body)?;
-                judge.vote_request(&request)?;
+                validator.vote_request(&request)?;
                 // The request may only be late, so it is no proof of a rollback.
                 if let Some(floor) =
                     missed_floor(self.acknowledged.floor(sender), request.last_log_id)
@@ -115,7 +116,7 @@ impl ConsensusNode {
                     )));
                 }
                 let answer = if kind == kind::VOTE {
-                    let is_successor = claims_hand_over && self.is_successor(&judge, &request);
+                    let is_successor = claims_hand_over && self.is_successor(&validator, &request);
                     self.answer_vote(sender, request, is_successor).await
                 } else {
                     self.answer_pre_vote(sender, request).await
@@ -124,7 +125,7 @@ impl ConsensusNode {
             }
             kind::TRANSFER => {
                 let request = messages::decode_transfer_request(&body)?;
-                judge.transfer(&request)?;
+                validator.transfer(&request)?;
                 let (term, to) = (request.from_leader().leader_id.term, *request.to_node_id());
                 let answer = self.raft.handle_transfer_leader(request).await;
                 let answer = answer.map_err(failed)?;
@@ -135,7 +136,7 @@ impl ConsensusNode {
                 Ok(messages::encode_transfer_response(&answer))
             }
             kind::SNAPSHOT | kind::SNAPSHOT_END => {
-                self.receive_snapshot(judge, body, progress).await
+                self.receive_snapshot(validator, body, progress).await
             }
             kind::SNAPSHOT_PAGE => Ok(self.snapshot_page(body)?),
             kind::SEGMENT => {
@@ -149,12 +150,16 @@ impl ConsensusNode {
     }
 
     /// Whether the sender of a vote request was handed leadership, so that the current lease does not count.
-    fn is_successor(&self, judge: &Judge, request: &VoteRequest<TypeConfig>) -> bool {
+    fn is_successor(
+        &self,
+        validator: &MessageValidator,
+        request: &VoteRequest<TypeConfig>,
+    ) -> bool {
         let allowed =
-            self.hand_over.allows(judge, request) && self.voters().contains(&judge.sender);
+            self.hand_over.allows(validator, request) && self.voters().contains(&validator.sender);
         if !allowed {
             tracing::warn!(
-                sender = judge.sender,
+                sender = validator.sender,
                 term = request.vote.leader_id.term,
                 "vote request after a hand-over that this node does not know: the lease holds"
             );

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use openraft::raft::AppendEntriesRequest;
 
-use super::judge::{AnswerError, failed};
+use super::validator::{AnswerError, failed};
 use crate::consensus::raft::chain::find_chain;
 use crate::consensus::raft::log_store::{frame_of, to_store_id};
 use crate::consensus::standing::{MANUAL, RejectedLeader};

@@ -14,8 +14,8 @@ use futures::{StreamExt as _, stream};
 use prost::Message as _;
 use tokio::time::Instant;
 
-use super::judge::{AnswerError, Judge, failed};
 use super::messages::{self, SegmentRequest, SnapshotPageRequest, kind};
+use super::validator::{AnswerError, MessageValidator, failed};
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{Lane, ProgressHandle};
 use crate::consensus::{ConsensusNode, NodeId, SnapshotManifest};
@@ -96,16 +96,16 @@ impl ConsensusNode {
     /// Takes a snapshot that a leader offers.
     pub(crate) async fn receive_snapshot(
         &self,
-        judge: Judge,
+        validator: MessageValidator,
         body: Bytes,
         progress: &ProgressHandle,
     ) -> Result<Vec<Bytes>, AnswerError> {
-        let sender = judge.sender;
+        let sender = validator.sender;
         let (vote, address, segments) = messages::decode_snapshot_offer(body)?;
         let (metrics, term) = (self.core_metrics(), vote.leader_id.term);
-        judge.leader(&vote)?;
+        validator.leader(&vote)?;
         self.expect_same_history(sender, term, segments.iter().map(|segment| segment.last_log_id))?;
-        judge.snapshot(&vote, &segments, metrics.local_committed)?;
+        validator.snapshot(&vote, &segments, metrics.local_committed)?;
         let own = metrics.vote;
         if own > vote {
             // The sender does not lead any more: tell it before a byte is fetched.
@@ -157,7 +157,7 @@ impl ConsensusNode {
                 continue;
             }
             // More may have been committed during the fetch, and openraft stops the node for a snapshot older than that.
-            judge.snapshot(&vote, list, self.core_metrics().local_committed)?;
+            validator.snapshot(&vote, list, self.core_metrics().local_committed)?;
             let manifest = SnapshotManifest { segments: Arc::new(list.to_vec()) };
             let snapshot =
                 openraft::Snapshot { meta: manifest.meta().map_err(failed)?, snapshot: manifest };

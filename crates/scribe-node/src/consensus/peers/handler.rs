@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use super::judge::AnswerError;
+use super::validator::AnswerError;
 use crate::cluster::messages::{code, kind};
 use crate::cluster::peer::{
     CallError, Handler, Lane, RefusalCode, RemoteError, Request, Response, Wait,

@@ -6,7 +6,7 @@ mod divergence;
 pub(crate) mod fetch;
 pub(super) mod floors;
 mod handler;
-pub(crate) mod judge;
 pub mod messages;
 pub(crate) mod repair;
 pub(crate) mod resync;
+pub(crate) mod validator;

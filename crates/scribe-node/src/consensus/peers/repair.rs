@@ -9,8 +9,8 @@ use futures::{StreamExt as _, stream};
 use tokio::time::Instant;
 
 use super::fetch::{PIECES_IN_FLIGHT, blocking};
-use super::judge::{AnswerError, failed};
 use super::messages::{self, SegmentRequest, kind};
+use super::validator::{AnswerError, failed};
 use crate::cluster::peer::Lane;
 use crate::consensus::{ConsensusNode, NodeId};
 use crate::limits;

@@ -13,8 +13,8 @@ use openraft::ServerState;
 use openraft::raft::AppendEntriesRequest;
 use prost::Message as _;
 
-use super::judge::{AnswerError, failed};
 use super::messages::{AppendResponse, RestoreAnswer, kind};
+use super::validator::{AnswerError, failed};
 use crate::cluster::peer::Lane;
 use crate::consensus::raft::membership::{decode, decode_stored};
 use crate::consensus::{ConsensusNode, NodeId, TypeConfig};

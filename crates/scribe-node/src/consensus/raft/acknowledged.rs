@@ -84,7 +84,7 @@ impl Acknowledged {
     ///
     /// # Errors
     /// `target` lost an entry that it acknowledged in this term. An earlier term's entries may have been cut.
-    pub(crate) fn judge(
+    pub(crate) fn validate(
         &self,
         target: NodeId,
         request: &AppendEntriesRequest<TypeConfig>,
@@ -198,20 +198,21 @@ pub(super) mod tests {
     #[test]
     fn follower_may_lack_only_entries_it_never_acknowledged() {
         let acknowledged = Acknowledged::default();
-        let conflict =
-            |term, prev| acknowledged.judge(2, &request(term, prev, 0), &AppendResponse::Conflict);
+        let conflict = |term, prev| {
+            acknowledged.validate(2, &request(term, prev, 0), &AppendResponse::Conflict)
+        };
         conflict(3, 9).unwrap();
-        acknowledged.judge(2, &request(3, 4, 3), &AppendResponse::Success).unwrap();
+        acknowledged.validate(2, &request(3, 4, 3), &AppendResponse::Success).unwrap();
         conflict(3, 8).unwrap();
         let lost = conflict(3, 7).unwrap_err();
         assert!(lost.contains("node 2 has lost log entry 7"), "{lost}");
         conflict(3, 2).unwrap_err();
         // Each follower counts for itself.
-        acknowledged.judge(3, &request(3, 7, 0), &AppendResponse::Conflict).unwrap();
+        acknowledged.validate(3, &request(3, 7, 0), &AppendResponse::Conflict).unwrap();
         // Another leader may have cut uncommitted entries in between.
         conflict(5, 7).unwrap();
         let part = AppendResponse::PartialSuccess(Some(to_raft_id(LogId::new(1, 5))));
-        acknowledged.judge(2, &request(5, 4, 9), &part).unwrap();
+        acknowledged.validate(2, &request(5, 4, 9), &part).unwrap();
         conflict(5, 6).unwrap();
         conflict(5, 5).unwrap_err();
     }
@@ -224,7 +225,7 @@ pub(super) mod tests {
                 leader_commit: Some(to_raft_id(id(committed))),
                 ..request(term, prev, 2)
             };
-            acknowledged.judge(2, &request, &AppendResponse::Success).unwrap();
+            acknowledged.validate(2, &request, &AppendResponse::Success).unwrap();
             acknowledged.floor(2)
         };
         assert_eq!([succeed(3, 4, 5), succeed(3, 6, 20)], [Some(id(5)), Some(id(8))]);

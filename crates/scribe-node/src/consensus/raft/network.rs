@@ -39,10 +39,10 @@ use crate::cluster::address::PeerAddress;
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{CallError, ConnectionPool, Lane, PeerTimeouts, RefusalCode, Wait};
 use crate::consensus::addresses::Addresses;
-use crate::consensus::peers::judge;
 use crate::consensus::peers::messages::{
     self, AppendAbilities, AppendExtras, AppendRange, AppendResponse, kind,
 };
+use crate::consensus::peers::validator;
 use crate::consensus::standing::OlderCopyState;
 use crate::ledger::system::NodeId;
 use crate::store::log::Log;
@@ -263,7 +263,7 @@ impl Network {
     ) -> Result<(), Failure> {
         // A later vote in this node's own name would make it lead without an election.
         let own_name = found.leader_id.voted_for == self.factory.node_id && found > &own;
-        if judge::is_plausible_term(found.leader_id.term, own.leader_id.term) && !own_name {
+        if validator::is_plausible_term(found.leader_id.term, own.leader_id.term) && !own_name {
             return Ok(());
         }
         let text =
@@ -543,8 +543,9 @@ impl Network {
             })
             .and_then(|response| {
                 let result = response.into_result(AppendRange::of(&request))?;
-                let judged = self.factory.acknowledged.judge(self.target, &request, &response);
-                judged.map_err(MalformedMessage)?;
+                let validated =
+                    self.factory.acknowledged.validate(self.target, &request, &response);
+                validated.map_err(MalformedMessage)?;
                 Ok(result)
             })
             .map(|result| Reply { result, pipelines })

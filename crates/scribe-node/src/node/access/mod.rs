@@ -1,4 +1,4 @@
-//! Changes of who may do what. The leader judges them; this module makes the entries, and tells who follows them.
+//! Changes of who may do what. The leader checks them; this module makes the entries, and tells who follows them.
 
 pub(super) mod admission;
 mod discovery;

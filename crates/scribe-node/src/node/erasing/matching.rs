@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use scribe_client::names::PIECE;
 use scribe_proof::Metadata;
 use scribe_proof::filter::{Content, Version};
-use scribe_proof::query::{Judge, Outcome, Query, Report, counted};
+use scribe_proof::query::{Evaluator, Outcome, Query, Report, counted};
 
 use super::pieces::Pieces;
 use super::strictness::{FilterRefusal, Spellings, matched_by_empty_string};
@@ -18,24 +18,24 @@ pub(super) type Undecided = BTreeMap<u64, Vec<u8>>;
 /// The scan has listed an entry that the filter does not match when it is evaluated again.
 #[derive(Debug, thiserror::Error)]
 #[error("two evaluations of the filter disagree about entry {0}")]
-pub(super) struct JudgedDifferently(u64);
+pub(super) struct EvaluationMismatch(u64);
 
-/// Judges each version that a query lists once more: an erasure cannot be taken back.
+/// Evaluates each version that a query lists once more: an erasure cannot be taken back.
 #[derive(Debug)]
-pub(super) struct FilterJudge {
-    judge: Judge,
-    /// Respects case, and judges only results.
-    exact: Judge,
+pub(super) struct FilterEvaluator {
+    evaluator: Evaluator,
+    /// Respects case, and evaluates only results.
+    exact: Evaluator,
     /// The same with whole words, if the filter has words.
-    of_words: Option<Judge>,
+    of_words: Option<Evaluator>,
     /// The results that have a word only within a longer one.
     within_word: BTreeSet<u64>,
     /// Evaluates the filter without its blank alternatives, if it has any.
-    without_blanks: Option<Judge>,
+    without_blanks: Option<Evaluator>,
     /// The first result that only such an alternative matches.
     only_blank: Option<u64>,
-    /// Judges the events that were joined from pieces.
-    joined: Judge,
+    /// Evaluates the events that were joined from pieces.
+    joined: Evaluator,
     found: Found,
     /// Parts that may be among `found`, though their whole event does not match.
     ruled_out: BTreeSet<u64>,
@@ -63,23 +63,23 @@ pub(super) struct Matches {
     pub notes: Vec<String>,
 }
 
-impl FilterJudge {
+impl FilterEvaluator {
     /// Has seen no version yet.
-    pub(super) fn new(query: &Query) -> FilterJudge {
+    pub(super) fn new(query: &Query) -> FilterEvaluator {
         let mut exact = query.clone();
         exact.filter = query.filter.respecting_case();
         let mut of_words = query.clone();
         of_words.filter = exact.filter.with_whole_words();
         let mut without_blanks = query.clone();
         without_blanks.filter = query.filter.without_blank_alternatives();
-        FilterJudge {
-            without_blanks: (without_blanks != *query).then(|| Judge::new(&without_blanks)),
+        FilterEvaluator {
+            without_blanks: (without_blanks != *query).then(|| Evaluator::new(&without_blanks)),
             only_blank: None,
-            of_words: (of_words.filter != exact.filter).then(|| Judge::new(&of_words)),
+            of_words: (of_words.filter != exact.filter).then(|| Evaluator::new(&of_words)),
             within_word: BTreeSet::new(),
-            judge: Judge::new(query),
-            exact: Judge::new(&exact),
-            joined: Judge::new(query),
+            evaluator: Evaluator::new(query),
+            exact: Evaluator::new(&exact),
+            joined: Evaluator::new(query),
             found: Found::new(),
             ruled_out: BTreeSet::new(),
             undecided: Undecided::new(),
@@ -98,15 +98,15 @@ impl FilterJudge {
         (index, position): (u64, u64),
         version: &Version<'_>,
         is_undecided: bool,
-    ) -> Result<(), JudgedDifferently> {
+    ) -> Result<(), EvaluationMismatch> {
         // A delete has no value, and an erased or lost version has none left.
         let Content::Value(value, metadata) = version.content else { return Ok(()) };
-        match (self.judge.judge(version).outcome, is_undecided) {
+        match (self.evaluator.evaluate(version).outcome, is_undecided) {
             (Outcome::Result, false) => self.add(version, &[index]),
             (Outcome::Undecided(_), true) => {
                 self.undecided.insert(index, version.key.to_vec());
             }
-            _ => return Err(JudgedDifferently(index)),
+            _ => return Err(EvaluationMismatch(index)),
         }
         if let Some((_, label)) = metadata.pairs.iter().find(|(name, _)| name == PIECE)
             && self.pieces.take((version.key.to_vec(), index), position, label, value.to_vec())
@@ -119,10 +119,11 @@ impl FilterJudge {
     }
 
     fn add(&mut self, version: &Version<'_>, indexes: &[u64]) {
-        if self.exact.judge(version).outcome != Outcome::Result {
+        if self.exact.evaluate(version).outcome != Outcome::Result {
             self.spellings.add(version);
         }
-        let misses = |judge: &mut Judge| judge.judge(version).outcome != Outcome::Result;
+        let misses =
+            |evaluator: &mut Evaluator| evaluator.evaluate(version).outcome != Outcome::Result;
         if self.of_words.as_mut().is_some_and(misses) {
             self.within_word.extend(indexes.first());
         }
@@ -155,9 +156,9 @@ impl FilterJudge {
         }
     }
 
-    /// Judges an event that is stored in these versions. A clear outcome replaces what each of them had alone.
+    /// Evaluates an event that is stored in these versions. A clear outcome replaces what each of them had alone.
     pub(super) fn take_joined(&mut self, version: &Version<'_>, indexes: &[u64]) {
-        let outcome = self.joined.judge(version).outcome;
+        let outcome = self.joined.evaluate(version).outcome;
         if let Outcome::Undecided(_) = outcome {
             return self.leave_undecided(version.key, indexes);
         }
@@ -172,7 +173,7 @@ impl FilterJudge {
         }
     }
 
-    /// Judges each event whose pieces are all there. If that decides it, its pieces are no longer undecided.
+    /// Evaluates each event whose pieces are all there. If that decides it, its pieces are no longer undecided.
     pub(super) fn join(&mut self, is_end: bool) {
         for (pieces, value) in self.pieces.join(is_end) {
             let indexes: Vec<u64> = pieces.iter().map(|(_, index)| *index).collect();

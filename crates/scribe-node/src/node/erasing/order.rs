@@ -47,7 +47,7 @@ pub struct ErasureOrder {
     pub what: Order,
     /// A ticket or a case number. It stays in the ledger for ever.
     pub reference: String,
-    /// Only counts and judges.
+    /// Only counts and validates.
     pub dry_run: bool,
     /// A repetition with the same key gets the first entries, and writes nothing.
     pub idempotency_key: Option<String>,

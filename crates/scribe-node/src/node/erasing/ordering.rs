@@ -1,4 +1,4 @@
-//! Orders erasures, and sets their rules. This node plans the entries; the leader judges them again, and writes them.
+//! Orders erasures, and sets their rules. This node plans the entries; the leader validates them again, and writes them.
 
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -192,8 +192,9 @@ impl Erasing {
         writer: &Writer,
     ) -> Result<(), OrderError> {
         erasure.check().map_err(|rule| invalid(rule, None))?;
-        let judged = self.base.with_erasures(|all| all.judge_author(erasure, &writer.author()))?;
-        Ok(judged.map_err(AppendError::from)?)
+        let validated =
+            self.base.with_erasures(|all| all.validate_author(erasure, &writer.author()))?;
+        Ok(validated.map_err(AppendError::from)?)
     }
 
     /// Whether the erase entry `by` records a loss rather than an order to erase.
@@ -249,7 +250,7 @@ impl Erasing {
         Ok(self.plan_rules(entries, counts).await?)
     }
 
-    /// Judges the planned entries as the leader will, writes them, and deletes the keys whose current values they erase.
+    /// Validates the planned entries as the leader will, writes them, and deletes the keys whose current values they erase.
     async fn write_order(
         &self,
         order: &ErasureOrder,
@@ -278,7 +279,7 @@ impl Erasing {
                 let passes = self.base.with_erasures(|all| passes_pause(all, &entries))?;
                 let writer = if passes { Writer::Ledger } else { order.writer };
                 let planned = self.with_times(entries).await?;
-                self.judge_planned(&writer, &planned)?;
+                self.validate_planned(&writer, &planned)?;
                 if !order.dry_run {
                     let idempotency =
                         order.idempotency_key.clone().map(|key| (key, order.fingerprint(scope)));
@@ -294,18 +295,18 @@ impl Erasing {
         Ok(ordered)
     }
 
-    pub(super) fn judge_planned(
+    pub(super) fn validate_planned(
         &self,
         writer: &Writer,
         planned: &[Planned],
     ) -> Result<(), OrderError> {
         let (author, now_ms) = (writer.author(), self.base.ledger_time_ms());
-        let judge = |all: &Erasures, Planned { erasure, newest_ms }: &Planned| {
-            all.judge(erasure, &Facts { author: &author, now_ms, newest_ms: *newest_ms })
+        let validate = |all: &Erasures, Planned { erasure, newest_ms }: &Planned| {
+            all.validate(erasure, &Facts { author: &author, now_ms, newest_ms: *newest_ms })
         };
-        let judged =
-            self.base.with_erasures(|all| planned.iter().try_for_each(|one| judge(all, one)))?;
-        Ok(judged.map_err(|broken| match broken {
+        let validated =
+            self.base.with_erasures(|all| planned.iter().try_for_each(|one| validate(all, one)))?;
+        Ok(validated.map_err(|broken| match broken {
             // The permission to confirm is checked by now, so the author is the request's own.
             Broken::Forbidden(rule) if planned.iter().any(|one| one.erasure.basis.is_some()) => {
                 let hint = match planned.iter().all(|one| one.erasure.erases()) {

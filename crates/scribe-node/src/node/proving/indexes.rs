@@ -1,4 +1,4 @@
-//! Adds, lists and drops field indexes. The leader judges a change, and writes it as an entry.
+//! Adds, lists and drops field indexes. The leader validates a change, and writes it as an entry.
 
 use std::sync::Arc;
 
@@ -172,7 +172,7 @@ impl Proofs {
             Ok(indexes) => indexes,
             Err(error) => return AdminAnswer::unavailable(error.to_string()),
         };
-        match judge(&declaration, indexes.iter().map(|index| &index.rule).collect()) {
+        match validate(&declaration, indexes.iter().map(|index| &index.rule).collect()) {
             Ok(true) => {}
             Ok(false) => return AdminAnswer::default(),
             Err((rule, hint)) => {
@@ -198,7 +198,7 @@ impl Proofs {
 }
 
 /// Whether a declaration changes anything. The error is a rule and a hint.
-fn judge(declaration: &Declaration, rules: Vec<&Rule>) -> Result<bool, (String, &'static str)> {
+fn validate(declaration: &Declaration, rules: Vec<&Rule>) -> Result<bool, (String, &'static str)> {
     let new = match declaration {
         Declaration::Add(new) => new,
         Declaration::Drop(old) => return Ok(rules.contains(&old)),

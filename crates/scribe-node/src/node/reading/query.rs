@@ -1,4 +1,4 @@
-//! One page of a query: judges the versions that the store selects, and counts them.
+//! One page of a query: evaluates the versions that the store selects, and counts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -13,7 +13,9 @@ use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
-use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyValues, Undecided};
+use scribe_proof::query::{
+    EvaluatedVersion, Evaluator, Groups, Outcome, Query, Tally, TooManyValues, Undecided,
+};
 use tokio::time::Instant;
 
 use super::stream_gaps::StreamGaps;
@@ -88,7 +90,7 @@ impl PageWanted {
     fn reads_erased(&self) -> bool {
         let mut fields = self.query.filter.fields().iter().chain(&self.query.time);
         let outcome =
-            Judge::new(&self.query).judge(&self.any_erased(Content::Erased, false)).outcome;
+            Evaluator::new(&self.query).evaluate(&self.any_erased(Content::Erased, false)).outcome;
         fields.any(|field| matches!(field, Field::Key | Field::Author))
             || outcome == Outcome::Result
             || self.lists(outcome)
@@ -113,7 +115,7 @@ pub enum Start {
 #[derive(Debug, Default)]
 pub struct Page {
     /// The versions that it lists, each with its [code](code_of).
-    pub listed: Vec<(Entry, Judged, u8)>,
+    pub listed: Vec<(Entry, EvaluatedVersion, u8)>,
     /// Results and undecided versions.
     pub tally: Tally,
     /// Why some of them are erased.
@@ -260,15 +262,15 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
     };
     // An erasure trusts one node, so it must not depend on that node's cache.
     let uses_columns = wanted.listing != ListedVersions::Erasable;
-    let (builder, left) = match judge_leaves(store, wanted, leaves.clone(), uses_columns) {
+    let (builder, left) = match evaluate_leaves(store, wanted, leaves.clone(), uses_columns) {
         Err(error) if ColumnsDisagree::is_cause_of(&error) => {
-            judge_leaves(store, wanted, leaves.clone(), false)
+            evaluate_leaves(store, wanted, leaves.clone(), false)
         }
-        judged => judged,
+        evaluated => evaluated,
     }
     .map_err(ReadError::from)?;
-    let PageBuilder { mut page, judge, refusal, .. } = builder;
-    page.tally.add(judge.tally());
+    let PageBuilder { mut page, evaluator, refusal, .. } = builder;
+    page.tally.add(evaluator.tally());
     let page = Page { is_empty, leaves_before: leaves.end - leaves.start, left, ..page };
     refusal.map_or(Ok(page), |refusal| Err(refusal.into()))
 }
@@ -276,7 +278,7 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
 /// One page of these leaves, without the retry that hides wrong columns. Blocks.
 ///
 /// # Errors
-/// An entry cannot be read, or is judged differently than its columns say.
+/// An entry cannot be read, or is evaluated differently than its columns say.
 #[cfg(feature = "simulation")]
 pub fn simulated_page(
     store: &Store,
@@ -284,14 +286,14 @@ pub fn simulated_page(
     leaves: Range<u64>,
     uses_columns: bool,
 ) -> io::Result<Page> {
-    let (PageBuilder { mut page, judge, .. }, left) =
-        judge_leaves(store, wanted, leaves, uses_columns)?;
-    page.tally.add(judge.tally());
+    let (PageBuilder { mut page, evaluator, .. }, left) =
+        evaluate_leaves(store, wanted, leaves, uses_columns)?;
+    page.tally.add(evaluator.tally());
     Ok(Page { left, ..page })
 }
 
-/// Judges one page's versions from these leaves. Also returns the leaves that are left.
-fn judge_leaves<'a>(
+/// Evaluates one page's versions from these leaves. Also returns the leaves that are left.
+fn evaluate_leaves<'a>(
     store: &'a Store,
     wanted: &'a PageWanted,
     leaves: Range<u64>,
@@ -313,13 +315,13 @@ fn judge_leaves<'a>(
     Ok((builder, left.leaves))
 }
 
-/// A page while its versions are judged.
+/// A page while its versions are evaluated.
 struct PageBuilder<'a> {
     store: &'a Store,
     wanted: &'a PageWanted,
     /// Its tally has only what forks and columns have counted.
     page: Page,
-    judge: Judge,
+    evaluator: Evaluator,
     refusal: Option<TooManyValues>,
     listed_bytes: usize,
     /// The events of a stream mostly have the same metadata.
@@ -330,12 +332,12 @@ struct PageBuilder<'a> {
 
 impl<'a> PageBuilder<'a> {
     fn new(store: &'a Store, wanted: &'a PageWanted) -> Self {
-        let judge = Judge::new(&wanted.query);
+        let evaluator = Evaluator::new(&wanted.query);
         Self {
             store,
             wanted,
             page: Page::default(),
-            judge,
+            evaluator,
             refusal: None,
             listed_bytes: 0,
             metadata: Default::default(),
@@ -352,7 +354,7 @@ impl<'a> PageBuilder<'a> {
 
 impl Visitor for PageBuilder<'_> {
     fn visit(&mut self, selected: Selected) -> io::Result<bool> {
-        let PageBuilder { store, wanted, page, judge, metadata, early_end, .. } = self;
+        let PageBuilder { store, wanted, page, evaluator, metadata, early_end, .. } = self;
         let query = &wanted.query;
         let ground_of = |by: LeafIndex| {
             store.with_erasures(|all| match all.entry(by).map(|entry| entry.erasure.action) {
@@ -373,8 +375,8 @@ impl Visitor for PageBuilder<'_> {
                     }
                 };
                 let ground = ground_of(by)?;
-                let judged = judge.judge(&wanted.any_erased(gone(ground), is_early));
-                page.erased.count(ground, (judged.outcome != Outcome::LeftOut).into());
+                let evaluated = evaluator.evaluate(&wanted.any_erased(gone(ground), is_early));
+                page.erased.count(ground, (evaluated.outcome != Outcome::LeftOut).into());
                 return Ok(true);
             }
         };
@@ -392,14 +394,14 @@ impl Visitor for PageBuilder<'_> {
             _ => Content::Delete,
         };
         let version = Version::of(&leaf, content);
-        let judged = judge.judge(&version);
-        if ground.is_none() && by_columns.is_some_and(|outcome| outcome != judged.outcome) {
+        let evaluated = evaluator.evaluate(&version);
+        if ground.is_none() && by_columns.is_some_and(|outcome| outcome != evaluated.outcome) {
             return Err(io::Error::other(ColumnsDisagree(entry.index)));
         }
         if query.is_described() {
-            page.stream_gaps.add(&query.streams, version.key, &judged);
+            page.stream_gaps.add(&query.streams, version.key, &evaluated);
         }
-        if judged.has_longer_actor {
+        if evaluated.has_longer_actor {
             page.stream_gaps.add_longer_actor(query, &version);
         }
         if wanted.prefix.is_empty()
@@ -408,18 +410,18 @@ impl Visitor for PageBuilder<'_> {
         {
             page.connector_names.insert(name.to_owned());
         }
-        if let Some(ground) = ground.filter(|_| judged.outcome != Outcome::LeftOut) {
+        if let Some(ground) = ground.filter(|_| evaluated.outcome != Outcome::LeftOut) {
             page.erased.count(ground, 1);
         }
-        if judged.outcome == Outcome::Result {
+        if evaluated.outcome == Outcome::Result {
             let count = |field: &Field| page.groups.count(query.texts(field, &version)).err();
             self.refusal = query.count_by.as_ref().and_then(count);
-            if let Some(event_ms) = judged.event_ms.filter(|_| wanted.has_chart) {
+            if let Some(event_ms) = evaluated.event_ms.filter(|_| wanted.has_chart) {
                 page.bars.add(event_ms, 1);
             }
         }
-        if wanted.lists(judged.outcome) {
-            page.listed.push((copy_of(&entry), judged, code_of(&content, judged.outcome)));
+        if wanted.lists(evaluated.outcome) {
+            page.listed.push((copy_of(&entry), evaluated, code_of(&content, evaluated.outcome)));
             self.listed_bytes += entry.byte_length();
         }
         Ok(self.has_room_after(0, 0) && self.refusal.is_none())
@@ -433,8 +435,8 @@ impl Visitor for PageBuilder<'_> {
             counted.groups.into_iter().try_for_each(|(value, count)| page.groups.add(value, count));
         self.refusal = self.refusal.take().or(added.err());
         counted.result_times.into_iter().for_each(|ms| page.bars.add(ms, 1));
-        for (key, judged) in &counted.gaps {
-            page.stream_gaps.add(&self.wanted.query.streams, key, judged);
+        for (key, evaluated) in &counted.gaps {
+            page.stream_gaps.add(&self.wanted.query.streams, key, evaluated);
         }
         page.connector_names.extend(
             counted
@@ -466,7 +468,7 @@ impl Visitor for PageBuilder<'_> {
         }
         self.page.groups = groups;
         self.page.listed.extend(later.listed);
-        self.page.tally.add(fork.judge.tally());
+        self.page.tally.add(fork.evaluator.tally());
         self.page.erased.add(later.erased);
         self.page.bars.add_all(later.bars);
         self.page.stream_gaps.add_all(later.stream_gaps);

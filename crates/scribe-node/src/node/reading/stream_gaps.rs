@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use scribe_proof::description::Descriptions;
 use scribe_proof::filter::{Role, Version};
-use scribe_proof::query::{Judged, Outcome, Query, Undecided};
+use scribe_proof::query::{EvaluatedVersion, Outcome, Query, Undecided};
 use scribe_proof::readable::{line, show_key};
 
 /// The maximum number of streams that a page names.
@@ -36,22 +36,22 @@ pub(crate) struct StreamGaps {
 }
 
 impl StreamGaps {
-    pub(super) fn add(&mut self, streams: &Descriptions, key: &[u8], judged: &Judged) {
-        let cause = match judged.outcome {
+    pub(super) fn add(&mut self, streams: &Descriptions, key: &[u8], evaluated: &EvaluatedVersion) {
+        let cause = match evaluated.outcome {
             Outcome::Undecided(Undecided::Unreadable) => Some(StreamGap::Unreadable as fn(_) -> _),
             Outcome::Undecided(Undecided::Untimed) => Some(StreamGap::Untimed as fn(_) -> _),
-            _ if judged.lacking.is_some() => None,
+            _ if evaluated.lacking.is_some() => None,
             _ => return,
         };
         let Some(stream) = streams.position_of(key) else {
             let directory = key.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
             return self.insert(StreamGap::Undescribed(key[..directory].to_vec(), key.to_vec()));
         };
-        let lack = judged.lacking.map(|role| StreamGap::LacksRole(stream, role));
+        let lack = evaluated.lacking.map(|role| StreamGap::LacksRole(stream, role));
         cause.map(|gap| gap(stream)).into_iter().chain(lack).for_each(|gap| self.insert(gap));
     }
 
-    /// Notes the actor of a version that was judged to have a longer one.
+    /// Notes the actor of a version that was found to have a longer one.
     pub(super) fn add_longer_actor(&mut self, query: &Query, version: &Version<'_>) {
         if self.longer_actors.len() < ACTORS_MAX {
             let actor = query

@@ -199,7 +199,7 @@ fn waiting(store: &Store) -> io::Result<Option<(List, TreeSize)>> {
 fn planned(store: &Store, list: &List, size: TreeSize) -> Result<Owed, ListError> {
     expect_older(store, list, size)?;
     let mut owed = owed(store, &list.leaves, size)?;
-    // The newer ledger has never judged its erasures by a hold that the copy has set by itself.
+    // The newer ledger has never validated its erasures by a hold that the copy has set by itself.
     let is_listed = |hold: &Erasure| parsed(list).any(|(_, listed, _)| listed == *hold);
     let own_hold = in_force(store)?.into_iter().find(|(index, rule)| {
         matches!(rule.action, Action::Hold { .. })

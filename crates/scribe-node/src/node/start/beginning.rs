@@ -108,10 +108,10 @@ pub(crate) fn check_keys(
     keys: &Keys,
 ) -> Result<bool, StartError> {
     let known_as = known_as(options, store, keys)?;
-    judge(options, store, keys, known_as)
+    check_may_sign(options, store, keys, known_as)
 }
 
-fn judge(
+fn check_may_sign(
     options: &NodeOptions,
     store: &Store,
     keys: &Keys,
@@ -226,7 +226,7 @@ pub(crate) fn take_over(
         KnownAs::Stranger => KnownAs::Next,
         known_as => known_as,
     };
-    let may_sign = judge(options, store, keys, known_as)?;
+    let may_sign = check_may_sign(options, store, keys, known_as)?;
     if let Some(restriction) = Restriction::of(&options.data_dir, keys.ledger.first())? {
         // The record may be an old copy, so it counts only for a key that the ledger never had.
         let unused =

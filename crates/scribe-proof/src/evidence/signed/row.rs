@@ -43,7 +43,7 @@ pub struct Row {
     pub value: Option<Vec<u8>>,
     /// See [`code_of`].
     pub code: u8,
-    /// As [`crate::query::Judged::event_ms`].
+    /// As [`crate::query::EvaluatedVersion::event_ms`].
     pub event_ms: Option<u64>,
     /// Why it is undecided, in a file that lists such versions.
     pub undecided: Option<Undecided>,

@@ -17,7 +17,7 @@ use crate::evidence::line::{Fields, Line, Unreadable, content_of, expect_blank, 
 use crate::hash::{Hash, sha256};
 use crate::note::Note;
 use crate::policy::{Policy, PolicyError};
-use crate::query::{Judge, Outcome, Tally};
+use crate::query::{Evaluator, Outcome, Tally};
 use crate::receipt::ReceiptError;
 
 /// What a whole file says.
@@ -53,7 +53,7 @@ enum Body {
 struct Pages {
     asked: SignedQuery,
     question: Hash,
-    judge: Judge,
+    evaluator: Evaluator,
     /// The leaves that no note has covered.
     uncovered: Range<u64>,
     tally: Tally,
@@ -192,7 +192,7 @@ impl Body {
             FirstLine::Entry { key, index } => Body::Entry { key, index, row: None },
             FirstLine::Query(asked) => Body::Query(Box::new(Pages {
                 question: sha256(first_line),
-                judge: Judge::new(&asked.query),
+                evaluator: Evaluator::new(&asked.query),
                 uncovered: asked.leaves(),
                 listed_by_stream: alloc::vec![0; asked.query.streams.len()],
                 asked: *asked,
@@ -291,7 +291,7 @@ impl Pages {
         let signers = SignerCount::verify(policy, &signed, under)?;
         self.tally.add(&note.tally);
         self.erased.add(note.erased);
-        let names = self.judge.tally().fields.iter().map(|field| &field.name);
+        let names = self.evaluator.tally().fields.iter().map(|field| &field.name);
         let fits = note.listed.0 == self.rows_of(&note.tally)
             && self.asked.limit.is_none_or(|limit| self.rows_of(&self.tally) <= limit)
             && note.tally.early <= note.tally.undecided()
@@ -316,14 +316,14 @@ impl Pages {
             "it lies outside its note's range, or is repeated or moved",
         )?;
         let version = row.version();
-        let judged = self.judge.judge(&version);
+        let evaluated = self.evaluator.evaluate(&version);
         let undecided =
-            if let Outcome::Undecided(reason) = judged.outcome { Some(reason) } else { None };
+            if let Outcome::Undecided(reason) = evaluated.outcome { Some(reason) } else { None };
         let is_asked = self.asked.keys().has(version.key)
             && self.asked.appended_since_ms <= Some(version.timestamp_ms)
-            && judged.outcome != Outcome::LeftOut
+            && evaluated.outcome != Outcome::LeftOut
             && undecided.is_some() == self.asked.undecided
-            && code_of(&version.content, judged.outcome) == row.code;
+            && code_of(&version.content, evaluated.outcome) == row.code;
         demand(is_asked, "the question does not list this entry, or not with this code")?;
         self.after_row = self.asked.after(&self.after_row, &(index..index + 1));
         self.erased_results += u64::from(row.value.is_none() && undecided.is_none());
@@ -334,6 +334,6 @@ impl Pages {
         if self.rows.count() == listed {
             self.expect_whole_page()?;
         }
-        Ok(Row { event_ms: judged.event_ms, undecided, ..row })
+        Ok(Row { event_ms: evaluated.event_ms, undecided, ..row })
     }
 }

@@ -1,6 +1,6 @@
 //! Forged answers: a prover that shows any choice of true records, for any question, under any state.
 //!
-//! The plain judge knows all records, so it compares instead of hashing. What it accepts must be what the versions
+//! The plain checker knows all records, so it compares instead of hashing. What it accepts must be what the versions
 //! of all keys say.
 
 use std::cell::{OnceCell, RefCell};
@@ -538,7 +538,7 @@ impl Answers {
         Some(found)
     }
 
-    fn judge(
+    fn check(
         &self,
         case: &AnswerCase,
         parts: &[Shown],
@@ -701,9 +701,9 @@ impl Forger for Answers {
         let runs: Vec<&Run> = state.runs.iter().rev().filter(concerned).collect();
         if flaw == Some(AnswerFlaw::RunLeftOut) {
             return (0..runs.len())
-                .find_map(|first| self.judge(case, &case.shown, &runs[first..], None));
+                .find_map(|first| self.check(case, &case.shown, &runs[first..], None));
         }
-        let claim = self.judge(case, &case.shown, &runs, flaw)?;
+        let claim = self.check(case, &case.shown, &runs, flaw)?;
         if flaw.is_none() {
             assert_eq!(claim.0, self.scan(&case.asked), "the plain judge is wrong");
         }

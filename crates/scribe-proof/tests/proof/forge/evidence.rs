@@ -1,7 +1,7 @@
 //! Forged search answers and evidence files: a prover that has every true proof of two forks, and states whose signers lied.
 //!
 //! It changes the pages, adds the entries that they name, changes those, adds the checkpoints that they need, and changes
-//! any line. So a forgery is right in all but one place. What the plain judge accepts must be what a scan finds.
+//! any line. So a forgery is right in all but one place. What the plain checker accepts must be what a scan finds.
 //!
 //! With `SCRIBE_FORGE_EXPORT=FILE`, each case is also appended to that file, for `tests/interop/differ --forged FILE`.
 
@@ -14,7 +14,7 @@ use scribe_proof::{LeafIndex, Question};
 
 use crate::events::*;
 use crate::forge::Forger;
-use crate::forge::evidence_judge::Judge;
+use crate::forge::evidence_checker::Checker;
 use crate::forge::flaws::EvidenceFlaw;
 use crate::forge::rng::Rng;
 
@@ -413,7 +413,7 @@ impl Forger for Evidence {
     }
 
     fn plain(&self, case: &Vec<Line>, flaw: Option<EvidenceFlaw>) -> Option<Told> {
-        Judge::judge(&self.world, case, flaw)
+        Checker::verify(&self.world, case, flaw)
     }
 
     fn show(&self, case: &Vec<Line>) -> String {

@@ -1,12 +1,12 @@
 //! Forged proofs against the verifier.
 //!
 //! Each kind of proof has a *forger*: it changes, splices and re-encodes honest proofs, receipts, notes, policies or
-//! tiles, as an attacker would. Two judges look at each case: the crate under test, and a *plain* judge, written a
+//! tiles, as an attacker would. Two checkers look at each case: the crate under test, and a *plain* checker, written a
 //! second time in the simplest way (the RFC's recursion, and a table of real signatures instead of cryptography).
 //! They must agree on the verdict and on the claim. So a change that leaves the claim true is counted, and a sound
 //! proof that is refused is a failure, too.
 //!
-//! The plain judge can leave out one check (`Flaw`). The `control_…` tests demand that the forger deceives each of
+//! The plain checker can leave out one check (`Flaw`). The `control_…` tests demand that the forger deceives each of
 //! these weak verifiers within the default number of cases, so it would find such a bug.
 //!
 //! ```text
@@ -21,7 +21,7 @@
 mod answers;
 mod documents;
 mod evidence;
-mod evidence_judge;
+mod evidence_checker;
 mod flaws;
 mod notes;
 mod plain;
@@ -29,7 +29,7 @@ mod policies;
 mod proofs;
 mod receipts;
 mod results;
-mod results_judge;
+mod results_checker;
 mod rng;
 mod text;
 mod tiles;
@@ -69,7 +69,7 @@ trait Forger {
     fn forge(&self, rng: &mut Rng, changes: &mut Vec<&'static str>) -> Self::Case;
     /// The verifier under test.
     fn verify(&self, case: &Self::Case) -> Option<Self::Claim>;
-    /// The plain judge, which accepts only true claims; with a flaw, a weak verifier.
+    /// The plain checker, which accepts only true claims; with a flaw, a weak verifier.
     fn plain(&self, case: &Self::Case, flaw: Option<Self::Flaw>) -> Option<Self::Claim>;
     /// How an accepted case is counted: true, or true under a condition.
     fn truth(&self, _case: &Self::Case) -> &'static str {
@@ -79,7 +79,7 @@ trait Forger {
     fn show(&self, case: &Self::Case) -> String;
 }
 
-/// The verdict of both judges on one case.
+/// The verdict of both checkers on one case.
 enum Outcome {
     /// Both refuse it.
     Refused,
@@ -87,8 +87,8 @@ enum Outcome {
     True(&'static str),
 }
 
-/// Shows one case to `verifier` and to the plain judge. Fails if they differ.
-fn judge<F: Forger>(
+/// Shows one case to `verifier` and to the plain checker. Fails if they differ.
+fn check<F: Forger>(
     forger: &F,
     seed: u64,
     number: u64,
@@ -129,7 +129,7 @@ fn run<F: Forger>() {
     let mut tried: BTreeMap<&str, u64> = BTreeMap::new();
     let mut changes = Vec::new();
     for number in cases.clone() {
-        let outcome = judge(&forger, seed, number, &mut changes, |case| forger.verify(case));
+        let outcome = check(&forger, seed, number, &mut changes, |case| forger.verify(case));
         for change in &changes {
             *tried.entry(change).or_default() += 1;
         }
@@ -175,11 +175,11 @@ fn control<F: Forger>() {
     for number in 0..cases {
         open.retain(|flaw| {
             let weak = |case: &F::Case| forger.plain(case, Some(*flaw));
-            match judge(&forger, seed, number, &mut changes, weak) {
+            match check(&forger, seed, number, &mut changes, weak) {
                 Err(complaint) if complaint.contains("ACCEPTED") => {
                     // The printed seed and number must replay the case.
                     assert!(complaint.contains(&format!("SCRIBE_FORGE_SEED={seed}")));
-                    let again = judge(&forger, seed, number, &mut changes, weak);
+                    let again = check(&forger, seed, number, &mut changes, weak);
                     assert_eq!(again.err(), Some(complaint), "the case does not replay");
                     println!("{}: {flaw:?} deceived by case {number}: {changes:?}", F::KIND);
                     false

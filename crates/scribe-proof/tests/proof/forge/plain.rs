@@ -1,4 +1,4 @@
-//! The plain judge of notes, keys and checkpoints, written a second time.
+//! The plain checker of notes, keys and checkpoints, written a second time.
 //!
 //! It knows no cryptography: a signature is good if the honest world remembers that the key made it over that text.
 
@@ -172,7 +172,7 @@ pub struct PlainCheckpoint {
     pub extensions: Vec<String>,
 }
 
-/// The plain judge; with a flaw, a weak verifier.
+/// The plain checker; with a flaw, a weak verifier.
 pub struct Plain<'a> {
     pub world: &'a World,
     pub flaw: Option<TextFlaw>,

@@ -1,7 +1,7 @@
 //! Forged inclusion and consistency proofs.
 //!
 //! A verifier trusts the pair of tree size and root hash: it comes from a signed checkpoint. For an honest pair, the
-//! plain judge demands the honest leaf and the honest proof, hash by hash. For a pair that no ledger signed, it
+//! plain checker demands the honest leaf and the honest proof, hash by hash. For a pair that no ledger signed, it
 //! climbs from the proof to the root by the RFC's recursion, and the verifier must agree.
 
 use scribe_proof::{Hash, LeafIndex, TreeSize, consistency, empty_root, inclusion, leaf_hash};

@@ -9,7 +9,7 @@ use scribe_proof::evidence::signed::Statement;
 use crate::forge::Forger;
 use crate::forge::evidence::shuffle;
 use crate::forge::flaws::ResultFlaw;
-use crate::forge::results_judge::{Claim, judge};
+use crate::forge::results_checker::{Claim, check};
 use crate::forge::rng::Rng;
 use crate::results::*;
 
@@ -248,7 +248,7 @@ impl Forger for Results {
     }
 
     fn plain(&self, case: &Case, flaw: Option<ResultFlaw>) -> Option<Claim> {
-        judge(case, flaw)
+        check(case, flaw)
     }
 
     fn show(&self, case: &Case) -> String {

@@ -35,7 +35,7 @@ pub const OTHER_ORIGIN: &str = "example.com/other";
 /// A second in 2026.
 pub const TIME: u64 = 1_790_000_000;
 
-/// A key, with its parts for the plain judge.
+/// A key, with its parts for the plain checker.
 pub struct Key {
     pub signing: SigningKey,
     pub name: String,

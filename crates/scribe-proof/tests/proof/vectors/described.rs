@@ -8,7 +8,7 @@ use scribe_proof::Metadata;
 use scribe_proof::description::Descriptions;
 use scribe_proof::field::{parse_time, show_time};
 use scribe_proof::filter::{Content, Filter, Version};
-use scribe_proof::query::{Judge, Outcome, Query};
+use scribe_proof::query::{Evaluator, Outcome, Query};
 use serde_json::{Value, json};
 
 use super::{valid, wrong};
@@ -214,24 +214,28 @@ pub fn check_described(case: &Value) -> Result<(), String> {
         let mut query = Query::new(Filter::parse_described(filter).unwrap());
         (query.from_ms, query.until_ms) = (case["from_ms"].as_u64(), case["until_ms"].as_u64());
         query.streams = streams;
-        let (metadata, mut judge) = (Metadata::default(), Judge::new(&query));
+        let (metadata, mut evaluator) = (Metadata::default(), Evaluator::new(&query));
         let content = Content::Value(text("value").unwrap().as_bytes(), &metadata);
-        let judged =
-            judge.judge(&Version::new(text("key").unwrap().as_bytes(), b"", u64::MAX, content));
-        let outcome = match judged.outcome {
+        let evaluated = evaluator.evaluate(&Version::new(
+            text("key").unwrap().as_bytes(),
+            b"",
+            u64::MAX,
+            content,
+        ));
+        let outcome = match evaluated.outcome {
             Outcome::Result => "result",
             Outcome::Undecided(reason) => reason.name(),
             _ => "left_out",
         };
         let lacks =
-            judge.tally().fields.iter().any(|it| query.role_of(it).is_some() && it.objects > 0);
+            evaluator.tally().fields.iter().any(|it| query.role_of(it).is_some() && it.objects > 0);
         assert_eq!(
             json!([
                 outcome,
-                judged.event_ms,
+                evaluated.event_ms,
                 lacks,
-                judged.lacking.is_some(),
-                judge.tally().zoneless
+                evaluated.lacking.is_some(),
+                evaluator.tally().zoneless
             ]),
             json!([case["outcome"], case["event_ms"], case["lacks"], case["lacks"], 0]),
             "{name}"

@@ -1,7 +1,7 @@
 //! `filter.json`, whose outcomes follow from the rules and not from this crate; and the sentences of a summary.
 
 use scribe_proof::filter::{Content, Field, Filter, RULES, Version, parse_moment, quoted};
-use scribe_proof::query::{GROUPS_MAX, Groups, Judge, Outcome, Query, Report};
+use scribe_proof::query::{Evaluator, GROUPS_MAX, Groups, Outcome, Query, Report};
 use scribe_proof::{Metadata, sha256};
 use serde_json::{Value, json};
 
@@ -48,12 +48,12 @@ fn check_cases(check: fn(&Value, &str, Value)) -> Vec<String> {
             Some("lost") => Content::Lost,
             _ => Content::Value(text("value").unwrap().as_bytes(), &metadata),
         };
-        let mut judge = Judge::new(&query);
-        let judged = judge.judge(&Version::new(b"k", b"p41", 1_000, content));
-        let counts = counts_of(judge.tally());
-        check(case, "outcome", name_of(judged.outcome).into());
+        let mut evaluator = Evaluator::new(&query);
+        let evaluated = evaluator.evaluate(&Version::new(b"k", b"p41", 1_000, content));
+        let counts = counts_of(evaluator.tally());
+        check(case, "outcome", name_of(evaluated.outcome).into());
         let optional = [
-            ("event_ms", json!(judged.event_ms)),
+            ("event_ms", json!(evaluated.event_ms)),
             ("counts", COUNTS.into_iter().zip(counts).filter(|(_, count)| *count > 0).collect()),
             ("doubtful", json!(!query.filter.doubts().is_empty())),
         ];
@@ -68,10 +68,17 @@ fn check_cases(check: fn(&Value, &str, Value)) -> Vec<String> {
             assert!(fits && notes.len() == words.len(), "{name}: {notes:?}");
         }
         let inputs = ["filter", "time", "from", "until", "kind", "value"].map(text);
-        let fields =
-            Vec::from_iter(judge.tally().fields.iter().map(|it| (&it.name, it.events, it.objects)));
-        let line =
-            (inputs, &metadata.pairs, name_of(judged.outcome), judged.event_ms, counts, fields);
+        let fields = Vec::from_iter(
+            evaluator.tally().fields.iter().map(|it| (&it.name, it.events, it.objects)),
+        );
+        let line = (
+            inputs,
+            &metadata.pairs,
+            name_of(evaluated.outcome),
+            evaluated.event_ms,
+            counts,
+            fields,
+        );
         lines.push(json!(line).to_string());
     }
     lines
@@ -103,13 +110,18 @@ fn outcomes_and_counts_change_only_with_the_number_of_the_rules() {
 }
 
 fn summary(query: &Query, values: &[&str]) -> Vec<String> {
-    let (mut judge, metadata) = (Judge::new(query), Metadata::default());
+    let (mut evaluator, metadata) = (Evaluator::new(query), Metadata::default());
     for value in values {
-        judge.judge(&Version::new(b"t/a", b"", 0, Content::Value(value.as_bytes(), &metadata)));
+        evaluator.evaluate(&Version::new(
+            b"t/a",
+            b"",
+            0,
+            Content::Value(value.as_bytes(), &metadata),
+        ));
     }
-    judge.judge(&Version::new(b"t/a", b"", 0, Content::Erased));
+    evaluator.evaluate(&Version::new(b"t/a", b"", 0, Content::Erased));
     let mut report = Report::new("t/".into(), query.clone());
-    report.tally.add(judge.tally());
+    report.tally.add(evaluator.tally());
     report.sentences("--undecided")
 }
 
@@ -117,9 +129,9 @@ fn summary(query: &Query, values: &[&str]) -> Vec<String> {
 fn word_that_is_only_in_metadata_is_counted() {
     let metadata = Metadata::new("", vec![("user".into(), "ann@example.com".into())]).unwrap();
     for (word, count) in [("ann@example.com", 1), ("bob@example.com", 0)] {
-        let mut judge = Judge::new(&Query::new(Filter::parse(word).unwrap()));
-        judge.judge(&Version::new(b"k", b"", 0, Content::Value(br#"{"eur":1}"#, &metadata)));
-        assert_eq!((judge.tally().results, judge.tally().in_names), (0, count), "{word}");
+        let mut evaluator = Evaluator::new(&Query::new(Filter::parse(word).unwrap()));
+        evaluator.evaluate(&Version::new(b"k", b"", 0, Content::Value(br#"{"eur":1}"#, &metadata)));
+        assert_eq!((evaluator.tally().results, evaluator.tally().in_names), (0, count), "{word}");
     }
 }
 

@@ -1,11 +1,11 @@
-//! Random filters and values, judged by the crate and by a slow evaluator that shares no code with it. The evaluator never
-//! sees their texts: it works on the trees from which they were written.
+//! Random filters and values, evaluated by the crate and by a slow evaluator that shares no code with it. The evaluator
+//! never sees their texts: it works on the trees from which they were written.
 
 use std::collections::BTreeMap;
 
 use scribe_proof::Metadata;
 use scribe_proof::filter::{Content, Field, Filter, Version};
-use scribe_proof::query::{Judge, Query};
+use scribe_proof::query::{Evaluator, Query};
 
 use crate::vectors::filters::name_of;
 
@@ -274,8 +274,8 @@ fn random_filters_agree_with_a_plain_evaluator() {
             query.time = Some(Field::parse(time).unwrap());
             (query.from_ms, query.until_ms) = (Some(1_772_323_200_000), Some(1_775_001_600_000));
         }
-        // One judge for many values: nothing of one may stay for the next.
-        let mut judge = Judge::new(&query);
+        // One evaluator for many values: nothing of one may stay for the next.
+        let mut evaluator = Evaluator::new(&query);
         for _ in 0..20 {
             let (value, is_readable, mut texts) =
                 (json(&mut dice, 0), dice.below(12) > 0, Vec::new());
@@ -292,7 +292,7 @@ fn random_filters_agree_with_a_plain_evaluator() {
             };
             let version = Version::new(b"k", b"", 0, Content::Value(bytes.as_bytes(), &metadata));
             assert_eq!(
-                name_of(judge.judge(&version).outcome),
+                name_of(evaluator.evaluate(&version).outcome),
                 expected,
                 "{text}, time {time:?}: {bytes}"
             );

@@ -159,7 +159,7 @@ impl Story {
             command.format.csv = None;
             command.format.layout.events_in = Some(".".to_owned());
         }
-        let (mut runs, mut judge) = (0, Judge::default());
+        let (mut runs, mut checker) = (0, Checker::default());
         for step in &self.steps {
             if runs >= key_from {
                 command.format.row_key = vec!["id".to_owned()];
@@ -173,8 +173,8 @@ impl Story {
                 }
                 Step::Erase { user } => {
                     command.ledger.erase(|row| row.contains(&format!("\"{user}\"")));
-                    let rows = judge.stored.keys().filter(|cells| cells[2] == *user);
-                    judge.erased_ids.extend(rows.map(|cells| cells[0].clone()));
+                    let rows = checker.stored.keys().filter(|cells| cells[2] == *user);
+                    checker.erased_ids.extend(rows.map(|cells| cells[0].clone()));
                 }
                 Step::Kill { commit, is_appended } => {
                     command.ledger.kill_at(*commit, *is_appended);
@@ -204,12 +204,12 @@ impl Story {
                         assert!(key_from > 0 || counts.gaps == 0, "{counts:?}");
                     }
                     let unknown = has_key.then(|| command.source().check().ok()?.keyless_rows);
-                    judge.unknown = unknown.flatten().map_or(0, |rows| rows.unknown);
-                    judge.after_run(&command.ledger.events(), rows, has_key, *is_whole);
+                    checker.unknown = unknown.flatten().map_or(0, |rows| rows.unknown);
+                    checker.after_run(&command.ledger.events(), rows, has_key, *is_whole);
                 }
             }
         }
-        judge.events
+        checker.events
     }
 }
 
@@ -248,7 +248,7 @@ fn text_of(rows: &[&Row], columns: [usize; 4], is_csv: bool) -> String {
 
 /// Knows what the exports had and what the ledger has, and nothing of what the source says.
 #[derive(Default)]
-struct Judge {
+struct Checker {
     /// How often any one export has had each row.
     exported: BTreeMap<Cells, usize>,
     /// How often each row was appended, whether it is erased or not.
@@ -260,7 +260,7 @@ struct Judge {
     returned: BTreeSet<String>,
 }
 
-impl Judge {
+impl Checker {
     fn after_run(&mut self, events: &[String], rows: &[Cells], has_key: bool, is_whole: bool) {
         let mut counts = BTreeMap::<&Cells, usize>::new();
         for row in rows {

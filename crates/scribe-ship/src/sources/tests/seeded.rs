@@ -1,7 +1,7 @@
 //! Draws writes, rotations, truncations, kills and restores, also between any two requests of the sender.
 //!
-//! The judge knows each line. It is in the ledger once and in order, or it is after a recorded gap of its file. The one
-//! excuse is the one that the manual names: a file that came and went while no sender looked.
+//! The checker knows each line. It is in the ledger once and in order, or it is after a recorded gap of its file. The
+//! one excuse is the one that the manual names: a file that came and went while no sender looked.
 //!
 //! `SOURCE_SEEDS` is how many seeds run, and `SOURCE_SEED` the first one.
 
@@ -352,7 +352,7 @@ fn run(seed: u64) -> Result<(u64, u64), Vec<String>> {
     }
     let report = source(&ledger, &folder).check().unwrap();
     let world = world.borrow();
-    let (mut violations, in_gaps) = judge(&world, &ledger);
+    let (mut violations, in_gaps) = check(&world, &ledger);
     violations.extend(report.findings);
     if violations.is_empty() {
         return Ok((world.next_line, in_gaps));
@@ -372,7 +372,7 @@ fn run(seed: u64) -> Result<(u64, u64), Vec<String>> {
 }
 
 /// Returns the violations, and how many lines are after a gap.
-fn judge(world: &World, ledger: &MemoryLedger) -> (Vec<String>, u64) {
+fn check(world: &World, ledger: &MemoryLedger) -> (Vec<String>, u64) {
     let number_of = |event: &String| {
         event.strip_prefix("line ").filter(|digits| digits.len() == 13)?.parse::<u64>().ok()
     };

@@ -103,7 +103,7 @@ impl<'a> Checker<'a> {
         log.reopen_compressed(sealed.number);
         let mut levels: Vec<LevelRun> = Vec::new();
         let whole = check_frames(log.frames_of(sealed)?, sealed, previous, &|| None, |placed| {
-            self.inner.judge_erased(placed)?;
+            self.inner.check_erased(placed)?;
             self.leaves(placed, |level, start, hash| {
                 let level = usize::from(level);
                 if levels.len() <= level {

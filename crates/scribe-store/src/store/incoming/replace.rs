@@ -313,7 +313,7 @@ impl View {
         let frames = Frames::of(&file, segment, &name);
         let (previous, edge) = (segment.before(&sealed), || self.tree.edge_of(segment));
         let whole =
-            check_frames(frames, segment, previous, &edge, |placed| self.judge_erased(placed))?;
+            check_frames(frames, segment, previous, &edge, |placed| self.check_erased(placed))?;
         check_footer(&file, &whole, &name)?;
         self.log.replaced(&whole);
         Ok(())
@@ -390,7 +390,7 @@ impl Repair {
         let (sealed, edge) = (inner.log.sealed_records(), || inner.tree.edge_of(segment));
         let check = || {
             let (frames, previous) = (Frames::of(&file, segment, &name), segment.before(&sealed));
-            check_frames(frames, segment, previous, &edge, |placed| inner.judge_marks(placed))
+            check_frames(frames, segment, previous, &edge, |placed| inner.check_marks(placed))
         };
         let mut checked = check();
         // The source may be older than an erasure.

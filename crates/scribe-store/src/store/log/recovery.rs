@@ -29,7 +29,7 @@ use crate::store::segment::format::{
 };
 use crate::store::segment::frame::{Frame, FrameError, FrameKind, LogId, LogIndex};
 use crate::store::segment::reader::{Expected, Scanner};
-use crate::store::segment::torn_end::{End, judge_end};
+use crate::store::segment::torn_end::{End, classify_end};
 use crate::world::disk::{Disk, DiskFile, Open};
 
 /// What [`repair_accept_loss`] cut.
@@ -434,7 +434,7 @@ impl<'a> Scan<'a> {
                 // An earlier crash: the file got its name, but the first group is missing or torn.
                 let problem = "the segment header was never written".to_owned();
                 let group = self.options.group_bytes_max;
-                let end = judge_end(&mut scanner, 0, expected, &problem, group);
+                let end = classify_end(&mut scanner, 0, expected, &problem, group);
                 let end = match end.context("read", &path)? {
                     End::Clean => End::Torn,
                     end => end,
@@ -534,7 +534,7 @@ impl<'a> Scan<'a> {
                 End::Damaged(problem.clone())
             } else {
                 let group = self.options.group_bytes_max;
-                judge_end(scanner, offset, expected, &problem, group).context("read", path)?
+                classify_end(scanner, offset, expected, &problem, group).context("read", path)?
             };
             self.stop(path, offset, problem, end, next);
             break;

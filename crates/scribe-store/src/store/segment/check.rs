@@ -77,7 +77,7 @@ pub(crate) fn header_of(
 /// Checks a segment without its footer against its record. Returns the record with the sparse table.
 ///
 /// After an erasure the segment's hash no longer fits, and its content is checked instead. `edge` then gives the tree before
-/// the segment, unless the caller compares the root itself. The caller judges whether erasures cover the marks.
+/// the segment, unless the caller compares the root itself. The caller checks whether erasures cover the marks.
 ///
 /// # Errors
 /// As for [`Body::read`].

@@ -154,7 +154,7 @@ pub(crate) fn filtered_piece(
     Ok(new.map(Bytes::from))
 }
 
-/// Checks that each record of a frame behind `tree_size` leaves opens its commitment. `on_mark` judges each put that has a
+/// Checks that each record of a frame behind `tree_size` leaves opens its commitment. `on_mark` checks each put that has a
 /// mark or an empty record.
 ///
 /// # Errors

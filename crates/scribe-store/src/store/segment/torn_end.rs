@@ -1,4 +1,4 @@
-//! Judges the end of the last segment: a torn write after a power cut, or damage.
+//! Classifies the end of the last segment: a torn write after a power cut, or damage.
 
 use std::io;
 
@@ -70,7 +70,7 @@ pub(crate) enum End {
     Damaged(String),
 }
 
-/// Judges the end of the log, where the frame `expected` at byte `offset` is missing or damaged. `problem` says why.
+/// Classifies the end of the log, where the frame `expected` at byte `offset` is missing or damaged. `problem` says why.
 ///
 /// The writer writes a group with one call and acknowledges it after a sync. So a power cut leaves at most one
 /// incomplete group, and the sectors it loses read as zero. The end is torn if some sector under the damaged part of
@@ -80,7 +80,7 @@ pub(crate) enum End {
 /// A frame without a header counts as short: then the start may fail because of a value that looks like a frame, but
 /// no acknowledged frame behind a damaged header is cut. The caller asks the watermarks whether the damaged frame was
 /// acknowledged.
-pub(crate) fn judge_end(
+pub(crate) fn classify_end(
     scanner: &mut Scanner,
     offset: u64,
     expected: Expected,
@@ -153,7 +153,7 @@ fn has_missing_sector(scanner: &mut Scanner, range: std::ops::Range<u64>) -> io:
 mod tests {
     use crate::store::segment::frame::LogId;
     use crate::store::segment::torn_end::End;
-    use crate::store::segment::torn_end::judge_end;
+    use crate::store::segment::torn_end::classify_end;
     use crate::world::disk::SECTOR_LENGTH;
     use std::path::Path;
 
@@ -184,8 +184,8 @@ mod tests {
         bytes
     }
 
-    /// Judges a file: one sector of the frame at `BAD_AT` is zero, and another frame follows.
-    fn judge(missing_sector: usize, later_index: u64) -> End {
+    /// Classifies a file: one sector of the frame at `BAD_AT` is zero, and another frame follows.
+    fn classify(missing_sector: usize, later_index: u64) -> End {
         let mut bytes = vec![1; BAD_AT];
         bytes.extend(encode(7, 3_000, EXPECTED.chain));
         bytes.resize(LATER_AT, 2);
@@ -196,22 +196,22 @@ mod tests {
         let file = disk.open(Path::new("/f"), Open::CREATE_NEW).unwrap();
         file.write_all_at(&bytes, 0).unwrap();
         let mut scanner = Scanner::new(&file, bytes.len() as u64);
-        judge_end(&mut scanner, BAD_AT as u64, EXPECTED, "bad", GROUP).unwrap()
+        classify_end(&mut scanner, BAD_AT as u64, EXPECTED, "bad", GROUP).unwrap()
     }
 
     #[test]
     fn damage_before_a_later_group_is_not_torn() {
         let damaged = |end| matches!(end, End::Damaged(reason) if reason.contains("follows"));
         let most = 7 + (LATER_AT - BAD_AT) as u64 / 64;
-        assert!(damaged(judge(2, 8)));
-        assert!(damaged(judge(2, most)));
+        assert!(damaged(classify(2, 8)));
+        assert!(damaged(classify(2, most)));
     }
 
     #[test]
     fn impossible_log_index_is_no_later_frame() {
         let most = 7 + (LATER_AT - BAD_AT) as u64 / 64;
         for index in [0, 7, most + 1, 1_000_000, u64::MAX] {
-            assert_eq!(judge(2, index), End::Torn, "log index {index}");
+            assert_eq!(classify(2, index), End::Torn, "log index {index}");
         }
     }
 
@@ -233,13 +233,13 @@ mod tests {
         let file = disk.open(Path::new("/f"), Open::CREATE_NEW).unwrap();
         file.write_all_at(&bytes, 0).unwrap();
         let mut scanner = Scanner::new(&file, bytes.len() as u64);
-        let end = judge_end(&mut scanner, BAD_AT as u64, EXPECTED, "bad", GROUP).unwrap();
+        let end = classify_end(&mut scanner, BAD_AT as u64, EXPECTED, "bad", GROUP).unwrap();
         assert!(matches!(end, End::Damaged(reason) if reason.contains("too many possible frames")));
     }
 
     #[test]
     fn missing_header_before_a_later_frame_is_not_torn() {
-        assert!(matches!(judge(0, 8), End::Damaged(reason) if reason.contains("follows")));
-        assert_eq!(judge(0, u64::MAX), End::Torn, "but one that cannot follow is none");
+        assert!(matches!(classify(0, 8), End::Damaged(reason) if reason.contains("follows")));
+        assert_eq!(classify(0, u64::MAX), End::Torn, "but one that cannot follow is none");
     }
 }

@@ -132,9 +132,9 @@ impl Remembered {
 
     /// A refused write in a frame at this tree size.
     pub(crate) fn refused(digest: &IdempotencyDigest, tree_size: TreeSize) -> Self {
-        let judged_at = tree_size.get().saturating_sub(digest.first.into());
+        let evaluated_at = tree_size.get().saturating_sub(digest.first.into());
         Self {
-            first: LeafIndex::new(judged_at.saturating_sub(1)),
+            first: LeafIndex::new(evaluated_at.saturating_sub(1)),
             count: 0,
             fingerprint: digest.fingerprint,
             timestamp_ms: 0,

@@ -4,7 +4,7 @@ use scribe_client::wire::StreamDescription;
 use scribe_client::{Client, QueryRequest};
 use scribe_proof::description::{Description, Descriptions};
 use scribe_proof::filter::{EventTime, Field, Role};
-use scribe_proof::query::{Judge, counted, grouped};
+use scribe_proof::query::{Evaluator, counted, grouped};
 use scribe_proof::readable::line;
 
 use super::fields::path_reader;
@@ -124,20 +124,20 @@ fn check_actors(
     }
     let mut query = QueryRequest::described("", "-@who:*")?.query;
     query.streams = list.clone();
-    let mut judge = Judge::new(&query);
-    sample.map(|event| judge.judge(event));
+    let mut evaluator = Evaluator::new(&query);
+    sample.map(|event| evaluator.evaluate(event));
     let command =
         format!("scribe query {} --described --filter=-@who:*", shell_word(description.keys()));
     let causes = [
         (
-            judge.tally().results,
+            evaluator.tally().results,
             "no actor was found",
             format!(
                 "`{command} --output json` shows them; if they name the actor in another field, repeat --who"
             ),
         ),
         (
-            judge.tally().unreadable,
+            evaluator.tally().unreadable,
             "the actor cannot be read",
             format!("`{command} --undecided` shows them"),
         ),

@@ -28,7 +28,7 @@ use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::ReadError;
 use crate::node::erasing::Erasing;
-use crate::node::erasing::matching::{FilterJudge, Found, Matches};
+use crate::node::erasing::matching::{FilterEvaluator, Found, Matches};
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::pause::{is_stop, without_pauses};
 use crate::node::erasing::plan::{HoldsAround, Plan, holds_since, plan_order};
@@ -396,7 +396,7 @@ async fn scan(
     progress: &(dyn Fn(u64) + Sync),
 ) -> Result<(Matches, Report), OrderError> {
     let mut report = Report::new(prefix.to_owned(), query.clone());
-    let mut judge = FilterJudge::new(query);
+    let mut evaluator = FilterEvaluator::new(query);
     let mut start = Start::First { leaves: leaves.clone(), appended_since_ms: None };
     loop {
         let wanted = PageWanted {
@@ -407,13 +407,14 @@ async fn scan(
             has_chart: false,
             newest_first: false,
         };
-        let read = reading
-            .giving_way(Box::new(()), 1, move |store| judge_page(store, &wanted, start, judge));
+        let read = reading.giving_way(Box::new(()), 1, move |store| {
+            evaluate_page(store, &wanted, start, evaluator)
+        });
         let page;
-        (page, judge) = read.await??;
+        (page, evaluator) = read.await??;
         report.tally.add(&page.tally);
         report.is_empty |= page.is_empty;
-        if before.found.len() + before.undecided.len() + judge.items() > ORDER_ENTRIES_MAX {
+        if before.found.len() + before.undecided.len() + evaluator.items() > ORDER_ENTRIES_MAX {
             return Err(too_many(
                 "keys with results and unreadable versions",
                 ORDER_ENTRIES_MAX as u64,
@@ -431,29 +432,29 @@ async fn scan(
     let keys = Keys::of_name(prefix);
     let reference = reference.to_owned();
     let finish = move |store: &Store| {
-        judge.join(true);
+        evaluator.join(true);
         for line in split_lines(store, &keys, leaves.start, TreeSize::new(leaves.end))? {
-            line.judge(store, &reference, &mut judge)?;
+            line.evaluate(store, &reference, &mut evaluator)?;
         }
-        Ok::<_, ReadError>((judge.finish(&mut report), report))
+        Ok::<_, ReadError>((evaluator.finish(&mut report), report))
     };
     Ok(reading.giving_way(Box::new(()), 0, finish).await??)
 }
 
 /// Blocks.
-fn judge_page(
+fn evaluate_page(
     store: &Store,
     wanted: &PageWanted,
     start: Start,
-    mut judge: FilterJudge,
-) -> Result<(Page, FilterJudge), ReadError> {
+    mut evaluator: FilterEvaluator,
+) -> Result<(Page, FilterEvaluator), ReadError> {
     let mut page = page(store, wanted, start).map_err(|error| match error {
         QueryError::Read(error) => error,
         other => ReadError::Invalid(other.to_string()),
     })?;
-    for (entry, judged, _) in std::mem::take(&mut page.listed) {
+    for (entry, evaluated, _) in std::mem::take(&mut page.listed) {
         let leaf = entry.parsed()?;
-        let is_undecided = judged.outcome != Outcome::Result;
+        let is_undecided = evaluated.outcome != Outcome::Result;
         let Some(private) = entry
             .private
             .as_ref()
@@ -466,12 +467,12 @@ fn judge_page(
         let metadata = entry.metadata()?;
         let version = Version::of(&leaf, Content::Value(&private.value, &metadata));
         let place = (entry.index.get(), leaf.transaction_position.into());
-        judge
+        evaluator
             .take(place, &version, is_undecided)
             .map_err(|error| ReadError::Invalid(error.to_string()))?;
     }
-    judge.join(false);
-    Ok((page, judge))
+    evaluator.join(false);
+    Ok((page, evaluator))
 }
 
 fn parts_of(plan: Plan) -> Vec<OrderPart> {

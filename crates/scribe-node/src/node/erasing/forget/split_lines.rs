@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits::{MIB, PAGE_LIMIT_MAX};
 use crate::node::Entry;
-use crate::node::erasing::matching::FilterJudge;
+use crate::node::erasing::matching::FilterEvaluator;
 use crate::store::{ScanRange, Store};
 
 /// Where sources keep their positions and gaps.
@@ -175,12 +175,12 @@ fn read_json<T: DeserializeOwned>(store: &Store, index: u64) -> io::Result<Optio
 }
 
 impl SplitLine {
-    /// Lets the judge decide on the whole line, after it has seen the parts. Blocks.
-    pub(super) fn judge(
+    /// Lets the evaluator decide on the whole line, after it has seen the parts. Blocks.
+    pub(super) fn evaluate(
         &self,
         store: &Store,
         reference: &str,
-        judge: &mut FilterJudge,
+        evaluator: &mut FilterEvaluator,
     ) -> io::Result<()> {
         let Some(first) = read(store, self.indexes[0])? else { return Ok(()) };
         let first_leaf = first.parsed()?;
@@ -211,18 +211,19 @@ impl SplitLine {
             }
         }
         let deciding = Vec::from_iter(with_value.iter().copied().filter(decides));
-        let is_taken = |judge: &FilterJudge| is_begun || judge.takes_any(&self.key, &deciding);
+        let is_taken =
+            |evaluator: &FilterEvaluator| is_begun || evaluator.takes_any(&self.key, &deciding);
         match joined {
             // A position is only its writer's claim. It must not cost another writer's event.
             Some(line) if has_one_author => {
                 let mut metadata = first.metadata()?;
                 metadata.pairs.retain(|(name, _)| name != names::PIECE);
                 let version = Version::of(&first_leaf, Content::Value(&line, &metadata));
-                judge.take_joined(&version, &with_value);
+                evaluator.take_joined(&version, &with_value);
             }
-            _ if !is_taken(judge) => {}
-            _ if has_one_author => judge.add_indexes(&self.key, &with_value),
-            _ => judge.leave_undecided(&self.key, &with_value),
+            _ if !is_taken(evaluator) => {}
+            _ if has_one_author => evaluator.add_indexes(&self.key, &with_value),
+            _ => evaluator.leave_undecided(&self.key, &with_value),
         }
         Ok(())
     }

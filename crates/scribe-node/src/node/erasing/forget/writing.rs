@@ -1,4 +1,4 @@
-//! Writes an order's entries, or confirms or cancels its requests. All transactions are judged before the first is written.
+//! Writes an order's entries, or confirms or cancels its requests. All transactions are validated before the first is written.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -119,7 +119,7 @@ impl OrderRun {
         for entries in plan.transactions(&template) {
             count += 1;
             last_entry = entries.last().cloned();
-            self.erasing.judge_planned(&writer, &self.erasing.with_times(entries).await?)?;
+            self.erasing.validate_planned(&writer, &self.erasing.with_times(entries).await?)?;
             tokio::task::yield_now().await;
         }
         if self.dry_run {

@@ -110,7 +110,7 @@ impl View {
     }
 
     /// Refuses a frame of a sealed segment with a mark that no erasure covers, if the erasures are known.
-    pub(crate) fn judge_marks(&self, placed: &PlacedFrame) -> Result<(), CheckError> {
+    pub(crate) fn check_marks(&self, placed: &PlacedFrame) -> Result<(), CheckError> {
         let Some(batch) = placed.entries()? else { return Ok(()) };
         if !(0..batch.count()).any(|slot| batch.is_marked(slot)) || self.awaits_erasures() {
             return Ok(());
@@ -126,9 +126,9 @@ impl View {
         })
     }
 
-    /// As [`Self::judge_marks`]. Also refuses what this node has erased before: the file is an old copy.
-    pub(crate) fn judge_erased(&self, placed: &PlacedFrame) -> Result<(), CheckError> {
-        self.judge_marks(placed)?;
+    /// As [`Self::check_marks`]. Also refuses what this node has erased before: the file is an old copy.
+    pub(crate) fn check_erased(&self, placed: &PlacedFrame) -> Result<(), CheckError> {
+        self.check_marks(placed)?;
         let size = TreeSize::new(self.mask.carried_out.load(Ordering::Acquire));
         let change =
             |filter: &FullFilter<'_>| filtered_frame(&placed.frame, placed.tree_size, filter);

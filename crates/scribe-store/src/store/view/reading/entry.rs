@@ -130,7 +130,7 @@ impl View {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 let entry = self.load_whole(index, position, slot)?;
                 self.check_leaf(index, &entry.leaf)?;
-                // The mask judges an entry without an opening.
+                // The mask checks an entry without an opening.
                 entry.private.iter().try_for_each(|_| check_commitment(&entry))?;
                 Ok(entry)
             }

@@ -4,7 +4,7 @@
 use std::io;
 use std::ops::Range;
 
-use scribe_proof::query::ColumnJudge;
+use scribe_proof::query::ColumnEvaluator;
 
 use super::columns::evaluate::{Decision, Evaluation, Question, UncountedVersion};
 use super::columns::inventory::ColumnState;
@@ -25,7 +25,7 @@ pub(super) struct ColumnCounter<'a> {
     selection: &'a Selection<'a>,
     tags: &'a TimeTags<'a>,
     stale: &'a Covered,
-    judge: ColumnJudge,
+    evaluator: ColumnEvaluator,
 }
 
 /// How far a page has come in a segment.
@@ -45,8 +45,8 @@ impl<'a> ColumnCounter<'a> {
         tags: &'a TimeTags<'a>,
         stale: &'a Covered,
     ) -> Option<Self> {
-        let judge = ColumnJudge::new(selection.query).filter(|_| selection.uses_columns)?;
-        Some(ColumnCounter { store, selection, tags, stale, judge })
+        let evaluator = ColumnEvaluator::new(selection.query).filter(|_| selection.uses_columns)?;
+        Some(ColumnCounter { store, selection, tags, stale, evaluator })
     }
 
     /// Blocks the first time for each segment.
@@ -105,7 +105,7 @@ impl<'a> ColumnCounter<'a> {
             return Ok(None);
         };
         let Some(evaluation) =
-            file.with_columns(|columns| Evaluation::new(columns, &question, &mut self.judge))
+            file.with_columns(|columns| Evaluation::new(columns, &question, &mut self.evaluator))
         else {
             if self.store.may_have_columns(segment.number)
                 && matches!(store.columns_of(segment), ColumnState::Present { .. })

@@ -47,7 +47,7 @@ pub struct Selection<'a> {
     pub noted_metadata: Option<&'a str>,
 }
 
-/// The error of a visitor that judges a version differently than the columns have. The page must be read again without columns.
+/// The error of a visitor that evaluates a version differently than the columns have. The page must be read again without columns.
 #[derive(Debug, thiserror::Error)]
 #[error("entry {0} is judged differently than its columns say")]
 pub struct ColumnsDisagree(pub LeafIndex);

@@ -12,7 +12,7 @@ use super::erasures::{in_words, send, show_counts};
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, say, shell_word, show_key};
 
-/// Counts and judges a request, and writes nothing.
+/// Counts and validates a request, and writes nothing.
 pub(crate) async fn count(
     client: &Client,
     request: &ErasureRequest,
@@ -104,8 +104,8 @@ pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
 
 /// Names the hold that refuses the confirmation of a request.
 pub(crate) async fn warn_of_hold(client: &Client, request: u64) {
-    let judged = client.order_erasure(&ErasureRequest::confirm(request)).dry_run().send().await;
-    if let Some(error) = judged.err().filter(|error| error.code() == Some(ErrorCode::Held)) {
+    let validated = client.order_erasure(&ErasureRequest::confirm(request)).dry_run().send().await;
+    if let Some(error) = validated.err().filter(|error| error.code() == Some(ErrorCode::Held)) {
         say(format_args!("warning: it cannot be confirmed now: {}", Failure::from(error).message));
     }
 }

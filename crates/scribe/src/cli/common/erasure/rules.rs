@@ -71,7 +71,7 @@ async fn warn_of_retention(client: &Client, ending: &ErasureView) {
     }
 }
 
-/// Judges a request, and says what it covers. `lead` is as for [`tell`].
+/// Validates a request, and says what it covers. `lead` is as for [`tell`].
 pub(crate) async fn dry_run(
     client: &Client,
     node: &NodeArgs,

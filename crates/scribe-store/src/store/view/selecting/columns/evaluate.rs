@@ -10,8 +10,8 @@ use hashbrown::HashMap;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::LeafIndex;
-use scribe_proof::query::{Clues, ColumnJudge, Reach, RowShape, RowTimes, Token, TokenKind};
-use scribe_proof::query::{Judged, Outcome, Query, Tally};
+use scribe_proof::query::{Clues, ColumnEvaluator, Reach, RowShape, RowTimes, Token, TokenKind};
+use scribe_proof::query::{EvaluatedVersion, Outcome, Query, Tally};
 
 use super::format::{ColumnEntry, ColumnReader};
 use super::table::{Column, Dictionary, Source, Status, Values, hash_of};
@@ -71,7 +71,7 @@ pub struct ColumnCounts {
     /// If the caller wants them: the time of each result that has one.
     pub result_times: Vec<u64>,
     /// In a described query: each key with a version that is undecided or lacks a role, and that verdict.
-    pub gaps: Vec<(Vec<u8>, Judged)>,
+    pub gaps: Vec<(Vec<u8>, EvaluatedVersion)>,
     /// The keys of versions that have the metadata that the caller has named.
     pub keys_with_metadata: Vec<Vec<u8>>,
 }
@@ -168,14 +168,14 @@ struct Verdict {
     /// Those of any such row.
     times: RowTimes,
     /// `None` if they must be read.
-    judged: Option<Judged>,
+    evaluated: Option<EvaluatedVersion>,
     is_counted: bool,
 }
 
 /// The rows of a segment, classified for one query. The vectors have an entry for each row, unless the query does not need them.
 pub(crate) struct Evaluation<'a> {
     question: &'a Question<'a>,
-    judge: &'a mut ColumnJudge,
+    evaluator: &'a mut ColumnEvaluator,
     rows: Range<usize>,
     classes: Classes,
     class_of: Vec<u32>,
@@ -223,7 +223,7 @@ pub(crate) struct CountableRows<'a> {
     /// For each row, a position in `verdicts`, or [`NOT_COUNTED`].
     verdict_of: Vec<u32>,
     question: &'a Question<'a>,
-    judge: &'a mut ColumnJudge,
+    evaluator: &'a mut ColumnEvaluator,
     classes: Classes,
     keys: Dictionary,
     key_of: Vec<u32>,
@@ -238,14 +238,14 @@ impl<'a> Evaluation<'a> {
     pub(crate) fn new(
         file: &ColumnReader<'_>,
         question: &'a Question<'a>,
-        judge: &'a mut ColumnJudge,
+        evaluator: &'a mut ColumnEvaluator,
     ) -> Option<Evaluation<'a>> {
         let statuses = file.statuses()?;
         let (query, length) = (question.query, statuses.len());
         let row_of = |leaf: u64| (leaf - question.first_leaf) as usize;
         let mut all = Evaluation {
             question,
-            judge,
+            evaluator,
             rows: row_of(question.leaves.start)..row_of(question.leaves.end),
             classes: Classes::new(),
             class_of: vec![SKIPPED; length],
@@ -322,11 +322,11 @@ impl<'a> Evaluation<'a> {
     /// The distinct reaches of a column, and a position among them for each stream. `None` if the query wants nothing of it.
     fn reaches(
         &mut self,
-        mut reach_of: impl FnMut(&mut ColumnJudge, Option<usize>) -> Option<Reach>,
+        mut reach_of: impl FnMut(&mut ColumnEvaluator, Option<usize>) -> Option<Reach>,
     ) -> Option<(Vec<Reach>, Vec<Option<u32>>)> {
         let mut distinct = Vec::new();
         let by_stream = Vec::from_iter(self.streams.all.iter().map(|stream| {
-            let reach = reach_of(self.judge, *stream)?;
+            let reach = reach_of(self.evaluator, *stream)?;
             if distinct.last() != Some(&reach) {
                 distinct.push(reach);
             }
@@ -338,7 +338,7 @@ impl<'a> Evaluation<'a> {
     /// `@kind` has no column, because the statuses contain it.
     fn apply_kinds(&mut self, statuses: &[Status]) {
         let Some(reaches) =
-            self.reaches(|judge, stream| judge.reach_of_entry(stream, &Field::Kind))
+            self.reaches(|evaluator, stream| evaluator.reach_of_entry(stream, &Field::Kind))
         else {
             return;
         };
@@ -357,14 +357,16 @@ impl<'a> Evaluation<'a> {
 
     fn apply_entry(&mut self, file: &ColumnReader<'_>, entry: &ColumnEntry) -> Option<()> {
         let reaches = match entry.source() {
-            Source::Value(name) => self.reaches(|judge, stream| judge.reach_of_value(stream, name)),
+            Source::Value(name) => {
+                self.reaches(|evaluator, stream| evaluator.reach_of_value(stream, name))
+            }
             source => {
                 let field = source.field()?;
                 if matches!(&field, Field::Metadata(name) if Some(&name[..]) == self.question.noted_metadata)
                 {
                     self.noted_rows = file.column(entry)?.rows;
                 }
-                self.reaches(|judge, stream| judge.reach_of_entry(stream, &field))
+                self.reaches(|evaluator, stream| evaluator.reach_of_entry(stream, &field))
             }
         };
         if let Some(reaches) = reaches {
@@ -397,7 +399,7 @@ impl<'a> Evaluation<'a> {
             Values::Thinned { bytes, marks } => {
                 let hashes = Vec::from_iter(reaches.iter().map(|reach| {
                     let mut hashes =
-                        Vec::from_iter(self.judge.literals(reach).into_iter().map(hash_of));
+                        Vec::from_iter(self.evaluator.literals(reach).into_iter().map(hash_of));
                     hashes.sort_unstable();
                     hashes
                 }));
@@ -412,14 +414,17 @@ impl<'a> Evaluation<'a> {
                     vec![untested; 2 * TokenKind::ALL.len()],
                     code_of,
                     |all, code, reach| {
-                        let clues = all.judge.clues_of_thinned(
+                        let clues = all.evaluator.clues_of_thinned(
                             &reaches[reach as usize],
                             TokenKind::ALL[code / 2],
                             bytes,
                             code % 2 == 1,
                         );
-                        let group =
-                            if all.judge.is_counted_by(&clues) { UNKNOWN_GROUP } else { NO_GROUP };
+                        let group = if all.evaluator.is_counted_by(&clues) {
+                            UNKNOWN_GROUP
+                        } else {
+                            NO_GROUP
+                        };
                         TokenResult {
                             reach,
                             clues: all.classes.clues.number(clues),
@@ -433,9 +438,9 @@ impl<'a> Evaluation<'a> {
     }
 
     fn test(&mut self, reach: &Reach, number: u32, token: &Token<'_>) -> TokenResult {
-        let (clues, event_ms) = self.judge.clues_of(reach, token);
+        let (clues, event_ms) = self.evaluator.clues_of(reach, token);
         let mut group = NO_GROUP;
-        if self.judge.is_counted_by(&clues) {
+        if self.evaluator.is_counted_by(&clues) {
             group = self.groups.len() as u32;
             self.groups.push(String::from_utf8_lossy(&token.text).into_owned());
         }
@@ -485,7 +490,7 @@ impl<'a> Evaluation<'a> {
     /// Decides each class, and with it each row.
     pub(crate) fn decide(mut self) -> Decision<'a> {
         let class_count = FIRST_CLASS as usize + self.classes.classes.all.len();
-        let mut verdicts = vec![None; class_count * ColumnJudge::TIME_CLASSES];
+        let mut verdicts = vec![None; class_count * ColumnEvaluator::TIME_CLASSES];
         let mut uncounted = Vec::new();
         // `collect` reuses the memory of the classes.
         let classes = std::mem::take(&mut self.class_of).into_iter().enumerate();
@@ -497,11 +502,11 @@ impl<'a> Evaluation<'a> {
                 UNKNOWN => (None, None),
                 _ => {
                     let times = self.times.of(row);
-                    let at =
-                        class as usize * ColumnJudge::TIME_CLASSES + self.judge.time_class(times);
-                    let Verdict { judged, is_counted, .. } =
+                    let at = class as usize * ColumnEvaluator::TIME_CLASSES
+                        + self.evaluator.time_class(times);
+                    let Verdict { evaluated, is_counted, .. } =
                         verdicts[at].get_or_insert_with(|| self.conclude(class, times));
-                    let outcome = judged.map(|judged| judged.outcome);
+                    let outcome = evaluated.map(|evaluated| evaluated.outcome);
                     if *is_counted
                         && !(self.group_of.get(row) == Some(&UNKNOWN_GROUP)
                             && outcome == Some(Outcome::Result))
@@ -519,7 +524,7 @@ impl<'a> Evaluation<'a> {
             verdict_of: verdict_of.collect(),
             verdicts,
             question: self.question,
-            judge: self.judge,
+            evaluator: self.evaluator,
             classes: self.classes,
             keys: self.keys,
             key_of: self.key_of,
@@ -534,11 +539,12 @@ impl<'a> Evaluation<'a> {
     #[cold]
     fn conclude(&mut self, class: u32, times: RowTimes) -> Verdict {
         let Class { stream, shape, clues } = self.classes.get(class);
-        let judged = self.judge.conclude(*stream, *shape, clues, times, 0);
+        let evaluated = self.evaluator.conclude(*stream, *shape, clues, times, 0);
         Verdict {
             times,
-            judged,
-            is_counted: judged.is_some_and(|judged| !(self.question.lists)(judged.outcome)),
+            evaluated,
+            is_counted: evaluated
+                .is_some_and(|evaluated| !(self.question.lists)(evaluated.outcome)),
         }
     }
 }
@@ -552,18 +558,19 @@ impl CountableRows<'_> {
         self.verdict_of[rows.clone()].iter().for_each(|at| counts[*at as usize] += 1);
         let (mut counted, mut needs_rows) = (ColumnCounts::default(), vec![false; counts.len()]);
         for (at, (verdict, count)) in self.verdicts.iter().zip(counts).enumerate() {
-            let Some(Verdict { times, judged: Some(judged), .. }) = verdict.filter(|_| count > 0)
+            let Some(Verdict { times, evaluated: Some(evaluated), .. }) =
+                verdict.filter(|_| count > 0)
             else {
                 continue;
             };
             let Class { stream, shape, clues } =
-                self.classes.get((at / ColumnJudge::TIME_CLASSES) as u32);
-            self.judge.conclude(*stream, *shape, clues, times, count);
+                self.classes.get((at / ColumnEvaluator::TIME_CLASSES) as u32);
+            self.evaluator.conclude(*stream, *shape, clues, times, count);
             let wants_results = self.question.wants_times || !self.group_of.is_empty();
             needs_rows[at] =
-                self.is_gap(&judged) || judged.outcome == Outcome::Result && wants_results;
+                self.is_gap(&evaluated) || evaluated.outcome == Outcome::Result && wants_results;
         }
-        counted.tally = self.judge.take_tally();
+        counted.tally = self.evaluator.take_tally();
         if needs_rows.contains(&true) {
             self.count_rows(rows.clone(), &needs_rows, &mut counted);
         }
@@ -579,9 +586,9 @@ impl CountableRows<'_> {
         counted
     }
 
-    fn is_gap(&self, judged: &Judged) -> bool {
+    fn is_gap(&self, evaluated: &EvaluatedVersion) -> bool {
         self.question.query.is_described()
-            && (judged.lacking.is_some() || matches!(judged.outcome, Outcome::Undecided(_)))
+            && (evaluated.lacking.is_some() || matches!(evaluated.outcome, Outcome::Undecided(_)))
     }
 
     /// Adds what differs between the rows of one verdict: their groups, times and keys.
@@ -590,15 +597,15 @@ impl CountableRows<'_> {
         let mut gaps = hashbrown::HashSet::<_, ahash::RandomState>::default();
         for row in rows {
             let at = self.verdict_of[row] as usize;
-            let Some(Verdict { judged: Some(judged), .. }) =
+            let Some(Verdict { evaluated: Some(evaluated), .. }) =
                 self.verdicts[at].as_ref().filter(|_| needs_rows[at])
             else {
                 continue;
             };
-            if self.is_gap(judged) && gaps.insert((at, self.key_of[row])) {
-                counted.gaps.push((self.keys.get(self.key_of[row]).to_vec(), *judged));
+            if self.is_gap(evaluated) && gaps.insert((at, self.key_of[row])) {
+                counted.gaps.push((self.keys.get(self.key_of[row]).to_vec(), *evaluated));
             }
-            if judged.outcome != Outcome::Result {
+            if evaluated.outcome != Outcome::Result {
                 continue;
             }
             match self.group_of.get(row) {
@@ -606,7 +613,7 @@ impl CountableRows<'_> {
                 Some(group) => by_group[*group as usize] += 1,
                 None => {}
             }
-            if self.question.wants_times && judged.event_ms.is_some() {
+            if self.question.wants_times && evaluated.event_ms.is_some() {
                 let times = self.times.of(row);
                 counted.result_times.push(times.event_ms.unwrap_or(times.ledger_ms));
             }

@@ -2,7 +2,7 @@
 
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Field, Filter, Version};
-use scribe_proof::query::ColumnJudge;
+use scribe_proof::query::ColumnEvaluator;
 use scribe_proof::query::{Outcome, Query};
 
 use super::build::TableBuilder;
@@ -45,8 +45,9 @@ pub(super) fn evaluate(
         wants_times: true,
         noted_metadata: Some("note"),
     };
-    let mut judge = ColumnJudge::new(query)?;
-    let evaluation = with_reader(bytes, rows, |file| Evaluation::new(file, &question, &mut judge))?;
+    let mut evaluator = ColumnEvaluator::new(query)?;
+    let evaluation =
+        with_reader(bytes, rows, |file| Evaluation::new(file, &question, &mut evaluator))?;
     let decision = evaluation.decide();
     Some((decision.uncounted, decision.countable.count(0..rows as u64)))
 }

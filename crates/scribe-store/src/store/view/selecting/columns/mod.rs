@@ -1,4 +1,4 @@
-//! Columns: a cache from which a query can judge the versions of a sealed segment without reading them.
+//! Columns: a cache from which a query can evaluate the versions of a sealed segment without reading them.
 //!
 //! A column holds the tokens of one JSON path for the whole segment, with each distinct token once. A query tests each distinct
 //! token once, and reads only the versions that it lists or cannot decide. The columns follow the [days](super::summary) in the

@@ -1,4 +1,4 @@
-//! Columns must judge and count exactly as a scan does, and must keep nothing of an erased value.
+//! Columns must evaluate and count exactly as a scan does, and must keep nothing of an erased value.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -7,7 +7,7 @@ use scribe_proof::description::Descriptions;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Field, Filter, Version};
 use scribe_proof::leaf::Metadata;
-use scribe_proof::query::{Groups, Judge, Outcome, Query, Tally};
+use scribe_proof::query::{Evaluator, Groups, Outcome, Query, Tally};
 
 use super::build::TableBuilder;
 use super::evaluate::ColumnCounts;
@@ -191,27 +191,27 @@ struct Answer {
     with_longer_actor: Vec<usize>,
 }
 
-/// Judges the rows at these `positions`, and adds what the columns have `counted`.
+/// Evaluates the rows at these `positions`, and adds what the columns have `counted`.
 fn answer(
     rows: &[Row],
     positions: impl Iterator<Item = usize>,
     query: &Query,
     counted: ColumnCounts,
 ) -> Answer {
-    let (mut judge, mut all) =
-        (Judge::new(query), Answer { times: counted.result_times, ..Answer::default() });
+    let (mut evaluator, mut all) =
+        (Evaluator::new(query), Answer { times: counted.result_times, ..Answer::default() });
     for at in positions {
-        let judged = judge.judge(&rows[at].version());
-        all.with_longer_actor.extend(judged.has_longer_actor.then_some(at));
-        if judged.outcome == Outcome::Result {
+        let evaluated = evaluator.evaluate(&rows[at].version());
+        all.with_longer_actor.extend(evaluated.has_longer_actor.then_some(at));
+        if evaluated.outcome == Outcome::Result {
             all.listed.push(at);
-            all.times.extend(judged.event_ms);
+            all.times.extend(evaluated.event_ms);
             query.count_by.iter().for_each(|field| {
                 all.groups.count(query.texts(field, &rows[at].version())).unwrap()
             });
         }
     }
-    all.tally.add(judge.tally());
+    all.tally.add(evaluator.tally());
     all.tally.add(&counted.tally);
     all.groups.without += counted.without_group;
     counted.groups.into_iter().for_each(|(value, count)| all.groups.add(value, count).unwrap());
@@ -244,7 +244,7 @@ fn compare(
     {
         assert_eq!(
             outcome,
-            Judge::new(query).judge(&rows[at].version()).outcome,
+            Evaluator::new(query).evaluate(&rows[at].version()).outcome,
             "{:?}",
             rows[at].value
         );

@@ -1,4 +1,4 @@
-//! The plain judge of signed results. It compares lines as data. Without a flaw, what it accepts must be what one scan finds.
+//! The plain checker of signed results. It compares lines as data. Without a flaw, what it accepts must be what one scan finds.
 
 use crate::forge::flaws::ResultFlaw::{self, *};
 use crate::forge::results::Case;
@@ -16,26 +16,26 @@ pub enum Claim {
     OneValue(Vec<u8>, u64, Option<Vec<u8>>),
 }
 
-struct Judge<'a> {
+struct Checker<'a> {
     has_outsiders: bool,
     flaw: Option<ResultFlaw>,
     lines: &'a [Line],
     head: Option<Head>,
 }
 
-pub fn judge(case: &Case, flaw: Option<ResultFlaw>) -> Option<Claim> {
+pub fn check(case: &Case, flaw: Option<ResultFlaw>) -> Option<Claim> {
     let (first, lines) = case.lines.split_first()?;
-    let mut judge = Judge { has_outsiders: case.has_outsiders, flaw, lines, head: None };
+    let mut checker = Checker { has_outsiders: case.has_outsiders, flaw, lines, head: None };
     let claim = match first {
-        Line::Query(question) => judge.query(*question)?,
-        Line::OneValue(key, index) => judge.one_value(key, *index)?,
+        Line::Query(question) => checker.query(*question)?,
+        Line::OneValue(key, index) => checker.one_value(key, *index)?,
         _ => return None,
     };
-    judge.demand(judge.lines == [Line::End], AnyEnd)?;
+    checker.demand(checker.lines == [Line::End], AnyEnd)?;
     Some(claim)
 }
 
-impl Judge<'_> {
+impl Checker<'_> {
     fn demand(&self, is_met: bool, unless: ResultFlaw) -> Option<()> {
         (is_met || self.flaw == Some(unless)).then_some(())
     }

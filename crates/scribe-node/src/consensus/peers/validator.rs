@@ -20,7 +20,7 @@ const TERM_STEP_MAX: u64 = 1 << 20;
 const TERM_MAX: u64 = 1 << 62;
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Judge {
+pub(crate) struct MessageValidator {
     /// The sender, by its certificate.
     pub sender: NodeId,
     /// This node.
@@ -47,15 +47,19 @@ impl HandOver {
     }
 
     /// Whether this term's leader handed leadership to the sender, and the sender asks for the next term.
-    pub(crate) fn allows(&self, judge: &Judge, request: &VoteRequest<TypeConfig>) -> bool {
-        *self.0.lock() == Some((judge.term, judge.sender))
-            && judge.term.checked_add(1) == Some(request.vote.leader_id.term)
+    pub(crate) fn allows(
+        &self,
+        validator: &MessageValidator,
+        request: &VoteRequest<TypeConfig>,
+    ) -> bool {
+        *self.0.lock() == Some((validator.term, validator.sender))
+            && validator.term.checked_add(1) == Some(request.vote.leader_id.term)
     }
 }
 
-type Judged = Result<(), RefusedMessage>;
+type Validation = Result<(), RefusedMessage>;
 
-fn refuse(why: String) -> Judged {
+fn refuse(why: String) -> Validation {
     Err(RefusedMessage(why))
 }
 
@@ -72,7 +76,7 @@ pub(crate) fn is_plausible_term(term: u64, known: u64) -> bool {
 /// commit of term 3, a follower that is still in term 1 would apply entries that term 2 has overwritten.
 ///
 /// A term has one leader, and a log id names only the term. So it is enough to compare terms.
-fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Judged {
+fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Validation {
     let term = request.vote.leader_id.term;
     match request.leader_commit {
         Some(commit) if commit.leader_id.term > term => {
@@ -82,8 +86,8 @@ fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Judged {
     }
 }
 
-impl Judge {
-    fn vote(&self, vote: &VoteOf<TypeConfig>) -> Judged {
+impl MessageValidator {
+    fn vote(&self, vote: &VoteOf<TypeConfig>) -> Validation {
         let (term, node_id) = (vote.leader_id.term, vote.leader_id.voted_for);
         if node_id != self.sender || node_id == self.own {
             return refuse(format!(
@@ -97,7 +101,11 @@ impl Judge {
         Ok(())
     }
 
-    fn not_beyond(&self, id: Option<&LogIdOf<TypeConfig>>, vote: &VoteOf<TypeConfig>) -> Judged {
+    fn not_beyond(
+        &self,
+        id: Option<&LogIdOf<TypeConfig>>,
+        vote: &VoteOf<TypeConfig>,
+    ) -> Validation {
         match id {
             Some(id) if id.leader_id.term > vote.leader_id.term => refuse(format!(
                 "a log id has term {}, its vote {}",
@@ -107,17 +115,17 @@ impl Judge {
         }
     }
 
-    pub(crate) fn vote_request(&self, request: &VoteRequest<TypeConfig>) -> Judged {
+    pub(crate) fn vote_request(&self, request: &VoteRequest<TypeConfig>) -> Validation {
         self.vote(&request.vote)?;
         self.not_beyond(request.last_log_id.as_ref(), &request.vote)
     }
 
-    pub(crate) fn transfer(&self, request: &TransferLeaderRequest<TypeConfig>) -> Judged {
+    pub(crate) fn transfer(&self, request: &TransferLeaderRequest<TypeConfig>) -> Validation {
         self.vote(request.from_leader())?;
         self.not_beyond(request.last_log_id(), request.from_leader())
     }
 
-    pub(crate) fn append(&self, request: &AppendEntriesRequest<TypeConfig>) -> Judged {
+    pub(crate) fn append(&self, request: &AppendEntriesRequest<TypeConfig>) -> Validation {
         self.leader(&request.vote)?;
         check_commit(request)?;
         self.not_beyond(request.prev_log_id.as_ref(), &request.vote)?;
@@ -150,7 +158,7 @@ impl Judge {
         vote: &VoteOf<TypeConfig>,
         segments: &[SealedSegment],
         committed: Option<LogIdOf<TypeConfig>>,
-    ) -> Judged {
+    ) -> Validation {
         self.leader(vote)?;
         let Some(last) = segments.last().map(|segment| segment.last_log_id) else {
             return refuse("a snapshot has no segments".to_owned());
@@ -176,7 +184,7 @@ impl Judge {
         Ok(())
     }
 
-    pub(super) fn leader(&self, vote: &VoteOf<TypeConfig>) -> Judged {
+    pub(super) fn leader(&self, vote: &VoteOf<TypeConfig>) -> Validation {
         self.vote(vote)?;
         if !vote.committed {
             return refuse("its sender was not elected".to_owned());
@@ -215,18 +223,18 @@ mod tests {
     use crate::consensus::raft::log_store::to_raft_id;
     use crate::store::segment::frame::LogId;
 
-    const JUDGE: Judge = Judge { sender: 2, own: 1, term: 5 };
+    const VALIDATOR: MessageValidator = MessageValidator { sender: 2, own: 1, term: 5 };
 
     fn id(term: u64, index: u64) -> LogIdOf<TypeConfig> {
         to_raft_id(LogId::new(term, index))
     }
 
-    fn append(vote: VoteOf<TypeConfig>, prev: (u64, u64), ids: &[(u64, u64)]) -> Judged {
+    fn append(vote: VoteOf<TypeConfig>, prev: (u64, u64), ids: &[(u64, u64)]) -> Validation {
         let entries = ids
             .iter()
             .map(|(term, index)| EntryOf::<TypeConfig>::new(id(*term, *index), EntryPayload::Blank))
             .collect();
-        JUDGE.append(&AppendEntriesRequest {
+        VALIDATOR.append(&AppendEntriesRequest {
             vote,
             prev_log_id: Some(id(prev.0, prev.1)),
             entries,
@@ -241,7 +249,7 @@ mod tests {
     #[test]
     fn vote_request_names_its_sender_and_a_plausible_term() {
         let request = |term, node_id| {
-            JUDGE.vote_request(&VoteRequest::new(
+            VALIDATOR.vote_request(&VoteRequest::new(
                 VoteOf::<TypeConfig>::new(term, node_id),
                 Some(id(5, 9)),
             ))
@@ -259,20 +267,20 @@ mod tests {
     fn lease_is_skipped_only_after_hand_over_to_sender_in_this_term() {
         let asks = |term| VoteRequest::new(VoteOf::<TypeConfig>::new(term, 2), Some(id(5, 9)));
         let hand_over = HandOver::default();
-        assert!(!hand_over.allows(&JUDGE, &asks(6)), "no hand-over");
+        assert!(!hand_over.allows(&VALIDATOR, &asks(6)), "no hand-over");
         hand_over.note(5, 3);
-        assert!(!hand_over.allows(&JUDGE, &asks(6)), "to another node");
+        assert!(!hand_over.allows(&VALIDATOR, &asks(6)), "to another node");
         hand_over.note(5, 2);
-        assert!(hand_over.allows(&JUDGE, &asks(6)));
-        assert!(!hand_over.allows(&JUDGE, &asks(7)), "not the next term");
-        let later = Judge { term: 6, ..JUDGE };
+        assert!(hand_over.allows(&VALIDATOR, &asks(6)));
+        assert!(!hand_over.allows(&VALIDATOR, &asks(7)), "not the next term");
+        let later = MessageValidator { term: 6, ..VALIDATOR };
         assert!(!hand_over.allows(&later, &asks(7)), "another leader's term");
     }
 
     #[test]
     fn commit_may_have_any_term_up_to_that_of_its_leader() {
         let heartbeat = |leader_commit| {
-            JUDGE.append(&AppendEntriesRequest {
+            VALIDATOR.append(&AppendEntriesRequest {
                 vote: elected(5, 2),
                 prev_log_id: Some(id(4, 9)),
                 entries: Vec::new(),

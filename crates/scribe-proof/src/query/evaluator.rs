@@ -27,7 +27,7 @@ pub enum Outcome {
 /// The outcome of a version, and its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Judged {
+pub struct EvaluatedVersion {
     /// What the query makes of it.
     pub outcome: Outcome,
     /// The earliest time in the time field, if all its texts are times. Without a time field, the ledger's time.
@@ -41,7 +41,7 @@ pub struct Judged {
 /// Applies one query to many versions, and counts them.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Judge {
+pub struct Evaluator {
     query: Query,
     /// The filter's fields, then those of `time` and `count_by`; each once.
     fields: Vec<Slot>,
@@ -205,9 +205,9 @@ impl SeenTimes {
     }
 }
 
-impl Judge {
+impl Evaluator {
     /// Has counted nothing yet.
-    pub fn new(query: &Query) -> Judge {
+    pub fn new(query: &Query) -> Evaluator {
         let terms_where = |is_in: &dyn Fn(&crate::filter::term::Term) -> bool| {
             let terms = query.filter.terms.iter().enumerate();
             terms.fold(0, |set, (at, term)| set | TermSet::from(is_in(term)) << at)
@@ -239,7 +239,7 @@ impl Judge {
         let who = fields.iter().position(|slot| slot.field == Field::Role(Role::Who));
         let roles =
             fields.iter().enumerate().filter(|(_, slot)| matches!(slot.field, Field::Role(_)));
-        Judge {
+        Evaluator {
             query: query.clone(),
             layouts: Vec::new(),
             roles: roles.fold(0, |set, (at, _)| set | 1 << at),
@@ -251,17 +251,17 @@ impl Judge {
         }
     }
 
-    /// The counts of all versions that it has judged.
+    /// The counts of all versions that it has evaluated.
     pub fn tally(&self) -> &Tally {
         &self.tally
     }
 
-    /// Judges a version, and counts it.
-    pub fn judge(&mut self, version: &Version<'_>) -> Judged {
+    /// Evaluates a version, and counts it.
+    pub fn evaluate(&mut self, version: &Version<'_>) -> EvaluatedVersion {
         let streams = &self.query.streams;
         let stream = self.query.is_described().then(|| streams.position_of(version.key)).flatten();
         if stream.is_some_and(|at| streams[at].is_ignored()) {
-            return Judged {
+            return EvaluatedVersion {
                 outcome: Outcome::LeftOut,
                 event_ms: None,
                 lacking: None,
@@ -298,7 +298,7 @@ impl Judge {
         Facts { content, is_whole, ledger_ms }: Facts<'_>,
         count: u64,
         in_raw_text: impl FnOnce(&Query, TermSet) -> TermSet,
-    ) -> Judged {
+    ) -> EvaluatedVersion {
         let (query, times) = (&self.query, seen.times);
         let mut filter = query.filter.logic.value(seen.true_terms, seen.unknown_terms);
         // In a piece, a word may be part of a name. That makes the piece a result, but never rules it out.
@@ -353,12 +353,12 @@ impl Judge {
             lacking =
                 self.count_lacking(self.roles & !found.at & !seen.unknown_fields, seen, count);
         }
-        Judged { outcome, event_ms, lacking, has_longer_actor }
+        EvaluatedVersion { outcome, event_ms, lacking, has_longer_actor }
     }
 
     /// `stream` is the position of the version's description.
     fn look(&mut self, version: &Version<'_>, stream: Option<usize>) -> (Seen, Found) {
-        let Judge { query, fields, layouts, words, time, roles, who, .. } = self;
+        let Evaluator { query, fields, layouts, words, time, roles, who, .. } = self;
         let description = stream.map(|at| &query.streams[at]);
         let layout = layout_of(layouts, query, fields, stream);
         let mut seen = Seen::default();

@@ -1,14 +1,14 @@
-//! Judges versions from their tokens, without their values.
+//! Evaluates versions from their tokens, without their values.
 //!
 //! Each token contributes [`Clues`], which depend only on its column and its text, and a version's clues are the union of those
 //! of its tokens. A store can therefore test each distinct token once, and conclude once for all versions with equal clues.
-//! Whatever the clues cannot decide exactly as [`Judge::judge`] would, the store must read.
+//! Whatever the clues cannot decide exactly as [`Evaluator::evaluate`] would, the store must read.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Facts, Judge, Judged, Seen, SeenTimes, layout_of, members};
+use super::{EvaluatedVersion, Evaluator, Facts, Seen, SeenTimes, layout_of, members};
 use crate::commitment::Metadata;
 use crate::filter::number::Number;
 use crate::filter::paths::{Found, PathSet, is_blank};
@@ -165,8 +165,8 @@ pub struct RowTimes {
 
 /// Applies one query to tokens, and counts versions by their clues.
 #[derive(Clone, Debug)]
-pub struct ColumnJudge {
-    judge: Judge,
+pub struct ColumnEvaluator {
+    evaluator: Evaluator,
     counted_by: PathSet,
     no_metadata: Metadata,
 }
@@ -181,36 +181,36 @@ fn may_span_tokens(word: &[u8]) -> bool {
         || word.iter().all(is_outside_strings) && word.iter().any(|byte| STRUCTURE.contains(byte))
 }
 
-impl ColumnJudge {
+impl ColumnEvaluator {
     /// The number of values that [`Self::time_class`] returns.
     pub const TIME_CLASSES: usize = 8;
 
     /// `None` if tokens cannot decide this query.
-    pub fn new(query: &Query) -> Option<ColumnJudge> {
-        let judge = Judge::new(query);
+    pub fn new(query: &Query) -> Option<ColumnEvaluator> {
+        let evaluator = Evaluator::new(query);
         let mut tests =
-            members(judge.words.into()).flat_map(|word| &query.filter.terms[word].tests);
+            members(evaluator.words.into()).flat_map(|word| &query.filter.terms[word].tests);
         if tests.any(|test| !matches!(test, Test::Like(it) if !it.is_whole_word && !it.parts().iter().any(|part| may_span_tokens(part)))) {
             return None;
         }
         let counted_by =
-            judge.fields.iter().position(|slot| Some(&slot.field) == query.count_by.as_ref());
-        Some(ColumnJudge {
+            evaluator.fields.iter().position(|slot| Some(&slot.field) == query.count_by.as_ref());
+        Some(ColumnEvaluator {
             counted_by: counted_by.map_or(0, |at| 1 << at),
-            judge,
+            evaluator,
             no_metadata: Metadata::default(),
         })
     }
 
     /// Returns the counts so far, and begins anew.
     pub fn take_tally(&mut self) -> Tally {
-        let fresh = Judge::new(&self.judge.query).tally;
-        core::mem::replace(&mut self.judge.tally, fresh)
+        let fresh = Evaluator::new(&self.evaluator.query).tally;
+        core::mem::replace(&mut self.evaluator.tally, fresh)
     }
 
     fn words_in(&self, words: TermSet, raw: &[u8]) -> TermSet {
         let mut seen = Seen::default();
-        seen.text(&self.judge.query, words, raw, true);
+        seen.text(&self.evaluator.query, words, raw, true);
         seen.true_terms
     }
 
@@ -219,14 +219,14 @@ impl ColumnJudge {
             || reach.raw_words != 0
             || reach.is_ambiguous;
         is_wanted.then_some(Reach {
-            time_stream: stream.filter(|_| reach.at & self.judge.time != 0),
+            time_stream: stream.filter(|_| reach.at & self.evaluator.time != 0),
             ..reach
         })
     }
 
     /// What the query wants of a column of the value, if anything. `stream` is the position of a description.
     pub fn reach_of_value(&mut self, stream: Option<usize>, name: ColumnName<'_>) -> Option<Reach> {
-        let Judge { query, fields, layouts, words, .. } = &mut self.judge;
+        let Evaluator { query, fields, layouts, words, .. } = &mut self.evaluator;
         let is_embedded = name.strings() > 0;
         if is_embedded && !query.is_described() {
             return None;
@@ -261,7 +261,7 @@ impl ColumnJudge {
 
     /// As [`Self::reach_of_value`], for `@key`, `@author`, `@kind` or a name of the metadata.
     pub fn reach_of_entry(&mut self, stream: Option<usize>, field: &Field) -> Option<Reach> {
-        let Judge { query, fields, layouts, words, .. } = &mut self.judge;
+        let Evaluator { query, fields, layouts, words, .. } = &mut self.evaluator;
         let named =
             layout_of(layouts, query, fields, stream).of_entry.iter().filter(|(_, it)| it == field);
         let at = named.fold(0, |set, (at, _)| set | 1 << at);
@@ -278,23 +278,26 @@ impl ColumnJudge {
         }
         (clues.at, clues.below) = (reach.at, reach.below);
         match kind {
-            TokenKind::Entered if self.judge.query.is_described() => clues.at &= !self.judge.roles,
-            TokenKind::Blank => clues.at &= !self.judge.roles,
+            TokenKind::Entered if self.evaluator.query.is_described() => {
+                clues.at &= !self.evaluator.roles
+            }
+            TokenKind::Blank => clues.at &= !self.evaluator.roles,
             TokenKind::Entered | TokenKind::Unentered => clues.in_string = reach.unfinished,
             _ => {}
         }
         (
             clues,
-            members(clues.at).fold(reach.words, |terms, at| terms | self.judge.fields[at].terms),
+            members(clues.at)
+                .fold(reach.words, |terms, at| terms | self.evaluator.fields[at].terms),
         )
     }
 
     /// What a token shows, and its time if it is in the time field.
     pub fn clues_of(&self, reach: &Reach, token: &Token<'_>) -> (Clues, Option<u64>) {
         let (mut clues, terms) = self.clues_of_kind(reach, token.kind);
-        let (query, mut seen) = (&self.judge.query, Seen::default());
+        let (query, mut seen) = (&self.evaluator.query, Seen::default());
         seen.text(query, terms, &token.text, token.kind == TokenKind::Bare);
-        if clues.at & self.judge.time != 0 {
+        if clues.at & self.evaluator.time != 0 {
             let description = reach.time_stream.map(|at| &query.streams[at]);
             seen.times.add(
                 query,
@@ -304,8 +307,8 @@ impl ColumnJudge {
             );
             clues.has_embedded_time = reach.is_embedded;
         }
-        for at in members(clues.at & self.judge.who) {
-            seen.actor(query, self.judge.fields[at].terms, &token.text);
+        for at in members(clues.at & self.evaluator.who) {
+            seen.actor(query, self.evaluator.fields[at].terms, &token.text);
         }
         clues.within_actor = seen.within_actor;
         (clues.true_terms, clues.unknown_terms) = (seen.true_terms, seen.unknown_terms);
@@ -316,9 +319,9 @@ impl ColumnJudge {
 
     /// The whole strings that terms compare this column with.
     pub fn literals(&self, reach: &Reach) -> Vec<&[u8]> {
-        let terms = members(reach.at).fold(0, |terms, at| terms | self.judge.fields[at].terms);
+        let terms = members(reach.at).fold(0, |terms, at| terms | self.evaluator.fields[at].terms);
         let tests =
-            members(terms.into()).flat_map(|term| &self.judge.query.filter.terms[term].tests);
+            members(terms.into()).flat_map(|term| &self.evaluator.query.filter.terms[term].tests);
         Vec::from_iter(tests.filter_map(|test| match test {
             Test::Like(pattern) => pattern.literal(),
             Test::Equal(text) => Some(&text[..]),
@@ -336,9 +339,9 @@ impl ColumnJudge {
         may_be_literal: bool,
     ) -> Clues {
         let (mut clues, terms) = self.clues_of_kind(reach, kind);
-        clues.must_read |= clues.at & (self.judge.time | self.judge.who) != 0;
+        clues.must_read |= clues.at & (self.evaluator.time | self.evaluator.who) != 0;
         for term in members((terms | reach.raw_words).into()) {
-            for test in &self.judge.query.filter.terms[term].tests {
+            for test in &self.evaluator.query.filter.terms[term].tests {
                 let is_possible = match test {
                     Test::Exists => {
                         clues.true_terms |= 1 << term;
@@ -369,7 +372,7 @@ impl ColumnJudge {
     /// Versions with equal clues, shapes, streams and time classes are counted alike.
     #[inline]
     pub fn time_class(&self, RowTimes { ledger_ms, event_ms }: RowTimes) -> usize {
-        let query = &self.judge.query;
+        let query = &self.evaluator.query;
         let is_early = ledger_ms < query.early_before_ms();
         let is_ahead = event_ms > Some(ledger_ms.saturating_add(DAY_MS));
         let is_outside = query.period_has(ledger_ms, ledger_ms) == Some(false);
@@ -384,8 +387,8 @@ impl ColumnJudge {
         clues: &Clues,
         times: RowTimes,
         count: u64,
-    ) -> Option<Judged> {
-        let Judge { query, fields, layouts, words, time, roles, .. } = &mut self.judge;
+    ) -> Option<EvaluatedVersion> {
+        let Evaluator { query, fields, layouts, words, time, roles, .. } = &mut self.evaluator;
         // Only outer times count then, and the caller has not told them apart.
         let has_both_times = clues.has_embedded_time && clues.times.has_outer;
         if clues.must_read || has_both_times || shape == RowShape::Opaque && *words != 0 {
@@ -427,7 +430,9 @@ impl ColumnJudge {
         let facts =
             Facts { content, is_whole: shape == RowShape::Json, ledger_ms: times.ledger_ms };
         // Only the version itself shows which actor is longer.
-        Some(self.judge.conclude(&seen, found, facts, count, |_, words| words & clues.raw_words))
-            .filter(|judged| !judged.has_longer_actor)
+        Some(
+            self.evaluator.conclude(&seen, found, facts, count, |_, words| words & clues.raw_words),
+        )
+        .filter(|evaluated| !evaluated.has_longer_actor)
     }
 }

@@ -1,4 +1,4 @@
-//! The judge: takes events in order, and reports the first broken promise.
+//! The checker: takes events in order, and reports the first broken promise.
 
 use std::collections::BTreeMap;
 
@@ -25,16 +25,16 @@ use crate::invariants::{
 use crate::places::Versions;
 use crate::violation::{Invariant, Violation};
 
-/// Judges one run of a ledger: compares what clients and nodes told with what the ledger has.
+/// Checks one run of a ledger: compares what clients and nodes told with what the ledger has.
 ///
 /// Every method takes the moment of its event; moments never go back. An error is a broken promise and ends the run:
-/// later answers of the judge mean nothing.
+/// later answers of the checker mean nothing.
 ///
 /// # Panics
 /// All methods panic if the caller breaks a rule: an earlier moment, an unknown id, an outcome that does not fit its
 /// request, a second outcome. Then the harness is wrong, not the ledger.
 #[derive(Debug, Default)]
-pub struct Judge {
+pub struct Checker {
     now: Moment,
     book: Book,
     entries: Entries,
@@ -52,14 +52,14 @@ pub struct Judge {
     checked: Checked,
 }
 
-impl Judge {
-    /// A judge of a new run.
-    pub fn new() -> Judge {
-        Judge::default()
+impl Checker {
+    /// A checker of a new run.
+    pub fn new() -> Checker {
+        Checker::default()
     }
 
     /// A client begins an operation, through `node` if it is sent to that node alone. Call this before the request can
-    /// reach a node, for every write of the run. Returns the id for [`Judge::returned`].
+    /// reach a node, for every write of the run. Returns the id for [`Checker::returned`].
     pub fn invoked(
         &mut self,
         at: Moment,
@@ -308,7 +308,7 @@ impl Judge {
         self.head(at, Holder::Other(holder.to_owned()), tree_size, root_hash)
     }
 
-    /// As [`Judge::checkpoint_seen`], with the signed note's text, not verified. All notes must have one origin.
+    /// As [`Checker::checkpoint_seen`], with the signed note's text, not verified. All notes must have one origin.
     ///
     /// # Errors
     /// The promise this breaks. A text that is no checkpoint breaks [`Invariant::Checkpoints`].
@@ -405,7 +405,7 @@ impl Judge {
     }
 
     /// The whole ledger of a node that has caught up, after the last operation, with values and leaf hashes. Call this
-    /// for each node before [`Judge::finish`]. Whether a put may lack its value is for [`Erasures`](crate::Erasures).
+    /// for each node before [`Checker::finish`]. Whether a put may lack its value is for [`Erasures`](crate::Erasures).
     ///
     /// # Errors
     /// The promise this breaks.
@@ -435,7 +435,7 @@ impl Judge {
         Ok(())
     }
 
-    /// What was checked so far. The counts of outcomes are complete only in what [`Judge::finish`] returns.
+    /// What was checked so far. The counts of outcomes are complete only in what [`Checker::finish`] returns.
     pub fn checked(&self) -> Checked {
         let checkpoints = self.checked.checkpoints;
         Checked {

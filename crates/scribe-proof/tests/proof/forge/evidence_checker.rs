@@ -1,4 +1,4 @@
-//! The plain judge of evidence files. It knows all ledgers, so it compares instead of hashing.
+//! The plain checker of evidence files. It knows all ledgers, so it compares instead of hashing.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -19,7 +19,7 @@ enum Next {
     Done,
 }
 
-pub struct Judge<'a> {
+pub struct Checker<'a> {
     world: &'a World,
     flaw: Option<EvidenceFlaw>,
     asked: &'a Asked,
@@ -39,14 +39,14 @@ fn need(condition: bool) -> Option<()> {
     condition.then_some(())
 }
 
-impl<'a> Judge<'a> {
-    pub fn judge(world: &'a World, lines: &'a [Line], flaw: Option<EvidenceFlaw>) -> Option<Told> {
+impl<'a> Checker<'a> {
+    pub fn verify(world: &'a World, lines: &'a [Line], flaw: Option<EvidenceFlaw>) -> Option<Told> {
         let (Line::First(asked), rest) = lines.split_first()? else { return None };
         let rest =
             rest.strip_suffix(&[Line::End]).or((flaw == Some(LastLineOptional)).then_some(rest))?;
         let (named, rows) = (VecDeque::new(), Vec::new());
         let (under, largest, sizes, first, latest) = (None, None, None, None, None);
-        let mut judge = Judge {
+        let mut checker = Checker {
             world,
             flaw,
             asked,
@@ -64,33 +64,33 @@ impl<'a> Judge<'a> {
                 Line::First(_) | Line::End => return None,
                 Line::Checkpoint { head, consistency, is_cosigned } => {
                     rest.get(number + 1)?.clone().head()?;
-                    judge.check(*is_cosigned, PolicyUnchecked)?;
-                    judge.checkpoint(*head, consistency)?;
+                    checker.check(*is_cosigned, PolicyUnchecked)?;
+                    checker.checkpoint(*head, consistency)?;
                 }
                 Line::Erased(..) => unreachable!("only the vectors have such lines"),
-                Line::Search(page) => judge.search(page)?,
-                Line::Keys(keys) => judge.keys(keys)?,
-                Line::Latest(keys) => judge.latest(keys)?,
-                Line::Entry(entry) => judge.entry(entry)?,
-                Line::State(head, index) => judge.state_line(*head, *index)?,
+                Line::Search(page) => checker.search(page)?,
+                Line::Keys(keys) => checker.keys(keys)?,
+                Line::Latest(keys) => checker.latest(keys)?,
+                Line::Entry(entry) => checker.entry(entry)?,
+                Line::State(head, index) => checker.state_line(*head, *index)?,
             }
         }
-        judge.check(judge.next == Next::Done, LastPageOptional)?;
-        judge.check(judge.named.is_empty(), EntriesOptional)?;
-        let ((at, reach), largest) = (judge.sizes?, judge.largest?);
+        checker.check(checker.next == Next::Done, LastPageOptional)?;
+        checker.check(checker.named.is_empty(), EntriesOptional)?;
+        let ((at, reach), largest) = (checker.sizes?, checker.largest?);
         if flaw.is_none() {
-            let rule = judge.first.map(|page| world.index_state(page).rule);
+            let rule = checker.first.map(|page| world.index_state(page).rule);
             assert_eq!(
-                judge.rows,
+                checker.rows,
                 world.scan(largest.ledger, asked, rule, at),
                 "the plain judge is wrong"
             );
         }
-        let counts = world.counts(lines, &judge.rows);
-        Some(Told { rows: judge.rows, at, reach, tree_size: largest.size, counts })
+        let counts = world.counts(lines, &checker.rows);
+        Some(Told { rows: checker.rows, at, reach, tree_size: largest.size, counts })
     }
 
-    /// A check, unless this judge has that flaw.
+    /// A check, unless this checker has that flaw.
     fn check(&self, condition: bool, flaw: EvidenceFlaw) -> Option<()> {
         need(condition || self.flaw == Some(flaw))
     }

@@ -54,21 +54,21 @@ fn span(ms: u64) -> String {
 }
 
 impl Erasures {
-    /// Judges the next entry.
+    /// Validates the next entry.
     ///
     /// # Errors
     /// The first rule that it breaks.
-    pub fn judge(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
-        self.judge_author(erasure, facts.author)?;
+    pub fn validate(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
+        self.validate_author(erasure, facts.author)?;
         if records_a_loss(erasure, facts.author) {
             return Ok(());
         }
         match erasure.action {
             Action::Erase { ground: Ground::Retention, .. } => {
-                self.judge_holds(erasure, facts)?;
-                return self.judge_retention(erasure, facts);
+                self.validate_holds(erasure, facts)?;
+                return self.validate_retention(erasure, facts);
             }
-            Action::Erase { .. } => self.judge_holds(erasure, facts)?,
+            Action::Erase { .. } => self.validate_holds(erasure, facts)?,
             Action::End { of } if self.can_end(of).is_none() => {
                 return Err(Broken::Invalid(format!(
                     "entry {of} is no request that waits, and no hold, rule or right in force"
@@ -77,7 +77,7 @@ impl Erasures {
             _ => {}
         }
         match erasure.basis {
-            Some(request) => self.judge_request(erasure, request, facts),
+            Some(request) => self.validate_request(erasure, request, facts),
             None if !erasure.requested && self.needs_request(erasure) => Err(Broken::Invalid(
                 "a guard is in force, so the entry needs a request first".to_owned(),
             )),
@@ -85,11 +85,11 @@ impl Erasures {
         }
     }
 
-    /// Judges only whether the author may write such an entry.
+    /// Validates only whether the author may write such an entry.
     ///
     /// # Errors
     /// [`Broken::Forbidden`].
-    pub fn judge_author(&self, erasure: &Erasure, author: &[u8]) -> Result<(), Broken> {
+    pub fn validate_author(&self, erasure: &Erasure, author: &[u8]) -> Result<(), Broken> {
         let may_erase = |id: u64, erasure: &Erasure| {
             let Action::Erase { ground, .. } = erasure.action else { return false };
             matches!(ground, Ground::Request | Ground::Mistake) && self.may_erase(id, &erasure.keys)
@@ -151,7 +151,7 @@ impl Erasures {
             || rules().any(|rule| rule.index == index && is_within(rule))
     }
 
-    fn judge_holds(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
+    fn validate_holds(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
         let age_ms = facts.now_ms.saturating_sub(facts.newest_ms);
         let mut holds = self.holds().filter(|(hold, _)| hold.erasure.keys.overlaps(&erasure.keys));
         let Some((hold, held_ms)) = holds.find(|(_, held_ms)| *held_ms == 0 || age_ms < *held_ms)
@@ -166,7 +166,7 @@ impl Erasures {
         Err(Broken::Held { hold: hold.index, rule })
     }
 
-    fn judge_retention(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
+    fn validate_retention(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
         let found = self.retentions().find(|(rule, _)| Some(rule.index) == erasure.basis);
         let Some((rule, age_ms)) = found else {
             return Err(Broken::Invalid("an erasure by retention names a rule in force".into()));
@@ -186,7 +186,7 @@ impl Erasures {
         }))
     }
 
-    fn judge_request(
+    fn validate_request(
         &self,
         erasure: &Erasure,
         index: LeafIndex,

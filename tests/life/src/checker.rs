@@ -1,4 +1,4 @@
-//! Asks the nodes what they have, and tells it to the chronicle, which judges.
+//! Asks the nodes what they have, and tells it to the chronicle, which checks it.
 
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ impl Life<'_> {
     }
 
     /// Tells the chronicle what each key has signed.
-    pub fn judge_signatures(&mut self, view: &View) -> Result<(), Breach> {
+    pub fn check_signatures(&mut self, view: &View) -> Result<(), Breach> {
         let Some(signed) = &view.checkpoint else { return Ok(()) };
         let checkpoint = signed.checkpoint();
         for signature in &signed.note().signatures {
@@ -88,10 +88,10 @@ impl Life<'_> {
         Ok(())
     }
 
-    /// Judges what a node of the ledger shows. Returns its tree size.
+    /// Checks what a node of the ledger shows. Returns its tree size.
     pub fn observe(&mut self, n: usize) -> Done<u64> {
         let view = self.view(n)?;
-        self.judge_signatures(&view)?;
+        self.check_signatures(&view)?;
         self.chronicle.shown(&view.leaves)?;
         if self.nodes[n].role == Role::Voter {
             self.chronicle.archived(view.archived)?;
@@ -102,7 +102,7 @@ impl Life<'_> {
         Ok(view.leaves.len() as u64)
     }
 
-    /// Waits until a voter is ready and serves a linearizable read. Then judges what it shows, and returns its tree size.
+    /// Waits until a voter is ready and serves a linearizable read. Then checks what it shows, and returns its tree size.
     pub fn observe_current(&mut self, n: usize) -> Done<u64> {
         self.until("a node is ready", |life| Ok(life.nodes[n].readiness().json()))?;
         let list = self.until("a node that is ready serves", |life| {
@@ -113,7 +113,7 @@ impl Life<'_> {
     }
 
     /// What comes after each step. `all` reads every value, not three.
-    pub fn judge(&mut self, all: bool) -> Done {
+    pub fn check(&mut self, all: bool) -> Done {
         self.expect_no_end()?;
         for n in self.running() {
             let size = self.observe_current(n)?;
@@ -267,7 +267,7 @@ impl Life<'_> {
     }
 
     /// Checks that `archive_keep` bounds the log on a node's disk.
-    pub fn judge_disk(&mut self, n: usize, during: &str) {
+    pub fn check_disk(&mut self, n: usize, during: &str) {
         let lengths = self.nodes[n].log_lengths();
         // A segment ends with a whole frame, and one frame of an import is as long as many small segments.
         let imported = lengths.iter().max().filter(|_| self.past.contains(&State::Imported));
