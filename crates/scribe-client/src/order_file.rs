@@ -259,11 +259,13 @@ pub fn add_place(places: &mut Vec<String>, keys: &Keys) {
         return;
     }
     // The ends of a range that goes around a hold are no real keys, and would puzzle the reader.
-    let folders = (0..keys.start.len()).rev().filter(|at| keys.start[*at] == b'/');
-    let folder =
-        folders.map(|at| Keys::prefix(&keys.start[..=at])).find(|folder| folder.contains(keys));
-    let folder = folder.filter(|_| keys.as_one().or(keys.as_prefix()).is_none());
-    let place = folder.map_or_else(|| keys.to_string(), |folder| format!("some of {folder}"));
+    let directories = (0..keys.start.len()).rev().filter(|at| keys.start[*at] == b'/');
+    let directory = directories
+        .map(|at| Keys::prefix(&keys.start[..=at]))
+        .find(|directory| directory.contains(keys));
+    let directory = directory.filter(|_| keys.as_one().or(keys.as_prefix()).is_none());
+    let place =
+        directory.map_or_else(|| keys.to_string(), |directory| format!("some of {directory}"));
     if !places.contains(&place) {
         places.push(if places.len() < PLACES_MAX { place } else { "more".to_owned() });
     }

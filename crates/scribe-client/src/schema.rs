@@ -24,7 +24,8 @@ impl Schema {
 
 #[derive(Debug, Deserialize)]
 pub struct Table {
-    pub folder: String,
+    #[serde(rename = "folder")]
+    pub directory: String,
     pub columns: Vec<Column>,
     pub catalog: CatalogFacts,
     #[serde(default, rename = "work")]
@@ -55,7 +56,7 @@ pub struct Column {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Lineage {
-    /// The folders of the tables whose rows this table may have taken.
+    /// The directories of the tables whose rows this table may have taken.
     pub replaces: Vec<String>,
     pub was_rekeyed: bool,
 }

@@ -132,20 +132,20 @@ pub async fn compare(
         if !options.give_up.is_empty() {
             comparison.give_up().await?;
         }
-        let (first, folders) = comparison.run().await?;
+        let (first, directories) = comparison.run().await?;
         for table in catalog::without_author_trigger(&mut comparison.sql, name).await? {
             say(&format!(
                 "warning: {} lacks the trigger of --who, so its changes name no role\nhint: run `scribe postgres setup` again, and the SQL that it prints",
                 scribe_proof::readable::line(&table)
             ));
         }
-        if !options.repair || folders.is_empty() {
+        if !options.repair || directories.is_empty() {
             return Ok((first, None));
         }
-        comparison.repair(&folders).await?;
+        comparison.repair(&directories).await?;
         say(&format!(
             "the follower has repaired {}; comparing again",
-            counted(folders.len() as u64, "table")
+            counted(directories.len() as u64, "table")
         ));
         Ok((first, Some(comparison.run().await?.0)))
     };
@@ -207,13 +207,13 @@ impl<'a> Comparison<'a> {
     }
 
     /// Asks the follower to repair these tables, and waits for that.
-    async fn repair(&mut self, folders: &[String]) -> Result<()> {
+    async fn repair(&mut self, directories: &[String]) -> Result<()> {
         let (client, key) = (self.verifying.client(), self.name.key(REPAIR));
-        let request = put(client, &key, &folders).await?;
+        let request = put(client, &key, &directories).await?;
         let is_done = async |position: &Position| {
             // An erasure may take the request before the follower has read it.
             if position.repaired < request && ledger::written_ms(client, &key).await?.is_none() {
-                put(client, &key, &folders).await?;
+                put(client, &key, &directories).await?;
             }
             Ok(position.repaired >= request)
         };
@@ -363,23 +363,24 @@ impl<'a> Comparison<'a> {
     fn choose(schema: Schema) -> Vec<Table> {
         let (mut dropped, mut tables): (Vec<_>, Vec<_>) =
             schema.tables.into_iter().partition(|table| table.is_dropped);
-        let mut folders: Vec<String> = tables.iter().map(|table| table.folder.clone()).collect();
+        let mut directories: Vec<String> =
+            tables.iter().map(|table| table.directory.clone()).collect();
         // The others are reported as not followed, unless they are given up.
         tables.retain(Table::is_readable);
         dropped.retain(|table| !table.work.is_retired);
         for table in dropped {
-            if !folders.contains(&table.folder) {
-                folders.push(table.folder.clone());
+            if !directories.contains(&table.directory) {
+                directories.push(table.directory.clone());
                 tables.push(table);
             }
         }
         tables
     }
 
-    /// The result, and the folders with a difference.
+    /// The result, and the directories with a difference.
     async fn run(&mut self) -> Result<(Compared, Vec<String>)> {
         let end = Instant::now() + self.options.patience;
-        let (cut, mut compared, folders) = loop {
+        let (cut, mut compared, directories) = loop {
             let (mut snapshot, cut, tables, unfollowed) = self.meet().await?;
             let mut compared = Compared {
                 lsn: snapshot.lsn.to_string(),
@@ -389,7 +390,7 @@ impl<'a> Comparison<'a> {
             };
             let (process, mut has_given_way) = (snapshot.process, false);
             let outcome = tokio::select! {
-                folders = self.compare_tables(&tables, &mut snapshot, &cut, &mut compared) => folders,
+                directories = self.compare_tables(&tables, &mut snapshot, &cut, &mut compared) => directories,
                 error = give_way(self.address, process) => {
                     has_given_way = true;
                     Err(error)
@@ -401,8 +402,8 @@ impl<'a> Comparison<'a> {
                     (self.say)(&format!("{error}; comparing again"));
                 }
                 outcome => {
-                    let folders = outcome?;
-                    if !folders.is_empty()
+                    let directories = outcome?;
+                    if !directories.is_empty()
                         && !snapshot.reshaped(&mut self.sql, self.name).await?.is_empty()
                     {
                         return Err(Error::passing("a type was altered during the comparison, so the differences may be false")
@@ -410,7 +411,7 @@ impl<'a> Comparison<'a> {
                     }
                     let shown = unfollowed.into_iter().zip(0..self.options.limit);
                     shown.for_each(|(one, _)| (self.show)(&Line::Unfollowed(one)));
-                    break (cut, compared, folders);
+                    break (cut, compared, directories);
                 }
             }
         };
@@ -437,10 +438,10 @@ impl<'a> Comparison<'a> {
             }
             outcome => drop(outcome?),
         }
-        Ok((compared, folders))
+        Ok((compared, directories))
     }
 
-    /// Returns the folders with a difference.
+    /// Returns the directories with a difference.
     async fn compare_tables(
         &self,
         tables: &[Table],
@@ -448,7 +449,7 @@ impl<'a> Comparison<'a> {
         cut: &Cut<'_>,
         compared: &mut Compared,
     ) -> Result<Vec<String>> {
-        let mut folders = Vec::new();
+        let mut directories = Vec::new();
         for table in tables {
             if table.work.has_unchecked && !table.is_dropped {
                 (self.say)(&scribe_proof::readable::line(&format!(
@@ -465,9 +466,9 @@ impl<'a> Comparison<'a> {
                     table.catalog.full_name()
                 )));
             }
-            folders.extend((compared.differing > before).then(|| table.folder.clone()));
+            directories.extend((compared.differing > before).then(|| table.directory.clone()));
         }
-        Ok(folders)
+        Ok(directories)
     }
 
     async fn compare_table(
@@ -480,7 +481,7 @@ impl<'a> Comparison<'a> {
         let layout = table.layout(self.name);
         let mut progress = Progress::new(
             self.say,
-            format!("comparing {}", table.folder),
+            format!("comparing {}", table.directory),
             snapshot.rows_estimate(table.catalog.oid),
         );
         let may_have_erasures = ledger::may_have_erasures(self.verifying.client()).await?;

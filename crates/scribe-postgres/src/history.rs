@@ -145,7 +145,7 @@ fn carried_over(
 struct Context<'a> {
     client: &'a Client,
     name: &'a str,
-    folder: &'a str,
+    directory: &'a str,
     /// By key, the indexes of its puts.
     puts: BTreeMap<String, Vec<u64>>,
 }
@@ -174,13 +174,13 @@ impl Context<'_> {
             && let Some(index) = self.last(SCHEMA, plain.index).await?
             && let Ok(Some(schema)) = ledger::read_at::<Schema>(self.client, SCHEMA, index).await
         {
-            let table = schema.tables.iter().find(|table| table.folder == self.folder);
+            let table = schema.tables.iter().find(|table| table.directory == self.directory);
             return Ok(describe(version, before, table));
         }
         // An erasure's tombstone names the version before it.
         if plain.operation == "tombstone"
             && !matches!(version.prev, PrevView::Version(_))
-            && let Some(index) = self.last(self.folder, plain.index).await?
+            && let Some(index) = self.last(self.directory, plain.index).await?
             && before.is_some_and(|before| before.index < index)
         {
             "truncate".clone_into(&mut plain.operation);
@@ -279,7 +279,7 @@ async fn under_first_name(client: &Client, key: &[u8]) -> Option<String> {
     let (typed, id) = rest.split_once('/')?;
     let (schema, _) = ledger::read::<Schema>(client, &format!("{name}/{SCHEMA}")).await.ok()??;
     let table = schema.tables.iter().rfind(|table| escaped(&table.catalog.full_name()) == typed)?;
-    Some(format!("{name}/{}/{id}", table.folder))
+    Some(format!("{name}/{}/{id}", table.directory))
 }
 
 /// Shows the versions of the row with this key, also those under its former keys, the newest first, until `show` returns false.
@@ -305,8 +305,8 @@ pub async fn history(
             .hint("a row's key is NAME/SCHEMA.TABLE/ID; `scribe postgres status` shows how each table's keys begin"));
     }
     let mut parts = text.split('/');
-    let (name, folder) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-    let mut context = Context { client, name, folder, puts: BTreeMap::new() };
+    let (name, directory) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let mut context = Context { client, name, directory, puts: BTreeMap::new() };
     // The versions that are still to come, the next one last. A row that has returned to a key is listed twice.
     let mut waiting = own;
     let mut shown = BTreeSet::new();

@@ -14,7 +14,7 @@ pub(crate) const FINDINGS: &str = "findings";
 pub(crate) const COMPARED: &str = "compared";
 /// Its value lists the tables that the follower is asked to repair.
 pub(crate) const REPAIR: &str = "repair";
-/// In that list, this and a name ask the follower to give the name up. No folder has a slash.
+/// In that list, this and a name ask the follower to give the name up. No directory has a slash.
 pub(crate) const GIVE_UP: &str = "give-up/";
 
 /// The version of all these values.

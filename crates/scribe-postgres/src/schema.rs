@@ -102,7 +102,7 @@ pub(crate) struct Work {
     /// The suspects that the stream may still clear, each with the transaction that altered it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub altered: Vec<(i16, u32)>,
-    /// The folders of the tables whose name it has taken, the oldest first. Erasures read this and the next.
+    /// The directories of the tables whose name it has taken, the oldest first. Erasures read this and the next.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
     /// Its rows have had the keys of another primary key.
@@ -147,8 +147,9 @@ pub(crate) struct Work {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Table {
-    /// Its rows are below `NAME/FOLDER/`: the table's name when it was first seen.
-    pub folder: String,
+    /// Its rows are below `NAME/DIRECTORY/`: the table's name when it was first seen.
+    #[serde(rename = "folder")]
+    pub directory: String,
     /// The ledger has its rows, so its changes apply.
     pub is_copied: bool,
     pub is_dropped: bool,
@@ -247,7 +248,7 @@ impl Schema {
         let (old, new) = (&self.publication, &catalog.publication);
         let about_publication = |message: &str| Finding::new("publication", &name.slot(), message);
         let about_table =
-            |folder: &str, message: &str| Finding::new("table", &name.key(folder), message);
+            |directory: &str, message: &str| Finding::new("table", &name.key(directory), message);
         if old.stamp.is_some() && old.stamp != new.stamp {
             let oid_of = |it: &Publication| Some(it.stamp.as_ref()?.split_once('/')?.0.to_owned());
             let is_handed_over = old.owner.is_some_and(|owner| Some(owner) != new.owner)
@@ -281,9 +282,9 @@ impl Schema {
                 table.catalog.oid = 0;
             }
         }
-        for folder in self.note_partitions(catalog) {
+        for directory in self.note_partitions(catalog) {
             let message = "a partition was detached, and has come back; changes may be missing";
-            findings.push(about_table(&folder, message).for_operator());
+            findings.push(about_table(&directory, message).for_operator());
         }
         let declined = self.decline(catalog);
         self.take_wishes(&catalog.wishes);
@@ -311,7 +312,7 @@ impl Schema {
                 findings.push(Finding {
                     needs_decision: change != TableChange::Republished,
                     table_change: Some(change),
-                    ..about_table(&table.folder, change.message())
+                    ..about_table(&table.directory, change.message())
                 });
             }
         }
@@ -323,9 +324,9 @@ impl Schema {
             }
         }
         self.link_absorbed(&absorbed, catalog);
-        for folder in self.exclude_in_heirs(known, catalog) {
+        for directory in self.exclude_in_heirs(known, catalog) {
             let message = "it inherits an excluded column, which the ledger no longer gets";
-            findings.push(about_table(&folder, message).for_operator());
+            findings.push(about_table(&directory, message).for_operator());
         }
         self.hold_lookalikes(known);
         self.remember_names();
@@ -433,6 +434,6 @@ impl Table {
     }
 
     pub(crate) fn prefix(&self, name: &Name) -> String {
-        name.key(&format!("{}/", self.folder))
+        name.key(&format!("{}/", self.directory))
     }
 }

@@ -152,7 +152,7 @@ impl Spelled for Schema {
 }
 
 fn shorten_table(table: Table) -> ShortTable {
-    let Table { folder, is_copied, is_dropped, key, was_deferrable, catalog, columns, work: _ } =
+    let Table { directory, is_copied, is_dropped, key, was_deferrable, catalog, columns, work: _ } =
         table;
     let Facts {
         oid,
@@ -184,10 +184,10 @@ fn shorten_table(table: Table) -> ShortTable {
         (number, names, [is_excluded, is_generated, is_dropped].map(u8::from))
     };
     let flags = [is_copied, is_dropped, was_deferrable].map(u8::from);
-    (folder, key, flags, facts, columns.into_iter().map(column).collect())
+    (directory, key, flags, facts, columns.into_iter().map(column).collect())
 }
 
-fn expand_table((folder, key, flags, facts, columns): ShortTable) -> Table {
+fn expand_table((directory, key, flags, facts, columns): ShortTable) -> Table {
     let is_set = |flag: u8| flag != 0;
     let [is_copied, is_dropped, was_deferrable] = flags.map(is_set);
     let (oid, [schema, name], stamp, primary_key, partitions, flags) = facts;
@@ -210,7 +210,7 @@ fn expand_table((folder, key, flags, facts, columns): ShortTable) -> Table {
     };
     let columns = columns.into_iter().map(column).collect();
     Table {
-        folder,
+        directory,
         is_copied,
         is_dropped,
         key,
@@ -287,10 +287,19 @@ mod tests {
                     is_partitioned: flag(6),
                 };
                 let (is_copied, is_dropped, was_deferrable) = (flag(7), flag(8), flag(9));
-                let (folder, key, columns) = ("s.old".to_owned(), vec![2], vec![column]);
+                let (directory, key, columns) = ("s.old".to_owned(), vec![2], vec![column]);
                 let work =
                     Work { purges: flag(0), lost: vec!["s.t.c".to_owned()], ..Work::default() };
-                Table { folder, is_copied, is_dropped, key, was_deferrable, catalog, columns, work }
+                Table {
+                    directory,
+                    is_copied,
+                    is_dropped,
+                    key,
+                    was_deferrable,
+                    catalog,
+                    columns,
+                    work,
+                }
             };
             let (exclude, tables) =
                 (["secret".to_owned()].into(), (0..tables).map(table).collect());

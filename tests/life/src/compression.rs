@@ -58,8 +58,8 @@ impl Life<'_> {
 
     pub fn count_files(&mut self) {
         for node in &self.nodes {
-            for (folder, kinds) in [("log", SEGMENTS), ("order", RUNS), ("fields", RUNS)] {
-                for (path, _) in files_below(&node.dir.join("data").join(folder)) {
+            for (directory, kinds) in [("log", SEGMENTS), ("order", RUNS), ("fields", RUNS)] {
+                for (path, _) in files_below(&node.dir.join("data").join(directory)) {
                     let name = path.display().to_string();
                     let is_segment = name.ends_with(".seg") && !name.ends_with("next.seg");
                     if (kinds == RUNS || is_segment)

@@ -159,7 +159,8 @@ impl Node {
     /// Lengths of the segments on the disk, also of those that are on their way.
     pub fn log_lengths(&self) -> Vec<u64> {
         let data = self.dir.join("data");
-        let folders = fs::read_dir(&data).into_iter().flatten().flatten().map(|entry| entry.path());
+        let directories =
+            fs::read_dir(&data).into_iter().flatten().flatten().map(|entry| entry.path());
         let derived = |path: &Path| {
             // While the key index is replaced, a second one has its name and an ending.
             let path = path.with_extension("");
@@ -167,7 +168,7 @@ impl Node {
                 .iter()
                 .any(|name| path.ends_with(name))
         };
-        let files = folders.filter(|path| !derived(path)).flat_map(|path| files_below(&path));
+        let files = directories.filter(|path| !derived(path)).flat_map(|path| files_below(&path));
         files.map(|(_, length)| length).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! Archives for tests, in memory or in a folder.
+//! Archives for tests, in memory or in a directory.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -45,13 +45,13 @@ pub async fn archived(store: &Arc<dyn ObjectStore>, entries: u32) -> TestLedger 
     ledger
 }
 
-pub fn in_folder(folder: &Path, first: bool) -> Option<ArchiveOptions> {
-    let bucket = Bucket::open(&url_of(folder), None, &World::real()).unwrap();
+pub fn in_directory(directory: &Path, first: bool) -> Option<ArchiveOptions> {
+    let bucket = Bucket::open(&url_of(directory), None, &World::real()).unwrap();
     archive(&store()).map(|archive| ArchiveOptions { bucket, first, ..archive })
 }
 
-pub fn url_of(folder: &Path) -> String {
-    format!("file://{}", folder.display())
+pub fn url_of(directory: &Path) -> String {
+    format!("file://{}", directory.display())
 }
 
 /// `archive_keep`, in plain segments. So the nodes that use it compress no files.
@@ -59,7 +59,7 @@ pub const SEGMENTS_KEPT: usize = 3;
 
 /// Segment files in a data directory, whole or not.
 pub fn segments_in(data_dir: &Path) -> usize {
-    let names = ["log", "incoming"].map(|folder| std::fs::read_dir(data_dir.join(folder)));
+    let names = ["log", "incoming"].map(|directory| std::fs::read_dir(data_dir.join(directory)));
     let files = names.into_iter().flatten().flatten().flatten();
     files
         .filter(|file| file.path().extension().is_some_and(|end| end == "seg" || end == "part"))

@@ -37,8 +37,9 @@ pub async fn wait_done(node: &Node, erasure: LeafIndex) {
     eventually("the erasure is done", is_done).await;
 }
 
-pub fn files_in(folder: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
+pub fn files_in(directory: &Path) -> Vec<PathBuf> {
+    let paths =
+        std::fs::read_dir(directory).into_iter().flatten().flatten().map(|file| file.path());
     paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
 }
 
@@ -49,8 +50,8 @@ pub fn read_plain(path: &Path) -> Vec<u8> {
     read().or_else(read).unwrap_or_else(|| panic!("{} does not unpack", path.display()))
 }
 
-/// The files below a folder that have one of these byte strings, plain or compressed.
-pub fn files_with(folder: &Path, secrets: &[Vec<u8>]) -> Vec<PathBuf> {
+/// The files below a directory that have one of these byte strings, plain or compressed.
+pub fn files_with(directory: &Path, secrets: &[Vec<u8>]) -> Vec<PathBuf> {
     let has = |path: &PathBuf| {
         // A node may remove a file meanwhile.
         let bytes = std::fs::read(path).unwrap_or_default();
@@ -60,7 +61,7 @@ pub fn files_with(folder: &Path, secrets: &[Vec<u8>]) -> Vec<PathBuf> {
         let bytes = compressed::searchable(bytes);
         secrets.iter().any(|secret| memchr::memmem::find(&bytes, secret).is_some())
     };
-    files_in(folder).into_iter().filter(has).collect()
+    files_in(directory).into_iter().filter(has).collect()
 }
 
 /// Salts and fingerprints in the segments of a data directory: of each write whose value has `marker`, and of each refusal.

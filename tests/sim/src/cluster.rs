@@ -272,10 +272,12 @@ impl Cluster {
     pub fn damage_sorted(&mut self, id: u64) {
         let machine = self.machine(id);
         let disk = machine.disk.lock().clone();
-        let folders =
+        let directories =
             ["order", "fields", "summaries"].map(|name| machine.options().data_dir.join(name));
-        for path in
-            disk.files().iter().filter(|path| folders.iter().any(|folder| path.starts_with(folder)))
+        for path in disk
+            .files()
+            .iter()
+            .filter(|path| directories.iter().any(|directory| path.starts_with(directory)))
         {
             let length = disk.bytes(path).unwrap_or_default().len() as u64;
             let gone = self.chance.percent(50) || length == 0;

@@ -218,7 +218,7 @@ impl Erasing {
             for path in disk.files() {
                 // What is still on its way may have holes.
                 let is_raw =
-                    damaged || !path.parent().is_some_and(|folder| folder.ends_with("log"));
+                    damaged || !path.parent().is_some_and(|directory| directory.ends_with("log"));
                 let name = path.strip_prefix(&machine.options().data_dir).unwrap_or(&path);
                 let checked = known.check_file(&disk.bytes(&path).unwrap_or_default(), is_raw);
                 checked.map_err(|found| {

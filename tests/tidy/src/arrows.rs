@@ -1,4 +1,4 @@
-//! Every folder uses only what is below it, and no files use each other in a circle.
+//! Every directory uses only what is below it, and no files use each other in a circle.
 //!
 //! Counted are `use` declarations and paths that begin with `crate`, `super` or `self`, followed through re-exports
 //! to the definition. Not counted: a module that names its own parts (`routes::keys::get`), visibilities, unit tests, and
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::tidy::{NODE_SOURCES, PACKAGES, Report, SourceFile, root, rust_files};
 
-/// Folders of the node's crates from top to bottom. All may use the others (limits, codecs).
+/// Directories of the node's crates from top to bottom. All may use the others (limits, codecs).
 const FLOORS: [&str; 22] = [
     "cli",
     "appending",
@@ -65,7 +65,7 @@ struct House {
 type Arrows = BTreeMap<Module, BTreeMap<Module, String>>;
 
 #[test]
-fn every_folder_uses_only_what_is_below_it() {
+fn every_directory_uses_only_what_is_below_it() {
     let mut broken = Report::new(&format!(
         "a folder uses only those after it in {FLOORS:?}: move the definition down"
     ));

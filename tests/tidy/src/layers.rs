@@ -50,10 +50,10 @@ fn each_crate_depends_only_on_the_crates_below_it() {
 
 #[test]
 fn each_crate_has_a_layer() {
-    let folders = fs::read_dir(root().join("crates")).unwrap().map(Result::unwrap);
-    let found: BTreeSet<String> = folders
-        .filter(|folder| folder.path().join("Cargo.toml").exists())
-        .map(|folder| folder.file_name().into_string().unwrap())
+    let directories = fs::read_dir(root().join("crates")).unwrap().map(Result::unwrap);
+    let found: BTreeSet<String> = directories
+        .filter(|directory| directory.path().join("Cargo.toml").exists())
+        .map(|directory| directory.file_name().into_string().unwrap())
         .collect();
     assert_eq!(found, LAYERS.map(|(name, _)| name.to_owned()).into());
 }

@@ -5,11 +5,11 @@ use crate::tidy::{NODE_SOURCES, Report, SourceFile, rust_files};
 /// Results whose error is only text. A caller cannot tell such errors apart without reading their words.
 const TEXT_ERRORS: usize = 136;
 
-/// Fails if a file below `folders` has one of the `texts` in its code, unless its path ends with one of `places`.
-fn only_in(rule: &str, folders: &[&str], texts: &[&str], places: &[&str]) {
+/// Fails if a file below `directories` has one of the `texts` in its code, unless its path ends with one of `places`.
+fn only_in(rule: &str, directories: &[&str], texts: &[&str], places: &[&str]) {
     let mut broken = Report::new(rule);
     let mut is_anywhere = false;
-    for file in folders.iter().copied().flat_map(rust_files) {
+    for file in directories.iter().copied().flat_map(rust_files) {
         for (number, code) in file.code() {
             let Some(text) = texts.iter().find(|text| code.contains(**text)) else { continue };
             is_anywhere = true;
@@ -25,10 +25,10 @@ fn only_in(rule: &str, folders: &[&str], texts: &[&str], places: &[&str]) {
 #[test]
 fn one_rule_makes_a_leader_step_down() {
     let rule = "a part only reports its fault, and node/leading.rs decides who leads";
-    let folders = ["crates/scribe-node/src/node", "crates/scribe-node/src/publisher"];
+    let directories = ["crates/scribe-node/src/node", "crates/scribe-node/src/publisher"];
     // The others are an operator's transfer or removal, and a stop.
-    only_in(rule, &folders, &["transfer_leader("], &["node/leading.rs", "members/changes.rs"]);
-    only_in(rule, &folders, &[".hand_over("], &["node/administering.rs", "start/mod.rs"]);
+    only_in(rule, &directories, &["transfer_leader("], &["node/leading.rs", "members/changes.rs"]);
+    only_in(rule, &directories, &[".hand_over("], &["node/administering.rs", "start/mod.rs"]);
 }
 
 #[test]
@@ -42,14 +42,14 @@ fn one_loop_runs_the_duties() {
 #[test]
 fn one_function_chooses_the_tls_provider() {
     let rule = "call `scribe_client::tls_provider` (decision 49)";
-    let folders = ["crates", "tests/nodes"];
-    only_in(rule, &folders, &["default_provider("], &["scribe-client/src/tls.rs"]);
+    let directories = ["crates", "tests/nodes"];
+    only_in(rule, &directories, &["default_provider("], &["scribe-client/src/tls.rs"]);
 }
 
 #[test]
 fn forget_and_the_senders_share_their_stored_names() {
     let rule = "`forget` must read what the senders write: use `scribe_client::names`";
-    let folders = [
+    let directories = [
         "crates/scribe-client/src",
         "crates/scribe-node/src",
         "crates/scribe-postgres/src",
@@ -67,7 +67,7 @@ fn forget_and_the_senders_share_their_stored_names() {
         "piece",
     ];
     for name in names {
-        only_in(rule, &folders, &[&format!("\"{name}\"")], &["scribe-client/src/names.rs"]);
+        only_in(rule, &directories, &[&format!("\"{name}\"")], &["scribe-client/src/names.rs"]);
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) const PACKAGES: [&str; 12] = [
     "crates/scribe-postgres",
     "tests/oracle",
 ];
-/// The sources of `scribe` and its inner crates. A folder's name is in one of them only.
+/// The sources of `scribe` and its inner crates. A directory's name is in one of them only.
 pub(crate) const NODE_SOURCES: [&str; 7] = [
     "crates/scribe/src",
     "crates/scribe-events/src",
@@ -436,7 +436,7 @@ impl SourceFile {
         let names = |name: &std::ffi::OsStr| {
             name == "tests.rs" || name.to_string_lossy().ends_with("tests")
         };
-        // The top folder `tests/` does not count: the oracle's source is held to the product's rules.
+        // The top directory `tests/` does not count: the oracle's source is held to the product's rules.
         self.path.strip_prefix(root()).unwrap_or(&self.path).iter().skip(1).any(names)
     }
 

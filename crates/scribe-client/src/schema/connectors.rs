@@ -19,15 +19,15 @@ impl Connectors {
     pub fn table_prefix<'a>(&self, key: &'a [u8]) -> Option<&'a str> {
         let key = std::str::from_utf8(key).ok()?;
         let (name, rest) = key.split_once('/')?;
-        let (folder, id) = rest.split_once('/')?;
-        (self.0.contains_key(name) && folder.contains('.')).then(|| &key[..key.len() - id.len()])
+        let (directory, id) = rest.split_once('/')?;
+        (self.0.contains_key(name) && directory.contains('.')).then(|| &key[..key.len() - id.len()])
     }
 
     /// Each table, with the name of its connector and its keys.
     pub fn tables(&self) -> impl Iterator<Item = (&str, Keys, &Table)> {
         self.0.iter().flat_map(|(name, schema)| {
             schema.tables.iter().map(move |table| {
-                (name.as_str(), Keys::of_name(&format!("{name}/{}/", table.folder)), table)
+                (name.as_str(), Keys::of_name(&format!("{name}/{}/", table.directory)), table)
             })
         })
     }
@@ -41,12 +41,12 @@ impl Connectors {
 
     pub(super) fn tables_with(&self, key: &[u8]) -> impl Iterator<Item = &Table> {
         let prefix = self.table_prefix(key).unwrap_or_default();
-        let (name, folder) = prefix.trim_end_matches('/').split_once('/').unwrap_or_default();
+        let (name, directory) = prefix.trim_end_matches('/').split_once('/').unwrap_or_default();
         self.0
             .get(name)
             .into_iter()
             .flat_map(|schema| &schema.tables)
-            .filter(move |table| table.folder == folder)
+            .filter(move |table| table.directory == directory)
     }
 
     pub fn was_rekeyed(&self, key: &[u8]) -> bool {
@@ -68,7 +68,7 @@ impl Connectors {
             |prefix: &String| places.iter().any(|keys| keys.overlaps(&Keys::of_name(prefix)));
         let mut all = Vec::new();
         for (name, _, table) in self.tables() {
-            let directories = table.lineage.replaces.iter().chain([&table.folder]);
+            let directories = table.lineage.replaces.iter().chain([&table.directory]);
             let prefixes = directories.map(|directory| format!("{name}/{directory}/"));
             let (named, omitted): (Vec<_>, Vec<_>) = prefixes.partition(is_named);
             if !named.is_empty() {

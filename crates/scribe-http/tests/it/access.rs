@@ -63,7 +63,7 @@ struct Caller {
 /// The rule, written once more and without the product's code.
 fn covers(all: bool, names: &[String], key: &str) -> bool {
     let one = |name: &String| match name.strip_suffix('/') {
-        Some(folder) => key.split_once('/').is_some_and(|(first, _)| first == folder),
+        Some(directory) => key.split_once('/').is_some_and(|(first, _)| first == directory),
         None => key == name,
     };
     all || names.iter().any(one)

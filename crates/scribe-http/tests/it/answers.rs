@@ -87,7 +87,7 @@ async fn every_node_proves_the_same_under_a_majority() {
 async fn leader_that_cannot_sort_hands_over() {
     let cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
-    // These keys need a run on the disk, and the leader cannot make its folder.
+    // These keys need a run on the disk, and the leader cannot make its directory.
     fs::write(cluster.data_dir(leader).join("order"), "").unwrap();
     append_all(cluster.node(leader), (0..1_000).map(|n| put(&format!("{n:0900}"), "v"))).await;
     let covers = cluster.node(leader).base().applied_size();

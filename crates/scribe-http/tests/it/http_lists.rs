@@ -86,7 +86,7 @@ async fn page_of_the_past_ends_among_many_newer_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_below_a_delimiter_are_listed_as_folders() {
+async fn keys_below_a_delimiter_are_listed_as_directories() {
     let server = TestServer::start().await;
     for key in ["a", "b%2F1", "b%2F2%2Fx", "c", "d%2F", "gone%2F1", "%ff%2F1"] {
         server.must_put(key, b"v").await;
@@ -100,8 +100,8 @@ async fn keys_below_a_delimiter_are_listed_as_folders() {
         let mut target = format!("/v1/keys?delimiter=%2F&{query}");
         loop {
             let page = server.get(&target).await.json();
-            let folders = page["prefixes"].as_array().cloned().unwrap_or_default();
-            for item in page["keys"].as_array().unwrap().iter().chain(&folders) {
+            let directories = page["prefixes"].as_array().cloned().unwrap_or_default();
+            for item in page["keys"].as_array().unwrap().iter().chain(&directories) {
                 let names = ["key", "prefix", "prefix_base64"];
                 let name = names.iter().find_map(|name| item[name].as_str());
                 shown.push(name.unwrap().to_owned());

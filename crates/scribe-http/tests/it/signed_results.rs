@@ -281,9 +281,9 @@ async fn each_page_counts_exactly_the_erasures_of_its_tree() {
     append_all(node, (0..600).map(|n| put(&format!("e/{:02}/{n}", n % 20), "{}"))).await;
     let is_erasing = std::cell::Cell::new(true);
     let erasing = async {
-        for folder in 0..20 {
-            erase(node, &format!("e/{folder:02}/")).await;
-            tokio::time::sleep(std::time::Duration::from_millis(10 * folder)).await;
+        for directory in 0..20 {
+            erase(node, &format!("e/{directory:02}/")).await;
+            tokio::time::sleep(std::time::Duration::from_millis(10 * directory)).await;
         }
         is_erasing.set(false);
     };

@@ -38,7 +38,7 @@ const CA_KEY_FILE: &str = "cluster-ca.key";
 pub const CERTIFICATE_FILE: &str = "node.pem";
 const TLS_KEY_FILE: &str = "node-tls.key";
 const STARTED_FILE: &str = "started";
-/// Folder of the files that a restored node does not use.
+/// Directory of the files that a restored node does not use.
 const ASIDE_DIR: &str = "before-restore";
 const JOINED_AT_FILE: &str = "joined-at";
 
@@ -382,8 +382,8 @@ impl ClusterFiles {
     }
 }
 
-/// Moves the files that make a key directory a member's into a folder in it; `None` if it is no member's. The ledger's keys
-/// stay, and the directory is that of a node that runs alone.
+/// Moves the files that make a key directory a member's into a directory in it; `None` if it is no member's. The
+/// ledger's keys stay, and the directory is that of a node that runs alone.
 ///
 /// # Errors
 /// The operating system refused.

@@ -265,7 +265,7 @@ fn begin(data_dir: &Path, owner: &Owner, state: &str) -> Result<LogIdentity, Res
     }
     std::fs::create_dir_all(data_dir).context("create", data_dir)?;
     let mut files = std::fs::read_dir(data_dir).context("list", data_dir)?;
-    // A new volume has this folder.
+    // A new volume has this directory.
     if files.any(|file| !file.is_ok_and(|file| file.file_name() == "lost+found")) {
         return Err(RestoreError::NotEmpty { path });
     }

@@ -78,8 +78,8 @@ pub(super) async fn warn_of_differences(
     let (key, end) = (name.key(REPAIR), passed.get(1).copied().unwrap_or(u64::MAX));
     let requests = ledger::puts(client, &key, |index, _| index > repaired).await?;
     for index in requests.into_iter().rev().filter(|index| *index < end) {
-        let folders = ledger::read_at::<Vec<String>>(client, &key, index).await?;
-        if folders.is_none_or(|folders| folders.contains(&table.folder)) {
+        let directories = ledger::read_at::<Vec<String>>(client, &key, index).await?;
+        if directories.is_none_or(|directories| directories.contains(&table.directory)) {
             say(&format!(
                 "warning: rows differed from the database until a later repair (entry {index}); since when is unknown, so these may be wrong\n\
                  hint: `scribe postgres history KEY` shows whether a row was repaired"

@@ -101,7 +101,8 @@ pub(super) async fn copy_rows(
         is_converted: snapshot.connection.converts(),
     };
     let estimate = snapshot.rows_estimate(table.catalog.oid);
-    let progress = |doing: &str| Progress::new(say, format!("{doing} {}", table.folder), estimate);
+    let progress =
+        |doing: &str| Progress::new(say, format!("{doing} {}", table.directory), estimate);
     let mut partitions = None;
     if table.is_repartitioned() && !table.is_dropped && !table.wants_all_rows() {
         let bounds = snapshot
@@ -121,7 +122,7 @@ pub(super) async fn copy_rows(
         let count = mover.move_rows(snapshot, writer, &mut progress("moving")).await?;
         say(&format!(
             "moved {}: {} with their past under a new key",
-            table.folder,
+            table.directory,
             counted(count, "row")
         ));
     }
@@ -137,7 +138,7 @@ pub(super) async fn copy_rows(
         let come = partitions.record_attached(table, unlisted, snapshot, writer).await?;
         say(&format!(
             "partitions of {}: {} attached, {} detached",
-            table.folder,
+            table.directory,
             counted(come, "row"),
             counted(gone, "row")
         ));
@@ -176,7 +177,7 @@ async fn write_differences(
     };
     let moves_keys = layout.moves_keys() && !table.traces_move() && !is_first;
     let plan = Plan { origin, layout, is_whole, moves_keys, purges: table.work.purges, operation };
-    let mut progress = Progress::new(say, format!("{doing} {}", table.folder), estimate);
+    let mut progress = Progress::new(say, format!("{doing} {}", table.directory), estimate);
     let (mut written, mut has_bad_bytes) = (0, false);
     let replaced = if has_new_keys { &table.work.replaces[..] } else { &[] };
     let mut erased = ErasedRows::new(layout, replaced, name);
@@ -217,7 +218,7 @@ async fn write_differences(
     writer.send_copies(0).await?;
     say(&format!(
         "{done} {}: {} as of {lsn}, {} written",
-        table.folder,
+        table.directory,
         counted(progress.rows, "row"),
         counted(written, "key")
     ));
@@ -227,7 +228,7 @@ async fn write_differences(
              anonymized, that person is stored again\n\
              hint: anonymize such rows again, wait for `compare`, and repeat their `scribe forget`; `scribe erasure list` has the orders",
             counted(overwritten, "row"),
-            table.folder
+            table.directory
         ));
     }
     if !is_first && !layout.migrating().is_empty() {
@@ -258,7 +259,7 @@ async fn advise_of_stored_secrets(follower: &Follower<'_>, table: &Table, below:
     if terms.is_empty() {
         return (follower.say)(&format!(
             "no version of {} has a value under the name of an excluded column",
-            table.folder
+            table.directory
         ));
     }
     let [prefix, filter] = [prefix, terms.join(" OR ")].map(|text| text.replace('\'', "'\\''"));
@@ -266,6 +267,6 @@ async fn advise_of_stored_secrets(follower: &Follower<'_>, table: &Table, below:
         "warning: earlier versions of the rows of {} have a column that is now excluded; if it had other names, add them to the filter\n\
          hint: each row has a new version without it; this erases the versions that have a value in it: \
          scribe query '{prefix}' '{filter}' --at {below} | scribe erase --prefix '{prefix}' --indexes-from - --ground mistake --yes",
-        table.folder
+        table.directory
     ));
 }

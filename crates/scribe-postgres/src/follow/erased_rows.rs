@@ -17,11 +17,15 @@ pub(super) struct ErasedRows {
 }
 
 impl ErasedRows {
-    /// `replaced` has the folders of the tables that this one replaces, the oldest first.
+    /// `replaced` has the directories of the tables that this one replaces, the oldest first.
     pub(super) fn new(layout: &Layout, replaced: &[String], name: &Name) -> ErasedRows {
         ErasedRows {
             prefix_length: layout.prefix.len(),
-            replaced: replaced.iter().rev().map(|folder| name.key(&format!("{folder}/"))).collect(),
+            replaced: replaced
+                .iter()
+                .rev()
+                .map(|directory| name.key(&format!("{directory}/")))
+                .collect(),
             asks_own_keys: true,
         }
     }

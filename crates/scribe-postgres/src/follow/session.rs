@@ -515,8 +515,8 @@ impl<'a> Session<'a> {
         let table = self.tables.schema.table(oid).filter(|table| table.is_copied).cloned();
         if self.next_step()? {
             let origin = self.origin()?;
-            let note = |folder| origin.put(name.key(folder), "{}".to_owned(), "truncate");
-            let entries = table.iter().map(|table| note(&table.folder)).collect();
+            let note = |directory| origin.put(name.key(directory), "{}".to_owned(), "truncate");
+            let entries = table.iter().map(|table| note(&table.directory)).collect();
             self.add(Step { entries, ..Step::default() }, true).await?;
         }
         if !self.next_step()? {

@@ -47,7 +47,7 @@ pub(super) struct Tables<'a> {
     pub schema: Schema,
     /// By OID: the columns that the stream has named last, and their layout if the table's changes apply.
     relations: HashMap<u32, (Sent, Option<Rc<Layout>>)>,
-    /// The folders that `compare --repair` has asked for, and the leaf index of that request.
+    /// The directories that `compare --repair` has asked for, and the leaf index of that request.
     pub repair: Option<(Vec<String>, u64)>,
     /// The transactions whose changes of the catalog the schema has, and the last one that was waited for.
     seen: Seen,
@@ -211,7 +211,7 @@ impl<'a> Tables<'a> {
     }
 
     fn key(&self, table: &Table) -> String {
-        self.follower.name.key(&table.folder)
+        self.follower.name.key(&table.directory)
     }
 
     async fn report(&self, finding: Finding, writer: &mut Writer) -> Result<()> {
@@ -391,14 +391,16 @@ impl<'a> Tables<'a> {
     }
 
     fn is_asked(&self, table: &Table) -> bool {
-        self.repair.as_ref().is_some_and(|(folders, _)| folders.contains(&table.folder))
+        self.repair.as_ref().is_some_and(|(directories, _)| directories.contains(&table.directory))
     }
 
     /// The tables that need a copy or a repair.
     fn wanted(&self) -> Vec<Table> {
         let tables = &self.schema.tables;
         let can_repair = |table: &Table| match table.is_dropped {
-            true => tables.iter().all(|other| other.is_dropped || other.folder != table.folder),
+            true => {
+                tables.iter().all(|other| other.is_dropped || other.directory != table.directory)
+            }
             false => table.is_readable(),
         };
         tables
@@ -443,10 +445,10 @@ impl<'a> Tables<'a> {
         let edit = |tables: &mut Vec<Table>| {
             for table in wanted.iter().filter(|table| !table.is_dropped) {
                 // The stream is past the end of each former table with these keys.
-                tables.retain(|other| !other.is_dropped || other.folder != table.folder);
+                tables.retain(|other| !other.is_dropped || other.directory != table.directory);
                 tables
                     .iter_mut()
-                    .filter(|other| other.folder == table.folder)
+                    .filter(|other| other.directory == table.directory)
                     .for_each(Table::begin_copy);
             }
         };
@@ -492,8 +494,9 @@ impl<'a> Tables<'a> {
                 continue;
             }
             let reshaped = snapshot.reshaped(&mut self.sql, self.follower.name).await?;
-            let is_done =
-                |table: &Table| wanted[first..=at].iter().any(|done| done.folder == table.folder);
+            let is_done = |table: &Table| {
+                wanted[first..=at].iter().any(|done| done.directory == table.directory)
+            };
             let edit = |tables: &mut Vec<Table>| {
                 tables.retain(|table| !table.is_dropped || !is_done(table));
                 for table in tables.iter_mut().filter(|table| is_done(table)) {

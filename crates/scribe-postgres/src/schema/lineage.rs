@@ -1,7 +1,7 @@
-//! A table has one lineage: its folder, names, key and columns. A new slot, OID or partitioned root only continues it. Pure.
+//! A table has one lineage: its directory, names, key and columns. A new slot, OID or partitioned root only continues it. Pure.
 //!
 //! The entry of the former OID stays in the schema as dropped, because the stream may still have its changes. The next copy
-//! into the folder removes it.
+//! into the directory removes it.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ impl Schema {
             !table.is_dropped || others.any(|other| table.had_oid_of(other))
         };
         let is_free = |table: &&Table| {
-            !self.tables.iter().any(|other| other.folder == table.folder && is_claimed(other))
+            !self.tables.iter().any(|other| other.directory == table.directory && is_claimed(other))
         };
         let is_partition = |table: &Table| {
             absorbed.contains(&table.catalog.oid) && found.facts.has_partition(table.catalog.oid)
@@ -51,19 +51,19 @@ impl Schema {
             &|table| table.had_oid_of(found),
             &|table| is_partition(table) && (partitions == 1 || table.has_had(&name)),
             &|table| table.catalog.full_name() == name,
-            &|table| table.folder == escaped(&name),
+            &|table| table.directory == escaped(&name),
         ];
         rules
             .iter()
             .find_map(|fits| self.tables.iter().rev().filter(|table| fits(table)).find(is_free))
     }
 
-    fn unused_folder(&self, name: &str) -> String {
+    fn unused_directory(&self, name: &str) -> String {
         let plain = escaped(name);
         let numbered = (2..).map(|number| format!("{plain}~{number}"));
-        let mut folders = std::iter::once(plain.clone()).chain(numbered);
-        folders
-            .find(|folder| self.tables.iter().all(|table| table.folder != *folder))
+        let mut directories = std::iter::once(plain.clone()).chain(numbered);
+        directories
+            .find(|directory| self.tables.iter().all(|table| table.directory != *directory))
             .unwrap_or_default()
     }
 
@@ -71,9 +71,9 @@ impl Schema {
     pub(super) fn new_table(&self, found: &Found, catalog: &Catalog, absorbed: &[u32]) -> Table {
         let name = found.facts.full_name();
         let former = self.predecessor(found, catalog, absorbed);
-        let folder =
-            former.map_or_else(|| self.unused_folder(&name), |former| former.folder.clone());
-        let mut table = Table { folder, key: found.key_after(&[]), ..Table::default() };
+        let directory =
+            former.map_or_else(|| self.unused_directory(&name), |former| former.directory.clone());
+        let mut table = Table { directory, key: found.key_after(&[]), ..Table::default() };
         table.update(found, &BTreeSet::new());
         let first_name = catalog.wishes.tables.get(&found.facts.oid);
         table.work.former_names.extend(first_name.filter(|first| **first != name).cloned());

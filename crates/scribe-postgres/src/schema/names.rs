@@ -34,7 +34,7 @@ impl Chosen {
 
 impl Table {
     pub(super) fn has_had(&self, name: &str) -> bool {
-        self.folder == escaped(name)
+        self.directory == escaped(name)
             || self.catalog.full_name() == name
             || self.work.former_names.contains(name)
     }
@@ -79,9 +79,9 @@ impl Schema {
                 .collect();
             for other in earlier.iter().filter(|other| names.iter().any(|name| other.has_had(name)))
             {
-                for folder in other.work.replaces.iter().chain([&other.folder]) {
-                    if *folder != table.folder && !table.work.replaces.contains(folder) {
-                        table.work.replaces.push(folder.clone());
+                for directory in other.work.replaces.iter().chain([&other.directory]) {
+                    if *directory != table.directory && !table.work.replaces.contains(directory) {
+                        table.work.replaces.push(directory.clone());
                     }
                 }
             }
@@ -90,13 +90,13 @@ impl Schema {
 
     /// Adds today's name of each published table.
     pub(super) fn remember_names(&mut self) {
-        // Earlier releases recorded no names. The folder is the name that the user chose then.
+        // Earlier releases recorded no names. The directory is the name that the user chose then.
         let is_first = self.chosen.names.is_empty();
         for table in self.tables.iter().filter(|table| table.is_published()) {
             if table.unfit().is_some() && self.chosen.has_given_up(&table.catalog.full_name()) {
                 continue;
             }
-            let first = is_first.then(|| unescaped(&table.folder));
+            let first = is_first.then(|| unescaped(&table.directory));
             self.chosen.names.extend(first.filter(|name| !self.chosen.left_out.contains(name)));
             self.chosen.left_out.remove(&table.catalog.full_name());
             self.chosen.names.insert(table.catalog.full_name());

@@ -79,7 +79,7 @@ impl Schema {
             {
                 return None;
             }
-            let former = old.tables.iter().rfind(|other| other.folder == table.folder)?;
+            let former = old.tables.iter().rfind(|other| other.directory == table.directory)?;
             let was_kept = |one: &Column| match former.catalog.oid == table.catalog.oid {
                 true => former.column(one.number).is_some_and(Column::is_kept),
                 false => former.keeps(&one.names[0]),

@@ -19,15 +19,16 @@ fn without_numbers(name: &str) -> String {
 }
 
 impl Schema {
-    /// Returns the folders of the tables with a partition that has come back: nothing shows what happened to it meanwhile.
-    /// Operators do that to change its bounds, or to empty a default partition. So only a row that differs is suspect.
+    /// Returns the directories of the tables with a partition that has come back: nothing shows what happened to it
+    /// meanwhile. Operators do that to change its bounds, or to empty a default partition. So only a row that differs
+    /// is suspect.
     pub(super) fn note_partitions(&mut self, catalog: &Catalog) -> Vec<String> {
-        let mut folders = Vec::new();
+        let mut directories = Vec::new();
         for table in self.tables.iter_mut().filter(|table| table.is_published()) {
             table.work.detached.retain(|oid| catalog.table_or_partition(*oid).is_some());
             let Some(found) = catalog.table(table.catalog.oid) else { continue };
             if table.note_partitions(&found.facts) {
-                folders.push(table.folder.clone());
+                directories.push(table.directory.clone());
             }
         }
         // A detached partition is an archive of rows whose history the ledger has. Only `setup --table` follows it.
@@ -36,7 +37,7 @@ impl Schema {
                 self.chosen.left_out.insert(facts.full_name());
             }
         }
-        folders
+        directories
     }
 
     pub(super) fn is_detached(&self, oid: u32) -> bool {
@@ -53,12 +54,12 @@ impl Schema {
         })
     }
 
-    /// Lets each root know the folders of the followed tables that have become its partitions, so that erased rows stay out.
+    /// Lets each root know the directories of the followed tables that have become its partitions, so that erased rows stay out.
     pub(super) fn link_absorbed(&mut self, absorbed: &[u32], catalog: &Catalog) {
         for &oid in absorbed {
             let Some(place) = self.place_of(oid) else { continue };
             let partition = self.tables[place].clone();
-            let folder = &partition.folder;
+            let directory = &partition.directory;
             let roots = self
                 .tables
                 .iter_mut()
@@ -67,7 +68,7 @@ impl Schema {
             for (root_place, root) in roots {
                 // The application reads the root. The name that made room for it is not expected once it is detached.
                 let name = partition.catalog.full_name();
-                if partition.has_had(&root.catalog.full_name()) && *folder != escaped(&name) {
+                if partition.has_had(&root.catalog.full_name()) && *directory != escaped(&name) {
                     self.chosen.names.remove(&name);
                 } else if root_place < place && catalog.wishes.unnamed.contains(&oid) {
                     // Nor is a month that `setup --schema` saw while it was loaded. An older table stays expected: else a new
@@ -75,8 +76,8 @@ impl Schema {
                     self.chosen.names.remove(&name);
                     self.chosen.left_out.insert(name);
                 }
-                if root.folder != *folder && !root.work.replaces.contains(folder) {
-                    root.work.replaces.push(folder.clone());
+                if root.directory != *directory && !root.work.replaces.contains(directory) {
+                    root.work.replaces.push(directory.clone());
                 }
             }
         }

@@ -238,7 +238,7 @@ impl Schema {
     }
 
     /// A table's `SELECT` shows the rows of its heirs, so its exclusions hold for them. Tables from `known` on are new.
-    /// Returns the folders of the copied tables that lose a column.
+    /// Returns the directories of the copied tables that lose a column.
     pub(super) fn exclude_in_heirs(&mut self, known: usize, catalog: &Catalog) -> Vec<String> {
         let mut taken = Vec::new();
         for found in catalog.tables.iter().filter(|found| !found.ancestors.is_empty()) {
@@ -249,13 +249,13 @@ impl Schema {
                     continue;
                 }
                 let is_stored = self.tables[..known].iter().any(|old| {
-                    old.folder == table.folder && old.keeps(&name) && old.why_held().is_none()
+                    old.directory == table.directory && old.keeps(&name) && old.why_held().is_none()
                 });
                 self.exclude.insert(format!("{}.{name}", found.facts.full_name()));
                 let table = &mut self.tables[at];
                 if !table.apply_exclusions(&self.exclude).is_empty() && is_stored {
                     table.work.purges = true;
-                    taken.extend(table.is_copied.then(|| table.folder.clone()));
+                    taken.extend(table.is_copied.then(|| table.directory.clone()));
                 }
             }
         }
@@ -312,7 +312,7 @@ impl Schema {
 impl Table {
     /// Whether `other` has had its keys, or one of its names.
     fn succeeds(&self, other: &Table) -> bool {
-        other.folder == self.folder
+        other.directory == self.directory
             || other.has_had(&self.catalog.full_name())
             || self.work.former_names.iter().any(|name| other.has_had(name))
     }

@@ -32,8 +32,9 @@ fn two_tables_that_exist_never_share_their_keys() {
     assert_eq!(merge(&mut schema, vec![found(1, "a/b", &["id"])]), 0);
     assert_eq!(merge(&mut schema, vec![found(1, "old", &["id"]), found(2, "a/b", &["id"])]), 0);
     assert_eq!(merge(&mut schema, vec![found(1, "old", &["id"]), found(3, "a/b", &["id"])]), 1);
-    let folders: Vec<&str> = schema.tables.iter().map(|table| table.folder.as_str()).collect();
-    assert_eq!(folders, ["s.a%2Fb", "s.a%2Fb~2", "s.a%2Fb~2"]);
+    let directories: Vec<&str> =
+        schema.tables.iter().map(|table| table.directory.as_str()).collect();
+    assert_eq!(directories, ["s.a%2Fb", "s.a%2Fb~2", "s.a%2Fb~2"]);
     let before = schema.clone();
     assert_eq!(merge(&mut schema, vec![found(1, "old", &["id"]), found(3, "a/b", &["id"])]), 0);
     assert_eq!(schema, before);
@@ -173,7 +174,7 @@ fn nodes_and_commands_read_what_the_connector_writes() {
     let written = serde_json::to_vec(&schema).unwrap();
     let read = scribe_client::schema::Schema::parse(&written).unwrap();
     let [table] = &read.tables[..] else { panic!("{read:?}") };
-    assert_eq!([&table.folder, &table.catalog.schema, &table.catalog.name], ["s.t", "s", "t"]);
+    assert_eq!([&table.directory, &table.catalog.schema, &table.catalog.name], ["s.t", "s", "t"]);
     assert!(table.catalog.is_partitioned && table.lineage.was_rekeyed);
     assert_eq!(table.lineage.replaces, ["s.former"]);
     let [_, renamed, dropped] = &table.columns[..] else { panic!("{table:?}") };

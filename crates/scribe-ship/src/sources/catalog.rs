@@ -202,7 +202,7 @@ impl Catalog {
         self.by_file.get(&file.id()).copied()
     }
 
-    /// The newest position whose file has this one's name, in any folder.
+    /// The newest position whose file has this one's name, in any directory.
     pub(super) fn of_same_name(&self, file: &ListedFile) -> Option<Number> {
         let path = file.name();
         let number = *self.by_name.get(&private_hash(file_name(&path)))?;

@@ -68,7 +68,7 @@ impl Source<'_> {
         })
     }
 
-    /// One table from Windows makes its user add `--encoding`, which then applies to all the others of that folder.
+    /// One table from Windows makes its user add `--encoding`, which then applies to all the others of that directory.
     fn reads_otherwise_as_utf8(&self, file: &SurveyedFile) -> bool {
         let compare = || {
             let as_utf8 = InputFormat { encoding: None, ..self.format.clone() };

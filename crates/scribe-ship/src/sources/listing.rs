@@ -1,4 +1,4 @@
-//! Finds the files of a source: by name, by pattern, or in a folder.
+//! Finds the files of a source: by name, by pattern, or in a directory.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
@@ -20,7 +20,7 @@ use super::position::{Position, Stamp};
 const SECOND_NS: i64 = 1_000_000_000;
 /// A file that is so much older than the newest one is not expected to grow.
 const SETTLED_AFTER_NS: i64 = 24 * 60 * 60 * SECOND_NS;
-/// A folder in which files are renamed all the time must not stop the source.
+/// A directory in which files are renamed all the time must not stop the source.
 const LISTINGS_MAX: usize = 8;
 
 /// A hash that only this process knows. It is never stored, and no writer of a log can aim at it.
@@ -103,12 +103,12 @@ impl ListedFile {
     /// The paths that rotation may have turned into this one: `audit.log.1` and `audit.log` for `audit.log.1.gz`.
     pub(super) fn earlier_names(&self) -> Vec<String> {
         let name = self.name();
-        let folder = name.rfind('/').unwrap_or(0);
+        let directory = name.rfind('/').unwrap_or(0);
         let ends = name.rmatch_indices(['.', '-', '_']).map(|(end, _)| end);
-        ends.take_while(|end| *end > folder + 1).map(|end| name[..end].to_owned()).collect()
+        ends.take_while(|end| *end > directory + 1).map(|end| name[..end].to_owned()).collect()
     }
 
-    /// Whether two files of one folder have the same name, apart from the numbers, dates and endings of rotation.
+    /// Whether two files of one directory have the same name, apart from the numbers, dates and endings of rotation.
     pub(super) fn is_of_same_log(&self, other: &ListedFile) -> bool {
         fn words(file: &ListedFile) -> impl Iterator<Item = &[u8]> {
             let name = without_ending(file.path.file_name().unwrap_or_default().as_bytes());
@@ -169,7 +169,7 @@ pub(super) fn shown(path: &Path) -> String {
 pub(super) struct FileListing {
     /// Oldest first.
     pub(super) files: Vec<ListedFile>,
-    /// Files and folders that cannot be examined.
+    /// Files and directories that cannot be examined.
     pub(super) problems: Vec<(PathBuf, FileProblem)>,
     /// Arguments that name nothing.
     pub(super) unmatched: Vec<PathBuf>,
@@ -200,13 +200,15 @@ impl FileListing {
             || self.newest_ns.saturating_sub(file.stamp.modified_ns) > SETTLED_AFTER_NS
     }
 
-    /// Adds the file of a position if it was renamed within its folder, to a name that the user did not give.
+    /// Adds the file of a position if it was renamed within its directory, to a name that the user did not give.
     ///
     /// It is not added if a newer file beside it, also unnamed, has a name that rotation makes. That one's lines are not
     /// sent, so the position must end in a gap.
     pub(super) fn add_renamed(&mut self, position: &Position) {
         let old = Path::new(&position.file);
-        let Some(entries) = old.parent().and_then(|folder| folder.read_dir().ok()) else { return };
+        let Some(entries) = old.parent().and_then(|directory| directory.read_dir().ok()) else {
+            return;
+        };
         let is_concerned = |file: &ListedFile| {
             let is_later =
                 file.stamp.modified_ns >= position.stamp.modified_ns && file.stamp.size > 0;
@@ -288,8 +290,8 @@ impl Lister {
         Ok(Lister { arguments, last: None })
     }
 
-    /// A folder that is read during a rename may show the file under neither name. So a listing counts only if it still
-    /// has each file of the one before.
+    /// A directory that is read during a rename may show the file under neither name. So a listing counts only if it
+    /// still has each file of the one before.
     pub(super) fn list(&mut self) -> FileListing {
         let mut listing = FileListing::default();
         for _ in 0..LISTINGS_MAX {
@@ -357,7 +359,7 @@ struct Walk {
 }
 
 impl Walk {
-    /// Adds a file, or all files below a folder. Returns whether `root` exists.
+    /// Adds a file, or all files below a directory. Returns whether `root` exists.
     fn add_tree(&mut self, root: &Path) -> bool {
         let root = std::path::absolute(root).unwrap_or_else(|_| root.to_owned());
         let is_visible = |entry: &walkdir::DirEntry| {
@@ -376,7 +378,7 @@ impl Walk {
                     true
                 }
                 Ok((Err(cause), entry)) => self.add_problem(entry.path(), &cause),
-                // Without an error of the system, it is a link to a folder above it.
+                // Without an error of the system, it is a link to a directory above it.
                 Err(error) => error
                     .io_error()
                     .is_some_and(|cause| self.add_problem(error.path().unwrap_or(&root), cause)),

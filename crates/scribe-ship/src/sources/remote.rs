@@ -209,7 +209,7 @@ impl Remote {
 impl Ledger for Remote {
     fn source_names(&self) -> Result<Vec<String>, Error> {
         // `0` is the byte after `/`, so each request passes over all keys of one source.
-        let after = |folder: &str| format!("{}0", folder.trim_end_matches('/'));
+        let after = |directory: &str| format!("{}0", directory.trim_end_matches('/'));
         let (mut names, mut start) = (Vec::new(), PREFIX.to_owned());
         loop {
             let list = || self.client.list().start(&start).end(after(PREFIX)).limit(1);

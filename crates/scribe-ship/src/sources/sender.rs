@@ -28,7 +28,7 @@ use super::verdicts::{Reason, Verdicts};
 use super::walk::Overlap;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A pass that finds nothing is followed by a longer pause if it was costly, as over a folder of many files.
+/// A pass that finds nothing is followed by a longer pause if it was costly, as over a directory of many files.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// An idle follower reads its newest position so often. It notices a restore by that.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(15);

@@ -37,7 +37,7 @@ pub struct Counts {
     pub known_files: u64,
     pub unfinished_lines: u64,
     pub incomplete_files: u64,
-    /// Files and folders that are not sent before a person acts.
+    /// Files and directories that are not sent before a person acts.
     pub held_files: u64,
     /// Bytes of files that this pass has to read, and those that are left.
     #[serde(skip)]

@@ -78,7 +78,7 @@ impl SegmentPieces {
     /// # Errors
     /// The store refuses, or does not answer.
     pub async fn list(bucket: &Bucket, segment: u32) -> Result<Self, BucketError> {
-        let places = bucket.places(&Place::folder(segment), None).await?;
+        let places = bucket.places(&Place::directory(segment), None).await?;
         // A list has no plain lengths, so the last piece counts as a full one.
         let lengths: Vec<u64> = places
             .windows(2)

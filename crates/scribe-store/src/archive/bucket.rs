@@ -1,9 +1,9 @@
 //! The object store that holds an archive. Only this module and `service` name the library.
 
 mod compressed;
+mod directory;
 mod encrypted;
 mod environment;
-mod folder;
 pub(crate) mod listing;
 mod owner;
 mod ranges;
@@ -57,13 +57,13 @@ const KEY_HINT: &str = "`archive_key_file` must name a file with every key that 
                         lost, `scribe export --past-gaps --archive URL` saves the entries that do not need it (docs/archive.md)";
 const DAMAGED_HINT: &str = "a node that has the segment can put the object again: docs/archive.md";
 
-/// A place in an object store: a bucket and a folder in it. Cheap to clone.
+/// A place in an object store: a bucket and a directory in it. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Bucket {
     pub(super) store: Arc<dyn ObjectStore>,
     prefix: Path,
-    /// With `file://`: the folder, which must exist.
-    pub(super) folder: Option<PathBuf>,
+    /// With `file://`: the directory, which must exist.
+    pub(super) directory: Option<PathBuf>,
     url: Arc<str>,
     /// Whether the endpoint's host name selects the bucket, so that the bucket in the URL has no effect.
     pub(super) ignores_bucket_name: bool,
@@ -238,7 +238,7 @@ impl Bucket {
             return Err(wrong(&format!("it has {found} bytes, allowed {allowed}")));
         }
         let (scheme, rest) = url.split_once("://").ok_or_else(|| wrong("it has no scheme"))?;
-        let (bucket, folder) = rest.split_once('/').unwrap_or((rest, ""));
+        let (bucket, directory) = rest.split_once('/').unwrap_or((rest, ""));
         let stats = Arc::new(BucketStats::default());
         let connector = Connector { world: world.clone(), stats: Arc::clone(&stats) };
         // A repeated create may find its own object. Each caller then reads the object and compares it.
@@ -263,7 +263,7 @@ impl Bucket {
             BucketError::new(format!("the archive `{url}` cannot be used: {}", reason_of(&error)))
         };
         let mut prefix =
-            Path::parse(folder.trim_matches('/')).map_err(|error| wrong(&error.to_string()))?;
+            Path::parse(directory.trim_matches('/')).map_err(|error| wrong(&error.to_string()))?;
         let mut ignores_bucket_name = false;
         let store: Arc<dyn ObjectStore> = match scheme {
             "s3" => {
@@ -317,16 +317,16 @@ impl Bucket {
                     .build()
                     .map_err(refused)?,
             ),
-            "file" if bucket.is_empty() && !folder.is_empty() => {
+            "file" if bucket.is_empty() && !directory.is_empty() => {
                 let files = LocalFileSystem::new().with_fsync(true);
                 Arc::new(PrefixStore::new(files, std::mem::take(&mut prefix)))
             }
             "file" => return Err(wrong("a folder is absolute, with three slashes")),
             _ => return Err(wrong("its scheme is not known")),
         };
-        let folder = (scheme == "file").then(|| format!("/{folder}").into());
+        let directory = (scheme == "file").then(|| format!("/{directory}").into());
         let url = url.trim_end_matches('/').into();
-        Ok(Self { prefix, folder, url, ignores_bucket_name, stats, ..Self::in_store(store) })
+        Ok(Self { prefix, directory, url, ignores_bucket_name, stats, ..Self::in_store(store) })
     }
 
     /// The place in any store of the library, for tests and simulations.
@@ -336,7 +336,7 @@ impl Bucket {
         Self {
             store,
             prefix: Path::default(),
-            folder: None,
+            directory: None,
             url,
             ignores_bucket_name: false,
             stats,
@@ -347,14 +347,14 @@ impl Bucket {
         }
     }
 
-    /// Fails if the folder of a `file://` archive is missing. Each request asks this first: the library would take a
-    /// share that is not mounted for an empty archive, and create its folders on the local disk.
+    /// Fails if the directory of a `file://` archive is missing. Each request asks this first: the library would take a
+    /// share that is not mounted for an empty archive, and create its directories on the local disk.
     ///
     /// # Errors
-    /// The folder is missing, or cannot be used.
-    pub async fn expect_folder(&self) -> Result<(), BucketError> {
-        let Some(folder) = self.folder.clone() else { return Ok(()) };
-        let found = blocking::io(move || std::fs::metadata(folder.join("."))).await;
+    /// The directory is missing, or cannot be used.
+    pub async fn expect_directory(&self) -> Result<(), BucketError> {
+        let Some(directory) = self.directory.clone() else { return Ok(()) };
+        let found = blocking::io(move || std::fs::metadata(directory.join("."))).await;
         found.map(drop).map_err(|error| {
             self.stats.failures.fetch_add(1, Relaxed);
             BucketError::new(format!(
@@ -381,7 +381,7 @@ impl Bucket {
     /// # Errors
     /// The store refused, or did not answer: the object may exist.
     pub async fn create(&self, name: &str, bytes: Bytes) -> Result<bool, BucketError> {
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         let bytes = self.encoded(name, bytes, None).await?;
         match self.put(name, bytes.clone(), PutMode::Create.into()).await {
             Err(Error::AlreadyExists { .. }) if Place::parse(name).is_none() => Ok(false),
@@ -406,8 +406,8 @@ impl Bucket {
         bytes: Bytes,
         old: &UpdateVersion,
     ) -> Result<PutResult, Error> {
-        match &self.folder {
-            Some(folder) => self.update_file(folder, name, bytes, old).await,
+        match &self.directory {
+            Some(directory) => self.update_file(directory, name, bytes, old).await,
             None => self.put(name, bytes, PutMode::Update(old.clone()).into()).await,
         }
     }
@@ -446,7 +446,7 @@ impl Bucket {
         old: &Rewritable,
         bytes: Bytes,
     ) -> Result<bool, BucketError> {
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         let bytes = self.encoded(name, bytes, Some(old)).await?;
         let length = bytes.len() as u64;
         let before = Place::parse(name).map(|place| (place, self.table().row(place.segment)));
@@ -463,7 +463,7 @@ impl Bucket {
             let failed = self.failed("replace", name, &error);
             let hint = match error {
                 Error::Precondition { .. } => "the object was replaced meanwhile: the next attempt reads it again",
-                _ if self.folder.is_none() && (!is_refused || failed.kind == BucketErrorKind::Credentials) => return failed,
+                _ if self.directory.is_none() && (!is_refused || failed.kind == BucketErrorKind::Credentials) => return failed,
                 _ => "an erasure needs the right to overwrite `log/`; or run `scribe archive erase URL` with other credentials",
             };
             failed.with_hint(hint)
@@ -482,7 +482,7 @@ impl Bucket {
     /// # Errors
     /// The store refused, or did not answer: the object may be the old or the new one.
     pub async fn replace(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         let bytes = self.encoded(name, bytes, None).await?;
         let put = self.put(name, bytes, PutMode::Overwrite.into()).await;
         put.map(drop).map_err(|error| self.failed("replace", name, &error))
@@ -507,12 +507,12 @@ impl Bucket {
             }
         };
         let mut options = PutOptions { mode, ..PutOptions::default() };
-        // A folder has no place for them; the web server in front of it says this.
-        if self.folder.is_none() {
+        // A directory has no place for them; the web server in front of it says this.
+        if self.directory.is_none() {
             options.attributes.insert(Attribute::ContentType, media_type.into());
             options.attributes.insert(Attribute::CacheControl, cache.into());
         }
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         match (self.put(name, bytes, options).await, file) {
             (Ok(_), _) => Ok(()),
             // The library calls each 409 `AlreadyExists`, also S3's conflict with another request, which stores nothing.
@@ -571,7 +571,7 @@ impl Bucket {
         name: &str,
         range: Option<Range<u64>>,
     ) -> Result<Option<(Bytes, ObjectMeta)>, BucketError> {
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         match self.get(name, range, None).await {
             Err(Error::NotFound { .. }) => Ok(None),
             // Some stores leave an empty object when their quota is full.
@@ -622,7 +622,7 @@ impl Bucket {
     /// # Errors
     /// As [`Bucket::read`].
     pub async fn has(&self, name: &str) -> Result<bool, BucketError> {
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         match self.head(name).await {
             Ok(_) => Ok(true),
             Err(Error::NotFound { .. }) => Ok(false),
@@ -641,7 +641,7 @@ impl Bucket {
     /// # Errors
     /// As [`Bucket::read`].
     pub async fn lock_of(&self, name: &str) -> Result<Option<Lock>, BucketError> {
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         let found = self.head(name).await.map_err(|error| self.failed("look for", name, &error))?;
         Ok(found.extensions.get::<Lock>().cloned())
     }
@@ -802,8 +802,8 @@ mod tests {
 
     #[tokio::test]
     async fn object_is_held_only_with_exactly_its_bytes() {
-        let folder = tempfile::tempdir().unwrap();
-        let url = format!("file://{}", folder.path().display());
+        let directory = tempfile::tempdir().unwrap();
+        let url = format!("file://{}", directory.path().display());
         let in_parts = ChunkedStore::new(Arc::new(InMemory::new()), 1_000);
         let bytes = vec![7; limits::ARCHIVE_STEP_LENGTH + 9];
         for bucket in [

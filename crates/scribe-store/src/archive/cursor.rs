@@ -9,7 +9,7 @@ use crate::store::segment::format::{
 use crate::store::segment::frame::{self, FrameError, FrameHeader, LogId, ParsedFrame};
 use crate::store::segment::reader::Expected;
 
-/// Folder of the pieces.
+/// Directory of the pieces.
 pub const LOG_PREFIX: &str = "log";
 
 /// Where a piece begins: a byte of a segment file.
@@ -24,11 +24,11 @@ pub struct Place {
 impl Place {
     /// Name of the piece that begins here. Names sort in the order of the log.
     pub fn name(&self) -> String {
-        format!("{}{:010}", Self::folder(self.segment), self.offset)
+        format!("{}{:010}", Self::directory(self.segment), self.offset)
     }
 
     /// Beginning of the names of a segment's pieces.
-    pub fn folder(segment: u32) -> String {
+    pub fn directory(segment: u32) -> String {
         format!("{LOG_PREFIX}/{segment:010}/")
     }
 

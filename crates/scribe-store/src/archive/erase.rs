@@ -67,19 +67,21 @@ pub async fn erase_segment(
     if objects.end.place.segment == segment {
         return Err(FetchError::missing(objects.end.place));
     }
-    if let Some(folder) = bucket.folder.as_ref().map(|root| root.join(Place::folder(segment))) {
-        let removed = blocking::io(move || remove_leftovers(&folder)).await;
+    if let Some(directory) =
+        bucket.directory.as_ref().map(|root| root.join(Place::directory(segment)))
+    {
+        let removed = blocking::io(move || remove_leftovers(&directory)).await;
         removed.map_err(|error| stopped(Place { segment, offset: 0 }, &error))?;
     }
     Ok(outcome)
 }
 
-/// In a folder, an object is first written as `NAME#1`. A writer that is killed leaves that file, and no list shows it.
-fn remove_leftovers(folder: &Path) -> io::Result<()> {
-    for name in RealDisk.list(folder)?.iter().filter(|name| name.contains('#')) {
-        RealDisk.remove(&folder.join(name))?;
+/// In a directory, an object is first written as `NAME#1`. A writer that is killed leaves that file, and no list shows it.
+fn remove_leftovers(directory: &Path) -> io::Result<()> {
+    for name in RealDisk.list(directory)?.iter().filter(|name| name.contains('#')) {
+        RealDisk.remove(&directory.join(name))?;
     }
-    RealDisk.sync_dir(folder)
+    RealDisk.sync_dir(directory)
 }
 
 fn stopped(place: Place, reason: &dyn std::fmt::Display) -> FetchError {

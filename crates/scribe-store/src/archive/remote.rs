@@ -278,7 +278,7 @@ impl Remote {
             return Ok(());
         }
         let reason = "is not the segment that this node has".to_owned();
-        Err(FetchError::Incomplete { name: Place::folder(segment.number), reason })
+        Err(FetchError::Incomplete { name: Place::directory(segment.number), reason })
     }
 
     /// As [`Remote::confirm`], also after erasures, which change the segment's hash. Then the archive is compared with the
@@ -345,7 +345,7 @@ impl Remote {
         );
         let (staging, wanted) = filled.await?;
         let finished = blocking::io(move || staging.finish(&wanted.segment, |_, _| {})).await;
-        finished.map_err(|error| FetchError::incomplete(Place::folder(segment.number), error))
+        finished.map_err(|error| FetchError::incomplete(Place::directory(segment.number), error))
     }
 
     /// Fills a repair from the archive. Returns the bytes of the file that is in its place then.
@@ -363,9 +363,10 @@ impl Remote {
         }
         match finished {
             Finished::Repaired(bytes) => Ok(bytes),
-            Finished::Wrong(reason) => {
-                Err(FetchError::Incomplete { name: Place::folder(repair.segment().number), reason })
-            }
+            Finished::Wrong(reason) => Err(FetchError::Incomplete {
+                name: Place::directory(repair.segment().number),
+                reason,
+            }),
         }
     }
 
@@ -390,7 +391,7 @@ impl Remote {
         let repair = filled?;
         let finished = blocking::io(move || repair.finish()).await;
         self.reads.lock().remove(&segment.number);
-        finished.map_err(|error| FetchError::incomplete(Place::folder(segment.number), error))
+        finished.map_err(|error| FetchError::incomplete(Place::directory(segment.number), error))
     }
 }
 
@@ -409,7 +410,7 @@ impl Elsewhere for Remote {
         let unknown: BTreeSet<u32> =
             segments.iter().copied().filter(|number| !all.contains_key(number)).collect();
         let listed = self.each(Vec::from_iter(unknown), |number, bucket| async move {
-            let places = bucket.places(&Place::folder(number), None).await?;
+            let places = bucket.places(&Place::directory(number), None).await?;
             Ok((number, places.iter().map(|place| place.offset).collect::<Places>()))
         })?;
         self.pieces.lock().extend(listed.iter().cloned());
@@ -439,7 +440,7 @@ impl Elsewhere for Remote {
             }
             // The leader may create a lost object again with another length, and only the lengths show an overlap.
             let listed = self.each(Vec::from_iter(numbers), |number, bucket| async move {
-                Ok((number, useful_starts(&bucket.pieces(&Place::folder(number)).await?)))
+                Ok((number, useful_starts(&bucket.pieces(&Place::directory(number)).await?)))
             })?;
             self.pieces.lock().extend(listed);
         };

@@ -33,7 +33,7 @@ impl Store {
         let (view, number) = (&*self.0, segment.number);
         let previous = segment.before(&view.log.sealed_records()).cloned();
         let file = view.log.elsewhere(number)?.open(segment);
-        let name = Place::folder(number);
+        let name = Place::directory(number);
         let name = Path::new(&name);
         let mut has_strays = false;
         // Before the read: an erasure that is done meanwhile may replace bytes that were read already.
@@ -87,7 +87,7 @@ impl Store {
         let is_whole = sealed.get(number as usize).is_some_and(|it| it.footer.end_size < size);
         if is_whole {
             let listed = bucket
-                .pieces(&Place::folder(number))
+                .pieces(&Place::directory(number))
                 .await
                 .map_err(|error| failed(error.into()))?;
             if Pieces::cover(&listed, number).0.overlapping.is_empty() {

@@ -68,15 +68,15 @@ impl fmt::Display for Faulty {
     }
 }
 
-/// A store in memory; or a folder of its own in the one that `SCRIBE_ARCHIVE_STORE` names, such as `s3://bucket`.
+/// A store in memory; or a directory of its own in the one that `SCRIBE_ARCHIVE_STORE` names, such as `s3://bucket`.
 fn store_of(seed: u64) -> Arc<dyn ObjectStore> {
     let Ok(url) = std::env::var("SCRIBE_ARCHIVE_STORE") else {
         return Arc::new(InMemory::new());
     };
     let endpoint = std::env::var("SCRIBE_ARCHIVE_ENDPOINT").ok();
     let bucket = Bucket::open(&url, endpoint.as_deref(), &World::real()).unwrap();
-    let folder = format!("{}/{seed}", std::process::id());
-    Arc::new(PrefixStore::new(Arc::clone(&bucket.store), folder))
+    let directory = format!("{}/{seed}", std::process::id());
+    Arc::new(PrefixStore::new(Arc::clone(&bucket.store), directory))
 }
 
 impl Faulty {

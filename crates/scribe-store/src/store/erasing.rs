@@ -107,12 +107,12 @@ impl Store {
         self.refresh_summaries()?;
         let _held = inner.working()?;
         let disk = inner.log.disk();
-        for folder in [INCOMING_DIR, DAMAGED_DIR] {
-            let path = inner.directory.join(folder);
+        for directory in [INCOMING_DIR, DAMAGED_DIR] {
+            let path = inner.directory.join(directory);
             if disk.exists(&path)? {
                 if let Some(name) = disk.list(&path)?.first() {
                     return Err(io::Error::other(format!(
-                        "`{folder}/{name}` may have erased values; it goes when its repair or fetch ends, or when you remove it"
+                        "`{directory}/{name}` may have erased values; it goes when its repair or fetch ends, or when you remove it"
                     )));
                 }
                 // A crash must not bring a removed file back.

@@ -274,7 +274,7 @@ impl FieldIndexes {
                         .find(|(index, ..)| *index == declared)
                         .map_or(0, |(_, ms, _)| *ms),
                     sorter: store.sorter().beside(
-                        folder(store),
+                        directory(store),
                         prefix(declared, rule),
                         self.reserve_bytes,
                     ),
@@ -320,7 +320,7 @@ impl FieldIndexes {
     }
 }
 
-fn folder(store: &Store) -> PathBuf {
+fn directory(store: &Store) -> PathBuf {
     store.directory().join(FIELDS_DIR)
 }
 
@@ -329,19 +329,19 @@ fn prefix(declared: LeafIndex, rule: &Rule) -> String {
 }
 
 fn remove_dropped(store: &Store, declared: &Declared, size: TreeSize) -> io::Result<()> {
-    let (disk, folder) = (store.log().disk(), folder(store));
-    if !disk.exists(&folder)? {
+    let (disk, directory) = (store.log().disk(), directory(store));
+    if !disk.exists(&directory)? {
         return Ok(());
     }
-    for found in disk.list(&folder)? {
+    for found in disk.list(&directory)? {
         // After a start, the newest declarations may not be applied yet.
         let index = found.split_once('-').and_then(|(index, _)| index.parse().ok());
         let is_applied = index.is_some_and(|index| size.contains(LeafIndex::new(index)));
         if is_applied
             && declared.iter().all(|index| !found.starts_with(&prefix(index.declared, &index.rule)))
         {
-            disk.remove(&folder.join(found))?;
+            disk.remove(&directory.join(found))?;
         }
     }
-    disk.sync_dir(&folder)
+    disk.sync_dir(&directory)
 }

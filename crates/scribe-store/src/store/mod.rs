@@ -1,8 +1,8 @@
 //! The local disk: the Raft log, which is the ledger, and the view, which is derived from it.
 //!
-//! From top to bottom; each folder uses only what is below it:
+//! From top to bottom; each directory uses only what is below it:
 //!
-//! | Folder | What it does |
+//! | Directory | What it does |
 //! |---|---|
 //! | `incoming` | segments fetched from other nodes: checked, then installed, or put in the place of damaged files |
 //! | `erasing` | rewrites sealed segments and the key index without what was erased |

@@ -30,5 +30,5 @@ pub(crate) fn write(disk: &dyn Disk, path: &Path, size: TreeSize) -> io::Result<
     let file = disk.open(path, Open::CREATE)?;
     file.write_all_at(&encode(size), 0)?;
     file.sync_all()?;
-    path.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))
+    path.parent().map_or(Ok(()), |directory| disk.sync_dir(directory))
 }

@@ -120,12 +120,12 @@ fn write_copy(store: &Store, segment: u32, leaves: &Leaves) -> io::Result<()> {
         bytes.extend_from_slice(&(leaf.len() as u32).to_be_bytes());
         bytes.extend_from_slice(leaf);
     }
-    let (disk, folder) = (store.log().disk(), store.directory().join(SYSTEM_DIR));
-    disk.create_dir_all(&folder)?;
+    let (disk, directory) = (store.log().disk(), store.directory().join(SYSTEM_DIR));
+    disk.create_dir_all(&directory)?;
     let file = disk.open(&path_of(store, segment), Open::CREATE)?;
     file.write_all_at(&bytes, 0)?;
     file.set_len(bytes.len() as u64)?;
     file.sync_all()?;
-    disk.sync_dir(&folder)?;
+    disk.sync_dir(&directory)?;
     disk.sync_dir(store.directory())
 }

@@ -151,7 +151,7 @@ async fn in_time<T>(
     }
 }
 
-/// Mode, owner, size and name of each file and folder. Opens no file.
+/// Mode, owner, size and name of each file and directory. Opens no file.
 fn files(directory: &Path) -> io::Result<String> {
     let volume = rustix::fs::statvfs(directory)?;
     let [free, all] = [volume.f_bavail, volume.f_blocks].map(|blocks| blocks * volume.f_frsize);

@@ -7,7 +7,7 @@ use scribe_node::node::options::NodeOptions;
 use scribe_node::node::repair::new_keys;
 use scribe_store::archive::progress::ArchiveOptions;
 
-use crate::archive_support::{SEGMENTS_KEPT, fill, in_folder, segments_in, url_of};
+use crate::archive_support::{SEGMENTS_KEPT, fill, in_directory, segments_in, url_of};
 use crate::processes::{command, outcome};
 use crate::test_ledger::{TestLedger, check_log, options};
 
@@ -16,7 +16,7 @@ use crate::test_ledger::{TestLedger, check_log, options};
 async fn restore_to_a_point_evicts_to_its_new_archive() {
     let [old, new, home, other] = [(); 4].map(|()| tempfile::tempdir().unwrap());
     let ledger =
-        TestLedger::start_with(|options| options.archive = in_folder(old.path(), false)).await;
+        TestLedger::start_with(|options| options.archive = in_directory(old.path(), false)).await;
     fill(&ledger, 0..900).await;
     ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
     let (old_url, new_url) = (url_of(old.path()), url_of(new.path()));
@@ -53,7 +53,7 @@ async fn restore_to_a_point_evicts_to_its_new_archive() {
     std::fs::remove_dir_all(old.path().join("log")).unwrap();
     let keep_bytes = Some(0);
     let archive =
-        in_folder(new.path(), false).map(|archive| ArchiveOptions { keep_bytes, ..archive });
+        in_directory(new.path(), false).map(|archive| ArchiveOptions { keep_bytes, ..archive });
     let options = NodeOptions { archive, ..options(home.path()) };
     new_keys(&options).unwrap();
     let node = Node::start(options).await.unwrap();

@@ -1,4 +1,4 @@
-//! `scribe restore` and `scribe archive check`, on a folder and on a server that speaks S3 and misbehaves.
+//! `scribe restore` and `scribe archive check`, on a directory and on a server that speaks S3 and misbehaves.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -20,28 +20,28 @@ use crate::processes::{command, outcome};
 use crate::test_cluster::TestCluster;
 use crate::test_ledger::{TestLedger, publish};
 
-/// A folder with the archive of a stopped ledger: some objects of the log, and a checkpoint over all of them.
-async fn archive_in_folder() -> (TempDir, PathBuf, TestLedger) {
+/// A directory with the archive of a stopped ledger: some objects of the log, and a checkpoint over all of them.
+async fn archive_in_directory() -> (TempDir, PathBuf, TestLedger) {
     let home = tempfile::tempdir().unwrap();
-    let folder = home.path().join("archive");
-    std::fs::create_dir(&folder).unwrap();
-    let bucket = Bucket::open(&url_of(&folder), None, &World::real()).unwrap();
+    let directory = home.path().join("archive");
+    std::fs::create_dir(&directory).unwrap();
+    let bucket = Bucket::open(&url_of(&directory), None, &World::real()).unwrap();
     let archive = archive(&store()).map(|archive| ArchiveOptions { bucket, ..archive });
     let ledger = TestLedger::start_with(|options| options.archive = archive).await;
     for key in ["first", "second"] {
         ledger.node.rooms().archiving.mirror(&publish(&ledger.node, key).await).await.unwrap();
     }
     ledger.node.shutdown().await;
-    (home, folder, ledger)
+    (home, directory, ledger)
 }
 
-fn url_of(folder: &Path) -> String {
-    format!("file://{}", folder.display())
+fn url_of(directory: &Path) -> String {
+    format!("file://{}", directory.display())
 }
 
 /// The objects of the log, by name.
-fn objects(folder: &Path) -> BTreeMap<String, u64> {
-    let files = std::fs::read_dir(folder.join("log/0000000000")).unwrap().flatten();
+fn objects(directory: &Path) -> BTreeMap<String, u64> {
+    let files = std::fs::read_dir(directory.join("log/0000000000")).unwrap().flatten();
     let name = |file: &std::fs::DirEntry| format!("log/0000000000/{}", file.file_name().display());
     files.map(|file| (name(&file), file.metadata().unwrap().len())).collect()
 }
@@ -54,25 +54,25 @@ fn run(home: &Path, arguments: &[&str]) -> (i32, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn check_and_restore_take_no_absence_for_health() {
-    let (home, folder, _ledger) = archive_in_folder().await;
-    let url = url_of(&folder);
+    let (home, directory, _ledger) = archive_in_directory().await;
+    let url = url_of(&directory);
     let check = |more: &[&str]| run(home.path(), &[&["archive", "check", &url], more].concat());
     assert_eq!(check(&["--expect-entries"]).0, 0);
 
-    std::fs::remove_file(folder.join(objects(&folder).pop_last().unwrap().0)).unwrap();
+    std::fs::remove_file(directory.join(objects(&directory).pop_last().unwrap().0)).unwrap();
     let (code, said) = check(&[]);
     assert!(code == 3 && said.contains("`checkpoint` covers 5 entries"), "{said}");
     let (code, said) = run(home.path(), &["restore", &url, "--data-dir", "data"]);
     assert!(code == 3 && said.contains("entries are lost"), "{said}");
-    std::fs::rename(folder.join("checkpoint"), home.path().join("kept")).unwrap();
+    std::fs::rename(directory.join("checkpoint"), home.path().join("kept")).unwrap();
     assert_eq!((check(&[]).0, check(&["--checkpoint", "kept"]).0), (0, 3));
 
-    std::fs::rename(folder.join("ledger"), home.path().join("ledger")).unwrap();
+    std::fs::rename(directory.join("ledger"), home.path().join("ledger")).unwrap();
     let (code, said) = check(&[]);
     assert!(code == 3 && said.contains("`ledger` is missing"), "{said}");
-    std::fs::remove_dir_all(folder.join("log")).unwrap();
+    std::fs::remove_dir_all(directory.join("log")).unwrap();
     assert_eq!((check(&[]).0, check(&["--expect-entries"]).0), (0, 3));
-    std::fs::rename(home.path().join("ledger"), folder.join("ledger")).unwrap();
+    std::fs::rename(home.path().join("ledger"), directory.join("ledger")).unwrap();
     assert_eq!(check(&["--expect-entries"]).0, 3);
     assert_eq!(run(home.path(), &["restore", &url, "--data-dir", "nothing"]).0, 1);
 }
@@ -108,9 +108,9 @@ async fn restore_changes_a_members_keys_only_to_go_on_with_them() {
     assert!(code == 2 && said.contains("a-file") && !said.contains("consensus"), "{said}");
 }
 
-/// Serves a folder as the bucket `bucket`, for reading. `before` may answer a request first.
+/// Serves a directory as the bucket `bucket`, for reading. `before` may answer a request first.
 async fn serve_s3(
-    folder: PathBuf,
+    directory: PathBuf,
     locked_until: &'static str,
     before: impl Fn(&Uri) -> Option<Response> + Send + Sync + 'static,
 ) -> String {
@@ -121,7 +121,7 @@ async fn serve_s3(
                 let object = |(name, size)| {
                     format!("<Contents><Key>{name}</Key><Size>{size}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>")
                 };
-                let listed: String = objects(&folder).into_iter().map(object).collect();
+                let listed: String = objects(&directory).into_iter().map(object).collect();
                 return format!("<ListBucketResult>{listed}</ListBucketResult>").into_response();
             }
             let headers = [
@@ -130,7 +130,7 @@ async fn serve_s3(
                 ("x-amz-object-lock-mode", "COMPLIANCE"),
                 ("x-amz-object-lock-retain-until-date", locked_until),
             ];
-            let object = std::fs::read(folder.join(uri.path().trim_start_matches("/bucket/")));
+            let object = std::fs::read(directory.join(uri.path().trim_start_matches("/bucket/")));
             let Ok(mut bytes) = object else { return StatusCode::NOT_FOUND.into_response() };
             let Some(range) = asked.get("range") else { return (headers, bytes).into_response() };
             let last: usize = range.to_str().unwrap().strip_prefix("bytes=0-").unwrap().parse().unwrap();
@@ -163,20 +163,20 @@ async fn run_on_s3(home: &Path, endpoint: &str, arguments: &[&str]) -> (i32, Str
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_requests_are_repeated_and_locks_must_last() {
-    let (home, folder, _ledger) = archive_in_folder().await;
+    let (home, directory, _ledger) = archive_in_directory().await;
     let count = AtomicU64::new(0);
     let refuse = move |_: &Uri| match count.fetch_add(1, Ordering::Relaxed) % 6 {
         0 => Some(StatusCode::SERVICE_UNAVAILABLE.into_response()),
         3 => Some(StatusCode::TOO_MANY_REQUESTS.into_response()),
         _ => None,
     };
-    let busy = serve_s3(folder.clone(), "2999-01-01T00:00:00.000Z", refuse).await;
+    let busy = serve_s3(directory.clone(), "2999-01-01T00:00:00.000Z", refuse).await;
     let check = ["archive", "check", "s3://bucket", "--locks"];
     for arguments in [["restore", "s3://bucket", "--data-dir", "data"], check] {
         let (code, said) = run_on_s3(home.path(), &busy, &arguments).await;
         assert!(code == 0 && said.contains("5 entries"), "{said}");
     }
-    let ended = serve_s3(folder, "2020-01-01T00:00:00.000Z", |_| None).await;
+    let ended = serve_s3(directory, "2020-01-01T00:00:00.000Z", |_| None).await;
     let (code, said) = run_on_s3(home.path(), &ended, &check).await;
     assert!(code == 3 && said.contains("ended at 2020"), "{said}");
 }
@@ -220,10 +220,10 @@ async fn create_whose_response_is_lost_is_repeated() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drill_passes_while_the_ledger_signs_more() {
-    let (home, folder, mut ledger) = archive_in_folder().await;
+    let (home, directory, mut ledger) = archive_in_directory().await;
     let served = home.path().join("served");
-    copy_dir(&folder, &served);
-    let newest = objects(&folder).pop_last().unwrap().0;
+    copy_dir(&directory, &served);
+    let newest = objects(&directory).pop_last().unwrap().0;
     ledger.restart().await;
     ledger.node.rooms().archiving.mirror(&publish(&ledger.node, "more").await).await.unwrap();
     // The archive grows when the restore reads the last object of its list.
@@ -231,7 +231,7 @@ async fn drill_passes_while_the_ledger_signs_more() {
         let served = served.clone();
         move |uri: &Uri| {
             if uri.path().ends_with(&newest) {
-                std::fs::copy(folder.join("checkpoint"), served.join("checkpoint")).unwrap();
+                std::fs::copy(directory.join("checkpoint"), served.join("checkpoint")).unwrap();
             }
             None
         }
@@ -244,17 +244,17 @@ async fn drill_passes_while_the_ledger_signs_more() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn list_that_ends_early_gives_no_short_restore() {
-    let (home, folder, _ledger) = archive_in_folder().await;
-    std::fs::remove_file(folder.join("checkpoint")).unwrap();
-    let (first, size) = objects(&folder).pop_first().unwrap();
-    assert!(objects(&folder).len() > 1);
+    let (home, directory, _ledger) = archive_in_directory().await;
+    std::fs::remove_file(directory.join("checkpoint")).unwrap();
+    let (first, size) = objects(&directory).pop_first().unwrap();
+    assert!(objects(&directory).len() > 1);
     let short = move |uri: &Uri| {
         let page = format!(
             "<ListBucketResult><Contents><Key>{first}</Key><Size>{size}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents></ListBucketResult>"
         );
         uri.query().is_some_and(|query| query.contains("list-type")).then(|| page.into_response())
     };
-    let endpoint = serve_s3(folder, "", short).await;
+    let endpoint = serve_s3(directory, "", short).await;
     for arguments in [
         &["restore", "s3://bucket", "--data-dir", "data"][..],
         &["archive", "check", "s3://bucket"],
@@ -267,13 +267,13 @@ async fn list_that_ends_early_gives_no_short_restore() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_and_check_name_what_they_have_not_read() {
     let home = tempfile::tempdir().unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let archive = crate::archive_support::in_folder(folder.path(), false)
+    let directory = tempfile::tempdir().unwrap();
+    let archive = crate::archive_support::in_directory(directory.path(), false)
         .map(|archive| ArchiveOptions { tiles: Some(true), ..archive });
     let ledger = TestLedger::start_with(|options| options.archive = archive).await;
     crate::archive_support::fill(&ledger, 0..300).await;
     ledger.node.rooms().archiving.mirror(&publish(&ledger.node, "last").await).await.unwrap();
-    let url = url_of(folder.path());
+    let url = url_of(directory.path());
     for is_second in [false, true] {
         let (code, said) = run(home.path(), &["restore", &url, "--data-dir", "drill"]);
         assert!(code == 0 && said.contains("were not read again") == is_second, "{said}");
@@ -285,9 +285,9 @@ async fn restore_and_check_name_what_they_have_not_read() {
 /// A write-once store would refuse to replace the object.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_archive_begins_at_the_level_of_its_ledger() {
-    let folder = tempfile::tempdir().unwrap();
-    let archive = crate::archive_support::in_folder(folder.path(), false);
-    let owner = folder.path().join("ledger");
+    let directory = tempfile::tempdir().unwrap();
+    let archive = crate::archive_support::in_directory(directory.path(), false);
+    let owner = directory.path().join("ledger");
     let first_text = tokio::task::spawn_blocking(move || {
         let began = std::time::Instant::now();
         std::iter::repeat_with(|| std::fs::read_to_string(&owner))

@@ -141,14 +141,14 @@ async fn export_past_gaps_saves_the_entries_whose_key_is_left() {
 fn encrypted_archive_shows_key_names_only_on_request() {
     for (tiles, has_names) in [("auto", false), ("true", true)] {
         let home = tempfile::tempdir().unwrap();
-        let (folder, keys) = (home.path().join("archive"), home.path().join("archive.keys"));
-        std::fs::create_dir(&folder).unwrap();
+        let (directory, keys) = (home.path().join("archive"), home.path().join("archive.keys"));
+        std::fs::create_dir(&directory).unwrap();
         let keys = keys.to_str().unwrap();
         crate::processes::ok(&mut crate::processes::command(
             home.path(),
             &["archive", "keygen", keys],
         ));
-        let url = format!("file://{}", folder.display());
+        let url = format!("file://{}", directory.display());
         let mut serve = crate::processes::command(home.path(), &["serve", "--archive", &url]);
         serve.args(["--http-addr", "127.0.0.1:0", "--archive-interval", "1s"]);
         serve.args(["--archive-key-file", keys, &format!("--archive-tiles={tiles}")]);
@@ -156,12 +156,12 @@ fn encrypted_archive_shows_key_names_only_on_request() {
         node.start(&mut serve).unwrap();
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(120);
         // The checkpoint follows its tiles.
-        while !folder.join("checkpoint").exists() {
+        while !directory.join("checkpoint").exists() {
             assert!(std::time::Instant::now() < deadline, "no checkpoint was stored");
             std::thread::sleep(std::time::Duration::from_millis(50));
         }
         node.stop().unwrap();
-        assert!(folder.join("tile/0").exists());
-        assert_eq!(folder.join("tile/entries").exists(), has_names, "{tiles}");
+        assert!(directory.join("tile/0").exists());
+        assert_eq!(directory.join("tile/entries").exists(), has_names, "{tiles}");
     }
 }

@@ -2,15 +2,16 @@
 
 use scribe_node::node::repair::{Repair, repair};
 
-use crate::archive_support::{facts, fill, in_folder, url_of};
+use crate::archive_support::{facts, fill, in_directory, url_of};
 use crate::processes::{command, outcome};
 use crate::test_ledger::{TestLedger, publish};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut ledger =
-        TestLedger::start_with(|options| options.archive = in_folder(folder.path(), true)).await;
+        TestLedger::start_with(|options| options.archive = in_directory(directory.path(), true))
+            .await;
     // The frame is in a sealed segment then, and a start finds the facts in a footer.
     fill(&ledger, 0..250).await;
     let signed = publish(&ledger.node, "old").await.size;
@@ -21,7 +22,7 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
     ledger.options.ends_archive = true;
     ledger.restart().await;
     let node = &ledger.node;
-    assert_eq!(facts(node), Some((url_of(folder.path()), true)));
+    assert_eq!(facts(node), Some((url_of(directory.path()), true)));
     let size = ledger.put("new", "value").await.tree_size;
     node.base().publish(size).await.unwrap_err();
     assert_eq!(node.checkpoint().unwrap().size, signed);

@@ -24,21 +24,21 @@ async fn wait_for_archive_ability(node: &NodeProcess, can: f64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn archive_status_fails_on_every_node_that_cannot_archive() {
     let (mut cluster, home) = (Processes::start().await, tempfile::tempdir().unwrap());
-    let (folder, moved) = (home.path().join("archive"), home.path().join("moved"));
-    fs::create_dir(&folder).unwrap();
+    let (directory, moved) = (home.path().join("archive"), home.path().join("moved"));
+    fs::create_dir(&directory).unwrap();
     for node in cluster.nodes.values_mut() {
         node.kill();
     }
     for node in cluster.nodes.values_mut() {
-        node.start(&["--archive", &url_of(&folder), "--archive-interval", "1s"]);
+        node.start(&["--archive", &url_of(&directory), "--archive-interval", "1s"]);
     }
     cluster.all_ready().await;
     put(cluster.node(1), "archived");
 
-    fs::rename(&folder, &moved).unwrap();
+    fs::rename(&directory, &moved).unwrap();
     // The leader may create the directory again before the file blocks its name.
-    while fs::write(&folder, "").is_err() {
-        let _ = fs::remove_dir_all(&folder);
+    while fs::write(&directory, "").is_err() {
+        let _ = fs::remove_dir_all(&directory);
     }
     put(cluster.node(1), "published");
     for node in cluster.nodes.values() {
@@ -51,9 +51,9 @@ async fn archive_status_fails_on_every_node_that_cannot_archive() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn archive_status_says_that_the_size_is_unknown_after_a_restart_during_an_outage() {
     let home = tempfile::tempdir().unwrap();
-    let (folder, moved) = (home.path().join("archive"), home.path().join("moved"));
-    let (mut node, url) = (NodeProcess::new(home.path().join("node")), url_of(&folder));
-    fs::create_dir(&folder).unwrap();
+    let (directory, moved) = (home.path().join("archive"), home.path().join("moved"));
+    let (mut node, url) = (NodeProcess::new(home.path().join("node")), url_of(&directory));
+    fs::create_dir(&directory).unwrap();
     node.start(&["--archive", &url]);
     ready(&node.url()).await;
     put(&node, "archived");
@@ -61,8 +61,8 @@ async fn archive_status_says_that_the_size_is_unknown_after_a_restart_during_an_
     assert!(code == 0 && !said.contains("does not know"), "{code}: {said}");
     node.terminate().await;
 
-    fs::rename(&folder, &moved).unwrap();
-    fs::write(&folder, "").unwrap();
+    fs::rename(&directory, &moved).unwrap();
+    fs::write(&directory, "").unwrap();
     node.start(&["--archive", &url]);
     ready(&node.url()).await;
     wait_for_archive_ability(&node, 0.0).await;

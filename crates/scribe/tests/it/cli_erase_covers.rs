@@ -309,8 +309,8 @@ fn status_keeps_all_receipts_of_an_order_and_their_list_verifies() {
 
 #[test]
 fn order_that_finds_nothing_waits_for_the_earlier_one_and_completes_its_receipts() {
-    let folder = tempfile::tempdir().unwrap();
-    let (there, away) = (folder.path().join("there"), folder.path().join("away"));
+    let directory = tempfile::tempdir().unwrap();
+    let (there, away) = (directory.path().join("there"), directory.path().join("away"));
     fs::create_dir(&there).unwrap();
     let url = format!("file://{}", there.display());
     let serve = ["serve", "--http-addr", "127.0.0.1:0", "--archive", &url];

@@ -42,13 +42,13 @@ fn tree_size(url: &str) -> u64 {
 struct Follower(Child);
 
 impl Follower {
-    fn start(folder: &std::path::Path, url: &str, flags: &[&str]) -> Follower {
+    fn start(directory: &std::path::Path, url: &str, flags: &[&str]) -> Follower {
         let mut follow = command(
-            folder,
+            directory,
             &["append", "s", "log*", "--source", "web1", "--follow", "--lines", "--server", url],
         );
         let said =
-            fs::File::options().append(true).create(true).open(folder.join("follower")).unwrap();
+            fs::File::options().append(true).create(true).open(directory.join("follower")).unwrap();
         Follower(
             follow
                 .args(flags)
@@ -67,9 +67,9 @@ impl Drop for Follower {
     }
 }
 
-async fn has_said(folder: &std::path::Path, words: &str) {
+async fn has_said(directory: &std::path::Path, words: &str) {
     eventually(words, async || {
-        fs::read_to_string(folder.join("follower")).unwrap().contains(words)
+        fs::read_to_string(directory.join("follower")).unwrap().contains(words)
     })
     .await;
 }
@@ -463,7 +463,7 @@ fn unfinished_line_waits_and_its_remainder_is_noted() {
 }
 
 #[test]
-fn folders_links_and_saved_forms_give_the_same_events() {
+fn directories_links_and_saved_forms_give_the_same_events() {
     let node = Served::start();
     let records = r#"echo "{\"Records\":[{\"n\":$1},{\"n\":$2}]}" | gzip"#;
     let aws = format!(
@@ -653,10 +653,10 @@ fn erased_events_stay_erased_and_no_stored_byte_confirms_one() {
     step(&node, 1, "it may be an earlier file", "n 401 700 >log-other; SEND");
     let guess = scribe_proof::sha256(b"line 000007");
     let hex = guess.to_string();
-    let mut folders = vec![node.path("scribe-data")];
-    while let Some(folder) = folders.pop() {
-        for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-            folders.extend(path.is_dir().then(|| path.clone()));
+    let mut directories = vec![node.path("scribe-data")];
+    while let Some(directory) = directories.pop() {
+        for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+            directories.extend(path.is_dir().then(|| path.clone()));
             let bytes = fs::read(&path).unwrap_or_default();
             for trace in [&b"line 000007"[..], &guess.0[..8], &hex.as_bytes()[..16]] {
                 assert!(memchr::memmem::find(&bytes, trace).is_none(), "{}", path.display());
@@ -734,18 +734,18 @@ fn long_lines_become_pieces_or_several_events() {
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_outlasts_a_new_token_a_small_limit_and_a_file_that_it_refuses() {
     let node = Served::start();
-    let folder = node.path(".");
+    let directory = node.path(".");
     step(&node, 0, "", "scribe access add web1 --write s --status --keep-open >token");
     let command =
         "scribe access change web1 --write s --write sources/web1/ --read sources/web1/ --status";
     step(&node, 1, command, "n 300 >log; SEND --token-file token");
     step(&node, 0, "", &format!("{command} --write-bytes 200KiB"));
     let mut follower = Follower::start(
-        &folder,
+        &directory,
         &node.url,
         &["--token-file", "token", "--metrics-addr", "127.0.0.1:0"],
     );
-    has_said(&folder, "300 events appended to s; following 1 file").await;
+    has_said(&directory, "300 events appended to s; following 1 file").await;
     // The file gets the new token only after the old one is revoked.
     step(
         &node,
@@ -753,16 +753,16 @@ async fn follower_outlasts_a_new_token_a_small_limit_and_a_file_that_it_refuses(
         "",
         r#"scribe access token web1 >next; scribe access revoke "$(cat token)"; n 301 302 >>log"#,
     );
-    has_said(&folder, "trying again").await;
+    has_said(&directory, "trying again").await;
     step(
         &node,
         0,
         "",
         r#"mv next token; printf '\x04\x22\x4d\x18\x64\x40\xa7' >log.gz; touch -d '-1 minute' log.gz; n 303 303 >>log"#,
     );
-    has_said(&folder, "log.gz is not sent").await;
+    has_said(&directory, "log.gz is not sent").await;
     eventually("the lines arrive", async || stored(&node.url, "s") == numbered(1..=303)).await;
-    let said = fs::read_to_string(folder.join("follower")).unwrap();
+    let said = fs::read_to_string(directory.join("follower")).unwrap();
     let address = said.split("http://").nth(1).unwrap().split('/').next().unwrap();
     let metrics = String::from_utf8(get(address, "/metrics").1).unwrap();
     assert!(metrics.contains("scribe_source_lag_seconds{source=\"web1\"} "), "{metrics}");

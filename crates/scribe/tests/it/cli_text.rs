@@ -88,7 +88,7 @@ fn describe_takes_the_one_field_that_differs_only_in_case() {
 }
 
 #[test]
-fn encoding_for_one_table_does_not_garble_the_others_of_its_folder() {
+fn encoding_for_one_table_does_not_garble_the_others_of_its_directory() {
     let node = Served::start();
     let make = r"mkdir in; printf 'id,user\n1,j\xf6rg\n' >in/1.csv; printf 'id,user\n2,j\xc3\xb6rg\n' >in/2.csv";
     let send = "scribe append s --source a --row-key id";

@@ -182,12 +182,12 @@ fn under_the_guard_of_the_copy_holds_come_first_and_a_repair_does_the_rest() {
 
 #[test]
 fn archive_with_objects_of_an_older_copy_is_not_called_good() {
-    let folder = tempfile::tempdir().unwrap();
-    let url = format!("file://{}", folder.path().display());
+    let directory = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", directory.path().display());
     let serve = ["serve", "--http-addr", "127.0.0.1:0", "--archive", &url];
     let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &serve);
     run(&node, 0, "put c/1 value --wait archived");
-    let (log, old) = (folder.path().join("log"), node.path("old"));
+    let (log, old) = (directory.path().join("log"), node.path("old"));
     copy_dir(&log, &old);
     run(&node, 0, "erase c/1 --yes --wait 60s");
     run(&node, 0, "put c/2 value --wait archived");
@@ -263,8 +263,8 @@ fn rule_that_the_copy_never_had_waits_for_a_review_and_stays_ended() {
 
 #[test]
 fn new_keys_stop_retention_and_an_older_list_undoes_nothing_that_the_archive_knows() {
-    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let [old, new] = folders.each_ref().map(|it| format!("file://{}", it.path().display()));
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [old, new] = directories.each_ref().map(|it| format!("file://{}", it.path().display()));
     let serve = |home, url: &str| {
         Served::start_with(home, ".", &["serve", "--http-addr", "127.0.0.1:0", "--archive", url])
     };
@@ -295,8 +295,8 @@ fn new_keys_stop_retention_and_an_older_list_undoes_nothing_that_the_archive_kno
 
 #[test]
 fn the_audit_of_a_restore_that_awaits_its_erasures_reports_no_loss() {
-    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let [old, new] = folders.each_ref().map(|it| format!("file://{}", it.path().display()));
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [old, new] = directories.each_ref().map(|it| format!("file://{}", it.path().display()));
     let serve = |home, url: &str| {
         Served::start_with(home, ".", &["serve", "--http-addr", "127.0.0.1:0", "--archive", url])
     };
@@ -354,8 +354,8 @@ fn new_keys_of_the_library_stop_retention_too() {
 
 #[test]
 fn restore_pauses_retention_and_the_pause_lets_an_erasure_be_repeated() {
-    let folder = tempfile::tempdir().unwrap();
-    let url = format!("file://{}", folder.path().display());
+    let directory = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", directory.path().display());
     let serving = ["serve", "--http-addr", "127.0.0.1:0", "--archive", &url];
     let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &serving);
     run(&node, 0, "retention set logs/ --after 1d --yes");

@@ -555,8 +555,8 @@ async fn survivor_exports_its_whole_log_and_can_still_rejoin() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn export_of_a_survivor_fails_if_the_archive_has_more() {
-    let (mut cluster, folder) = (Processes::start().await, tempfile::tempdir().unwrap());
-    let archive = format!("file://{}", folder.path().display());
+    let (mut cluster, directory) = (Processes::start().await, tempfile::tempdir().unwrap());
+    let archive = format!("file://{}", directory.path().display());
     cluster.node_mut(3).terminate().await;
     for id in [1, 2] {
         cluster.node_mut(id).terminate().await;

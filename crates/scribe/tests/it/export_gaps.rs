@@ -8,7 +8,7 @@ use scribe_store::archive::progress::ArchiveOptions;
 use serde_json::Value;
 
 use crate::archive_erasure_support::{archive_all, erase};
-use crate::archive_support::{fill, in_folder, url_of};
+use crate::archive_support::{fill, in_directory, url_of};
 use crate::cli_node::Served;
 use crate::support::TestServer;
 use crate::test_cluster::eventually;
@@ -17,16 +17,16 @@ use crate::test_ledger::{TestLedger, put};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "large: `.ci/run large` runs it"]
 async fn entries_around_a_lost_object_are_exported_and_imported() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let ledger = TestLedger::start_with(|options| {
-        options.archive =
-            in_folder(folder.path(), false).map(|it| ArchiveOptions { keep_bytes: Some(1), ..it });
+        options.archive = in_directory(directory.path(), false)
+            .map(|it| ArchiveOptions { keep_bytes: Some(1), ..it });
         (options.segment_leaves_max, options.entry_cache_bytes) = (100, 0);
     })
     .await;
     let objects = || {
         let list = |path| std::fs::read_dir(path).unwrap().map(|file| file.unwrap().path());
-        BTreeSet::from_iter(list(folder.path().join("log")).flat_map(list))
+        BTreeSet::from_iter(list(directory.path().join("log")).flat_map(list))
     };
     let mut with_erasure = PathBuf::new();
     for tens in 0..35 {
@@ -59,13 +59,13 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
     assert!(code != 0 && said.contains("--past-gaps"), "{said}");
     // A restore stops at the gap. What it leaves has no damage, and must not pass a drill.
     let drill = ["--data-dir", "drill", "--key-dir", "drill-keys"];
-    assert_eq!(new.run(&[&["restore", &url_of(folder.path())], &drill[..]].concat()).0, 3);
+    assert_eq!(new.run(&[&["restore", &url_of(directory.path())], &drill[..]].concat()).0, 3);
     for check in [&["repair", "--check", "--data-dir", "drill"][..], &["audit", "drill"]] {
         let (code, _, said) = new.run(check);
         assert!(code != 0 && said.contains("is not finished"), "{said}");
     }
     let sources = [
-        ("--archive", url_of(folder.path()), 3, "found 1 without either", 10),
+        ("--archive", url_of(directory.path()), 3, "found 1 without either", 10),
         ("--server", url, 0, "checked against the", 100),
     ];
     for (flag, place, exit, words, missing_max) in sources {

@@ -206,8 +206,8 @@ async fn older_member_blocks_the_first_issuer_by_name() {
     old.shutdown().await;
 }
 
-fn folder_archive(folder: &Path) -> (String, Option<ArchiveOptions>) {
-    let url = format!("file://{}", folder.display());
+fn directory_archive(directory: &Path) -> (String, Option<ArchiveOptions>) {
+    let url = format!("file://{}", directory.display());
     let bucket = Bucket::open(&url, None, &World::real()).unwrap();
     (
         url,
@@ -223,8 +223,8 @@ fn folder_archive(folder: &Path) -> (String, Option<ArchiveOptions>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn level_survives_restart_rebuild_archive_and_export() {
-    let folder = tempfile::tempdir().unwrap();
-    let (archive_url, archive) = folder_archive(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let (archive_url, archive) = directory_archive(directory.path());
     let mut ledger = TestLedger::start_with(from_level_2).await;
     ledger.options.archive = archive;
     ledger.restart().await;
@@ -245,7 +245,7 @@ async fn level_survives_restart_rebuild_archive_and_export() {
     seal(&ledger.node, "before").await;
     assert_eq!(export(&ledger.node).await, 2);
     assert!(begins(home.join("export"), r#"{"scribe_export":1,"#));
-    assert!(begins(folder.path().join("ledger"), "scribe-archive/v1\n"));
+    assert!(begins(directory.path().join("ledger"), "scribe-archive/v1\n"));
     assert!(!home.join("tiles/format-level").exists());
 
     raise(&ledger.node).await;
@@ -260,7 +260,7 @@ async fn level_survives_restart_rebuild_archive_and_export() {
     }
     assert_eq!(export(&ledger.node).await, 3);
     assert!(begins(home.join("export"), r#"{"scribe_export":3,"#));
-    assert!(begins(folder.path().join("ledger"), "scribe-archive/v3\n"));
+    assert!(begins(directory.path().join("ledger"), "scribe-archive/v3\n"));
     assert!(begins(home.join("tiles/format-level"), "3\n"));
     run(&["audit", "tiles"]);
     ledger.node.shutdown().await;

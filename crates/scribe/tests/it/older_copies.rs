@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_blocking;
 
-use crate::archive_support::{archive, in_folder, url_of};
+use crate::archive_support::{archive, in_directory, url_of};
 use crate::files::{copy_dir, files, restore_snapshot, take_snapshot};
 use crate::processes::{Processes, command, ok, outcome};
 use crate::test_cluster::{TestCluster, eventually};
@@ -100,8 +100,8 @@ async fn delaying_proxy(target: SocketAddr) -> String {
     url
 }
 
-async fn with_folder(folder: &Path) -> TestLedger {
-    TestLedger::start_with(|options| options.archive = in_folder(folder, false)).await
+async fn with_directory(directory: &Path) -> TestLedger {
+    TestLedger::start_with(|options| options.archive = in_directory(directory, false)).await
 }
 
 async fn with_witness() -> (TestLedger, TestWitness) {
@@ -118,24 +118,24 @@ async fn with_witness() -> (TestLedger, TestWitness) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copy_behind_its_archive_is_halted_until_the_archive_is_restored() {
     let home = tempfile::tempdir().unwrap();
-    let (folder, away) = (home.path().join("archive"), home.path().join("away"));
-    fs::create_dir(&folder).unwrap();
-    let mut ledger = with_folder(&folder).await;
+    let (directory, away) = (home.path().join("archive"), home.path().join("away"));
+    fs::create_dir(&directory).unwrap();
+    let mut ledger = with_directory(&directory).await;
     go_back(&mut ledger, None).await;
     assert_is_halted(&mut ledger, &["the archive has", "`scribe restore`"]).await;
 
     // An outage lifts nothing, although the node tries again meanwhile.
-    fs::rename(&folder, &away).unwrap();
+    fs::rename(&directory, &away).unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert!(ledger.node.append(put("other", "value")).await.is_err());
     ledger.node.shutdown().await;
-    fs::rename(&away, &folder).unwrap();
+    fs::rename(&away, &directory).unwrap();
 
     let keys = ledger.options.key_dir.to_str().unwrap();
     let flags = ["--data-dir", "data", "--key-dir", keys, "--trust-checkpoint", "archive"];
-    ok(command(home.path(), &["restore", &url_of(&folder)]).args(flags));
+    ok(command(home.path(), &["restore", &url_of(&directory)]).args(flags));
     ledger.options.data_dir = home.path().join("data");
-    ledger.options.archive = in_folder(&folder, false);
+    ledger.options.archive = in_directory(&directory, false);
     ledger.restart().await;
     assert_takes_writes(&ledger.node).await;
     assert!(ledger.value("paid").is_some());
@@ -151,12 +151,12 @@ async fn copy_that_seals_a_segment_during_an_outage_is_halted_when_its_archive_r
 
 async fn copy_goes_on_during_an_outage(writes: usize) {
     let home = tempfile::tempdir().unwrap();
-    let (folder, away) = (home.path().join("archive"), home.path().join("away"));
-    fs::create_dir(&folder).unwrap();
-    let mut ledger = with_folder(&folder).await;
+    let (directory, away) = (home.path().join("archive"), home.path().join("away"));
+    fs::create_dir(&directory).unwrap();
+    let mut ledger = with_directory(&directory).await;
     go_back(&mut ledger, None).await;
-    ledger.options.archive = in_folder(&folder, false);
-    fs::rename(&folder, &away).unwrap();
+    ledger.options.archive = in_directory(&directory, false);
+    fs::rename(&directory, &away).unwrap();
     ledger.restart().await;
     let large = "x".repeat(ledger.options.segment_bytes_max as usize);
     for _ in 0..writes {
@@ -164,8 +164,8 @@ async fn copy_goes_on_during_an_outage(writes: usize) {
         ledger.node.base().publish(size).await.unwrap();
     }
     eventually("a segment is sealed", async || ledger.node.sealed_segments() > 0).await;
-    let _ = fs::remove_dir_all(&folder);
-    fs::rename(&away, &folder).unwrap();
+    let _ = fs::remove_dir_all(&directory);
+    fs::rename(&away, &directory).unwrap();
     eventually("the copy is halted", async || {
         ledger.node.ready().is_err_and(|why| why.contains(OLDER_COPY))
     })
@@ -176,11 +176,11 @@ async fn copy_goes_on_during_an_outage(writes: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copy_goes_back_deliberately_with_new_keys_and_an_empty_archive() {
     let (old, empty) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let mut ledger = with_folder(old.path()).await;
+    let mut ledger = with_directory(old.path()).await;
     go_back(&mut ledger, None).await;
     ledger.options.key_dir = ledger.directory.path().join("new-keys");
     new_keys(&ledger.options).unwrap();
-    ledger.options.archive = in_folder(empty.path(), false);
+    ledger.options.archive = in_directory(empty.path(), false);
     ledger.restart().await;
     assert_takes_writes(&ledger.node).await;
     archive_all(&ledger.node).await;
@@ -272,14 +272,14 @@ async fn export_of_a_copy_fails_if_its_key_directory_has_signed_more() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_object_is_no_proof() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut ledger = with_folder(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let mut ledger = with_directory(directory.path()).await;
     archive_all(&ledger.node).await;
     ledger.node.shutdown().await;
-    let last = files(&folder.path().join("log")).pop().unwrap();
-    let later = folder.path().join("log").join(format!("{}99999", &last[..last.len() - 5]));
+    let last = files(&directory.path().join("log")).pop().unwrap();
+    let later = directory.path().join("log").join(format!("{}99999", &last[..last.len() - 5]));
     fs::write(later, [0x5a; 4_000]).unwrap();
-    ledger.options.archive = in_folder(folder.path(), false);
+    ledger.options.archive = in_directory(directory.path(), false);
     ledger.restart().await;
     assert_takes_writes(&ledger.node).await;
 }
@@ -360,8 +360,8 @@ async fn source_that_has_agreed_stops_nothing_when_a_copy_runs_ahead() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_cluster_gets_no_traffic_and_its_exports_do_not_pass_for_complete() {
-    let folder = tempfile::tempdir().unwrap();
-    let archive = || in_folder(folder.path(), false);
+    let directory = tempfile::tempdir().unwrap();
+    let archive = || in_directory(directory.path(), false);
     let mut cluster = TestCluster::with(3, |options| options.archive = archive()).await;
     let start_all = async |cluster: &mut TestCluster| {
         for id in 1..=3 {
@@ -395,7 +395,7 @@ async fn restored_cluster_gets_no_traffic_and_its_exports_do_not_pass_for_comple
 
     let leader = cluster.leader().await;
     cluster.stop_and_release(leader).await;
-    let (data, url) = (cluster.data_dir(leader), url_of(folder.path()));
+    let (data, url) = (cluster.data_dir(leader), url_of(directory.path()));
     let home = data.parent().unwrap();
     let export = ["export", "--stale", "--out", "-", "--data-dir", "data", "--key-dir", "keys"];
     let (code, _, said) = outcome(command(home, &export).env("SCRIBE_ARCHIVE", &url));
@@ -417,8 +417,8 @@ async fn restored_cluster_gets_no_traffic_and_its_exports_do_not_pass_for_comple
 /// The copy's log ends with writes that the ledger discarded, so it has more leaves than the archive.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uncommitted_writes_do_not_hide_that_a_copy_lacks_archived_entries() {
-    let folder = tempfile::tempdir().unwrap();
-    let archive = || in_folder(folder.path(), false);
+    let directory = tempfile::tempdir().unwrap();
+    let archive = || in_directory(directory.path(), false);
     let set = |options: &mut NodeOptions, election_timeout_ms: u64| {
         options.archive = archive();
         options.consensus.election_timeout_min_ms = election_timeout_ms;

@@ -1,4 +1,4 @@
-//! What each release stored opens, whole. `tests/releases/data/` has one compressed folder for each, written by its binary.
+//! What each release stored opens, whole. `tests/releases/data/` has one compressed directory for each, written by its binary.
 
 mod descriptions;
 mod from_level_4;
@@ -136,7 +136,7 @@ fn decompressed(commit: &str) -> PathBuf {
     kept
 }
 
-/// A copy of these folders and files of a release.
+/// A copy of these directories and files of a release.
 fn unpack(commit: &str, names: &[&str]) -> TempDir {
     let (all, top) = (decompressed(commit), tempfile::tempdir().unwrap());
     for name in names {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use scribe_proof::SignedCheckpoint;
 
-use crate::archive_support::{in_folder, url_of};
+use crate::archive_support::{in_directory, url_of};
 use crate::files::copy_dir;
 use crate::processes::{command, outcome};
 use crate::test_cluster::eventually;
@@ -23,11 +23,11 @@ fn run(home: &Path, code: i32, line: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drill_passes_while_a_witness_is_ahead_and_real_loss_fails() {
     let directory = tempfile::tempdir().unwrap();
-    let (home, folder) = (directory.path(), directory.path().join("archive"));
-    fs::create_dir(&folder).unwrap();
+    let (home, archive) = (directory.path(), directory.path().join("archive"));
+    fs::create_dir(&archive).unwrap();
     let mut witness = TestWitness::prepare("witness.example/w").await;
     let ledger = TestLedger::start_with(|options| {
-        options.archive = in_folder(&folder, false);
+        options.archive = in_directory(&archive, false);
         options.witnesses = vec![witness.address.clone()];
     })
     .await;
@@ -36,7 +36,7 @@ async fn drill_passes_while_a_witness_is_ahead_and_real_loss_fails() {
     ledger.node.rooms().archiving.mirror(&archived).await.unwrap();
     // The node may archive at any time, so the drill reads a copy that is known to lag.
     let lagging = home.join("lagging");
-    copy_dir(&folder, &lagging);
+    copy_dir(&archive, &lagging);
     let newest = publish(&ledger.node, "second").await;
     eventually("the witness has cosigned", async || {
         witness.witness().sizes().into_iter().any(|(_, size)| size >= newest.size)
@@ -102,10 +102,10 @@ async fn new_keys_warn_of_witnesses_unless_the_name_is_known_to_be_new() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trusting_a_checkpoint_warns_of_a_key_backup_from_before_a_rotation() {
     let directory = tempfile::tempdir().unwrap();
-    let (home, folder) = (directory.path(), directory.path().join("archive"));
-    fs::create_dir(&folder).unwrap();
+    let (home, archive) = (directory.path(), directory.path().join("archive"));
+    fs::create_dir(&archive).unwrap();
     let ledger =
-        TestLedger::start_with(|options| options.archive = in_folder(&folder, false)).await;
+        TestLedger::start_with(|options| options.archive = in_directory(&archive, false)).await;
     publish(&ledger.node, "first").await;
     let rotated = ledger.node.rooms().rotation.rotate_ledger_key().await.unwrap();
     let newest = publish(&ledger.node, "second").await;
@@ -120,7 +120,7 @@ async fn trusting_a_checkpoint_warns_of_a_key_backup_from_before_a_rotation() {
     let flags = "--trust-checkpoint newest --data-dir data --key-dir keys";
 
     copy_key("ledger.key");
-    for verb in [&format!("restore {}", url_of(&folder)), "repair"] {
+    for verb in [&format!("restore {}", url_of(&archive)), "repair"] {
         let said = run(home, 0, &format!("{verb} {flags}"));
         assert!(said.contains(&format!("{file} is missing")), "{said}");
     }

@@ -115,23 +115,23 @@ pub fn stream(life: &mut Life<'_>) -> Done {
 
 /// A log grows and is sometimes rotated, and a source sends it. Its files outlive each restore and import of the ledger.
 pub fn source(life: &mut Life<'_>) -> Done {
-    let folder = life.dir.join("logs");
-    fs::create_dir_all(&folder)?;
-    let log = folder.join("app.log");
+    let directory = life.dir.join("logs");
+    fs::create_dir_all(&directory)?;
+    let log = directory.join("app.log");
     if log.exists() && life.one_in(2) {
         // A copy has another inode, so the source needs its receipts.
-        fs::copy(&log, folder.join(format!("app.log.{}", life.fresh())))?;
+        fs::copy(&log, directory.join(format!("app.log.{}", life.fresh())))?;
         fs::remove_file(&log)?;
     }
     let lines: String = (0..=life.below(6)).map(|_| format!("line {}\n", life.fresh())).collect();
     fs::File::options().append(true).create(true).open(&log)?.write_all(lines.as_bytes())?;
     let (n, command) =
-        (life.any_running(), format!("append log {} --source life --lines", folder.display()));
+        (life.any_running(), format!("append log {} --source life --lines", directory.display()));
     life.insist(n, &command)?;
     let n = life.any_running();
     life.insist(n, &format!("{command} --check"))?;
     let mut written = Vec::new();
-    for file in fs::read_dir(&folder)? {
+    for file in fs::read_dir(&directory)? {
         written.extend(fs::read_to_string(file?.path())?.lines().map(str::to_owned));
     }
     let found = life.insist(n, "query log --limit 1000 --output json")?.out;

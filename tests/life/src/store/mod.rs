@@ -22,7 +22,7 @@ pub enum Outage {
     Refusing,
     Silent,
     Expired,
-    /// The folder is gone, as an unmounted share is.
+    /// The directory is gone, as an unmounted share is.
     Unmounted,
 }
 
@@ -51,7 +51,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// A folder in `dir`, or an S3 endpoint. The endpoint keeps its objects in `server`, if there is one.
+    /// A directory in `dir`, or an S3 endpoint. The endpoint keeps its objects in `server`, if there is one.
     pub fn open(dir: &Path, s3: bool, server: Option<SocketAddr>) -> io::Result<Self> {
         let name = dir.file_name().unwrap_or_default().display().to_string();
         let (dir, server) = (dir.to_owned(), server.filter(|_| s3));
@@ -71,8 +71,8 @@ impl Store {
     }
 
     pub fn objects(&self) -> Objects {
-        let folder = if self.outage == Some(Outage::Unmounted) { "unmounted" } else { "share" };
-        self.server.map_or(Objects::Folder(self.dir.join(folder)), Objects::Server)
+        let directory = if self.outage == Some(Outage::Unmounted) { "unmounted" } else { "share" };
+        self.server.map_or(Objects::Directory(self.dir.join(directory)), Objects::Server)
     }
 
     /// What the names of the archive's objects begin with.

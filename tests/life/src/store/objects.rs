@@ -13,7 +13,7 @@ pub const WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
 pub enum Objects {
-    Folder(PathBuf),
+    Directory(PathBuf),
     /// A real S3 server.
     Server(SocketAddr),
 }
@@ -23,9 +23,9 @@ impl Objects {
     pub fn list(&self, prefix: &str) -> io::Result<Vec<(String, u64)>> {
         let mut found = Vec::new();
         match self {
-            Self::Folder(root) => {
-                let folder = prefix.rsplit_once('/').map_or("", |(folder, _)| folder);
-                for (path, length) in files_below(&root.join(folder)) {
+            Self::Directory(root) => {
+                let directory = prefix.rsplit_once('/').map_or("", |(directory, _)| directory);
+                for (path, length) in files_below(&root.join(directory)) {
                     let name = path.strip_prefix(root).map_err(io::Error::other)?;
                     found.push((name.display().to_string(), length));
                 }
@@ -48,7 +48,7 @@ impl Objects {
 
     pub fn get(&self, name: &str) -> io::Result<Vec<u8>> {
         match self {
-            Self::Folder(root) => fs::read(root.join(name)),
+            Self::Directory(root) => fs::read(root.join(name)),
             Self::Server(address) => {
                 Ok(succeed(Message::new(format!("GET /{BUCKET}/{name}")), *address)?.body)
             }
@@ -57,7 +57,7 @@ impl Objects {
 
     pub fn put(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         match self {
-            Self::Folder(root) => {
+            Self::Directory(root) => {
                 let (path, new) = (root.join(name), root.join(format!("{name}#new")));
                 fs::create_dir_all(path.parent().unwrap_or(root))?;
                 fs::write(&new, bytes)?;
@@ -72,7 +72,7 @@ impl Objects {
 
     pub fn delete(&self, name: &str) -> io::Result<()> {
         match self {
-            Self::Folder(root) => fs::remove_file(root.join(name)),
+            Self::Directory(root) => fs::remove_file(root.join(name)),
             Self::Server(address) => {
                 succeed(Message::new(format!("DELETE /{BUCKET}/{name}")), *address).map(drop)
             }
@@ -92,10 +92,10 @@ fn succeed(request: Message, address: SocketAddr) -> io::Result<Message> {
     }
 }
 
-/// Each regular file below a folder, with its length. A file that goes away meanwhile is left out.
-pub fn files_below(folder: &Path) -> Vec<(PathBuf, u64)> {
+/// Each regular file below a directory, with its length. A file that goes away meanwhile is left out.
+pub fn files_below(directory: &Path) -> Vec<(PathBuf, u64)> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         match entry.metadata() {
             Ok(about) if about.is_dir() => found.extend(files_below(&entry.path())),
             Ok(about) if about.is_file() => found.push((entry.path(), about.len())),

@@ -1,4 +1,4 @@
-//! An S3 endpoint with faults. It forwards to a real server, or serves a folder itself.
+//! An S3 endpoint with faults. It forwards to a real server, or serves a directory itself.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -124,7 +124,7 @@ impl Shared {
     fn pass(&self, mut request: Message) -> io::Result<Message> {
         let address = match &self.objects {
             Objects::Server(address) => *address,
-            Objects::Folder(root) => return self.serve_folder(root, &request),
+            Objects::Directory(root) => return self.serve_directory(root, &request),
         };
         request.headers.retain(|(name, _)| !["host", "authorization"].contains(&&name[..]));
         let mut response = request.send(address, WAIT);
@@ -138,7 +138,7 @@ impl Shared {
         Ok(response)
     }
 
-    fn serve_folder(&self, root: &Path, request: &Message) -> io::Result<Message> {
+    fn serve_directory(&self, root: &Path, request: &Message) -> io::Result<Message> {
         let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let (method, target) = request.line.split_once(' ').unwrap_or_default();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));

@@ -2,7 +2,7 @@
 
 use scribe_node::node::{Change, FormatLevel};
 
-use crate::archive_support::{archive, facts, in_folder, store, url_of};
+use crate::archive_support::{archive, facts, in_directory, store, url_of};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, publish, put};
 
@@ -10,15 +10,15 @@ use crate::test_ledger::{TestLedger, publish, put};
 async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator() {
     let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut ledger =
-        TestLedger::start_with(|options| options.archive = in_folder(old.path(), true)).await;
-    ledger.options.archive = in_folder(old.path(), false);
+        TestLedger::start_with(|options| options.archive = in_directory(old.path(), true)).await;
+    ledger.options.archive = in_directory(old.path(), false);
     ledger.restart().await;
     // Only `archive_first` makes it upload: its interval is an hour.
     let size = publish(&ledger.node, "key").await.size;
     assert_eq!(ledger.node.rooms().archiving.archived_size(), Some(size));
 
     // This may be a typing error.
-    ledger.options.archive = in_folder(new.path(), true);
+    ledger.options.archive = in_directory(new.path(), true);
     ledger.restart().await;
     assert_eq!(facts(&ledger.node), Some((url_of(old.path()), true)));
     ledger.node.rooms().archiving.record_archive().await.unwrap();
@@ -42,12 +42,12 @@ async fn only_the_operator_records_the_archive_of_an_older_ledger() {
 async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_recorded_one() {
     let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut cluster =
-        TestCluster::with(3, |options| options.archive = in_folder(old.path(), false)).await;
+        TestCluster::with(3, |options| options.archive = in_directory(old.path(), false)).await;
     eventually("it is recorded", async || (1..=3).all(|id| facts(cluster.node(id)).is_some()))
         .await;
     for id in [2, 3] {
         cluster.stop_and_release(id).await;
-        cluster.change(id, |options| options.archive = in_folder(new.path(), false));
+        cluster.change(id, |options| options.archive = in_directory(new.path(), false));
         cluster.start(id).await;
     }
     eventually("node 1 leads", async || cluster.leader().await == 1).await;
@@ -73,7 +73,7 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
     assert!(!new.path().join("log").exists());
 
     cluster.stop_and_release(1).await;
-    cluster.change(1, |options| options.archive = in_folder(new.path(), false));
+    cluster.change(1, |options| options.archive = in_directory(new.path(), false));
     cluster.start(1).await;
     let (moved, node) = (Some((url_of(new.path()), false)), cluster.node(1));
     eventually("the move is recorded", async || facts(node) == moved).await;

@@ -22,8 +22,8 @@ use crate::test_ledger::{TestLedger, options, publish, put, start_again};
 
 const SEGMENT_BYTES: u64 = 64 * 1_024;
 
-fn in_folder(folder: &Path, keep_bytes: Option<u64>) -> Option<ArchiveOptions> {
-    let url = format!("file://{}", folder.display());
+fn in_directory(directory: &Path, keep_bytes: Option<u64>) -> Option<ArchiveOptions> {
+    let url = format!("file://{}", directory.display());
     let bucket = Bucket::open(&url, None, &World::real()).unwrap();
     archive(&store()).map(|archive| ArchiveOptions { bucket, keep_bytes, ..archive })
 }
@@ -32,13 +32,13 @@ fn evicted(node: &Node) -> usize {
     node.rooms().archiving.evicted().unwrap().0
 }
 
-/// A ledger that has evicted all that it can, and the folder of its archive.
+/// A ledger that has evicted all that it can, and the directory of its archive.
 async fn evicting() -> (TestLedger, PathBuf, TempDir) {
     let share = tempfile::tempdir().unwrap();
-    let folder = share.path().join("ledger");
-    std::fs::create_dir(&folder).unwrap();
+    let directory = share.path().join("ledger");
+    std::fs::create_dir(&directory).unwrap();
     let ledger =
-        TestLedger::start_with(|options| options.archive = in_folder(&folder, Some(0))).await;
+        TestLedger::start_with(|options| options.archive = in_directory(&directory, Some(0))).await;
     fill(&ledger, 0..300).await;
     let node = &ledger.node;
     node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
@@ -46,7 +46,7 @@ async fn evicting() -> (TestLedger, PathBuf, TempDir) {
         evicted(node) > 1 && evicted(node) + 2 == node.sealed_segments()
     })
     .await;
-    (ledger, folder, share)
+    (ledger, directory, share)
 }
 
 /// Others may go before it: the order is that of the last reads.
@@ -57,7 +57,7 @@ fn has_evicted_first(cluster: &TestCluster, id: u64) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_starts_and_signs_while_its_store_is_away() {
-    let (mut ledger, folder, share) = evicting().await;
+    let (mut ledger, directory, share) = evicting().await;
     let (away, copy) =
         (share.path().join("away"), ledger.options.data_dir.join("system/0000000000"));
     let good = std::fs::read(&copy).unwrap();
@@ -69,7 +69,7 @@ async fn node_starts_and_signs_while_its_store_is_away() {
     ledger.restart().await;
     ledger.node.shutdown().await;
 
-    std::fs::rename(&folder, &away).unwrap();
+    std::fs::rename(&directory, &away).unwrap();
     ledger.restart().await;
     ledger.node.ready().unwrap();
     let size = publish(&ledger.node, "new").await.size;
@@ -85,8 +85,8 @@ async fn node_starts_and_signs_while_its_store_is_away() {
         ledger.node.rooms().archiving.archive_status().unwrap().problem.is_some()
     })
     .await;
-    assert!(!folder.exists(), "the node has made the folder on its own disk");
-    std::fs::rename(&away, &folder).unwrap();
+    assert!(!directory.exists(), "the node has made the folder on its own disk");
+    std::fs::rename(&away, &directory).unwrap();
     eventually("the archive goes on", async || {
         ledger.node.rooms().archiving.wait_archived(size).await.is_ok()
     })
@@ -120,17 +120,20 @@ async fn commands_on_a_stopped_node_know_of_evicted_segments() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_archive_must_have_the_evicted_segments() {
-    let (mut ledger, folder, share) = evicting().await;
+    let (mut ledger, directory, share) = evicting().await;
     ledger.node.shutdown().await;
     let new = share.path().join("new");
     std::fs::create_dir(&new).unwrap();
-    for archive in [None, in_folder(&new, Some(0))] {
+    for archive in [None, in_directory(&new, Some(0))] {
         let refused = Node::start(NodeOptions { archive, ..ledger.options.clone() }).await;
         let refused = refused.unwrap_err().to_string();
-        assert!(refused.contains(&format!("evicted to file://{}", folder.display())), "{refused}");
+        assert!(
+            refused.contains(&format!("evicted to file://{}", directory.display())),
+            "{refused}"
+        );
     }
-    std::fs::rename(&folder, &new).unwrap();
-    ledger.options.archive = in_folder(&new, None);
+    std::fs::rename(&directory, &new).unwrap();
+    ledger.options.archive = in_directory(&new, None);
     ledger.restart().await;
     eventually("`all` fetches them back", async || evicted(&ledger.node) == 0).await;
     (ledger.options.archive, ledger.options.ends_archive) = (None, true);
@@ -140,9 +143,9 @@ async fn another_archive_must_have_the_evicted_segments() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gap_stops_eviction_and_no_later_entry_counts_as_archived() {
-    let (mut ledger, folder, _share) = evicting().await;
+    let (mut ledger, directory, _share) = evicting().await;
     ledger.node.shutdown().await;
-    std::fs::remove_dir_all(folder.join("log/0000000000")).unwrap();
+    std::fs::remove_dir_all(directory.join("log/0000000000")).unwrap();
     ledger.restart().await;
     let node = &ledger.node;
     eventually("it notices", async || node.rooms().archiving.archive_status().unwrap().incomplete)
@@ -150,7 +153,7 @@ async fn gap_stops_eviction_and_no_later_entry_counts_as_archived() {
     let before = (evicted(node), node.rooms().archiving.archived_size());
     fill(&ledger, 0..150).await;
     let newest = format!("log/{:010}", node.sealed_segments() - 1);
-    eventually("uploads go on", async || folder.join(&newest).exists()).await;
+    eventually("uploads go on", async || directory.join(&newest).exists()).await;
     // This takes longer than several rounds of the eviction.
     node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap_err();
     assert_eq!((evicted(node), node.rooms().archiving.archived_size()), before);
@@ -158,14 +161,14 @@ async fn gap_stops_eviction_and_no_later_entry_counts_as_archived() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn loss_that_a_read_finds_is_a_gap_without_a_restart() {
-    let (mut ledger, folder, _share) = evicting().await;
+    let (mut ledger, directory, _share) = evicting().await;
     ledger.restart().await;
     let node = &ledger.node;
     eventually("it has listed the archive", async || {
         node.rooms().archiving.archive_bytes().is_some()
     })
     .await;
-    std::fs::remove_dir_all(folder.join("log/0000000000")).unwrap();
+    std::fs::remove_dir_all(directory.join("log/0000000000")).unwrap();
     node.base().read_entry(LeafIndex::new(9)).await.unwrap_err();
     eventually("it notices", async || node.rooms().archiving.archive_status().unwrap().incomplete)
         .await;

@@ -15,7 +15,7 @@ use scribe_proof::index::LeafIndex;
 use scribe_store::archive::progress::ArchiveOptions;
 use scribe_store::store::segment::frame::private_crc;
 
-use crate::archive_support::in_folder;
+use crate::archive_support::in_directory;
 use crate::clocks::{DAY_MS, move_clock, with_clock};
 use crate::erasure_support::*;
 use crate::test_cluster::{TestCluster, eventually};
@@ -84,7 +84,7 @@ fn segment_path(data_dir: &Path, node: &Node, number: usize) -> std::path::PathB
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     let (bucket, home) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let archive = in_folder(bucket.path(), false).unwrap();
+    let archive = in_directory(bucket.path(), false).unwrap();
     let mut cluster = TestCluster::with(3, |options| options.archive = Some(archive.clone())).await;
     let node = cluster.node(cluster.follower().await).clone();
     fill(&node, 8).await;
@@ -131,7 +131,8 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     cluster.start(3).await;
     wait_done(cluster.node(1), erasure).await;
 
-    let nowhere = |folder: &Path| assert_eq!(files_with(folder, &secrets), Vec::<&Path>::new());
+    let nowhere =
+        |directory: &Path| assert_eq!(files_with(directory, &secrets), Vec::<&Path>::new());
     nowhere(bucket.path());
     (1..=3).for_each(|id| nowhere(&cluster.data_dir(id)));
     let joined = cluster.join_with(1, |options| options.archive = Some(archive.clone())).await;
@@ -174,7 +175,7 @@ async fn old_file_rebuilt_index_and_lost_object_bring_nothing_back() {
     let bucket = tempfile::tempdir().unwrap();
     let mut ledger = TestLedger::start_with(|options| {
         (options.archive, options.scrub_bytes_per_second) =
-            (in_folder(bucket.path(), false), 1 << 30);
+            (in_directory(bucket.path(), false), 1 << 30);
     })
     .await;
     fill(&ledger.node, 3).await;

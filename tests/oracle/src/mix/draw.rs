@@ -20,7 +20,7 @@ pub const DESCRIPTIONS: &str = r#"[{"keys":"mix/","time":"n","who":["group"]}]"#
 /// Plain writes take only the first two, so that they often repeat the newest version.
 const KEYS: [&str; 6] = ["a", "b", "d/1", "d/2", "e/1", "s"];
 /// After so many requests, the mix moves to new keys. So keys without a version come again, and histories stay short.
-const FOLDER_REQUESTS: u64 = 300;
+const DIRECTORY_REQUESTS: u64 = 300;
 const FOLLOW_UPS_MAX: u64 = 4;
 /// The `Range` of a GET: all but the first byte.
 const RANGE: &str = "bytes=1-";
@@ -113,7 +113,7 @@ pub(super) fn follow_up(
     earlier
         .indexes
         .extend(["keys", "versions", "entries"].iter().flat_map(|name| indexes(&json[name])));
-    earlier.folders += items(&json["prefixes"]).len();
+    earlier.directories += items(&json["prefixes"]).len();
     earlier.text += response.text();
     (dice(100) < 70 || request.has("?proves")).then_some(next)
 }
@@ -180,20 +180,20 @@ impl Drawing<'_> {
         self.memory.serial
     }
 
-    fn folder(&self) -> String {
-        format!("{PREFIX}{}/", self.memory.requests / FOLDER_REQUESTS)
+    fn directory(&self) -> String {
+        format!("{PREFIX}{}/", self.memory.requests / DIRECTORY_REQUESTS)
     }
 
     fn key(&mut self) -> String {
-        self.folder() + self.pick(&KEYS)
+        self.directory() + self.pick(&KEYS)
     }
 
     fn prefix(&mut self) -> Argument {
-        Key(self.folder() + self.pick(&["", "", "d/"]))
+        Key(self.directory() + self.pick(&["", "", "d/"]))
     }
 
     fn group(&mut self) -> u64 {
-        self.memory.requests / FOLDER_REQUESTS * 10 + self.below(10)
+        self.memory.requests / DIRECTORY_REQUESTS * 10 + self.below(10)
     }
 
     /// A recent tree size, and now and then one that the ledger may not have reached.
@@ -313,7 +313,7 @@ impl Drawing<'_> {
     }
 
     fn plain_write(&mut self) {
-        let key = self.folder() + self.pick(&KEYS[..2]);
+        let key = self.directory() + self.pick(&KEYS[..2]);
         let value = self.pick(&["on", "off"]).to_owned();
         let change = if self.percent(25) { Change::Delete } else { self.put(value) };
         self.request.set(".plain", Number(1));
@@ -334,7 +334,7 @@ impl Drawing<'_> {
         let first = self.below(KEYS.len() as u64) as usize;
         let (mut steps, mut operations) = (Vec::new(), Vec::new());
         for at in 0..2 + self.below(2) as usize {
-            let key = self.folder() + KEYS[(first + at) % KEYS.len()];
+            let key = self.directory() + KEYS[(first + at) % KEYS.len()];
             let change = match at {
                 // The new value tells the transaction from all others.
                 0 => self.change(0),
@@ -384,7 +384,7 @@ impl Drawing<'_> {
 
     fn stream(&mut self) {
         self.writing("POST /v1/streams/{key}");
-        let key = self.folder() + self.pick(&KEYS[4..]);
+        let key = self.directory() + self.pick(&KEYS[4..]);
         self.path_key(&key);
         self.word(20, "?whole", &["true"]);
         self.word(30, "Content-Encoding", &["gzip"]);
@@ -520,7 +520,8 @@ impl Drawing<'_> {
             self.word(25, "?count_by", &["@kind"]);
             self.word(25, "?chart", &["true"]);
         }
-        let (name, mut terms) = (self.folder() + self.pick(&["", "", "d/", "s", "a"]), Vec::new());
+        let (name, mut terms) =
+            (self.directory() + self.pick(&["", "", "d/", "s", "a"]), Vec::new());
         if !self.maybe(85, "?prefix", |_| Text(name.clone())) {
             terms.push(format!("@key:{name}{}", if name.ends_with('/') { "*" } else { "" }));
         }
@@ -571,8 +572,8 @@ impl Drawing<'_> {
         match claim {
             "find" => self.search(),
             "list" if is_answer && self.percent(50) => {
-                self.always("?start", |this| Key(this.folder() + this.pick(&KEYS[..3])));
-                self.always("?end", |this| Key(this.folder() + this.pick(&KEYS[3..])));
+                self.always("?start", |this| Key(this.directory() + this.pick(&KEYS[..3])));
+                self.always("?end", |this| Key(this.directory() + this.pick(&KEYS[3..])));
             }
             "list" => self.always("?prefix", Self::prefix),
             _ => self.always("?key", |this| Key(this.key())),

@@ -151,7 +151,7 @@ impl View<'_> {
     /// The part of `all` that a page of `length` items must be. Only the last page has no `next`.
     fn page<'a, T>(&self, all: &'a [T], length: usize) -> Verdict<&'a [T]> {
         let earlier = &self.request.earlier;
-        let rest = all.get(earlier.indexes.len() + earlier.folders..).unwrap_or_default();
+        let rest = all.get(earlier.indexes.len() + earlier.directories..).unwrap_or_default();
         let limit = self.request.number("?limit").unwrap_or(100);
         require!(length as u64 <= limit, "a page has {length} items, allowed are {limit}");
         Ok(if self.response.json["next"].is_null() {
@@ -211,7 +211,7 @@ impl View<'_> {
         }
         require!(found.is_sorted(), "the keys are not in order");
         found.extend(
-            items(&json["prefixes"]).iter().map(|folder| (folder["prefix"].as_str(), None)),
+            items(&json["prefixes"]).iter().map(|directory| (directory["prefix"].as_str(), None)),
         );
         found.sort_unstable();
         same("the page of the list", &found[..], self.page(&all, found.len())?).map(|()| size)

@@ -77,7 +77,7 @@ impl Write {
 pub(super) struct Pages {
     pub(super) tree_size: Option<u64>,
     pub(super) indexes: Vec<u64>,
-    pub(super) folders: usize,
+    pub(super) directories: usize,
     /// The earlier parts of an evidence file.
     pub(super) text: String,
 }

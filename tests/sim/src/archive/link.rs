@@ -175,10 +175,10 @@ impl ObjectStore for Link {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let (link, folder) = (self.clone(), prefix.map(|path| format!("{path}/")));
+        let (link, directory) = (self.clone(), prefix.map(|path| format!("{path}/")));
         let listed = async move {
             link.arrive().await?;
-            let found = link.store.lock().list(&folder.unwrap_or_default());
+            let found = link.store.lock().list(&directory.unwrap_or_default());
             link.travel().await;
             Ok::<_, Error>(stream::iter(found).map(|(name, size, tag)| Ok(meta(&name, size, tag))))
         };

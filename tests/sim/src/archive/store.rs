@@ -201,12 +201,12 @@ impl State {
         self.read_back.entry((by, place.segment)).or_default().insert((place.offset, end));
     }
 
-    /// Names, lengths and ETags of the objects below a folder, in order.
-    pub(super) fn list(&self, folder: &str) -> Vec<(String, u64, Option<String>)> {
+    /// Names, lengths and ETags of the objects below a directory, in order.
+    pub(super) fn list(&self, directory: &str) -> Vec<(String, u64, Option<String>)> {
         let pieces =
             self.pieces.keys().filter_map(|place| Some((place.name(), self.stored(place)?)));
         let all = pieces.chain(self.others.iter().map(|(name, bytes)| (name.clone(), bytes)));
-        let below = all.filter(|(name, _)| name.starts_with(folder));
+        let below = all.filter(|(name, _)| name.starts_with(directory));
         below.map(|(name, bytes)| (name.clone(), bytes.len() as u64, self.e_tag(&name))).collect()
     }
 }

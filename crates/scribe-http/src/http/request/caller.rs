@@ -448,7 +448,7 @@ impl Caller {
     /// # Errors
     /// 401 or 403.
     pub(crate) fn reads_name(&self, name: &str) -> Result<(), ApiError> {
-        // A permission that covers the name as a key is that of a folder above it, or of the same name.
+        // A permission that covers the name as a key is that of a directory above it, or of the same name.
         self.reads(name.as_bytes())
     }
 

@@ -219,7 +219,7 @@ pub(crate) async fn list(
     let start = query.key_part("start", encoding)?.unwrap_or_default();
     let end = query.key_part("end", encoding)?;
     let delimiter = query.key_part("delimiter", encoding)?.filter(|text| !text.is_empty());
-    let folders = delimiter.map(|delimiter| Folders { below: prefix.len(), delimiter });
+    let directories = delimiter.map(|delimiter| Directories { below: prefix.len(), delimiter });
     let details = query.flag("details")?;
     let limit = query.limit()?;
     let cursor = query.text("cursor")?.map(KeysCursor::parse).transpose()?;
@@ -241,8 +241,9 @@ pub(crate) async fn list(
     let size = read_size(&app, at, query.consistency()?, request.headers()).await?;
     let mut page = caught_up!(app, {
         let node = app.node.clone();
-        let (prefix, range, folders) = (prefix.clone(), range.clone(), folders.clone());
-        let scan = move || scan_page(&node, &prefix, range, size, limit, folders.as_ref(), details);
+        let (prefix, range, directories) = (prefix.clone(), range.clone(), directories.clone());
+        let scan =
+            move || scan_page(&node, &prefix, range, size, limit, directories.as_ref(), details);
         // Details take a read of each entry with its value.
         match details {
             true => app.read_page(scan).await,
@@ -267,16 +268,16 @@ struct KeyRange {
     end: Option<Bytes>,
 }
 
-/// Keys with the delimiter behind the listing's prefix are shown as one folder.
+/// Keys with the delimiter behind the listing's prefix are shown as one directory.
 #[derive(Clone)]
-struct Folders {
+struct Directories {
     /// Length of the listing's prefix.
     below: usize,
     delimiter: Bytes,
 }
 
-impl Folders {
-    /// The folder of a key, up to and with the delimiter.
+impl Directories {
+    /// The directory of a key, up to and with the delimiter.
     fn of(&self, key: &Bytes) -> Option<Bytes> {
         let rest = key.get(self.below..)?;
         let at = rest.windows(self.delimiter.len()).position(|part| part == self.delimiter)?;
@@ -290,7 +291,7 @@ fn scan_page(
     range: KeyRange,
     size: TreeSize,
     limit: usize,
-    folders: Option<&Folders>,
+    directories: Option<&Directories>,
     details: bool,
 ) -> Result<KeyList, ApiError> {
     let KeyRange { mut start, end } = range;
@@ -301,12 +302,12 @@ fn scan_page(
         if end.as_ref().is_some_and(|end| start >= *end) {
             break None;
         }
-        // A folder ends the look at the keys that were found, so few are asked for.
-        let most = if folders.is_some() { 64 } else { limits::PAGE_LIMIT_MAX };
+        // A directory ends the look at the keys that were found, so few are asked for.
+        let most = if directories.is_some() { 64 } else { limits::PAGE_LIMIT_MAX };
         let wanted = (limit - keys.len() - prefixes.len()).clamp(64, most);
         let (found, rest) = node.scan_steps(&start, end.as_deref(), size, wanted, SCAN_KEYS_MAX)?;
         let is_short = found.len() < wanted;
-        if details && folders.is_none() {
+        if details && directories.is_none() {
             let puts = found.iter().filter(|(_, version)| version.kind == LeafKind::Put);
             let shown = puts.map(|(_, version)| version.index).take(limit - keys.len());
             node.rooms().reading.read_ahead(shown)?;
@@ -321,10 +322,10 @@ fn scan_page(
                 start = after(&key);
                 continue;
             }
-            if let Some(folder) = folders.and_then(|folders| folders.of(&key)) {
-                let (prefix, prefix_base64) = to_members(&folder);
+            if let Some(directory) = directories.and_then(|directories| directories.of(&key)) {
+                let (prefix, prefix_base64) = to_members(&directory);
                 prefixes.push(KeyPrefix { prefix, prefix_base64 });
-                match successor(&folder) {
+                match successor(&directory) {
                     Some(behind) => start = behind,
                     None => break 'scan None,
                 }

@@ -47,7 +47,7 @@ async fn has_last_piece(Follow(follow, last): &mut Follow) -> Result<bool, Bucke
     let Some(segment) = end.segment.checked_sub(u32::from(end.offset == 0)) else {
         return Ok(true);
     };
-    let pieces = bucket.places(&Place::folder(segment), None).await?;
+    let pieces = bucket.places(&Place::directory(segment), None).await?;
     let Some(place) = pieces.into_iter().rfind(|place| *place < end) else {
         return Ok(false);
     };
@@ -152,7 +152,7 @@ impl Archiving {
             let pieces = follow
                 .0
                 .bucket
-                .pieces(&Place::folder(end.segment))
+                .pieces(&Place::directory(end.segment))
                 .await
                 .map_err(|error| error.message)?;
             let around = pieces

@@ -113,7 +113,7 @@ pub(super) async fn expect_same_job(
         return Err(other(format!("its first {} entries end after --at", last.footer.end_size)));
     }
     // The footer has the root hash over all entries so far.
-    let pieces = bucket.pieces(&Place::folder(last.number)).await?;
+    let pieces = bucket.pieces(&Place::directory(last.number)).await?;
     let footer = match pieces.iter().max_by_key(|(place, length)| place.offset + length) {
         Some((place, _)) => {
             bucket.read(&place.name()).await?.and_then(|bytes| find_footer(&bytes, place.offset))

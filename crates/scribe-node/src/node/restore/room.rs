@@ -169,7 +169,7 @@ async fn read_again(
     segment: &SealedSegment,
     sealed: &[SealedSegment],
 ) -> Result<Vec<(Place, Bytes)>, FetchError> {
-    let (name, mut pieces, mut file) = (Place::folder(segment.number), Vec::new(), Vec::new());
+    let (name, mut pieces, mut file) = (Place::directory(segment.number), Vec::new(), Vec::new());
     let mut listed = SegmentPieces::list(bucket, segment.number).await?;
     while let Some(place) = listed.next_place() {
         let bytes = listed.read(place).await?.ok_or_else(|| FetchError::missing(place))?.bytes;

@@ -221,9 +221,10 @@ impl Question {
     }
 
     fn covers(&self, index: u64) -> bool {
-        let is_folder = self.prefix.is_empty() || self.prefix.ends_with('/');
+        let is_directory = self.prefix.is_empty() || self.prefix.ends_with('/');
         index > 0
-            && (key_of(index) == self.prefix || is_folder && key_of(index).starts_with(self.prefix))
+            && (key_of(index) == self.prefix
+                || is_directory && key_of(index).starts_with(self.prefix))
     }
 
     /// The true note about these leaves.

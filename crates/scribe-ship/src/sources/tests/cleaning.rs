@@ -87,36 +87,36 @@ impl CleaningCase {
     }
 
     /// Returns whether the file is held back.
-    fn run(&self, mut folder: SeededDirectory) -> Result<bool, String> {
+    fn run(&self, mut directory: SeededDirectory) -> Result<bool, String> {
         let ledger = MemoryLedger::default();
-        let [log, other] = ["audit.log", "audit.log.tmp"].map(|name| folder.path().join(name));
-        folder.append(&log, self.text(false).concat().as_bytes());
-        let mut running = sender(&ledger, folder.path());
+        let [log, other] = ["audit.log", "audit.log.tmp"].map(|name| directory.path().join(name));
+        directory.append(&log, self.text(false).concat().as_bytes());
+        let mut running = sender(&ledger, directory.path());
         running.catch_up().unwrap();
         ledger.erase(|event| event.contains("Erased"));
         if self.has_restart {
-            running = sender(&ledger, folder.path());
+            running = sender(&ledger, directory.path());
         }
         let mut cleaned = self.text(true);
         cleaned.push(lines(0..self.new_lines));
         let (head, rest) = cleaned.split_at(cleaned.len() / 2);
         for part in [head, rest] {
-            folder.append(&other, part.concat().as_bytes());
+            directory.append(&other, part.concat().as_bytes());
             if self.place == Place::Temporary {
                 running.catch_up().unwrap();
             }
         }
         match self.place {
             Place::SameInode => {
-                folder.truncate(&log);
-                folder.append(&log, cleaned.concat().as_bytes());
-                folder.remove(&other);
+                directory.truncate(&log);
+                directory.append(&log, cleaned.concat().as_bytes());
+                directory.remove(&other);
             }
             Place::SameName | Place::Temporary => {
-                folder.remove(&log);
+                directory.remove(&log);
                 fs::rename(&other, &log).unwrap();
             }
-            Place::OtherName => folder.remove(&log),
+            Place::OtherName => directory.remove(&log),
         }
         running.catch_up().unwrap();
         let (events, is_held) = (ledger.events(), running.held_files() > 0);
@@ -145,9 +145,9 @@ fn cleaned_log_doubles_nothing_and_loses_no_new_line() {
         if cleaning.has_unknown_start() {
             continue;
         }
-        let folder = SeededDirectory::new(seed);
-        let file_system = folder.file_system;
-        let outcome = cleaning.run(folder);
+        let directory = SeededDirectory::new(seed);
+        let file_system = directory.file_system;
+        let outcome = cleaning.run(directory);
         held += u32::from(outcome == Ok(true));
         let is_plain = cleaning.mask.is_none() && !cleaning.has_mentions_cleaned;
         let fault =

@@ -153,8 +153,8 @@ impl Story {
 
     /// Plays the steps, and returns how many rows were stored. The source has a row key from the run `key_from` on.
     fn play(&self, seed: u64, key_from: usize) -> usize {
-        let mut folder = SeededDirectory::new(seed);
-        let mut command = Command::new(folder.path(), csv(&[]));
+        let mut directory = SeededDirectory::new(seed);
+        let mut command = Command::new(directory.path(), csv(&[]));
         if !self.is_csv {
             command.format.csv = None;
             command.format.layout.events_in = Some(".".to_owned());
@@ -166,10 +166,10 @@ impl Story {
             }
             let has_key = !command.format.row_key.is_empty();
             match step {
-                Step::Truncate { file } => folder.truncate(&folder.path().join(file)),
-                Step::Remove { file } => folder.remove(&folder.path().join(file)),
+                Step::Truncate { file } => directory.truncate(&directory.path().join(file)),
+                Step::Remove { file } => directory.remove(&directory.path().join(file)),
                 Step::Append { file, text } => {
-                    drop(folder.append(&folder.path().join(file), text.as_bytes()))
+                    drop(directory.append(&directory.path().join(file), text.as_bytes()))
                 }
                 Step::Erase { user } => {
                     command.ledger.erase(|row| row.contains(&format!("\"{user}\"")));
@@ -306,10 +306,10 @@ fn source_that_gets_a_key_repeats_only_erased_rows_that_it_calls_unknown() {
 #[test]
 #[ignore = "`tests/releases/exports` runs it"]
 fn save_steps() {
-    let folder = std::env::var("SOURCE_STEPS").unwrap();
+    let directory = std::env::var("SOURCE_STEPS").unwrap();
     for (seed, story) in stories() {
         assert!(story.steps.iter().any(|step| matches!(step, Step::Run { .. })));
-        std::fs::write(format!("{folder}/{seed}.json"), serde_json::to_vec(&story).unwrap())
+        std::fs::write(format!("{directory}/{seed}.json"), serde_json::to_vec(&story).unwrap())
             .unwrap();
     }
 }

@@ -31,16 +31,16 @@ fn header() -> Header {
     Header { splitting: "--lines".to_owned(), ..Header::new("web1", b"audit/app").unwrap() }
 }
 
-fn source<'a>(ledger: &'a MemoryLedger, folder: &Path) -> Source<'a> {
-    let files = vec![folder.join("audit.log*")];
+fn source<'a>(ledger: &'a MemoryLedger, directory: &Path) -> Source<'a> {
+    let files = vec![directory.join("audit.log*")];
     let mut source =
         Source::new(ledger, header(), InputFormat::default(), files, Status::new(|_| ())).unwrap();
     source.is_following = true;
     source
 }
 
-fn sender<'a>(ledger: &'a MemoryLedger, folder: &Path) -> Sender<'a> {
-    Sender::start(source(ledger, folder), false, None).unwrap()
+fn sender<'a>(ledger: &'a MemoryLedger, directory: &Path) -> Sender<'a> {
+    Sender::start(source(ledger, directory), false, None).unwrap()
 }
 
 /// The seeds that `SOURCE_SEED` and `SOURCE_SEEDS` ask for.
@@ -112,8 +112,8 @@ fn position_has_the_bytes_of_its_format() {
 
 #[test]
 fn file_that_is_cut_and_refilled_between_two_reads_joins_no_lines() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    let log = folder.path().join("audit.log");
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = directory.path().join("audit.log");
     append(&log, &lines(0..20_000));
     let (refilled, mut is_first) = (log.clone(), true);
     ledger.before_each_request(move |is_commit| {
@@ -123,24 +123,24 @@ fn file_that_is_cut_and_refilled_between_two_reads_joins_no_lines() {
         }
         Ok(())
     });
-    sender(&ledger, folder.path()).catch_up().unwrap();
+    sender(&ledger, directory.path()).catch_up().unwrap();
     assert!(ledger.events().concat() == lines(0..50_000).replace('\n', ""));
     assert_eq!(ledger.gaps().len(), 1);
 }
 
 #[test]
 fn idle_follower_writes_nothing_and_a_rotation_costs_it_no_receipts() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    let log = folder.path().join("audit.log");
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = directory.path().join("audit.log");
     append(&log, &(lines(0..2_500) + "half a li"));
-    let mut sender = sender(&ledger, folder.path());
+    let mut sender = sender(&ledger, directory.path());
     sender.catch_up().unwrap();
     let size = ledger.size();
     // One pass for each second of an hour.
     (0..3_600).for_each(|_| sender.catch_up().unwrap());
     assert_eq!((ledger.size(), ledger.events().len()), (size, 2_500));
     append(&log, "ne\n");
-    fs::copy(&log, folder.path().join("audit.log.1")).unwrap();
+    fs::copy(&log, directory.path().join("audit.log.1")).unwrap();
     fs::remove_file(&log).unwrap();
     sender.catch_up().unwrap();
     assert_eq!(ledger.events().last().unwrap(), "half a line");
@@ -149,17 +149,17 @@ fn idle_follower_writes_nothing_and_a_rotation_costs_it_no_receipts() {
 
 #[test]
 fn restart_compares_the_end_of_a_grown_log_and_all_of_another_inode() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    let log = folder.path().join("audit.log");
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = directory.path().join("audit.log");
     let run = || {
-        sender(&ledger, folder.path()).catch_up().unwrap();
+        sender(&ledger, directory.path()).catch_up().unwrap();
         ledger.receipts.take()
     };
     append(&log, &lines(0..10_000));
     assert_eq!([run(), run()], [0, 0]);
     append(&log, &lines(10_000..10_001));
     assert_eq!(run(), 1_001);
-    fs::copy(&log, folder.path().join("audit.log.1")).unwrap();
+    fs::copy(&log, directory.path().join("audit.log.1")).unwrap();
     fs::remove_file(&log).unwrap();
     assert_eq!([run(), run()], [10_001, 0]);
     assert_eq!((ledger.events().len(), ledger.gaps().len()), (10_001, 0));
@@ -171,18 +171,18 @@ fn sender_that_dies_at_any_commit_stores_no_common_event_twice() {
     let common = String::from_iter((0..500).map(|half| lines(2 * half..2 * half + 1)));
     let later = lines(5_000..5_003) + &common + "late\n" + &lines(1_000..1_200) + "last\n";
     for commits in 0.. {
-        let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-        append(&folder.path().join("audit.log-1"), &lines(0..1_200));
-        sender(&ledger, folder.path()).catch_up().unwrap();
-        append(&folder.path().join("audit.log-2"), &later);
+        let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+        append(&directory.path().join("audit.log-1"), &lines(0..1_200));
+        sender(&ledger, directory.path()).catch_up().unwrap();
+        append(&directory.path().join("audit.log-2"), &later);
         let mut left = commits;
         ledger.before_each_request(move |is_commit| {
             left -= i32::from(is_commit);
             if left < 0 { Err(Error::Stopped) } else { Ok(()) }
         });
-        let has_ended = sender(&ledger, folder.path()).catch_up().is_ok();
+        let has_ended = sender(&ledger, directory.path()).catch_up().is_ok();
         ledger.before_each_request(|_| Ok(()));
-        sender(&ledger, folder.path()).catch_up().unwrap();
+        sender(&ledger, directory.path()).catch_up().unwrap();
         assert_eq!(ledger.events()[1_200..].join("\n"), lines(5_000..5_003) + "late\nlast");
         if has_ended {
             assert!(commits > 8);
@@ -193,9 +193,9 @@ fn sender_that_dies_at_any_commit_stores_no_common_event_twice() {
 
 #[test]
 fn second_sender_ends_at_its_second_conflict_and_doubles_nothing() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    let log = folder.path().join("audit.log");
-    let [mut one, mut other] = [(); 2].map(|()| sender(&ledger, folder.path()));
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = directory.path().join("audit.log");
+    let [mut one, mut other] = [(); 2].map(|()| sender(&ledger, directory.path()));
     append(&log, &lines(0..5));
     one.catch_up().unwrap();
     // That may have been the last request of a process that has died.
@@ -208,41 +208,44 @@ fn second_sender_ends_at_its_second_conflict_and_doubles_nothing() {
 
 #[test]
 fn run_that_goes_on_among_common_events_brings_no_erased_line_back() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    append(&folder.path().join("audit.log-1"), &lines(0..1_200));
-    sender(&ledger, folder.path()).catch_up().unwrap();
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    append(&directory.path().join("audit.log-1"), &lines(0..1_200));
+    sender(&ledger, directory.path()).catch_up().unwrap();
     let end = ledger.size() as u64 - 1;
     append(
-        &folder.path().join("audit.log-2"),
+        &directory.path().join("audit.log-2"),
         &(lines(5_000..5_003) + &lines(0..1_200) + "last\n"),
     );
     *ledger.after_commit.borrow_mut() = Some(Error::Stopped);
-    sender(&ledger, folder.path()).catch_up().unwrap_err();
+    sender(&ledger, directory.path()).catch_up().unwrap_err();
     assert_eq!(ledger.events().len(), 1_203);
     ledger.erased.borrow_mut().extend(end - 10..end);
-    sender(&ledger, folder.path()).catch_up().unwrap();
+    sender(&ledger, directory.path()).catch_up().unwrap();
     assert_eq!(ledger.events().len(), 1_203);
 }
 
 #[test]
 fn check_of_a_changed_line_fetches_each_receipt_once() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    let log = folder.path().join("audit.log");
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = directory.path().join("audit.log");
     append(&log, &lines(0..5_000));
-    sender(&ledger, folder.path()).catch_up().unwrap();
+    sender(&ledger, directory.path()).catch_up().unwrap();
     fs::write(&log, lines(0..5_000).replace("line 003000", "LINE 003000")).unwrap();
     File::open(&log).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-    let report = source(&ledger, folder.path()).check().unwrap();
+    let report = source(&ledger, directory.path()).check().unwrap();
     assert_eq!((report.once, report.differing, report.missing), (4_999, 1, 0));
     assert!(ledger.receipts.get() < 5_100, "{}", ledger.receipts.get());
 }
 
 #[test]
 fn load_of_many_files_fetches_no_receipt() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
     for day in 0..12 {
-        append(&folder.path().join(format!("audit.log-{day}")), &lines(200 * day..200 * day + 200));
+        append(
+            &directory.path().join(format!("audit.log-{day}")),
+            &lines(200 * day..200 * day + 200),
+        );
     }
-    sender(&ledger, folder.path()).catch_up().unwrap();
+    sender(&ledger, directory.path()).catch_up().unwrap();
     assert_eq!((ledger.events().len(), ledger.receipts.get()), (2_400, 0));
 }

@@ -42,12 +42,12 @@ pub(super) fn csv(row_key: &[&str]) -> InputFormat {
 }
 
 impl Command {
-    pub(super) fn new(folder: &Path, format: InputFormat) -> Command {
+    pub(super) fn new(directory: &Path, format: InputFormat) -> Command {
         Command {
             ledger: MemoryLedger::default(),
             format,
             name: header().name,
-            files: vec![folder.to_owned()],
+            files: vec![directory.to_owned()],
             said: Arc::default(),
         }
     }

@@ -20,10 +20,10 @@ fn repeat_has_the_hash_of_its_format() {
 
 #[test]
 fn equal_rows_count_as_often_as_any_one_file_has_them() {
-    let (mut folder, command) = start(csv(&["id"]));
+    let (mut directory, command) = start(csv(&["id"]));
     for (name, ids, sent) in [("a", &[1, 1, 2][..], 3), ("b", &[2, 1, 2], 1), ("c", &[1, 1, 1], 1)]
     {
-        write(&mut folder, name, table(ids.iter().copied()));
+        write(&mut directory, name, table(ids.iter().copied()));
         assert_eq!(command.run().sent_and_held(), (sent, 0));
     }
     assert_eq!((command.check().once, command.check().findings.len()), (5, 0));
@@ -48,14 +48,14 @@ fn only_the_order_and_the_spacing_of_fields_do_not_matter() {
 
 #[test]
 fn only_a_row_whose_bytes_differ_needs_the_permission_to_read() {
-    let (mut folder, command) = start(csv(&["id"]));
+    let (mut directory, command) = start(csv(&["id"]));
     command.ledger.hides_events.set(true);
     for (name, text, sent_and_held) in [
         ("a", "id,state\n1,open\n", (1, 0)),
         ("b", "id,state\n1,open\n1,open\n2,open\n", (2, 0)),
         ("c", "state,id\nopen,1\napproved,2\nopen,3\n", (0, 1)),
     ] {
-        write(&mut folder, name, text);
+        write(&mut directory, name, text);
         assert_eq!(command.run().sent_and_held(), sent_and_held, "{name}");
     }
     assert!(command.said().contains("add --read audit/app"), "{}", command.said());
@@ -66,8 +66,8 @@ fn only_a_row_whose_bytes_differ_needs_the_permission_to_read() {
 
 #[test]
 fn file_whose_rows_an_earlier_release_has_skipped_unseen_is_read_once_more() {
-    let (mut folder, command) = start(csv(&["id"]));
-    write(&mut folder, "a", table(0..3));
+    let (mut directory, command) = start(csv(&["id"]));
+    write(&mut directory, "a", table(0..3));
     command.run();
     command.ledger.rewrite_records(r#""compared":true,"#, "");
     command.ledger.receipts.take();
@@ -80,11 +80,11 @@ fn file_whose_rows_an_earlier_release_has_skipped_unseen_is_read_once_more() {
 
 #[test]
 fn follower_of_a_growing_file_compares_no_row_again() {
-    let (mut folder, command) = start(csv(&["id"]));
-    write(&mut folder, "a", table(0..100));
+    let (mut directory, command) = start(csv(&["id"]));
+    write(&mut directory, "a", table(0..100));
     let mut sender = Sender::start(command.source(), false, None).unwrap();
     sender.catch_up().unwrap();
-    folder.append(&folder.path().join("a"), b"100,ann\n7,u-0\n");
+    directory.append(&directory.path().join("a"), b"100,ann\n7,u-0\n");
     sender.catch_up().unwrap();
     assert_eq!((command.ledger.events().len(), command.ledger.receipts.get()), (102, 1));
 }
@@ -92,15 +92,15 @@ fn follower_of_a_growing_file_compares_no_row_again() {
 #[test]
 fn pending_repeat_is_sent_by_a_later_run_or_as_a_gap() {
     for is_removed in [false, true] {
-        let (mut folder, mut command) = start(csv(&["id"]));
-        let [first, second] = ["a", "b"].map(|name| folder.path().join(name));
-        let file = folder.append(&first, b"id,user\n1,ann\n1,ann");
+        let (mut directory, mut command) = start(csv(&["id"]));
+        let [first, second] = ["a", "b"].map(|name| directory.path().join(name));
+        let file = directory.append(&first, b"id,user\n1,ann\n1,ann");
         command.run();
         file.set_modified(UNIX_EPOCH).unwrap();
         if is_removed {
-            folder.remove(&first);
+            directory.remove(&first);
         }
-        write(&mut folder, "b", table([2]));
+        write(&mut directory, "b", table([2]));
         command.files = vec![second];
         let outcome = command.try_run(false).unwrap();
         assert_eq!(
@@ -112,22 +112,22 @@ fn pending_repeat_is_sent_by_a_later_run_or_as_a_gap() {
 
 #[test]
 fn stored_row_keeps_its_number_and_an_erased_one_has_no_repeat() {
-    let (mut folder, command) = start(csv(&["id"]));
-    write(&mut folder, "a", "id,user\n1,bob\n2,cy\n");
+    let (mut directory, command) = start(csv(&["id"]));
+    write(&mut directory, "a", "id,user\n1,bob\n2,cy\n");
     command.run();
     command.ledger.erase(|row| row.contains("cy"));
-    write(&mut folder, "b", "id,user\n1,ann\n1,bob\n2,dan\n2,cy\n");
+    write(&mut directory, "b", "id,user\n1,ann\n1,bob\n2,dan\n2,cy\n");
     let outcome = command.run();
     assert_eq!((outcome.counts.known_rows, outcome.counts.erased_rows), (1, 2));
     assert_eq!(command.ledger.events()[2..], [r#"{"id":"1","user":"ann"}"#]);
-    write(&mut folder, "c", "id,user\n1,ann\n");
+    write(&mut directory, "c", "id,user\n1,ann\n");
     assert_eq!(command.run().counts.events, 0);
 }
 
 #[test]
 fn repeats_that_were_sent_without_a_key_are_not_sent_again() {
-    let (mut folder, mut command) = start(csv(&[]));
-    write(&mut folder, "a", table([1, 1, 2]));
+    let (mut directory, mut command) = start(csv(&[]));
+    write(&mut directory, "a", table([1, 1, 2]));
     command.run();
     command.format = csv(&["id"]);
     assert_eq!(command.run().counts.events, 0);
@@ -143,11 +143,11 @@ fn respelled_key_holds_its_file_back() {
         ("101,ann", "1.23457E+11,bob\n1.23457E+11,cy", (0, 1), "has rounded, 1.23457E+11 in row 1"),
         ("101,ann", "1010,ann", (1, 0), ""),
     ] {
-        let (mut folder, command) = start(csv(&["id"]));
-        write(&mut folder, "a", format!("id,user\n{first}\n"));
+        let (mut directory, command) = start(csv(&["id"]));
+        write(&mut directory, "a", format!("id,user\n{first}\n"));
         command.run();
         command.ledger.erase(|row| row.contains("gone"));
-        write(&mut folder, "b", format!("id,user\n{second}\n"));
+        write(&mut directory, "b", format!("id,user\n{second}\n"));
         let outcome = command.run();
         assert_eq!(outcome.sent_and_held(), sent_and_held, "{second}");
         assert!(
@@ -155,8 +155,8 @@ fn respelled_key_holds_its_file_back() {
             "{outcome:?}"
         );
     }
-    let (mut folder, command) = start(csv(&["id", "user"]));
-    write(&mut folder, "a", "id,user\n1.23457E+11,bob\n");
+    let (mut directory, command) = start(csv(&["id", "user"]));
+    write(&mut directory, "a", "id,user\n1.23457E+11,bob\n");
     let outcome = command.run();
     assert!(outcome.counts.events == 0 && outcome.said.contains("has rounded"), "{outcome:?}");
 }
@@ -168,12 +168,12 @@ fn new_source_is_rejected_only_for_rows_that_another_has_stored() {
         (table([6]), true),
         (table(7..15).replace("u-", "v-"), false),
     ] {
-        let (mut folder, mut command) = start(csv(&["id"]));
-        write(&mut folder, "a", table(0..10));
+        let (mut directory, mut command) = start(csv(&["id"]));
+        write(&mut directory, "a", table(0..10));
         command.run();
         command.ledger.erase(|row| row.contains("u-6"));
-        write(&mut folder, "b", second);
-        (command.name, command.files) = ("Web1".to_owned(), vec![folder.path().join("b")]);
+        write(&mut directory, "b", second);
+        (command.name, command.files) = ("Web1".to_owned(), vec![directory.path().join("b")]);
         match command.try_run(false) {
             Err(Error::Refused { rule, .. }) => {
                 assert!(is_rejected && rule.contains("web1 has sent rows"))
@@ -195,13 +195,14 @@ fn pending_line_is_sent_by_a_run_that_names_another_file() {
         (InputFormat::default(), "bob".to_owned()),
     ] {
         for has_grown in [false, true] {
-            let (mut folder, mut command) = start(format.clone());
-            let [january, february] = ["january", "february"].map(|name| folder.path().join(name));
-            folder.append(&january, text.as_bytes());
+            let (mut directory, mut command) = start(format.clone());
+            let [january, february] =
+                ["january", "february"].map(|name| directory.path().join(name));
+            directory.append(&january, text.as_bytes());
             assert_eq!(command.run().counts.unfinished_lines, 1);
-            let file = folder.append(&january, if has_grown { b"by" } else { b"" });
+            let file = directory.append(&january, if has_grown { b"by" } else { b"" });
             file.set_modified(UNIX_EPOCH).unwrap();
-            write(&mut folder, "february", format!("{header}3,cy\n"));
+            write(&mut directory, "february", format!("{header}3,cy\n"));
             command.files = vec![february];
             let foreseen = command.source().preview(false).unwrap().files.len();
             let outcome = command.try_run(false).unwrap();

@@ -15,15 +15,15 @@ pub(super) fn table(ids: impl IntoIterator<Item = usize>) -> String {
 }
 
 pub(super) fn start(format: InputFormat) -> (SeededDirectory, Command) {
-    let folder = SeededDirectory::new(1);
-    let command = Command::new(folder.path(), format);
-    (folder, command)
+    let directory = SeededDirectory::new(1);
+    let command = Command::new(directory.path(), format);
+    (directory, command)
 }
 
-pub(super) fn write(folder: &mut SeededDirectory, name: &str, text: impl AsRef<[u8]>) {
-    let path = folder.path().join(name);
-    folder.truncate(&path);
-    folder.append(&path, text.as_ref());
+pub(super) fn write(directory: &mut SeededDirectory, name: &str, text: impl AsRef<[u8]>) {
+    let path = directory.path().join(name);
+    directory.truncate(&path);
+    directory.append(&path, text.as_ref());
 }
 
 #[track_caller]
@@ -37,8 +37,8 @@ fn refusal(command: &Command) -> String {
 #[test]
 fn keys_have_the_bytes_of_their_format() {
     let page = include_str!("../../../../../docs/format-sources.md");
-    let (mut folder, command) = start(csv(&["id"]));
-    write(&mut folder, "a", table([1, 2]));
+    let (mut directory, command) = start(csv(&["id"]));
+    write(&mut directory, "a", table([1, 2]));
     command.run();
     let record = String::from_utf8(command.ledger.values("sources/web1/keys").remove(0)).unwrap();
     assert!(page.lines().any(|line| line == record.replace("--lines", "--csv")), "{record}");
@@ -63,18 +63,18 @@ fn key_is_the_text_of_its_fields() {
 
 #[test]
 fn key_is_the_same_in_each_form_of_a_table() {
-    let (mut folder, mut command) = start(csv(&["id"]));
-    write(&mut folder, "a", "id,user\nZoë,ann\n\"x\ny\",bob\n");
+    let (mut directory, mut command) = start(csv(&["id"]));
+    write(&mut directory, "a", "id,user\nZoë,ann\n\"x\ny\",bob\n");
     assert_eq!(command.run().sent_and_held(), (2, 0));
-    write(&mut folder, "b", "user;id\r\nbob;\"x\r\ny\"\r\nann;Zoë\r\n");
+    write(&mut directory, "b", "user;id\r\nbob;\"x\r\ny\"\r\nann;Zoë\r\n");
     let utf16 = "\u{feff}id\tuser\rZoë\tann\r".encode_utf16().flat_map(u16::to_le_bytes);
-    write(&mut folder, "c", Vec::from_iter(utf16));
+    write(&mut directory, "c", Vec::from_iter(utf16));
     assert_eq!(command.run().sent_and_held(), (0, 0));
     assert_eq!((command.check().once, command.check().missing), (2, 0));
     for name in ["a", "b", "c"] {
-        folder.remove(&folder.path().join(name));
+        directory.remove(&directory.path().join(name));
     }
-    write(&mut folder, "d", b"id,user\nZo\xeb,ann\n3,cy\n3,cy\n");
+    write(&mut directory, "d", b"id,user\nZo\xeb,ann\n3,cy\n3,cy\n");
     command.format.encoding = Some("windows-1252".parse().unwrap());
     assert_eq!(command.run().sent_and_held(), (2, 0));
 }
@@ -84,11 +84,11 @@ fn file_with_a_missing_key_is_held_back_whole() {
     for (last_row, words) in
         [(",ann\n", "row 1501 has no value for --row-key id"), ("9,a,b\n", "as many fields")]
     {
-        let (mut folder, command) = start(csv(&["id"]));
-        write(&mut folder, "a", table([9_000]));
+        let (mut directory, command) = start(csv(&["id"]));
+        write(&mut directory, "a", table([9_000]));
         command.run();
         let size = command.ledger.size();
-        write(&mut folder, "b", table(0..1_500) + last_row);
+        write(&mut directory, "b", table(0..1_500) + last_row);
         let outcome = command.run();
         assert!(outcome.said.contains(words), "{outcome:?}");
         assert_eq!((outcome.sent_and_held(), command.ledger.size()), ((0, 1), size));
@@ -97,12 +97,12 @@ fn file_with_a_missing_key_is_held_back_whole() {
 
 #[test]
 fn source_keeps_its_key_and_stops_at_its_limit() {
-    let (mut folder, mut command) = start(csv(&["id"]));
-    write(&mut folder, "a", table(0..KEYS_MAX));
+    let (mut directory, mut command) = start(csv(&["id"]));
+    write(&mut directory, "a", table(0..KEYS_MAX));
     assert_eq!(command.try_run(false).unwrap().counts.events, KEYS_MAX as u64);
-    write(&mut folder, "a", table(0..=KEYS_MAX));
+    write(&mut directory, "a", table(0..=KEYS_MAX));
     assert!(command.try_run(false).unwrap().said.contains("it has too many rows"));
-    write(&mut folder, "a", table([KEYS_MAX]));
+    write(&mut directory, "a", table([KEYS_MAX]));
     assert!(refusal(&command).contains("the source is full"));
     for other in [&[][..], &["id", "user"]] {
         command.format = csv(other);
@@ -112,17 +112,17 @@ fn source_keeps_its_key_and_stops_at_its_limit() {
 
 #[test]
 fn last_row_without_a_line_end_waits_and_its_loss_is_a_gap() {
-    let (mut folder, command) = start(csv(&["id"]));
-    write(&mut folder, "a", table(0..3) + "3,u");
+    let (mut directory, command) = start(csv(&["id"]));
+    write(&mut directory, "a", table(0..3) + "3,u");
     assert_eq!(command.run().counts.unfinished_lines, 1);
-    let file = folder.append(&folder.path().join("a"), b"-3\n4,u-4");
+    let file = directory.append(&directory.path().join("a"), b"-3\n4,u-4");
     assert_eq!(command.run().sent_and_held(), (1, 0));
     assert_eq!(command.ledger.events()[3], r#"{"id":"3","user":"u-3"}"#);
     file.set_modified(std::time::UNIX_EPOCH).unwrap();
     assert_eq!(command.run().sent_and_held(), (1, 0));
-    write(&mut folder, "a", table(5..7) + "7,u");
+    write(&mut directory, "a", table(5..7) + "7,u");
     assert_eq!(command.run().counts.gaps, 0);
-    write(&mut folder, "a", table(100..200));
+    write(&mut directory, "a", table(100..200));
     assert_eq!(command.run().counts.gaps, 1);
 }
 
@@ -134,13 +134,13 @@ fn unterminated_row_is_tied_to_a_later_row_that_continues_it() {
         ("3,u\n", false, 0, false),
         ("3,v-3\n", false, 1, false),
     ] {
-        let (mut folder, command) = start(csv(&["id"]));
-        let file = folder.append(&folder.path().join("a"), (table(0..3) + "3,u").as_bytes());
+        let (mut directory, command) = start(csv(&["id"]));
+        let file = directory.append(&directory.path().join("a"), (table(0..3) + "3,u").as_bytes());
         file.set_modified(std::time::UNIX_EPOCH).unwrap();
         assert_eq!(command.run().sent_and_held(), (4, 0));
         command.ledger.erase(|row| is_erased && row.contains("\"3\""));
-        write(&mut folder, "b", table(1..3) + later);
-        write(&mut folder, "c", table(2..3) + later);
+        write(&mut directory, "b", table(1..3) + later);
+        write(&mut directory, "c", table(2..3) + later);
         assert_eq!(command.try_run(false).unwrap().sent_and_held(), (sent, 0), "{later}");
         let tied = Vec::from_iter(command.ledger.gaps().iter().map(|gap| gap.shorter_index));
         assert_eq!(tied, Vec::from_iter(is_tied.then_some(Some(4))), "{later}");
@@ -149,11 +149,11 @@ fn unterminated_row_is_tied_to_a_later_row_that_continues_it() {
 
 #[test]
 fn cut_form_of_a_stored_row_is_held_back() {
-    let (mut folder, command) = start(csv(&["id"]));
-    write(&mut folder, "a", table(0..4));
+    let (mut directory, command) = start(csv(&["id"]));
+    write(&mut directory, "a", table(0..4));
     command.run();
     for (text, sent_and_held) in [(table(4..6) + "3,u", (0, 1)), ("-3".to_owned(), (2, 0))] {
-        let file = folder.append(&folder.path().join("b"), text.as_bytes());
+        let file = directory.append(&directory.path().join("b"), text.as_bytes());
         file.set_modified(std::time::UNIX_EPOCH).unwrap();
         assert_eq!(command.run().sent_and_held(), sent_and_held);
     }
@@ -167,24 +167,24 @@ fn waiting_row_is_a_gap_only_if_its_key_does_not_arrive() {
         ("a", table(4..7) + "7,u", 1),
         ("b", table(4..7), 1),
     ] {
-        let (mut folder, command) = start(csv(&["id"]));
-        write(&mut folder, "a", table(0..3) + "3,u");
+        let (mut directory, command) = start(csv(&["id"]));
+        write(&mut directory, "a", table(0..3) + "3,u");
         assert_eq!(command.run().counts.unfinished_lines, 1);
         if name == "b" {
-            folder.remove(&folder.path().join("a"));
+            directory.remove(&directory.path().join("a"));
         }
-        write(&mut folder, name, &next);
+        write(&mut directory, name, &next);
         assert_eq!(command.run().counts.gaps, gaps, "{name}: {next}");
     }
 }
 
 #[test]
 fn file_that_may_end_inside_a_key_is_held_back() {
-    let (mut folder, command) = start(csv(&["id", "user"]));
-    write(&mut folder, "first", table([9]));
+    let (mut directory, command) = start(csv(&["id", "user"]));
+    write(&mut directory, "first", table([9]));
     command.run();
     for (text, sent_and_held) in [(table(0..3) + "3,u", (0, 1)), ("-3\n".to_owned(), (4, 0))] {
-        let file = folder.append(&folder.path().join("a"), text.as_bytes());
+        let file = directory.append(&directory.path().join("a"), text.as_bytes());
         file.set_modified(std::time::UNIX_EPOCH).unwrap();
         assert_eq!(command.run().sent_and_held(), sent_and_held);
     }
@@ -192,21 +192,21 @@ fn file_that_may_end_inside_a_key_is_held_back() {
 
 #[test]
 fn two_senders_and_a_restore_double_no_key() {
-    let (mut folder, command) = start(csv(&["id"]));
+    let (mut directory, command) = start(csv(&["id"]));
     for (name, id) in [("a", 1), ("b", 2), ("c", 3)] {
-        write(&mut folder, name, table([id]));
+        write(&mut directory, name, table([id]));
     }
     command.run();
     let [mut one, mut other] =
         [(); 2].map(|()| Sender::start(command.source(), false, None).unwrap());
     // Each sees the row in another file, and neither changes the position that the other one checks.
-    let unchanged = fs::read(folder.path().join("a")).unwrap();
-    let time = folder.path().join("a").metadata().unwrap().modified().unwrap();
-    folder.append(&folder.path().join("a"), b"4,u-4\n");
+    let unchanged = fs::read(directory.path().join("a")).unwrap();
+    let time = directory.path().join("a").metadata().unwrap().modified().unwrap();
+    directory.append(&directory.path().join("a"), b"4,u-4\n");
     one.catch_up().unwrap();
-    write(&mut folder, "a", unchanged);
-    fs::File::open(folder.path().join("a")).unwrap().set_modified(time).unwrap();
-    folder.append(&folder.path().join("b"), b"4,u-4\n");
+    write(&mut directory, "a", unchanged);
+    fs::File::open(directory.path().join("a")).unwrap().set_modified(time).unwrap();
+    directory.append(&directory.path().join("b"), b"4,u-4\n");
     other.catch_up().unwrap();
     assert_eq!(command.ledger.events().len(), 4);
     command.ledger.restore(1, 2);
@@ -218,11 +218,11 @@ fn two_senders_and_a_restore_double_no_key() {
 #[test]
 fn from_end_remembers_the_keys_that_it_skips() {
     for first in [csv(&["id"]), csv(&[])] {
-        let (mut folder, mut command) = start(first);
-        write(&mut folder, "a", table(0..1_200));
+        let (mut directory, mut command) = start(first);
+        write(&mut directory, "a", table(0..1_200));
         assert_eq!(command.try_run(true).unwrap().counts.skipped, 1_200);
         command.format = csv(&["id"]);
-        write(&mut folder, "b", table((1_100..1_210).rev()));
+        write(&mut directory, "b", table((1_100..1_210).rev()));
         assert_eq!(command.run().sent_and_held(), (10, 0));
         assert_eq!((command.check().skipped, command.check().once), (1_200, 10));
     }
@@ -231,12 +231,12 @@ fn from_end_remembers_the_keys_that_it_skips() {
 #[test]
 fn source_gets_a_key_although_it_is_killed_at_any_commit() {
     for commit in 0.. {
-        let (mut folder, mut command) = start(csv(&[]));
-        write(&mut folder, "a", table(0..1_100));
+        let (mut directory, mut command) = start(csv(&[]));
+        write(&mut directory, "a", table(0..1_100));
         command.try_run(false).unwrap();
         command.ledger.erase(|row| row.contains("u-3"));
         command.ledger.hides_events.set(true);
-        write(&mut folder, "b", table((0..1_110).rev()));
+        write(&mut directory, "b", table((0..1_110).rev()));
         command.format = csv(&["id"]);
         command.ledger.kill_at(commit, false);
         let has_ended = command.try_run(false).is_ok();
@@ -253,12 +253,12 @@ fn source_gets_a_key_although_it_is_killed_at_any_commit() {
 
 #[test]
 fn source_gets_a_key_only_if_it_can_find_its_rows_that_are_not_erased() {
-    let (mut folder, mut command) = start(csv(&[]));
-    write(&mut folder, "a", table(100..150));
+    let (mut directory, mut command) = start(csv(&[]));
+    write(&mut directory, "a", table(100..150));
     command.run();
     command.ledger.erase(|row| row.contains("\"105\""));
     command.ledger.hides_events.set(true);
-    write(&mut folder, "a", table(120..160));
+    write(&mut directory, "a", table(120..160));
     let size = command.ledger.size();
     for (key, words) in [("ID", "no value for --row-key ID"), ("id", "may not read audit/app")] {
         command.format = csv(&[key]);

@@ -61,7 +61,7 @@ struct Generation {
 
 struct World {
     random: StdRng,
-    folder: SeededDirectory,
+    directory: SeededDirectory,
     mode: Mode,
     has_banner: bool,
     /// Without O_APPEND, a truncation leaves a hole.
@@ -79,8 +79,8 @@ struct World {
 impl World {
     fn new(seed: u64) -> World {
         let mut random = StdRng::seed_from_u64(seed);
-        let mut folder = SeededDirectory::new(seed);
-        folder.append(&folder.path().join("audit.log"), b"");
+        let mut directory = SeededDirectory::new(seed);
+        directory.append(&directory.path().join("audit.log"), b"");
         let appends = random.random_bool(0.7);
         World {
             mode: [Mode::Harmless, Mode::Rename, Mode::CopyTruncate][random.random_range(0..3)],
@@ -89,10 +89,10 @@ impl World {
                 .write(true)
                 .append(appends)
                 .create(true)
-                .open(folder.path().join("audit.log"))
+                .open(directory.path().join("audit.log"))
                 .unwrap(),
             random,
-            folder,
+            directory,
             appends,
             rest_of_line: String::new(),
             next_line: 0,
@@ -104,13 +104,13 @@ impl World {
     }
 
     fn path(&self, end: impl std::fmt::Display) -> PathBuf {
-        self.folder.path().join(format!("audit.log{end}"))
+        self.directory.path().join(format!("audit.log{end}"))
     }
 
     fn put(&mut self, text: &str) {
         if !text.is_empty() {
             self.writer.write_all(text.as_bytes()).unwrap();
-            self.folder.touch(&self.writer);
+            self.directory.touch(&self.writer);
         }
     }
 
@@ -161,7 +161,7 @@ impl World {
 
     fn truncate(&mut self) {
         self.finish_line();
-        self.folder.truncate(&self.path(""));
+        self.directory.truncate(&self.path(""));
         self.generations.push(Generation::default());
     }
 
@@ -194,20 +194,20 @@ impl World {
                 fs::rename(self.path(""), self.path(".1")).unwrap();
                 self.rotated.push_front(self.generations.len() - 1);
             }
-            Step::Create => drop(self.folder.append(&self.path(""), b"")),
+            Step::Create => drop(self.directory.append(&self.path(""), b"")),
             Step::Reopen => self.reopen(),
             Step::CopyHalf | Step::CopyRest => self.copy(matches!(step, Step::CopyRest)),
             Step::Truncate => self.truncate(),
             Step::CompressHalf(turn) => self.compress(turn, false),
             Step::CompressRest(turn) => self.compress(turn, true),
-            Step::RemovePlain(turn) => self.folder.remove(&self.path(format_args!(".{turn}"))),
+            Step::RemovePlain(turn) => self.directory.remove(&self.path(format_args!(".{turn}"))),
         }
     }
 
     /// Appends what the file lacks of these bytes.
     fn extend(&mut self, path: PathBuf, bytes: &[u8]) -> File {
         let length = path.metadata().map_or(0, |about| about.len() as usize);
-        self.folder.append(&path, &bytes[length..])
+        self.directory.append(&path, &bytes[length..])
     }
 
     fn copy(&mut self, is_whole: bool) {
@@ -252,7 +252,7 @@ impl World {
             self.generations[oldest].is_destroyed = true;
             [".gz", ""]
                 .into_iter()
-                .for_each(|end| self.folder.remove(&self.path(format_args!(".{turn}{end}"))));
+                .for_each(|end| self.directory.remove(&self.path(format_args!(".{turn}{end}"))));
             return;
         }
         self.generations.last_mut().unwrap().is_destroyed = true;
@@ -260,8 +260,8 @@ impl World {
             return self.truncate();
         }
         self.finish_line();
-        self.folder.remove(&self.path(""));
-        self.folder.append(&self.path(""), b"");
+        self.directory.remove(&self.path(""));
+        self.directory.append(&self.path(""), b"");
         self.reopen();
     }
 
@@ -271,14 +271,16 @@ impl World {
             return;
         }
         self.story.push("another machine".to_owned());
-        let mut paths: Vec<_> =
-            fs::read_dir(self.folder.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
+        let mut paths: Vec<_> = fs::read_dir(self.directory.path())
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .collect();
         paths.sort();
         paths.shuffle(&mut self.random);
         for path in paths {
             let (bytes, time) =
                 (fs::read(&path).unwrap(), path.metadata().unwrap().modified().unwrap());
-            self.folder.remove(&path);
+            self.directory.remove(&path);
             self.extend(path, &bytes).set_modified(time).unwrap();
         }
         self.writer = File::options().append(true).open(self.path("")).unwrap();
@@ -296,7 +298,7 @@ impl World {
 /// Returns how many lines there were, and how many of them are after a gap.
 fn run(seed: u64) -> Result<(u64, u64), Vec<String>> {
     let (world, ledger) = (Rc::new(RefCell::new(World::new(seed))), MemoryLedger::default());
-    let folder = world.borrow().folder.path().to_owned();
+    let directory = world.borrow().directory.path().to_owned();
     let draw = |below: usize| world.borrow_mut().random.random_range(0..below);
     let tell = |what: &str| world.borrow_mut().story.push(what.to_owned());
     let mut process = None;
@@ -330,7 +332,7 @@ fn run(seed: u64) -> Result<(u64, u64), Vec<String>> {
             world.finish_line();
         }
         tell(if process.is_some() { "pass" } else { "start" });
-        let running = process.get_or_insert_with(|| sender(&ledger, &folder));
+        let running = process.get_or_insert_with(|| sender(&ledger, &directory));
         if (is_last || draw(2) == 0) && running.is_outdated().unwrap() {
             running.reload().unwrap();
         }
@@ -350,7 +352,7 @@ fn run(seed: u64) -> Result<(u64, u64), Vec<String>> {
             Err(error) => panic!("seed {seed}: {error:?}\n{}", world.borrow().story.join("\n")),
         }
     }
-    let report = source(&ledger, &folder).check().unwrap();
+    let report = source(&ledger, &directory).check().unwrap();
     let world = world.borrow();
     let (mut violations, in_gaps) = check(&world, &ledger);
     violations.extend(report.findings);
@@ -367,7 +369,7 @@ fn run(seed: u64) -> Result<(u64, u64), Vec<String>> {
         .cloned()
         .chain(positions)
         .chain(violations)
-        .chain([format!("{:?}, {:?}", world.mode, world.folder.file_system)])
+        .chain([format!("{:?}, {:?}", world.mode, world.directory.file_system)])
         .collect())
 }
 
@@ -394,7 +396,7 @@ fn check(world: &World, ledger: &MemoryLedger) -> (Vec<String>, u64) {
     let (stored, gaps, versions) =
         (BTreeSet::from_iter(numbers), ledger.gaps(), ledger.positions());
     if world.mode == Mode::Harmless {
-        let may_seem_cut = world.folder.file_system.repeats_identities();
+        let may_seem_cut = world.directory.file_system.repeats_identities();
         let false_alarms = gaps.iter().filter(|gap| !(may_seem_cut && gap.kind == GapKind::Cut));
         violations.extend(false_alarms.map(|gap| format!("a false alarm: {gap}")));
     }

@@ -41,8 +41,8 @@ fn play(seed: u64) -> &'static str {
         [3, 8, 1_000][random.random_range(0..3)],
         random.random_range(1..4),
     );
-    let mut folder = SeededDirectory::new(seed);
-    let mut command = Command::new(folder.path(), csv(&["day", "shop"]));
+    let mut directory = SeededDirectory::new(seed);
+    let mut command = Command::new(directory.path(), csv(&["day", "shop"]));
     let (mut charges, mut said) = (Vec::<Charge>::new(), String::new());
     let mut erased = BTreeSet::new();
     for day in 0..random.random_range(2..7) {
@@ -55,8 +55,8 @@ fn play(seed: u64) -> &'static str {
         }
         let lines = rows.iter().map(|[day, shop, amount]| format!("\nd{day},s{shop},{amount}"));
         let end = if omits_line_ends && random.random() { "" } else { "\n" };
-        let path = folder.path().join(format!("day-{day}"));
-        let file = folder
+        let path = directory.path().join(format!("day-{day}"));
+        let file = directory
             .append(&path, format!("day,shop,amount{}{end}", String::from_iter(lines)).as_bytes());
         command.files = vec![path];
         if mistypes && command.ledger.events().len() > 1 && random.random_bool(0.3) {

@@ -16,13 +16,13 @@ fn write_with_time_of(other: &Path, path: &Path, text: &str) {
 /// Sends a log, erases the events that contain `erased`, and adds a file with the log's time.
 /// Returns the number of events that this file adds, and the number of files that are held back.
 fn send_tied_file(erased: &str, name: &str, text: &str) -> (usize, u64) {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-    let log = folder.path().join("audit.log");
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = directory.path().join("audit.log");
     append(&log, &format!("about bob\n{}by bob\n{}", lines(0..30), lines(30..60)));
-    let mut sender = sender(&ledger, folder.path());
+    let mut sender = sender(&ledger, directory.path());
     sender.catch_up().unwrap();
     ledger.erase(|event| event.contains(erased));
-    write_with_time_of(&log, &folder.path().join(name), text);
+    write_with_time_of(&log, &directory.path().join(name), text);
     sender.catch_up().unwrap();
     (ledger.events().len() - 62, sender.held_files())
 }
@@ -42,12 +42,12 @@ fn unrelated_or_rotated_file_with_the_logs_time_is_sent() {
 
 #[test]
 fn neighbour_with_the_same_time_hides_no_gap_of_a_file_that_was_held_back() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
     let [log, held, moved] =
-        ["audit.log-a", "audit.log-b", "audit.log-c"].map(|name| folder.path().join(name));
+        ["audit.log-a", "audit.log-b", "audit.log-c"].map(|name| directory.path().join(name));
     let binary = "\u{7f}ELF\0\0\0\u{1}\u{2}\n".repeat(100);
     append(&log, &lines(0..5));
-    let mut sender = sender(&ledger, folder.path());
+    let mut sender = sender(&ledger, directory.path());
     sender.catch_up().unwrap();
     write_with_time_of(&log, &held, &binary);
     sender.catch_up().unwrap();
@@ -66,13 +66,13 @@ fn neighbour_with_the_same_time_hides_no_gap_of_a_file_that_was_held_back() {
 #[test]
 fn name_of_a_file_with_hard_links_does_not_depend_on_the_directorys_order() {
     for first in 0..8 {
-        let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
-        let directory = folder.path().join("audit.logs");
-        let name = |number: u32| directory.join(format!("{}-{first}", number % 8));
-        fs::create_dir(&directory).unwrap();
+        let (directory, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+        let logs = directory.path().join("audit.logs");
+        let name = |number: u32| logs.join(format!("{}-{first}", number % 8));
+        fs::create_dir(&logs).unwrap();
         append(&name(first), &lines(0..1));
         (1..8).for_each(|step| fs::hard_link(name(first), name(first + step)).unwrap());
-        sender(&ledger, folder.path()).catch_up().unwrap();
+        sender(&ledger, directory.path()).catch_up().unwrap();
         assert_eq!(Path::new(&ledger.positions()[0].1.file), name(7));
     }
 }

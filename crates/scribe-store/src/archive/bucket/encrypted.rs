@@ -284,8 +284,8 @@ mod tests {
 
     #[tokio::test]
     async fn callers_see_plain_text_also_after_a_replacement() {
-        let folder = tempfile::tempdir().unwrap();
-        let url = format!("file://{}", folder.path().display());
+        let directory = tempfile::tempdir().unwrap();
+        let url = format!("file://{}", directory.path().display());
         for place in [in_memory(), Bucket::open(&url, None, &World::real()).unwrap()] {
             let bucket = claimed(place, 1).await;
             for length in [9, CHUNK_LENGTH, 10 * CHUNK_LENGTH + 1] {

@@ -44,13 +44,13 @@ fn stored_piece(name: String, length: u64, e_tag: Option<&str>) -> Option<Stored
 }
 
 impl Bucket {
-    /// All pieces whose names begin with `folder`, in order, with their plain lengths in bytes. Other objects are left out.
-    /// Reads the head of each compressed piece that it does not know yet. A truncated piece counts as shorter.
+    /// All pieces whose names begin with `directory`, in order, with their plain lengths in bytes. Other objects are
+    /// left out. Reads the head of each compressed piece that it does not know yet. A truncated piece counts as shorter.
     ///
     /// # Errors
     /// As [`Bucket::read`].
-    pub async fn pieces(&self, folder: &str) -> Result<Vec<(Place, u64)>, BucketError> {
-        self.list(folder, None, limits::ARCHIVE_REQUESTS_AT_ONCE).await
+    pub async fn pieces(&self, directory: &str) -> Result<Vec<(Place, u64)>, BucketError> {
+        self.list(directory, None, limits::ARCHIVE_REQUESTS_AT_ONCE).await
     }
 
     /// As [`Bucket::pieces`]: those of this segment and of all later ones.
@@ -70,13 +70,13 @@ impl Bucket {
         self.list(LOG_PREFIX, Some(place), limits::ARCHIVE_REQUESTS_AT_ONCE).await
     }
 
-    /// Where the pieces of a folder begin, in order, without the empty ones. Reads no head.
+    /// Where the pieces of a directory begin, in order, without the empty ones. Reads no head.
     pub async fn places(
         &self,
-        folder: &str,
+        directory: &str,
         after: Option<Place>,
     ) -> Result<Vec<Place>, BucketError> {
-        let listed = self.list_stored(folder, after).await?;
+        let listed = self.list_stored(directory, after).await?;
         Ok(listed.iter().filter(|piece| piece.length > 0).map(|piece| piece.place).collect())
     }
 
@@ -116,14 +116,14 @@ impl Bucket {
 
     async fn list(
         &self,
-        folder: &str,
+        directory: &str,
         after: Option<Place>,
         at_once: usize,
     ) -> Result<Vec<(Place, u64)>, BucketError> {
         let before = self.table().clone();
-        let listed = self.list_stored(folder, after).await?;
+        let listed = self.list_stored(directory, after).await?;
         let pieces = self.plain_lengths(&before, &listed, after, at_once).await?;
-        if folder == LOG_PREFIX && after.is_none() {
+        if directory == LOG_PREFIX && after.is_none() {
             let segments = listed.iter().map(|piece| piece.place.segment).collect();
             self.table().keep_listed(&before, &segments);
         }
@@ -180,34 +180,34 @@ impl Bucket {
 
     async fn list_stored(
         &self,
-        folder: &str,
+        directory: &str,
         after: Option<Place>,
     ) -> Result<Vec<Stored>, BucketError> {
-        let mut pieces = self.objects(folder, after, stored_piece).await?;
+        let mut pieces = self.objects(directory, after, stored_piece).await?;
         pieces.sort_unstable_by_key(|piece| piece.place);
         Ok(pieces)
     }
 
-    /// What `keep` makes of the name, the stored length and the ETag of each object in a folder.
+    /// What `keep` makes of the name, the stored length and the ETag of each object in a directory.
     pub(in crate::archive) async fn objects<T: Send + 'static>(
         &self,
-        folder: &str,
+        directory: &str,
         after: Option<Place>,
         keep: fn(String, u64, Option<&str>) -> Option<T>,
     ) -> Result<Vec<T>, BucketError> {
-        self.each_object(folder, after, keep).await?.try_collect().await
+        self.each_object(directory, after, keep).await?.try_collect().await
     }
 
     /// As [`Bucket::objects`], as the pages of the list arrive.
     pub(super) async fn each_object<'a, T: Send + 'static>(
         &'a self,
-        folder: &'a str,
+        directory: &'a str,
         after: Option<Place>,
         keep: fn(String, u64, Option<&str>) -> Option<T>,
     ) -> Result<BoxStream<'a, Result<T, BucketError>>, BucketError> {
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         self.stats.lists.fetch_add(1, Relaxed);
-        let path = self.path(folder);
+        let path = self.path(directory);
         let listed = match after {
             Some(after) => self.store.list_with_offset(Some(&path), &self.path(&after.name())),
             None => self.store.list(Some(&path)),
@@ -218,7 +218,7 @@ impl Bucket {
             });
             ready(Ok(name.and_then(|name| keep(name, found.size, found.e_tag.as_deref()))))
         });
-        Ok(kept.map_err(move |error| self.failed("list", folder, &error)).boxed())
+        Ok(kept.map_err(move |error| self.failed("list", directory, &error)).boxed())
     }
 
     /// How many bytes of a segment the listed pieces cover before the first gap.
@@ -226,7 +226,7 @@ impl Bucket {
     /// # Errors
     /// The object store rejects the request, or is unreachable.
     pub async fn listed_length(&self, segment: u32) -> Result<u64, BucketError> {
-        let pieces = Pieces::cover(&self.pieces(&Place::folder(segment)).await?, segment).0;
+        let pieces = Pieces::cover(&self.pieces(&Place::directory(segment)).await?, segment).0;
         Ok(pieces.bytes_from(segment))
     }
 
@@ -242,7 +242,7 @@ impl Bucket {
     pub async fn complete_table(&self) -> Result<(), BucketError> {
         let incomplete = self.table().incomplete();
         for segment in incomplete {
-            self.pieces(&Place::folder(segment)).await?;
+            self.pieces(&Place::directory(segment)).await?;
         }
         Ok(())
     }

@@ -188,7 +188,7 @@ impl Bucket {
         if range.start >= layout.stored_length {
             return Err(self.damaged(name).into());
         }
-        self.expect_folder().await?;
+        self.expect_directory().await?;
         // A weak ETag, as a proxy may give, matches nothing.
         let if_match = layout.e_tag.clone().filter(|tag| !tag.starts_with("W/"));
         match self.get(name, Some(range), if_match.clone()).await {

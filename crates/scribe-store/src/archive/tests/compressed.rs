@@ -74,11 +74,12 @@ async fn piece_is_compressed_only_at_its_level_if_wanted_and_worth_it() {
 
 #[tokio::test]
 async fn reader_with_the_head_of_a_replaced_piece_gets_the_new_bytes() {
-    let folder = tempfile::tempdir().unwrap();
-    let in_folder =
-        Bucket::open(&format!("file://{}", folder.path().display()), None, &World::real()).unwrap();
-    begin(&in_folder).await.unwrap();
-    for mut writer in [in_memory(None).await, in_memory(keys()).await, in_folder] {
+    let directory = tempfile::tempdir().unwrap();
+    let in_directory =
+        Bucket::open(&format!("file://{}", directory.path().display()), None, &World::real())
+            .unwrap();
+    begin(&in_directory).await.unwrap();
+    for mut writer in [in_memory(None).await, in_memory(keys()).await, in_directory] {
         let reader = anew(&writer);
         // With the shortest blocks, the head takes a second read.
         for (round, block_length) in

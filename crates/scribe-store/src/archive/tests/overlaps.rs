@@ -49,7 +49,11 @@ async fn each_reader_gets_each_byte_once() {
         while let Some((from, _)) = objects.next().await.unwrap() {
             visited.push(from.place);
         }
-        assert_eq!(visited, bucket.places(&Place::folder(0), None).await.unwrap(), "seed {seed}");
+        assert_eq!(
+            visited,
+            bucket.places(&Place::directory(0), None).await.unwrap(),
+            "seed {seed}"
+        );
         assert_eq!(objects.end.place, Place { segment: 1, offset: 0 }, "seed {seed}");
 
         let (remote, segment) = (Remote::start(bucket.clone()).unwrap(), log.sealed()[0].clone());
@@ -87,10 +91,10 @@ async fn overlapping_object_of_another_history_is_damage() {
 
 #[tokio::test]
 async fn empty_object_is_named_even_as_the_last_and_the_leader_replaces_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let in_folder =
-        Bucket::open(&format!("file://{}", folder.path().display()), None, &World::real());
-    for bucket in [Bucket::in_store(Arc::new(InMemory::new())), in_folder.unwrap()] {
+    let directory = tempfile::tempdir().unwrap();
+    let in_directory =
+        Bucket::open(&format!("file://{}", directory.path().display()), None, &World::real());
+    for bucket in [Bucket::in_store(Arc::new(InMemory::new())), in_directory.unwrap()] {
         let (log, pieces) = archived(&bucket).await;
         for (place, _) in [pieces[0], pieces[5], pieces[pieces.len() - 1]] {
             bucket.store.put(&place.name().into(), PutPayload::new()).await.unwrap();

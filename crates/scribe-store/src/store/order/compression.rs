@@ -42,11 +42,11 @@ impl Sorter {
 
     fn begin_compression(&self, free_min: u64) -> io::Result<Option<Arc<Run>>> {
         let kept = self.kept.lock();
-        // An operator may delete the folder at any time.
-        if self.compression.lock().is_some() || !self.disk.exists(&self.folder.directory)? {
+        // An operator may delete the directory at any time.
+        if self.compression.lock().is_some() || !self.disk.exists(&self.location.directory)? {
             return Ok(None);
         }
-        let room = self.disk.free_bytes(&self.folder.directory)?.saturating_sub(free_min);
+        let room = self.disk.free_bytes(&self.location.directory)?.saturating_sub(free_min);
         let run = waiting(&kept).find(|run| run.bytes <= room).cloned();
         self.compression.lock().clone_from(&run);
         Ok(run)
@@ -54,11 +54,11 @@ impl Sorter {
 
     fn compress(&self, run: &Arc<Run>, source: &dyn Leaves, free_min: u64) -> io::Result<u64> {
         let Some(file) = run.file() else { return Ok(0) };
-        let path = self.folder.path(COPY_NAME);
+        let path = self.location.path(COPY_NAME);
         let go_on = || {
             source.go_on()?;
             let is_kept = self.compression.lock().as_ref().is_some_and(|own| Arc::ptr_eq(own, run));
-            match is_kept && self.disk.free_bytes(&self.folder.directory)? >= free_min {
+            match is_kept && self.disk.free_bytes(&self.location.directory)? >= free_min {
                 true => Ok(()),
                 false => Err(io::Error::from(io::ErrorKind::Interrupted)),
             }
@@ -77,11 +77,11 @@ impl Sorter {
             drop(kept);
             let stored = copy.insert(Stored::new(Arc::clone(&raw), file.count));
             file.compress_into(&*raw, &go_on)?;
-            stored.decompress_reads(&self.folder.path(&run.name()))?;
+            stored.decompress_reads(&self.location.path(&run.name()))?;
             let _kept = self.kept.lock();
             go_on()?;
             // Crash here: the run has the plain file or the compressed one. The next start removes a copy.
-            self.disk.rename(&path, &self.folder.path(&run.name()))?;
+            self.disk.rename(&path, &self.location.path(&run.name()))?;
             file.swap(stored);
             Ok(run.bytes)
         };

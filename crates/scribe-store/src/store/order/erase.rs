@@ -144,9 +144,9 @@ impl Sorter {
             self.remove_all_but(&kept.all());
             return renewed;
         }
-        if self.disk.exists(&self.folder.directory)? {
+        if self.disk.exists(&self.location.directory)? {
             self.try_remove_all_but(&kept.all())?;
-            self.disk.sync_dir(&self.folder.directory)?;
+            self.disk.sync_dir(&self.location.directory)?;
         }
         Ok(())
     }
@@ -187,7 +187,7 @@ impl Sorter {
             let editions = TreeSize::new(oldest)..TreeSize::new(edition);
             let covered = erasing.covered(editions).map_err(io::Error::other)?;
             for run in kept.newest.iter_mut().filter(|run| run.edition() < edition) {
-                let old = self.folder.path(&run.name());
+                let old = self.location.path(&run.name());
                 match Sorter::marked(run, &covered, source)? {
                     Some(marked) => {
                         let new = Arc::new(self.rewrite(run, &marked, edition, source)?);
@@ -198,7 +198,7 @@ impl Sorter {
                     }
                     None => {
                         if run.is_file() {
-                            let new = self.folder.path(&name(&run.leaves, edition));
+                            let new = self.location.path(&name(&run.leaves, edition));
                             unless_gone(self.disk.rename(&old, &new))?;
                         }
                         run.set_edition(edition);

@@ -107,7 +107,7 @@ pub struct Sorted {
 #[derive(Debug)]
 pub struct Sorter {
     disk: Arc<dyn Disk>,
-    folder: Folder,
+    location: RunLocation,
     /// Most leaves of a part.
     sorted_at_once: u64,
     /// Bytes of records in the largest run that stays in memory.
@@ -139,12 +139,12 @@ pub struct Sorter {
 
 /// Where the runs of one sorter are: the files of a directory whose names begin with a prefix.
 #[derive(Debug)]
-struct Folder {
+struct RunLocation {
     directory: PathBuf,
     prefix: String,
 }
 
-impl Folder {
+impl RunLocation {
     fn path(&self, name: &str) -> PathBuf {
         self.directory.join([&self.prefix, name].concat())
     }
@@ -185,19 +185,22 @@ fn end_of(runs: &[Arc<Run>]) -> u64 {
 impl Sorter {
     /// Takes the runs in a data directory, if they can be read.
     pub fn open(disk: Arc<dyn Disk>, data_dir: &Path) -> Sorter {
-        Sorter::open_in(disk, Folder { directory: data_dir.join("order"), prefix: String::new() })
+        Sorter::open_in(
+            disk,
+            RunLocation { directory: data_dir.join("order"), prefix: String::new() },
+        )
     }
 
     /// Another sorter, on the same disk. It owns the files of `directory` whose names begin with `prefix`.
     pub(super) fn beside(&self, directory: PathBuf, prefix: String, reserve_bytes: u64) -> Sorter {
         Sorter {
             reserve_bytes,
-            ..Sorter::open_in(Arc::clone(&self.disk), Folder { directory, prefix })
+            ..Sorter::open_in(Arc::clone(&self.disk), RunLocation { directory, prefix })
         }
     }
 
-    fn open_in(disk: Arc<dyn Disk>, folder: Folder) -> Sorter {
-        let (newest, others) = find_runs(&disk, &folder).unwrap_or_else(|error| {
+    fn open_in(disk: Arc<dyn Disk>, location: RunLocation) -> Sorter {
+        let (newest, others) = find_runs(&disk, &location).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot read the sorted runs; they are made again when needed");
             Default::default()
         });
@@ -212,7 +215,7 @@ impl Sorter {
             computable_from: AtomicU64::new(latest),
             merging: RwLock::default(),
             disk,
-            folder,
+            location,
             sorted_at_once: limits::SORTED_AT_ONCE,
             in_memory_bytes: limits::RUN_IN_MEMORY_BYTES,
             durable_min: limits::RUN_DURABLE_MIN,
@@ -315,7 +318,7 @@ impl Sorter {
             let (leaves, name) = (ahead.leaves.clone(), &ahead.temporary);
             self.merge(leaves, from, Purpose::DurableState, name, &reached).inspect_err(|_| {
                 // The disk may be full, and the log needs it.
-                let _ = self.disk.remove(&self.folder.path(name));
+                let _ = self.disk.remove(&self.location.path(name));
             })
         })
     }
@@ -467,8 +470,9 @@ impl Sorter {
             names.extend([name(&ahead.leaves, ahead.edition), ahead.temporary.clone()]);
         }
         let mut removed = Ok(());
-        for found in self.folder.list(&*self.disk)?.iter().filter(|found| !names.contains(found)) {
-            removed = removed.and(self.disk.remove(&self.folder.path(found)));
+        for found in self.location.list(&*self.disk)?.iter().filter(|found| !names.contains(found))
+        {
+            removed = removed.and(self.disk.remove(&self.location.path(found)));
         }
         removed
     }
@@ -549,9 +553,9 @@ impl Sorter {
         let sink = if bytes <= self.in_memory_bytes && purpose != Purpose::DurableState {
             Sink::Memory(MemoryWriter::default())
         } else {
-            self.disk.create_dir_all(&self.folder.directory)?;
+            self.disk.create_dir_all(&self.location.directory)?;
             self.expect_room(bytes)?;
-            let path = self.folder.path(temporary);
+            let path = self.location.path(temporary);
             Sink::File(Box::new(RunWriter::create(&*self.disk, &path, leaves.clone(), purpose)?))
         };
         Ok(Writer { leaves, purpose, bytes: 0, sink, earlier: None })
@@ -559,7 +563,7 @@ impl Sorter {
 
     /// Records of so many bytes are on the disk twice: in the parts, and in the merged runs.
     fn expect_room_for_sort(&self, bytes: u64) -> io::Result<()> {
-        let Some(data_dir) = self.folder.directory.parent().filter(|_| bytes > 0) else {
+        let Some(data_dir) = self.location.directory.parent().filter(|_| bytes > 0) else {
             return Ok(());
         };
         let needed = 2 * bytes + self.reserve_bytes;
@@ -580,7 +584,7 @@ impl Sorter {
         // The hashes take less than the records.
         let needed = 2 * bytes;
         if reserve > 0
-            && self.disk.free_bytes(&self.folder.directory)? < reserve.saturating_add(needed)
+            && self.disk.free_bytes(&self.location.directory)? < reserve.saturating_add(needed)
         {
             let reason =
                 format!("the disk has no {needed} bytes free above its reserve of {reserve}");
@@ -600,21 +604,21 @@ impl Sorter {
         };
         // Crash here: the file has no name of a run, and the next start removes it.
         self.disk
-            .rename(&self.folder.path(temporary), &self.folder.path(&name(&leaves, edition)))?;
+            .rename(&self.location.path(temporary), &self.location.path(&name(&leaves, edition)))?;
         if purpose == Purpose::DurableState {
-            self.disk.sync_dir(&self.folder.directory)?;
+            self.disk.sync_dir(&self.location.directory)?;
         }
         Run::in_file(leaves, run, purpose, edition)
     }
 }
 
-/// The runs in a folder that adjoin from leaf 0 on, and the other complete ones. Removes all other files there.
-fn find_runs(disk: &Arc<dyn Disk>, folder: &Folder) -> io::Result<(Runs, Runs)> {
+/// The runs in a directory that adjoin from leaf 0 on, and the other complete ones. Removes all other files there.
+fn find_runs(disk: &Arc<dyn Disk>, location: &RunLocation) -> io::Result<(Runs, Runs)> {
     let (mut runs, mut others) = (Runs::new(), Runs::new());
-    if !disk.exists(&folder.directory)? {
+    if !disk.exists(&location.directory)? {
         return Ok((runs, others));
     }
-    let names = folder.list(&**disk)?;
+    let names = location.list(&**disk)?;
     let mut found: Vec<((Range<u64>, u64), &String)> =
         names.iter().filter_map(|name| Some((parse_name(name)?, name))).collect();
     // Of several that begin at one leaf, the shortest: a longer one may not be due yet.
@@ -622,14 +626,14 @@ fn find_runs(disk: &Arc<dyn Disk>, folder: &Folder) -> io::Result<(Runs, Runs)> 
     found.dedup_by_key(|((leaves, _), _)| leaves.clone());
     let mut kept = Vec::new();
     for ((leaves, edition), name) in found {
-        if let Some(run) = FileRun::open(&**disk, &folder.path(name), &leaves)? {
+        if let Some(run) = FileRun::open(&**disk, &location.path(name), &leaves)? {
             let list = if leaves.start == end_of(&runs) { &mut runs } else { &mut others };
             list.push(Arc::new(Run::in_file(leaves, run, Purpose::DurableState, edition)?));
             kept.push(name);
         }
     }
     for name in names.iter().filter(|name| !kept.contains(name)) {
-        disk.remove(&folder.path(name))?;
+        disk.remove(&location.path(name))?;
     }
     Ok((runs, others))
 }

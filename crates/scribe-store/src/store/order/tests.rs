@@ -180,7 +180,7 @@ fn state_does_not_merge_a_run_that_was_merged_ahead_also_after_a_restart() {
     assert_eq!(order.at(due, &source).unwrap().state, made.state(due));
     // The large run would take 17 looks.
     assert!(source.looks.into_inner() <= 4);
-    let mut files = disk.list(&order.folder.directory).unwrap();
+    let mut files = disk.list(&order.location.directory).unwrap();
     files.sort();
     assert_eq!(files, ["0-65536.run", "65536-69632.run", "69632-73728.run"]);
 }
@@ -203,7 +203,7 @@ fn states_go_on_beside_a_merge_and_outlive_it_when_it_is_given_up() {
         drop(gate);
         assert_eq!(merging.join().unwrap().unwrap_err().kind(), io::ErrorKind::Interrupted);
     });
-    assert_eq!(disk.list(&order.folder.directory).unwrap(), [""; 0]);
+    assert_eq!(disk.list(&order.location.directory).unwrap(), [""; 0]);
     assert_eq!(order.at(due, &made).unwrap().state, made.state(due));
 }
 
@@ -226,7 +226,7 @@ fn runs_of_a_state_long_ago_are_not_kept() {
     order.at(TreeSize::new(6_000), &made).unwrap();
     order.catch_up(size, &made).unwrap();
     assert_eq!(order.kept_from(), size);
-    assert!(!disk.list(&order.folder.directory).unwrap().contains(&name(&(0..4_096), 0)));
+    assert!(!disk.list(&order.location.directory).unwrap().contains(&name(&(0..4_096), 0)));
 }
 
 /// Whatever a power cut leaves of the files, the next state is right.
@@ -315,9 +315,9 @@ fn no_part_stays_on_the_disk_after_many_parts_or_an_error() {
     let (made, disk, size) = (Made::new(4_000), SimDisk::new(), TreeSize::new(2_000));
     let order = Sorter { sorted_at_once: 10, in_memory_bytes: 0, ..open(&disk) };
     assert_eq!(order.at(size, &made).unwrap().state, made.state(size));
-    assert_eq!(disk.list(&order.folder.directory).unwrap(), ["0-2000.run"]);
+    assert_eq!(disk.list(&order.location.directory).unwrap(), ["0-2000.run"]);
     order.at(TreeSize::new(4_001), &made).unwrap_err();
-    assert_eq!(disk.list(&order.folder.directory).unwrap(), ["0-2000.run"]);
+    assert_eq!(disk.list(&order.location.directory).unwrap(), ["0-2000.run"]);
 }
 
 /// Has a record for every 3,000th leaf, and counts the leaves that it reads.

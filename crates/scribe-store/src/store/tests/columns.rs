@@ -12,8 +12,8 @@ use crate::store::view::selecting::columns::inventory::ColumnPolicy;
 use crate::world::disk::simulated::SimDisk;
 
 fn summaries(disk: &SimDisk) -> BTreeMap<PathBuf, Vec<u8>> {
-    let folder = Path::new(DIR).join("summaries");
-    let paths = disk.files().into_iter().filter(|path| path.starts_with(&folder));
+    let directory = Path::new(DIR).join("summaries");
+    let paths = disk.files().into_iter().filter(|path| path.starts_with(&directory));
     paths.map(|path| (path.clone(), disk.bytes(&path).unwrap())).collect()
 }
 

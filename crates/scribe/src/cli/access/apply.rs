@@ -85,11 +85,11 @@ struct Wanted {
 }
 
 impl Wanted {
-    /// `folder` has the files that the text names.
-    fn parse(text: &str, folder: &Path) -> Result<Self, Failure> {
+    /// `directory` has the files that the text names.
+    fn parse(text: &str, directory: &Path) -> Result<Self, Failure> {
         let file: AccessFile = toml::from_str(text).map_err(Failure::user)?;
         let read = |all: BTreeMap<String, IssuerTable>| {
-            all.into_iter().map(|(name, table)| table.into_issuer(name, folder)).collect()
+            all.into_iter().map(|(name, table)| table.into_issuer(name, directory)).collect()
         };
         let mut wanted = Self {
             public: file.public,

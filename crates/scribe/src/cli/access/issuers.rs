@@ -41,16 +41,16 @@ pub(super) struct IdentityTable {
 }
 
 impl IssuerTable {
-    /// Reads the files that the table names. A relative path begins at `folder`.
-    pub(super) fn into_issuer(self, name: String, folder: &Path) -> Result<Issuer, Failure> {
+    /// Reads the files that the table names. A relative path begins at `directory`.
+    pub(super) fn into_issuer(self, name: String, directory: &Path) -> Result<Issuer, Failure> {
         let mut issuer = Issuer::default();
         let life_max_ms = self.life_max.as_deref().map(parse_duration_ms).transpose();
         issuer.life_max_ms = life_max_ms
             .map_err(|error| Failure::user(format!("`life_max` of `{name}`: {error}")))?;
         if let Some(path) = self.jwks_file {
-            issuer.keys = read_keys(&folder.join(path))?;
+            issuer.keys = read_keys(&directory.join(path))?;
         }
-        if let Some(path) = self.ca_file.map(|path| folder.join(path)) {
+        if let Some(path) = self.ca_file.map(|path| directory.join(path)) {
             let pem = read_text(&path, SMALL_FILE_LENGTH_MAX)?;
             scribe_client::trusting_pem(pem.as_bytes())
                 .map_err(|error| Failure::user(format!("`{}`: {error}", path.display())))?;

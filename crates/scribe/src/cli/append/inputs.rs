@@ -232,8 +232,8 @@ mod tests {
 
     #[tokio::test]
     async fn file_that_is_replaced_after_its_check_is_rejected_although_its_inode_is_reused() {
-        let folder = tempfile::tempdir().unwrap();
-        let paths = [folder.path().join("log")];
+        let directory = tempfile::tempdir().unwrap();
+        let paths = [directory.path().join("log")];
         std::fs::write(&paths[0], "old\n").unwrap();
         let inputs = Inputs::new(&paths, InputFormat::default(), Stop::in_runtime()).unwrap();
         assert!(inputs.open(&inputs.files[0], &ProgressBar::hidden()).is_ok());

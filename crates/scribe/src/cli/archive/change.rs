@@ -91,7 +91,7 @@ pub(super) async fn copy(
     config: &Config,
     output: Output,
 ) -> Result<(), Failure> {
-    // So a copy can go between a folder and such a store.
+    // So a copy can go between a directory and such a store.
     let open = async |url: &str| {
         let archive_endpoint = config.archive_endpoint.clone().filter(|_| url.starts_with("s3://"));
         open_existing(url, &Config { archive_endpoint, ..config.clone() }).await

@@ -31,7 +31,7 @@ pub(super) async fn run(
         return Err(nothing_trusted("the new checkpoint"));
     }
     let since = read_signed(path)?;
-    // First, so that a long audit does not end at a folder that cannot be written.
+    // First, so that a long audit does not end at a directory that cannot be written.
     let draft = arguments.advance.then(|| Draft::create(path)).transpose()?;
     let bar = long_progress(0, ProgressUnit::Entries);
     let outcome = audit_since(&client, policy, since.checkpoint(), &teller(&bar)).await;

@@ -15,16 +15,16 @@ use crate::cli::output::{say, show_key};
 /// of keys that cannot be named. `None` if the key is no follower's.
 async fn elsewhere(client: &Client, key: &[u8]) -> Option<Vec<(String, bool)>> {
     let (name, rest) = std::str::from_utf8(key).ok()?.split_once('/')?;
-    let (folder, row) = rest.split_once('/').filter(|(folder, _)| folder.contains('.'))?;
+    let (directory, row) = rest.split_once('/').filter(|(directory, _)| directory.contains('.'))?;
     let schema = match client.get(format!("{name}/{SCHEMA}")).send().await {
         Ok(value) => Schema::parse(&value?.bytes)?,
-        // The token may only erase. The numbered folders can still be asked.
+        // The token may only erase. The numbered directories can still be asked.
         Err(_) => Schema::default(),
     };
     let (mut known, mut was_rekeyed) = (BTreeSet::new(), false);
-    for Table { folder: own, mut lineage, .. } in schema.tables {
+    for Table { directory: own, mut lineage, .. } in schema.tables {
         lineage.replaces.push(own);
-        if lineage.replaces.iter().any(|one| one == folder) {
+        if lineage.replaces.iter().any(|one| one == directory) {
             known.extend(lineage.replaces);
             was_rekeyed |= lineage.was_rekeyed;
         }
@@ -35,14 +35,14 @@ async fn elsewhere(client: &Client, key: &[u8]) -> Option<Vec<(String, bool)>> {
         );
     }
     // The schema forgets a table that was dropped.
-    let numbered = folder
+    let numbered = directory
         .rsplit_once('~')
         .and_then(|(plain, number)| Some((plain, number.parse::<u8>().ok()?)));
-    let (plain, number) = numbered.unwrap_or((folder, 1));
+    let (plain, number) = numbered.unwrap_or((directory, 1));
     let mut all = known.clone();
     all.extend((2..=number.saturating_add(2)).map(|number| format!("{plain}~{number}")));
     all.insert(plain.to_owned());
-    all.remove(folder);
+    all.remove(directory);
     Some(all.iter().map(|other| (format!("{name}/{other}/{row}"), known.contains(other))).collect())
 }
 

@@ -1,6 +1,6 @@
 //! `scribe policy`: the file that says whose signatures a checkpoint needs.
 //!
-//! [`scribe_proof::policy_update`] has the rules; this folder fetches, prints and writes.
+//! [`scribe_proof::policy_update`] has the rules; this directory fetches, prints and writes.
 
 mod check;
 mod show;

@@ -284,7 +284,7 @@ pub async fn followed_tables(commit: &str) {
     assert_eq!(amounts, stored(home, "amounts"), "the rows are those that the table had");
     let schema = ledger.node.get("shop/schema").await.unwrap().unwrap().value();
     let tables = Schema::parse(&schema).unwrap().tables;
-    let stock = tables.iter().find(|table| table.folder == "public.stock").unwrap();
+    let stock = tables.iter().find(|table| table.directory == "public.stock").unwrap();
     assert_eq!(stock.columns[2].names, ["pieces", "count"]);
     ledger.stop().await;
 }

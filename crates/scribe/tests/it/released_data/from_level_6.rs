@@ -19,8 +19,8 @@ use crate::test_cluster::eventually;
 const FIRST_SEGMENT: &str = "data/log/0000000000000000.seg";
 const FIRST_PIECE: &str = "archive/log/0000000000/0000000000";
 
-fn count_compressed(folder: &Path) -> usize {
-    files_in(folder).iter().filter(|path| is_compressed(&fs::read(path).unwrap())).count()
+fn count_compressed(directory: &Path) -> usize {
+    files_in(directory).iter().filter(|path| is_compressed(&fs::read(path).unwrap())).count()
 }
 
 fn begins_with(home: &Path, name: &str, beginning: &str) -> bool {

@@ -59,8 +59,8 @@ pub(super) fn split_lines(
     // By their first entry. Gaps are read newest first, so a line grows at its beginning.
     let mut lines = BTreeMap::<u64, SplitLine>::new();
     let mut cut_rows = Vec::new();
-    for folder in source_folders(store, size)? {
-        let gaps_key = [&folder[..], names::GAPS.as_bytes()].concat();
+    for directory in source_directories(store, size)? {
+        let gaps_key = [&directory[..], names::GAPS.as_bytes()].concat();
         let mut below = size;
         loop {
             let gaps = store.history(&gaps_key, below, PAGE_LIMIT_MAX)?;
@@ -71,7 +71,7 @@ pub(super) fn split_lines(
                 if gap + 2 < since && !lines.contains_key(&(gap + 1)) {
                     continue;
                 }
-                let Some(mut line) = parts_around(store, &folder, gap, keys)? else { continue };
+                let Some(mut line) = parts_around(store, &directory, gap, keys)? else { continue };
                 if line.whole_from.is_some() {
                     cut_rows.push(line);
                     continue;
@@ -88,27 +88,27 @@ pub(super) fn split_lines(
 }
 
 /// Each `sources/NAME/`.
-fn source_folders(store: &Store, size: TreeSize) -> io::Result<Vec<Vec<u8>>> {
+fn source_directories(store: &Store, size: TreeSize) -> io::Result<Vec<Vec<u8>>> {
     let Keys { start, end, .. } = Keys::prefix(SOURCES);
     let mut range = ScanRange { start, end };
-    let mut folders = Vec::new();
+    let mut directories = Vec::new();
     while let Some((key, _)) = store.scan(&range, size, 1)?.pop() {
         let Some(length) = key[SOURCES.len()..].iter().position(|byte| *byte == b'/') else {
             range.start = [&key[..], b"\0"].concat();
             continue;
         };
         let name = &key[..SOURCES.len() + length];
-        folders.push([name, b"/"].concat());
+        directories.push([name, b"/"].concat());
         // `0` is the byte after `/`.
         range.start = [name, b"0"].concat();
     }
-    Ok(folders)
+    Ok(directories)
 }
 
 /// The two events that the gap at this index separates. `None` if it separates no line of these keys.
 fn parts_around(
     store: &Store,
-    folder: &[u8],
+    directory: &[u8],
     gap_index: u64,
     keys: &Keys,
 ) -> io::Result<Option<SplitLine>> {
@@ -121,7 +121,7 @@ fn parts_around(
         return Ok(None);
     }
     let last = match gap.shorter_index {
-        None => last_entry_before(store, folder, gap.position, gap_index)?,
+        None => last_entry_before(store, directory, gap.position, gap_index)?,
         shorter => shorter,
     };
     let last = last.filter(|last| *last < gap_index);
@@ -136,11 +136,11 @@ fn parts_around(
 /// The last entry that was sent from a position's file before a gap.
 fn last_entry_before(
     store: &Store,
-    folder: &[u8],
+    directory: &[u8],
     position: u64,
     gap_index: u64,
 ) -> io::Result<Option<u64>> {
-    let position_key = [folder, position.to_string().as_bytes()].concat();
+    let position_key = [directory, position.to_string().as_bytes()].concat();
     let Some(version) = store.history(&position_key, TreeSize::new(gap_index), 1)?.pop() else {
         return Ok(None);
     };

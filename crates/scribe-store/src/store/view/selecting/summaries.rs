@@ -190,12 +190,12 @@ impl Store {
         {
             return Ok(());
         }
-        let folder = self.directory().join(SUMMARIES_DIR);
-        if disk.exists(&folder)? {
+        let directory = self.directory().join(SUMMARIES_DIR);
+        if disk.exists(&directory)? {
             let checked = checked.or_else(|| self.read_checked());
             let covered = checked.map(|from| self.covered(from, size)).transpose()?;
             let sealed = self.log().sealed_records();
-            for name in disk.list(&folder)?.iter().filter(|name| *name != CHECKED_NAME) {
+            for name in disk.list(&directory)?.iter().filter(|name| *name != CHECKED_NAME) {
                 let number = name.parse::<u32>().ok();
                 let is_clean = match number
                     .and_then(|number| sealed.get(number as usize))
@@ -215,7 +215,7 @@ impl Store {
             self.remove_summary(NEW_NAME)?;
             let _held = self.0.working()?;
             // Crash here: the next look handles the same files again.
-            disk.sync_dir(&folder)?;
+            disk.sync_dir(&directory)?;
             // On a full disk an older `checked` stays, which only costs time.
             let _ = self.write_checked(size);
         }
@@ -383,16 +383,16 @@ impl Store {
         if self.covered_among(began, self.applied_size(), leaves.clone())?.any_in(leaves) {
             return Ok(());
         }
-        let (disk, folder) = (self.log().disk(), self.directory().join(SUMMARIES_DIR));
+        let (disk, directory) = (self.log().disk(), self.directory().join(SUMMARIES_DIR));
         if !disk.exists(&self.summaries_path(CHECKED_NAME))? {
             let _held = self.0.working()?;
-            disk.create_dir_all(&folder)?;
+            disk.create_dir_all(&directory)?;
             let checked = self.0.summaries.state.lock().checked;
             self.write_checked(checked.unwrap_or_default())?;
             disk.sync_dir(self.directory())?;
         }
         self.replace_summary(segment, bytes)?;
         let _held = self.0.working()?;
-        disk.sync_dir(&folder)
+        disk.sync_dir(&directory)
     }
 }

@@ -153,11 +153,11 @@ pub(crate) async fn warn_of_a_slash(client: &Client, prefix: &str) -> Option<()>
             "note: this index covers the keys under {key}, not that key itself; a stream's prefix has no trailing /"
         ));
     } else {
-        let folder = format!("{prefix}/");
-        client.list().prefix(&folder).limit(1).send().await.ok()?.keys.first()?;
-        let folder = shell_word(&folder);
+        let directory = format!("{prefix}/");
+        client.list().prefix(&directory).limit(1).send().await.ok()?.keys.first()?;
+        let directory = shell_word(&directory);
         say(format_args!(
-            "note: this index covers one key, not the keys under it; their prefix is {folder}"
+            "note: this index covers one key, not the keys under it; their prefix is {directory}"
         ));
     }
     Some(())

@@ -72,10 +72,10 @@ pub(crate) async fn keep_keys(config: &Config, keyring: Option<Keyring>, mut han
     std::future::pending().await
 }
 
-/// As [`open`], for a command that needs the place now: a folder must exist.
+/// As [`open`], for a command that needs the place now: a directory must exist.
 pub(crate) async fn open_existing(url: &str, config: &Config) -> Result<Bucket, Failure> {
     let bucket = open(url, config)?;
-    let found = bucket.expect_folder().await;
+    let found = bucket.expect_directory().await;
     found.map_err(|error| Failure { exit: Exit::User, ..error.into() })?;
     Ok(bucket)
 }

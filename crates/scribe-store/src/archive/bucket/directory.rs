@@ -1,4 +1,4 @@
-//! The conditional replacement that a folder lacks. Without it, a former leader that was paused could put back a
+//! The conditional replacement that a directory lacks. Without it, a former leader that was paused could put back a
 //! piece with values that its successor has erased since.
 
 use std::fs::{File, TryLockError};
@@ -22,13 +22,13 @@ impl Bucket {
     /// Replaces a file if it is still the `old` one. A lock keeps others from doing so in between.
     pub(super) async fn update_file(
         &self,
-        folder: &Path,
+        directory: &Path,
         name: &str,
         bytes: Bytes,
         old: &UpdateVersion,
     ) -> Result<PutResult, Error> {
         let (store, path, length) = (self.store.clone(), self.path(name), bytes.len() as u64);
-        let (lock_path, if_match) = (folder.join(LOCK_NAME), old.e_tag.clone());
+        let (lock_path, if_match) = (directory.join(LOCK_NAME), old.e_tag.clone());
         self.stats.puts.fetch_add(1, Relaxed);
         // A task of its own, because the lock must last as long as the write, also if the caller gives up.
         let update = crate::world::task::spawn(async move {
@@ -62,12 +62,12 @@ mod tests {
 
     #[tokio::test]
     async fn paused_writer_does_not_undo_a_later_replacement() {
-        let (folder, name) = (tempfile::tempdir().unwrap(), "log/0000000000/0000000000");
-        let url = format!("file://{}", folder.path().display());
+        let (directory, name) = (tempfile::tempdir().unwrap(), "log/0000000000/0000000000");
+        let url = format!("file://{}", directory.path().display());
         let bucket = Bucket::open(&url, None, &World::real()).unwrap();
         bucket.create(name, "ann bob".into()).await.unwrap();
         let old = bucket.read_to_rewrite(name).await.unwrap().unwrap();
-        let held = lock(&folder.path().join(LOCK_NAME)).unwrap();
+        let held = lock(&directory.path().join(LOCK_NAME)).unwrap();
         let refused = bucket.rewrite(name, &old, "--- ---".into()).await.unwrap_err();
         assert!(refused.message.contains("another process"), "{refused}");
         drop(held);
