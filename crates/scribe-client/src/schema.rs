@@ -27,13 +27,13 @@ pub struct Table {
     #[serde(rename = "folder")]
     pub directory: String,
     pub columns: Vec<Column>,
-    pub catalog: CatalogFacts,
+    pub catalog: CatalogProperties,
     #[serde(default, rename = "work")]
     pub lineage: Lineage,
 }
 
 #[derive(Debug, Deserialize)]
-pub struct CatalogFacts {
+pub struct CatalogProperties {
     pub schema: String,
     pub name: String,
     pub is_partitioned: bool,

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use scribe_client::Client;
 
-use crate::database::catalog::Facts;
+use crate::database::catalog::TableProperties;
 use crate::database::snapshot::Snapshot;
 use crate::error::{Error, Result};
 use crate::ledger::{Keys, Value, Values};
@@ -65,7 +65,7 @@ impl<'a> Pairs<'a> {
     /// `table` is `None` for a table that was dropped.
     pub(crate) async fn new(
         snapshot: &'a mut Snapshot,
-        table: Option<(&Facts, &'a Layout)>,
+        table: Option<(&TableProperties, &'a Layout)>,
         mut source: Source<'a>,
     ) -> Result<Pairs<'a>> {
         let page = VecDeque::from(source.next_page().await?);

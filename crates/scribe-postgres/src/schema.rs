@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 pub use self::names::Unfollowed;
 pub(crate) use self::places::Sent;
 pub(crate) use self::secrets::check_pattern;
-use crate::database::catalog::{Catalog, Facts, Found, Publication, Watched};
+use crate::database::catalog::{Catalog, Found, Publication, TableProperties, Watched};
 use crate::lsn::Lsn;
 use crate::name::Name;
 use crate::position::{Finding, TableChange};
@@ -157,7 +157,7 @@ pub(crate) struct Table {
     pub key: Vec<i16>,
     /// The stream may still have changes from a time when the primary key was deferrable.
     pub was_deferrable: bool,
-    pub catalog: Facts,
+    pub catalog: TableProperties,
     /// Also dropped ones, which the stream may still have.
     pub columns: Vec<Column>,
     #[serde(default)]
@@ -294,7 +294,7 @@ impl Schema {
             let found = catalog.table_or_partition(oid);
             let changes = match found {
                 Some(found) if declined.contains(&oid) => {
-                    let facts = Facts { stamp: None, ..found.facts.clone() };
+                    let facts = TableProperties { stamp: None, ..found.facts.clone() };
                     table.is_copied = false;
                     table.update(&Found { facts, ..found.clone() }, &self.exclude)
                 }
@@ -388,7 +388,8 @@ impl Table {
     }
 
     fn update(&mut self, found: &Found, exclude: &BTreeSet<String>) -> Vec<TableChange> {
-        let new = Facts { primary_key: found.key_after(&self.key), ..found.facts.clone() };
+        let new =
+            TableProperties { primary_key: found.key_after(&self.key), ..found.facts.clone() };
         // The stream may have put rows at a key that is neither the former nor the newest.
         self.work.moves |= self.has_new_key() && self.catalog.primary_key != new.primary_key;
         if self.is_copied

@@ -11,7 +11,7 @@ use scribe_client::wire::Kind;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::database::catalog::{Facts, Publication};
+use crate::database::catalog::{Publication, TableProperties};
 use crate::error::Result;
 use crate::lsn::Lsn;
 use crate::name::Name;
@@ -108,9 +108,10 @@ impl Spelled for Position {
     }
 }
 
-type ShortFacts = (u32, [String; 2], Option<String>, Vec<i16>, BTreeMap<String, String>, [u8; 4]);
+type ShortProperties =
+    (u32, [String; 2], Option<String>, Vec<i16>, BTreeMap<String, String>, [u8; 4]);
 type ShortColumn = (i16, Vec<String>, [u8; 3]);
-type ShortTable = (String, Vec<i16>, [u8; 3], ShortFacts, Vec<ShortColumn>);
+type ShortTable = (String, Vec<i16>, [u8; 3], ShortProperties, Vec<ShortColumn>);
 
 /// Earlier releases read this as the publication, and skip the other fields.
 #[derive(Serialize, Deserialize)]
@@ -154,7 +155,7 @@ impl Spelled for Schema {
 fn shorten_table(table: Table) -> ShortTable {
     let Table { directory, is_copied, is_dropped, key, was_deferrable, catalog, columns, work: _ } =
         table;
-    let Facts {
+    let TableProperties {
         oid,
         schema,
         name,
@@ -192,7 +193,7 @@ fn expand_table((directory, key, flags, facts, columns): ShortTable) -> Table {
     let [is_copied, is_dropped, was_deferrable] = flags.map(is_set);
     let (oid, [schema, name], stamp, primary_key, partitions, flags) = facts;
     let [is_filtered, sends_old_rows, is_deferrable, is_partitioned] = flags.map(is_set);
-    let catalog = Facts {
+    let catalog = TableProperties {
         oid,
         schema,
         name,
@@ -274,7 +275,7 @@ mod tests {
                     is_dropped: flag(2),
                     ..Column::default()
                 };
-                let catalog = Facts {
+                let catalog = TableProperties {
                     oid,
                     schema: "s".to_owned(),
                     name: "t".to_owned(),

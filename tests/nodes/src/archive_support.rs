@@ -66,8 +66,11 @@ pub fn segments_in(data_dir: &Path) -> usize {
         .count()
 }
 
-pub fn facts(node: &Node) -> Option<(String, bool)> {
-    node.rooms().archiving.archive_facts().map(|facts| (facts.url.clone(), facts.first))
+pub fn recorded_archive(node: &Node) -> Option<(String, bool)> {
+    node.rooms()
+        .archiving
+        .archive_record()
+        .map(|recorded_archive| (recorded_archive.url.clone(), recorded_archive.first))
 }
 
 /// Restores without a new archive, and without knowing what was signed.

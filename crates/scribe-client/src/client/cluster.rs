@@ -115,7 +115,7 @@ impl Client {
         self.send_change(Call::post("/v1/cluster/ledger-key", &serde_json::Map::new())?).await
     }
 
-    /// Makes the voters' `archive` and `archive_first` facts of the ledger. Raises the ledger's format level to 3.
+    /// Makes the voters' `archive` and `archive_first` in the archive record. Raises the ledger's format level to 3.
     ///
     /// # Errors
     /// See [`Error`]. The code is `cluster_refused` if the voters' settings differ, or a member is too old.

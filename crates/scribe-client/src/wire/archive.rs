@@ -14,7 +14,7 @@ pub struct ArchiveRecord {
 }
 
 impl ArchiveRecord {
-    /// The facts of a ledger with an archive.
+    /// The archive record of a ledger with an archive.
     pub fn new(url: &str, first: bool) -> Self {
         Self { url: Some(url.to_owned()), first }
     }

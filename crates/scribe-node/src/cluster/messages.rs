@@ -458,7 +458,7 @@ pub mod admin {
     pub(crate) const ROTATE_KEY: u32 = 7;
     /// Raise the ledger's format level.
     pub(crate) const RAISE_LEVEL: u32 = 8;
-    /// Record the voters' archive settings as facts of the ledger.
+    /// Record the voters' archive settings as recorded in the ledger.
     pub(crate) const RECORD_ARCHIVE: u32 = 9;
     /// Add or drop a field index.
     pub(crate) const DECLARE_INDEX: u32 = 10;

@@ -1,6 +1,6 @@
 //! The one assessment of a node: whether it can commit, sign, serve and archive, and why not. Pure.
 //!
-//! Readiness, the cluster's status, stepping down and the metrics all read it. `status.rs` gathers the facts.
+//! Readiness, the cluster's status, stepping down and the metrics all read it. `status.rs` gathers the inputs.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub(crate) enum Fault {
 
 /// What a node knows about itself. The default is a healthy follower. A text is the reason of a fault.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Facts {
+pub(crate) struct HealthInputs {
     pub(crate) leads: bool,
     pub(crate) is_leaving: bool,
     /// A task has panicked, the Raft core has stopped, or a sync has failed.
@@ -145,7 +145,7 @@ fn reason_if(is_there: bool, reason: &str) -> Option<String> {
     is_there.then(|| reason.to_owned())
 }
 
-impl Facts {
+impl HealthInputs {
     /// Why a watch at this node would miss entries.
     pub(crate) fn misses_entries(&self) -> Option<String> {
         let is_stalled = !self.leads && self.stalled_for >= APPLY_STALL_MAX;
@@ -161,49 +161,52 @@ impl Facts {
     }
 }
 
-pub(crate) fn assess(facts: &Facts) -> Assessment {
+pub(crate) fn assess(inputs: &HealthInputs) -> Assessment {
     use Ability::{Archive, Commit, Serve, Sign};
-    let Facts { unapplied_entries: unapplied, unapplied_entries_max: allowed, .. } = *facts;
+    let HealthInputs { unapplied_entries: unapplied, unapplied_entries_max: allowed, .. } = *inputs;
     let lags = (unapplied > allowed).then(|| {
         format!("{unapplied} log entries are not applied yet, at most {allowed} are allowed")
     });
-    let is_behind = !facts.leads && facts.behind_for > CATCH_UP_TIMEOUT;
-    let lacks_cosigners = facts.leads && facts.rounds_without_majority >= FAILURES_MAX;
+    let is_behind = !inputs.leads && inputs.behind_for > CATCH_UP_TIMEOUT;
+    let lacks_cosigners = inputs.leads && inputs.rounds_without_majority >= FAILURES_MAX;
     let stuck =
         "entries wait in its log, and no majority takes them: check disks, links and their MTU";
     let unheard =
         "it hears the leader, but its writes do not arrive there: check links and their MTU";
     let unrecorded = "it cannot record what it signs, or read its tree: look at its log, and at the free space of its key directory";
     let stops_traffic = [
-        (Serve, reason_if(facts.is_leaving, "the node is stopping")),
-        (Serve, facts.failure.clone()),
-        (Commit, facts.halted.clone().or(facts.keys_withheld.clone())),
-        (Commit, facts.unsure_of_time.clone()),
-        (Commit, reason_if(facts.is_disk_stalled, "the disk finishes no write")),
-        (Serve, facts.removed.clone()),
-        (Commit, facts.resyncs.clone()),
+        (Serve, reason_if(inputs.is_leaving, "the node is stopping")),
+        (Serve, inputs.failure.clone()),
+        (Commit, inputs.halted.clone().or(inputs.keys_withheld.clone())),
+        (Commit, inputs.unsure_of_time.clone()),
+        (Commit, reason_if(inputs.is_disk_stalled, "the disk finishes no write")),
+        (Serve, inputs.removed.clone()),
+        (Commit, inputs.resyncs.clone()),
         (
             Serve,
-            reason_if(facts.lacks_key_index, "the key index lacks segments and is being completed"),
+            reason_if(
+                inputs.lacks_key_index,
+                "the key index lacks segments and is being completed",
+            ),
         ),
-        (Commit, reason_if(facts.lacks_leader, "no leader is known")),
-        (Serve, facts.misses_entries()),
-        (Sign, facts.lacks_signing_keys.clone()),
-        (Commit, reason_if(facts.is_stuck_leader(), stuck)),
-        (Commit, reason_if(facts.failures_to_forward >= FAILURES_MAX, unheard)),
+        (Commit, reason_if(inputs.lacks_leader, "no leader is known")),
+        (Serve, inputs.misses_entries()),
+        (Sign, inputs.lacks_signing_keys.clone()),
+        (Commit, reason_if(inputs.is_stuck_leader(), stuck)),
+        (Commit, reason_if(inputs.failures_to_forward >= FAILURES_MAX, unheard)),
         (Serve, lags),
-        (Serve, facts.catches_up.clone().filter(|_| !facts.leads)),
+        (Serve, inputs.catches_up.clone().filter(|_| !inputs.leads)),
         (Serve, reason_if(is_behind, "it has not caught up with the leader")),
-        (Sign, reason_if(!facts.leads && facts.failures_to_show >= FAILURES_MAX, unrecorded)),
+        (Sign, reason_if(!inputs.leads && inputs.failures_to_show >= FAILURES_MAX, unrecorded)),
     ];
     // All nodes may share these. Reads must go on then, and so must writes that need no receipt.
     let keeps_traffic = [
-        (Commit, facts.failure.clone().or(facts.removed.clone()).or(facts.cut_off.clone())),
-        (Commit, reason_if(facts.leads && facts.is_disk_full, "its disk is nearly full")),
-        (Sign, facts.halted.clone().or(facts.keys_withheld.clone())),
-        (Sign, reason_if(facts.failures_to_sign > 0, unrecorded)),
+        (Commit, inputs.failure.clone().or(inputs.removed.clone()).or(inputs.cut_off.clone())),
+        (Commit, reason_if(inputs.leads && inputs.is_disk_full, "its disk is nearly full")),
+        (Sign, inputs.halted.clone().or(inputs.keys_withheld.clone())),
+        (Sign, reason_if(inputs.failures_to_sign > 0, unrecorded)),
         (Sign, reason_if(lacks_cosigners, "no majority of the voters cosigns")),
-        (Archive, facts.archive_problem.clone()),
+        (Archive, inputs.archive_problem.clone()),
     ];
     let all = (stops_traffic.into_iter().map(|found| (found, true)))
         .chain(keeps_traffic.into_iter().map(|found| (found, false)));
@@ -212,17 +215,17 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
     };
     let lasting = |is_there: bool| if is_there { u32::MAX } else { 0 };
     let faults = vec![
-        (Fault::MustNotLead, lasting(facts.is_disk_stalled || facts.is_outvoted)),
-        (Fault::KeysWithheld, lasting(facts.keys_withheld.is_some())),
-        (Fault::NoKeyIndex, lasting(facts.lacks_key_index)),
-        (Fault::NotReady, lasting(facts.is_disk_full)),
-        (Fault::CannotCommit, lasting(facts.is_stuck_leader())),
-        (Fault::CannotSign, facts.failures_to_sign),
-        (Fault::OtherArchive, lasting(facts.has_other_archive)),
-        (Fault::LacksArchiveKey, lasting(facts.lacks_archive_key)),
-        (Fault::CannotUpload, facts.failures_to_upload),
-        (Fault::CannotSort, facts.failures_to_sort),
-        (Fault::SlowDisk, facts.slow_records),
+        (Fault::MustNotLead, lasting(inputs.is_disk_stalled || inputs.is_outvoted)),
+        (Fault::KeysWithheld, lasting(inputs.keys_withheld.is_some())),
+        (Fault::NoKeyIndex, lasting(inputs.lacks_key_index)),
+        (Fault::NotReady, lasting(inputs.is_disk_full)),
+        (Fault::CannotCommit, lasting(inputs.is_stuck_leader())),
+        (Fault::CannotSign, inputs.failures_to_sign),
+        (Fault::OtherArchive, lasting(inputs.has_other_archive)),
+        (Fault::LacksArchiveKey, lasting(inputs.lacks_archive_key)),
+        (Fault::CannotUpload, inputs.failures_to_upload),
+        (Fault::CannotSort, inputs.failures_to_sort),
+        (Fault::SlowDisk, inputs.slow_records),
     ];
     Assessment { inabilities: all.filter_map(inability).collect(), faults }
 }
@@ -232,8 +235,8 @@ mod tests {
     use super::*;
 
     /// What the node cannot do, and whether it is ready.
-    fn verdict(facts: Facts) -> (Vec<&'static str>, bool) {
-        let found = assess(&facts);
+    fn verdict(inputs: HealthInputs) -> (Vec<&'static str>, bool) {
+        let found = assess(&inputs);
         let lacking =
             Ability::ALL.into_iter().filter(|(ability, _)| found.cannot(*ability).is_some());
         (lacking.map(|(_, name)| name).collect(), found.not_ready().is_none())
@@ -241,38 +244,46 @@ mod tests {
 
     #[test]
     fn fault_that_all_nodes_may_share_makes_none_unready() {
-        assert_eq!(verdict(Facts::default()), (vec![], true));
+        assert_eq!(verdict(HealthInputs::default()), (vec![], true));
         for leads in [false, true] {
             let archive_problem = Some("the store is away".to_owned());
-            let shared = Facts { leads, failures_to_sign: 9, archive_problem, ..Facts::default() };
+            let shared = HealthInputs {
+                leads,
+                failures_to_sign: 9,
+                archive_problem,
+                ..HealthInputs::default()
+            };
             assert_eq!(verdict(shared), (vec!["sign", "archive"], true));
         }
-        let full = Facts { leads: true, is_disk_full: true, ..Facts::default() };
+        let full = HealthInputs { leads: true, is_disk_full: true, ..HealthInputs::default() };
         assert_eq!(assess(&full).faults(FAILURES_MAX), [Fault::NotReady]);
         assert_eq!(verdict(full), (vec!["commit"], true));
     }
 
     #[test]
     fn leader_without_cosigners_cannot_sign_and_keeps_leading() {
-        let facts =
-            |leads| Facts { leads, rounds_without_majority: FAILURES_MAX, ..Facts::default() };
-        assert_eq!(verdict(facts(true)), (vec!["sign"], true));
-        assert_eq!(assess(&facts(true)).faults(FAILURES_MAX), []);
-        assert_eq!(verdict(facts(false)), (vec![], true));
+        let inputs = |leads| HealthInputs {
+            leads,
+            rounds_without_majority: FAILURES_MAX,
+            ..HealthInputs::default()
+        };
+        assert_eq!(verdict(inputs(true)), (vec!["sign"], true));
+        assert_eq!(assess(&inputs(true)).faults(FAILURES_MAX), []);
+        assert_eq!(verdict(inputs(false)), (vec![], true));
     }
 
     #[test]
     fn follower_that_cannot_record_what_the_others_sign_is_not_ready() {
-        let facts = Facts { failures_to_show: FAILURES_MAX, ..Facts::default() };
-        assert_eq!(verdict(facts), (vec!["sign"], false));
+        let inputs = HealthInputs { failures_to_show: FAILURES_MAX, ..HealthInputs::default() };
+        assert_eq!(verdict(inputs), (vec!["sign"], false));
     }
 
     #[test]
     fn heartbeats_without_entries_are_no_health() {
-        let stalled = |leads, seconds| Facts {
+        let stalled = |leads, seconds| HealthInputs {
             leads,
             stalled_for: Duration::from_secs(seconds),
-            ..Facts::default()
+            ..HealthInputs::default()
         };
         assert_eq!(verdict(stalled(true, 4)), (vec![], true));
         assert_eq!(verdict(stalled(true, 5)), (vec!["commit"], false));

@@ -154,7 +154,7 @@ impl Node {
 
     /// A failure counts as a fault if it has happened `failures` times in a row. Reads no file: the disk may hang.
     fn own_faults(&self, failures: u32) -> Vec<Fault> {
-        assess(&self.facts()).faults(failures)
+        assess(&self.health_inputs()).faults(failures)
     }
 
     /// The other voters that answer.

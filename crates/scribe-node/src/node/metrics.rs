@@ -192,9 +192,9 @@ fn repairs(out: &mut Scrape, node: &Node) {
 
 /// Metrics of the archive; none without one.
 fn archive(out: &mut Scrape, node: &Node) {
-    if node.inner.archiving.archive_facts().is_some() {
+    if node.inner.archiving.archive_record().is_some() {
         out.add("scribe_archive_setting_differs 1 while this node's `archive` is not the place that the ledger has recorded",
-            u64::from(node.inner.archiving.differs_from_facts().is_some()),
+            u64::from(node.inner.archiving.differs_from_record().is_some()),
         );
     }
     if let Some((evicted, reads)) = node.inner.archiving.evicted() {

@@ -76,7 +76,7 @@ pub use self::error::ReadError;
 pub use crate::access::rules::Writer;
 pub use crate::archive::progress::ArchiveError;
 pub use crate::consensus::HealthStatus;
-pub use crate::ledger::archive::ArchiveFacts;
+pub use crate::ledger::archive::ArchiveRecord;
 pub use crate::ledger::level::{Feature, FormatLevel};
 pub use crate::publisher::error::PublishError;
 pub use crate::publisher::{OutsideStats, Published};

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::health::{Ability, Assessment, Facts, assess};
+use super::health::{Ability, Assessment, HealthInputs, assess};
 use super::{FormatLevel, Node};
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::HealthStatus;
@@ -77,32 +77,32 @@ impl Node {
     }
 
     pub(super) fn assessment(&self) -> Assessment {
-        let mut facts = self.facts();
+        let mut inputs = self.health_inputs();
         // This may read a system entry, so the disk must work.
-        if facts.leads && facts.failure.is_none() && !facts.is_disk_stalled {
-            facts.lacks_signing_keys = self.base().publisher.can_sign().err().map(str::to_owned);
+        if inputs.leads && inputs.failure.is_none() && !inputs.is_disk_stalled {
+            inputs.lacks_signing_keys = self.base().publisher.can_sign().err().map(str::to_owned);
         }
-        assess(&facts)
+        assess(&inputs)
     }
 
     /// Reads no file, because the disk may hang, and asks no other node.
-    pub(super) fn facts(&self) -> Facts {
+    pub(super) fn health_inputs(&self) -> HealthInputs {
         let (inner, base) = (&self.inner, self.base());
-        let reading = Facts {
+        let reading = HealthInputs {
             is_leaving: inner.leaving.load(Ordering::Relaxed),
             failure: base.tasks.fatal(),
-            ..self.facts_of_connection()
+            ..self.inputs_of_connection()
         };
         let unless_caught_up =
             |reason: &str| (!base.lease.has_caught_up()).then(|| reason.to_owned());
         if self.base().follows_archive() {
             let catches_up = unless_caught_up("the archive's entries are not applied yet");
-            return Facts { catches_up, leads: false, ..reading };
+            return HealthInputs { catches_up, leads: false, ..reading };
         }
         let (health, archiving) = (self.health(), &inner.archiving);
         let [last, applied] =
             [health.last_log_index, health.last_applied].map(|at| at.map_or(0, |index| index.0));
-        Facts {
+        HealthInputs {
             failure: reading.failure.clone().or(health.fatal).or(base.store.log().poisoned()),
             keys_withheld: base.keys.withheld().map(str::to_owned),
             halted: base.consensus.may_read_latest().err().map(|reason| reason.to_string()),
@@ -133,15 +133,15 @@ impl Node {
         }
     }
 
-    /// The facts that each watch asks for, each second.
-    fn facts_of_connection(&self) -> Facts {
+    /// The inputs that each watch asks for, each second.
+    fn inputs_of_connection(&self) -> HealthInputs {
         let health = self.health();
-        Facts {
+        HealthInputs {
             leads: health.current_leader == Some(health.node_id),
             removed: self.base().consensus.may_serve().err().map(|reason| reason.to_string()),
             cut_off: self.base().connected().err(),
             stalled_for: *self.inner.stalled_for.lock(),
-            ..Facts::default()
+            ..HealthInputs::default()
         }
     }
 
@@ -156,7 +156,7 @@ impl Node {
     /// # Errors
     /// The node was removed from the cluster, is cut off from it, or gets only heartbeats. A copy for reading cannot read the archive.
     pub fn connected(&self) -> Result<(), String> {
-        self.facts_of_connection().misses_entries().map_or(Ok(()), Err)
+        self.inputs_of_connection().misses_entries().map_or(Ok(()), Err)
     }
 
     /// Whether the key index is damaged or lacks segments, and is being repaired.

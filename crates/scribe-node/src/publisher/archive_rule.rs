@@ -1,4 +1,4 @@
-//! `archive_first`: only what the archive holds is signed. The ledger's facts ask for it, or this node's own setting.
+//! `archive_first`: only what the archive holds is signed. The archive record asks for it, or this node's own setting.
 
 use std::sync::Arc;
 
@@ -22,9 +22,9 @@ impl ArchiveRule {
 
     /// The largest tree size that may be signed now; a frame ends there. With `hurry`, the archive takes the rest soon.
     pub(super) fn may_sign(&self, applied: &Applied, hurry: bool) -> TreeSize {
-        let facts = applied.archive.as_deref().filter(|facts| facts.first && !self.offline);
-        let archive = match (self.archive.as_deref(), facts) {
-            (Some(own), Some(facts)) if own.options.bucket.url() == facts.url => own,
+        let record = applied.archive.as_deref().filter(|record| record.first && !self.offline);
+        let archive = match (self.archive.as_deref(), record) {
+            (Some(own), Some(record)) if own.options.bucket.url() == record.url => own,
             // This node cannot know what the ledger's archive holds.
             (_, Some(_)) => return applied.published.0,
             (Some(own), None) if own.options.first => own,

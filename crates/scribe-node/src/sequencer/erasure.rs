@@ -9,7 +9,7 @@ use scribe_proof::index::LeafIndex;
 use super::error::AppendError;
 use super::submission::{Condition, Content, Unit};
 use crate::access::rules::{NotAllowed, Writer};
-use crate::ledger::erasures::{Broken, Facts};
+use crate::ledger::erasures::{Broken, EntryContext};
 use crate::ledger::level::Feature;
 use crate::store::Store;
 
@@ -66,7 +66,7 @@ pub(super) fn validate_erasures(
                 .map_err(|rule| invalid(&rule))?;
             Ok(erasures.validate(
                 erasure,
-                &Facts { author: &author, now_ms, newest_ms: planned.newest_ms },
+                &EntryContext { author: &author, now_ms, newest_ms: planned.newest_ms },
             )?)
         })
     })

@@ -178,7 +178,7 @@ pub(crate) struct Publication {
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 pub(crate) struct Found {
     #[serde(flatten)]
-    pub facts: Facts,
+    pub facts: TableProperties,
     pub columns: Vec<FoundColumn>,
     /// The files of the table or of its partitions, the newest partition last. `TRUNCATE` and a rewrite change them.
     pub files: Vec<String>,
@@ -201,7 +201,7 @@ pub(crate) struct Found {
 
 /// What the ledger records of a table, beside its columns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Facts {
+pub(crate) struct TableProperties {
     pub oid: u32,
     pub schema: String,
     pub name: String,
@@ -243,7 +243,7 @@ pub(crate) struct FoundColumn {
     pub altered_by: Option<u32>,
 }
 
-impl Facts {
+impl TableProperties {
     pub(crate) fn full_name(&self) -> String {
         format!("{}.{}", self.schema, self.name)
     }

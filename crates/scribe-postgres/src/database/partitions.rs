@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
-use super::catalog::Facts;
+use super::catalog::TableProperties;
 use super::snapshot::Snapshot;
 use super::sql::{identifier, table, texts};
 use crate::error::Result;
@@ -24,7 +24,7 @@ impl Snapshot {
     /// `replacing` are some of `attached`. The table must be held.
     pub(crate) async fn partition_bounds(
         &mut self,
-        facts: &Facts,
+        facts: &TableProperties,
         attached: &BTreeSet<u32>,
         replacing: &BTreeSet<u32>,
     ) -> Result<PartitionBounds> {
@@ -50,7 +50,7 @@ impl Snapshot {
     /// name and the type of each part of a key.
     pub(crate) async fn detached_keys(
         &mut self,
-        facts: &Facts,
+        facts: &TableProperties,
         bounds: &PartitionBounds,
         columns: &[(&str, &str)],
         keys: &[Vec<String>],

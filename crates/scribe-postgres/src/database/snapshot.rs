@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::address::Address;
-use super::catalog::{self, Catalog, Facts, Watched};
+use super::catalog::{self, Catalog, TableProperties, Watched};
 use super::connection::Connection;
 use super::server::identify;
 use super::sql::{identifier, table};
@@ -147,7 +147,7 @@ impl Snapshot {
     /// order of [`Layout::key`].
     pub(crate) async fn read_where(
         &mut self,
-        facts: &Facts,
+        facts: &TableProperties,
         layout: &Layout,
         condition: &str,
         is_sorted: bool,
@@ -224,7 +224,7 @@ pub(crate) async fn give_way(address: &Address, process: u32) -> Error {
 }
 
 /// A table that only inherits is a table of its own.
-fn source(facts: &Facts) -> String {
+fn source(facts: &TableProperties) -> String {
     let only = if facts.is_partitioned { "" } else { "ONLY " };
     format!("{only}{}", table(&facts.schema, &facts.name))
 }

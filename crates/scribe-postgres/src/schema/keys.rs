@@ -1,8 +1,8 @@
 //! What a table's rows need when it gets another primary key. Pure.
 //!
-//! `Table::key` names the columns in the ledger's keys, and `Facts::primary_key` those of the database. While they differ, the
-//! rows must move. A move is *traced* if each row still has its former key: then the follower finds each stored row, checks it,
-//! and keeps an erased one out. Else it must take the rows as they are, and that is a finding.
+//! `Table::key` names the columns in the ledger's keys, and `TableProperties::primary_key` those of the database. While
+//! they differ, the rows must move. A move is *traced* if each row still has its former key: then the follower finds
+//! each stored row, checks it, and keeps an erased one out. Else it must take the rows as they are, and that is a finding.
 
 use super::{Column, Table};
 use crate::database::catalog::Found;

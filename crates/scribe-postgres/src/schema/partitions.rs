@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Schema, Table};
-use crate::database::catalog::{Catalog, Facts, Found};
+use crate::database::catalog::{Catalog, Found, TableProperties};
 use crate::row::escaped;
 
 /// Most different names that a table keeps of its partitions.
@@ -94,7 +94,7 @@ impl Table {
     }
 
     /// Returns whether a partition has come back.
-    fn note_partitions(&mut self, new: &Facts) -> bool {
+    fn note_partitions(&mut self, new: &TableProperties) -> bool {
         let old = &self.catalog;
         let has_stayed = |oid: &u32| {
             old.partitions.get(&oid.to_string()) == new.partitions.get(&oid.to_string())

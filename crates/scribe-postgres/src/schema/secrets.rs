@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{Column, Schema, Sent, Table};
-use crate::database::catalog::{Catalog, Facts, Found, Named};
+use crate::database::catalog::{Catalog, Found, Named, TableProperties};
 use crate::error::{Error, Result};
 
 /// Whether `COLUMN`, `TABLE.COLUMN` or `SCHEMA.TABLE.COLUMN` means this column.
-fn means(pattern: &str, table: &Facts, column: &str) -> bool {
+fn means(pattern: &str, table: &TableProperties, column: &str) -> bool {
     let before = pattern.strip_suffix(column);
     let table_name = before.and_then(|before| before.strip_suffix('.'));
     before == Some("")
@@ -52,7 +52,7 @@ fn renamed(name: &str, catalog: &Catalog) -> Option<String> {
 }
 
 impl Schema {
-    pub(crate) fn excludes(&self, table: &Facts, column: &str) -> bool {
+    pub(crate) fn excludes(&self, table: &TableProperties, column: &str) -> bool {
         self.exclude.iter().any(|pattern| means(pattern, table, column))
     }
 

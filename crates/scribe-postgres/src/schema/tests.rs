@@ -10,7 +10,14 @@ fn found(oid: u32, table: &str, columns: &[&str]) -> Found {
         ..FoundColumn::default()
     };
     let (schema, name, stamp) = ("s".to_owned(), table.to_owned(), Some("1/1".to_owned()));
-    let facts = Facts { oid, schema, name, stamp, primary_key: vec![1], ..Facts::default() };
+    let facts = TableProperties {
+        oid,
+        schema,
+        name,
+        stamp,
+        primary_key: vec![1],
+        ..TableProperties::default()
+    };
     Found { facts, columns: columns.map(column).collect(), ..Found::default() }
 }
 

@@ -84,7 +84,7 @@ struct Seen {
 
 /// What a verdict needs of a version besides its texts.
 #[derive(Clone, Copy)]
-struct Facts<'a> {
+struct VersionProperties<'a> {
     content: Content<'a>,
     /// Whether it has a value that is not a piece.
     is_whole: bool,
@@ -269,7 +269,7 @@ impl Evaluator {
             };
         }
         let (seen, found) = self.look(version, stream);
-        let facts = Facts {
+        let properties = VersionProperties {
             content: version.content,
             is_whole: version.whole_value().is_some(),
             ledger_ms: version.timestamp_ms,
@@ -285,7 +285,7 @@ impl Evaluator {
             }
             raw.true_terms
         };
-        self.conclude(&seen, found, facts, 1, in_raw_text)
+        self.conclude(&seen, found, properties, 1, in_raw_text)
     }
 
     /// Decides a version from what its texts have shown, and counts it `count` times. `in_raw_text` returns those of some words
@@ -295,7 +295,7 @@ impl Evaluator {
         &mut self,
         seen: &Seen,
         found: Found,
-        Facts { content, is_whole, ledger_ms }: Facts<'_>,
+        VersionProperties { content, is_whole, ledger_ms }: VersionProperties<'_>,
         count: u64,
         in_raw_text: impl FnOnce(&Query, TermSet) -> TermSet,
     ) -> EvaluatedVersion {

@@ -3,7 +3,7 @@
 use scribe_proof::hash::sha256;
 
 use super::progress::ArchiveOptions;
-use crate::ledger::archive::ArchiveFacts;
+use crate::ledger::archive::ArchiveRecord;
 
 /// `archive` and `archive_first` of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,14 +23,14 @@ impl Settings {
         Self::new(options.bucket.url(), options.first)
     }
 
-    /// The settings that the ledger's facts ask for.
-    pub fn recorded(facts: &ArchiveFacts) -> Self {
-        Self::new(&facts.url, facts.first)
+    /// The settings that the archive record asks for.
+    pub fn recorded(record: &ArchiveRecord) -> Self {
+        Self::new(&record.url, record.first)
     }
 
     /// What a member obeys: the ledger's `archive_first` counts also without the setting.
-    pub fn in_force(self, facts: Option<&ArchiveFacts>) -> Self {
-        let recorded = facts.map(Self::recorded).filter(|recorded| recorded.place == self.place);
+    pub fn in_force(self, record: Option<&ArchiveRecord>) -> Self {
+        let recorded = record.map(Self::recorded).filter(|recorded| recorded.place == self.place);
         Self { first: self.first || recorded.is_some_and(|recorded| recorded.first), ..self }
     }
 

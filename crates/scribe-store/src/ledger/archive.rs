@@ -8,25 +8,25 @@ use crate::limits;
 
 const FIRST: u8 = 0x01;
 
-/// The archive's facts. They hold for every member, whatever its settings say.
+/// The archive record. It applies for every member, whatever its settings say.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ArchiveFacts {
+pub struct ArchiveRecord {
     /// The archive's place.
     pub url: String,
     /// Whether the ledger signs only what the archive holds.
     pub first: bool,
 }
 
-impl ArchiveFacts {
-    /// The facts of an archive at this URL.
+impl ArchiveRecord {
+    /// The record of an archive at this URL.
     pub fn new(url: &str, first: bool) -> Self {
         Self { url: url.to_owned(), first }
     }
 
     /// `flags ‖ URL`; no bytes for a ledger without an archive.
-    pub fn encode(facts: Option<&Self>) -> Bytes {
-        let Some(Self { url, first }) = facts else { return Bytes::new() };
+    pub fn encode(record: Option<&Self>) -> Bytes {
+        let Some(Self { url, first }) = record else { return Bytes::new() };
         [&[if *first { FIRST } else { 0 }], url.as_bytes()].concat().into()
     }
 
@@ -45,7 +45,7 @@ impl ArchiveFacts {
     }
 }
 
-impl fmt::Display for ArchiveFacts {
+impl fmt::Display for ArchiveRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", self.url, if self.first { " with `archive_first`" } else { "" })
     }
@@ -56,14 +56,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn facts_have_one_encoding() {
-        let facts = ArchiveFacts { url: "s3://b/l".to_owned(), first: true };
-        assert_eq!(ArchiveFacts::encode(Some(&facts)), &b"\x01s3://b/l"[..]);
-        assert_eq!(ArchiveFacts::parse(b"\x01s3://b/l"), Ok(Some(facts)));
-        assert_eq!(ArchiveFacts::parse(&ArchiveFacts::encode(None)), Ok(None));
+    fn record_has_one_encoding() {
+        let record = ArchiveRecord { url: "s3://b/l".to_owned(), first: true };
+        assert_eq!(ArchiveRecord::encode(Some(&record)), &b"\x01s3://b/l"[..]);
+        assert_eq!(ArchiveRecord::parse(b"\x01s3://b/l"), Ok(Some(record)));
+        assert_eq!(ArchiveRecord::parse(&ArchiveRecord::encode(None)), Ok(None));
         let long = vec![0; limits::ARCHIVE_URL_LENGTH_MAX + 2];
         for wrong in [&b"\x02s3://b"[..], b"\x00", b"\x00\xff", &long] {
-            ArchiveFacts::parse(wrong).unwrap_err();
+            ArchiveRecord::parse(wrong).unwrap_err();
         }
     }
 }

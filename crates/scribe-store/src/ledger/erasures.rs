@@ -22,7 +22,7 @@ use self::closed::Closed;
 use self::entries::Entries;
 pub use self::entries::Logged;
 use self::reach::Reach;
-pub use self::validation::{Broken, Facts};
+pub use self::validation::{Broken, EntryContext};
 
 /// The entry that repeats a later erasure in a ledger of this size.
 /// Returns `None` if `later` erases nothing among the first `size` entries.

@@ -8,7 +8,7 @@ use scribe_proof::leaf::Leaf;
 
 use super::apply::{EntriesFrame, LedgerState, Outcome, apply as decide};
 use super::batch::{Batch, BatchBuilder, REFUSALS_TERM};
-use super::erasures::{Erasures, Facts, Logged};
+use super::erasures::{EntryContext, Erasures, Logged};
 use super::filter::FullFilter;
 use crate::limits;
 
@@ -70,7 +70,7 @@ pub fn erasure_entries(mut data: &[u8]) {
             assert_eq!(erasure.to_body(), leaf.body, "a second encoding");
             let _ = all.validate(
                 &erasure,
-                &Facts { author: leaf.author, now_ms: leaf.timestamp_ms, newest_ms: 0 },
+                &EntryContext { author: leaf.author, now_ms: leaf.timestamp_ms, newest_ms: 0 },
             );
         }
         all.fold(index, &leaf);

@@ -17,7 +17,7 @@ impl FormatLevel {
     pub const FIRST: Self = Self(1);
     /// Adds access entries, state entries and the archive. A ledger that records no level has this one.
     pub const BASE: Self = Self(2);
-    /// Adds the archive's facts, and the record of the level itself: in a frame, in footers, in the MANIFEST, in archives
+    /// Adds the archive record, and that of the level itself: in a frame, in footers, in the MANIFEST, in archives
     /// and exports.
     pub const RECORDED: Self = Self(3);
     /// Adds field indexes: their declarations and their states.
@@ -117,8 +117,8 @@ pub struct Feature<'a> {
 }
 
 impl<'a> Feature<'a> {
-    /// The archive's place and `archive_first`, as facts of the ledger.
-    pub const ARCHIVE_FACTS: Feature<'static> =
+    /// The archive's place and `archive_first`, as recorded in the ledger.
+    pub const ARCHIVE_RECORD: Feature<'static> =
         Feature::new("the record of the archive", FormatLevel::RECORDED);
 
     /// Declarations and states of field indexes.

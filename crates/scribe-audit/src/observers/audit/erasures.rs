@@ -13,7 +13,7 @@ use super::indexes::times::Times;
 use super::scratch::Scratch;
 use super::sorter::Sizes;
 use crate::access::rules::Rules;
-use crate::ledger::erasures::{Erasures, Facts};
+use crate::ledger::erasures::{EntryContext, Erasures};
 
 pub(crate) const UNCOVERED: &str =
     "salt, metadata and value are missing, and no erasure covers the entry";
@@ -60,8 +60,8 @@ impl Obeyed {
             Action::Erase { below, .. } => self.times.of(below.get() - 1)?,
             _ => 0,
         };
-        let facts = Facts { author: leaf.author, now_ms: leaf.timestamp_ms, newest_ms };
-        if let Err(broken) = self.erasures.validate(&erasure, &facts) {
+        let context = EntryContext { author: leaf.author, now_ms: leaf.timestamp_ms, newest_ms };
+        if let Err(broken) = self.erasures.validate(&erasure, &context) {
             return Ok(Some(format!("the erasure entry breaks a rule: {broken}")));
         }
         Arc::make_mut(&mut self.erasures).fold(index, leaf);

@@ -163,8 +163,8 @@ pub(crate) async fn record_archive(
 ) -> Reply {
     let Nothing {} = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
-    let facts = app.node.rooms().archiving.record_archive().await?;
-    Ok(fresh(json_reply(&super::ledger::record_of(facts.as_deref()))))
+    let record = app.node.rooms().archiving.record_archive().await?;
+    Ok(fresh(json_reply(&super::ledger::record_of(record.as_deref()))))
 }
 
 /// `POST /v1/cluster/level`

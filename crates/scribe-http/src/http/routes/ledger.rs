@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use axum::extract::{Request, State};
 use scribe_client::wire::{
-    ArchiveRecord, ArchiveState, Format, KeyAnnouncement, LedgerInfo, WitnessState, Witnesses,
+    self, ArchiveState, Format, KeyAnnouncement, LedgerInfo, WitnessState, Witnesses,
 };
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Note;
@@ -13,7 +13,7 @@ use scribe_proof::note::Note;
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::request::query::{Parameters, Query};
-use crate::node::ArchiveFacts;
+use crate::node::ArchiveRecord;
 
 pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
     let query = Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
@@ -68,14 +68,16 @@ pub(crate) async fn archive(State(app): State<App>) -> Reply {
         behind_ms: status.behind_ms,
         problem: status.problem,
         taken: status.taken,
-        recorded: record_of(app.node.rooms().archiving.archive_facts().as_deref()),
+        recorded: record_of(app.node.rooms().archiving.archive_record().as_deref()),
         stored_bytes,
         plain_bytes,
     }))
 }
 
-pub(super) fn record_of(facts: Option<&ArchiveFacts>) -> ArchiveRecord {
-    facts.map_or_else(ArchiveRecord::default, |facts| ArchiveRecord::new(&facts.url, facts.first))
+pub(super) fn record_of(record: Option<&ArchiveRecord>) -> wire::ArchiveRecord {
+    record.map_or_else(wire::ArchiveRecord::default, |record| {
+        wire::ArchiveRecord::new(&record.url, record.first)
+    })
 }
 
 pub(crate) async fn witnesses(State(app): State<App>) -> Reply {

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use super::membership;
 use super::type_config::{Proposal, TypeConfig, leader_of};
 use crate::ledger::EntriesFrame;
-use crate::ledger::archive::ArchiveFacts;
+use crate::ledger::archive::ArchiveRecord;
 use crate::limits;
 use crate::store::damage::corrupt;
 use crate::store::log::{Flushed, Log};
@@ -186,9 +186,9 @@ pub(crate) fn frame_of(entry: &RaftEntryOf) -> Frame {
             let public = bytes::Bytes::copy_from_slice(&level.get().to_be_bytes());
             Frame { kind: FrameKind::Level, public, ..empty }
         }
-        EntryPayload::Normal(Proposal::Archive(facts)) => Frame {
+        EntryPayload::Normal(Proposal::Archive(record)) => Frame {
             kind: FrameKind::Archive,
-            public: ArchiveFacts::encode(facts.as_ref()),
+            public: ArchiveRecord::encode(record.as_ref()),
             ..empty
         },
     }
@@ -219,8 +219,9 @@ pub(crate) fn entry_of(frame: &Frame) -> io::Result<RaftEntryOf> {
             EntryPayload::Normal(Proposal::Level(level))
         }
         FrameKind::Archive => {
-            let facts = ArchiveFacts::parse(&frame.public).map_err(|rule| invalid(frame, &rule))?;
-            EntryPayload::Normal(Proposal::Archive(facts))
+            let record =
+                ArchiveRecord::parse(&frame.public).map_err(|rule| invalid(frame, &rule))?;
+            EntryPayload::Normal(Proposal::Archive(record))
         }
     };
     let entry = RaftEntryOf::new(to_raft_id(frame.log_id), payload);

@@ -141,8 +141,8 @@ impl StateMachine {
             EntryPayload::Normal(Proposal::Level(level)) => {
                 (Effects::Level(*level), AppliedOutcome::Nothing)
             }
-            EntryPayload::Normal(Proposal::Archive(facts)) => {
-                (Effects::Archive(facts.clone().map(Arc::new)), AppliedOutcome::Nothing)
+            EntryPayload::Normal(Proposal::Archive(record)) => {
+                (Effects::Archive(record.clone().map(Arc::new)), AppliedOutcome::Nothing)
             }
             EntryPayload::Normal(Proposal::Entries(entries)) => {
                 let state = LedgerState {

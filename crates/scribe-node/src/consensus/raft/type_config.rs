@@ -14,7 +14,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::cluster::address::PeerAddress;
 use crate::ledger::EntriesFrame;
-use crate::ledger::archive::ArchiveFacts;
+use crate::ledger::archive::ArchiveRecord;
 use crate::ledger::level::FormatLevel;
 use crate::ledger::system::NodeId;
 
@@ -64,8 +64,8 @@ pub enum Proposal {
     },
     /// A higher format level. Every member must know it.
     Level(FormatLevel),
-    /// The archive's facts; `None`: the ledger has no archive. Needs format level 3.
-    Archive(Option<ArchiveFacts>),
+    /// The archive record; `None`: the ledger has no archive. Needs format level 3.
+    Archive(Option<ArchiveRecord>),
     /// Begins a new segment. Needs format level 5.
     Roll,
 }

@@ -82,7 +82,7 @@ impl Archiving {
         keys: &Keyring,
     ) -> Result<(), KeyChoiceError> {
         let (own, before) = (keys.ids(), keys.chosen());
-        if before == own.first().copied() || self.differs_from_facts().is_some() {
+        if before == own.first().copied() || self.differs_from_record().is_some() {
             return Ok(());
         }
         if self.base.format_level() < Feature::ARCHIVE_ENCRYPTION.level {

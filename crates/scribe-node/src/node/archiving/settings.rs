@@ -1,5 +1,5 @@
 //! Members compare their archive settings, because only the leader keeps the archive. Once the ledger has recorded them,
-//! those count ([`super::facts`]).
+//! those count ([`super::record`]).
 //!
 //! Each follower with an archive tells the leader its settings when it asks how far the archive is. A leader whose
 //! settings differ hands over. Until then, a voter with `archive_first` cosigns nothing that the archive lacks.
@@ -34,7 +34,7 @@ impl Archiving {
     }
 
     fn settings_in_force(&self) -> Settings {
-        self.archive_settings().in_force(self.archive_facts().as_deref())
+        self.archive_settings().in_force(self.archive_record().as_deref())
     }
 
     /// As the leader: tells a follower how far the archive is.
@@ -90,16 +90,16 @@ impl Archiving {
 
     /// Whether this node, as leader, would not keep the ledger's archive.
     pub(crate) fn has_other_archive(&self) -> bool {
-        match self.archive_facts() {
-            Some(facts) => Settings::recorded(&facts).place != self.archive_settings().place,
+        match self.archive_record() {
+            Some(record) => Settings::recorded(&record).place != self.archive_settings().place,
             None => !self.voters_with_the_archive().is_empty(),
         }
     }
 
     /// The same for another member, as far as this leader knows.
     pub(crate) fn member_has_other_archive(&self, id: NodeId, said: &StatusAnswer) -> bool {
-        if let Some(facts) = self.archive_facts() {
-            return said.archive_place != Some(Settings::recorded(&facts).place);
+        if let Some(record) = self.archive_record() {
+            return said.archive_place != Some(Settings::recorded(&record).place);
         }
         let theirs = Settings { place: said.archive_place(), first: said.archive_first };
         match self.voters_with_the_archive() {
@@ -134,7 +134,7 @@ impl Archiving {
                 archive.reached(size);
             }
             // During a move, the recorded place still counts.
-            let recorded = self.archive_facts().map(|facts| Settings::recorded(&facts).place);
+            let recorded = self.archive_record().map(|record| Settings::recorded(&record).place);
             if place == own.place || Some(place) == recorded {
                 held = held.max(size);
             }

@@ -36,10 +36,10 @@ impl Archiving {
 
     /// The state of the archive; `None` without one.
     pub fn archive_status(&self) -> Option<ArchiveStatus> {
-        let differs = self.differs_from_facts();
+        let differs = self.differs_from_record();
         let Some(archive) = &self.state.archive else {
             return Some(ArchiveStatus {
-                url: self.archive_facts()?.url.clone(),
+                url: self.archive_record()?.url.clone(),
                 size: TreeSize::EMPTY,
                 behind_ms: 0,
                 problem: Some(differs?),
@@ -126,7 +126,7 @@ impl Archiving {
     pub(crate) async fn hurry_archive(&self, size: TreeSize) {
         let Some(archive) = &self.state.archive else { return };
         let mut leadership = self.base.leadership.clone();
-        let wait_ms = if archive.is_stuck() || self.differs_from_facts().is_some() {
+        let wait_ms = if archive.is_stuck() || self.differs_from_record().is_some() {
             0
         } else {
             limits::ARCHIVE_STOP_WAIT_MS
@@ -147,7 +147,7 @@ impl Archiving {
     pub async fn wait_archived(&self, size: TreeSize) -> Result<(), ArchiveError> {
         let archive = self.state.archive.as_ref().ok_or(ArchiveError::None)?;
         let waited = archive.wait(size, Duration::from_millis(limits::ARCHIVE_WAIT_MS)).await;
-        waited.map_err(|error| match self.differs_from_facts() {
+        waited.map_err(|error| match self.differs_from_record() {
             None => error,
             reason => ArchiveError::NotArchived { reason },
         })

@@ -134,7 +134,7 @@ impl Duty<Archiving> for Upload {
                 // Entries in another place than the recorded one would not be archived. The store keeps the sender.
                 let url = archive.options.bucket.url();
                 let is_recorded = |applied: &Applied| {
-                    applied.archive.as_ref().is_none_or(|facts| facts.url == url)
+                    applied.archive.as_ref().is_none_or(|record| record.url == url)
                 };
                 let _ = store.watch_applied().wait_for(is_recorded).await;
             }
@@ -383,7 +383,7 @@ async fn append(
     }
 }
 
-/// With recorded facts only the place counts: a member may be stricter, or lag behind the record.
+/// With an archive record, only the place counts: a member may be stricter, or lag behind the record.
 fn differs(theirs: Settings, own: Settings, is_recorded: bool) -> bool {
     theirs.place != own.place || (!is_recorded && theirs.first != own.first)
 }
@@ -397,8 +397,8 @@ async fn follow(
     leader: NodeId,
 ) -> Result<(), UploadError> {
     loop {
-        let facts = store.applied().archive;
-        let own = Settings::of(&archive.options).in_force(facts.as_deref());
+        let record = store.applied().archive;
+        let own = Settings::of(&archive.options).in_force(record.as_deref());
         let wanted = archive.wanted();
         let unmet = wanted > archive.size();
         let request = ArchiveMessage {
@@ -423,7 +423,7 @@ async fn follow(
                 let theirs = Settings { place: answer.place(), first: answer.first };
                 if answer.taken {
                     archive.taken_from_leader();
-                } else if differs(theirs, own, facts.is_some()) {
+                } else if differs(theirs, own, record.is_some()) {
                     archive.differs_from_leader(format!(
                         "node {leader} leads, and has other archive settings than this node"
                     ));

@@ -10,7 +10,7 @@ use super::survey::{self, Survey};
 use super::transaction::{Terms, TransactionPlan};
 use crate::access::rules::NotAllowed;
 use crate::ledger::erasures::compact::CompactErasures as _;
-use crate::ledger::erasures::{Broken, Erasures, Facts, Logged, State};
+use crate::ledger::erasures::{Broken, EntryContext, Erasures, Logged, State};
 use crate::limits;
 use crate::node::base::REQUEST_TIMEOUT;
 use crate::node::{AppendError, Feature, ReadError, Writer};
@@ -302,7 +302,7 @@ impl Erasing {
     ) -> Result<(), OrderError> {
         let (author, now_ms) = (writer.author(), self.base.ledger_time_ms());
         let validate = |all: &Erasures, Planned { erasure, newest_ms }: &Planned| {
-            all.validate(erasure, &Facts { author: &author, now_ms, newest_ms: *newest_ms })
+            all.validate(erasure, &EntryContext { author: &author, now_ms, newest_ms: *newest_ms })
         };
         let validated =
             self.base.with_erasures(|all| planned.iter().try_for_each(|one| validate(all, one)))?;

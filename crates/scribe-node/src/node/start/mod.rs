@@ -20,7 +20,7 @@ use scribe_proof::index::TreeSize;
 use self::beginning::{check_keys, check_not_older, identity, open_keys, refuse_unfinished_import};
 use self::opening::{OpenStore, open_store};
 use super::access::{Access, admission, sign_in};
-use super::archiving::{Archiving, evict, evicted_to, facts, follow, keys, mirror, reach, upload};
+use super::archiving::{Archiving, evict, evicted_to, follow, keys, mirror, reach, record, upload};
 use super::base::duty::Duty as _;
 use super::base::lease::Lease;
 use super::base::tasks::Tasks;
@@ -372,7 +372,7 @@ impl Node {
         if !self.base().options.importing {
             self.start_in(|node| &node.inner.access, sign_in::FetchIssuerKeys);
         }
-        self.start_in(|node| &node.inner.archiving, facts::KeepFacts::default());
+        self.start_in(|node| &node.inner.archiving, record::KeepArchiveRecord::default());
         self.start_in(|node| &node.inner.archiving, keys::ChooseKey);
         self.start_in(|node| &node.inner.clock, clock::SetClock);
         self.start_duty(background::WatchWrites::new());
@@ -431,7 +431,7 @@ impl Node {
         } else if self.base().options.follow.is_none() {
             clock::update(&self.inner.clock).await;
             upkeep::lead(self).await?;
-            self.inner.archiving.keep_archive_facts().await;
+            self.inner.archiving.keep_archive_record().await;
         }
         Ok(())
     }

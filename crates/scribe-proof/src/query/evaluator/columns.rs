@@ -8,7 +8,7 @@ use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{EvaluatedVersion, Evaluator, Facts, Seen, SeenTimes, layout_of, members};
+use super::{EvaluatedVersion, Evaluator, Seen, SeenTimes, VersionProperties, layout_of, members};
 use crate::commitment::Metadata;
 use crate::filter::number::Number;
 use crate::filter::paths::{Found, PathSet, is_blank};
@@ -427,11 +427,15 @@ impl ColumnEvaluator {
         } else {
             Content::Value(&[], &self.no_metadata)
         };
-        let facts =
-            Facts { content, is_whole: shape == RowShape::Json, ledger_ms: times.ledger_ms };
+        let properties = VersionProperties {
+            content,
+            is_whole: shape == RowShape::Json,
+            ledger_ms: times.ledger_ms,
+        };
         // Only the version itself shows which actor is longer.
         Some(
-            self.evaluator.conclude(&seen, found, facts, count, |_, words| words & clues.raw_words),
+            self.evaluator
+                .conclude(&seen, found, properties, count, |_, words| words & clues.raw_words),
         )
         .filter(|evaluated| !evaluated.has_longer_actor)
     }

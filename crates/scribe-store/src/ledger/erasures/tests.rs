@@ -36,8 +36,8 @@ impl Ledger {
 
     /// All values are from time 0.
     fn write(&mut self, author: &str, erasure: &Erasure) -> Result<LeafIndex, String> {
-        let facts = Facts { author: author.as_bytes(), now_ms: self.now_ms, newest_ms: 0 };
-        self.all.validate(erasure, &facts).map_err(|broken| broken.to_string())?;
+        let context = EntryContext { author: author.as_bytes(), now_ms: self.now_ms, newest_ms: 0 };
+        self.all.validate(erasure, &context).map_err(|broken| broken.to_string())?;
         Ok(self.fold(author, erasure))
     }
 
@@ -133,7 +133,7 @@ proptest! {
         let allows = |keys: Keys, now_ms| {
             let mut erasure = based(erase("-", Ground::Retention), basis);
             erasure.keys = keys;
-            ledger.all.validate(&erasure, &Facts { author: b"", now_ms, newest_ms: 0 }).is_ok()
+            ledger.all.validate(&erasure, &EntryContext { author: b"", now_ms, newest_ms: 0 }).is_ok()
         };
         for (keys, age_ms) in &parts {
             prop_assert!(allows(keys.clone(), *age_ms) && !allows(keys.clone(), age_ms - 1));

@@ -9,7 +9,7 @@ use super::{Erasures, Logged, State};
 
 /// What the rules need to know beside the entry.
 #[derive(Debug, Clone, Copy)]
-pub struct Facts<'a> {
+pub struct EntryContext<'a> {
     /// The author in its leaf.
     pub author: &'a [u8],
     /// The time in its leaf.
@@ -58,17 +58,17 @@ impl Erasures {
     ///
     /// # Errors
     /// The first rule that it breaks.
-    pub fn validate(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
-        self.validate_author(erasure, facts.author)?;
-        if records_a_loss(erasure, facts.author) {
+    pub fn validate(&self, erasure: &Erasure, context: &EntryContext<'_>) -> Result<(), Broken> {
+        self.validate_author(erasure, context.author)?;
+        if records_a_loss(erasure, context.author) {
             return Ok(());
         }
         match erasure.action {
             Action::Erase { ground: Ground::Retention, .. } => {
-                self.validate_holds(erasure, facts)?;
-                return self.validate_retention(erasure, facts);
+                self.validate_holds(erasure, context)?;
+                return self.validate_retention(erasure, context);
             }
-            Action::Erase { .. } => self.validate_holds(erasure, facts)?,
+            Action::Erase { .. } => self.validate_holds(erasure, context)?,
             Action::End { of } if self.can_end(of).is_none() => {
                 return Err(Broken::Invalid(format!(
                     "entry {of} is no request that waits, and no hold, rule or right in force"
@@ -77,7 +77,7 @@ impl Erasures {
             _ => {}
         }
         match erasure.basis {
-            Some(request) => self.validate_request(erasure, request, facts),
+            Some(request) => self.validate_request(erasure, request, context),
             None if !erasure.requested && self.needs_request(erasure) => Err(Broken::Invalid(
                 "a guard is in force, so the entry needs a request first".to_owned(),
             )),
@@ -151,8 +151,8 @@ impl Erasures {
             || rules().any(|rule| rule.index == index && is_within(rule))
     }
 
-    fn validate_holds(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
-        let age_ms = facts.now_ms.saturating_sub(facts.newest_ms);
+    fn validate_holds(&self, erasure: &Erasure, context: &EntryContext<'_>) -> Result<(), Broken> {
+        let age_ms = context.now_ms.saturating_sub(context.newest_ms);
         let mut holds = self.holds().filter(|(hold, _)| hold.erasure.keys.overlaps(&erasure.keys));
         let Some((hold, held_ms)) = holds.find(|(_, held_ms)| *held_ms == 0 || age_ms < *held_ms)
         else {
@@ -166,13 +166,17 @@ impl Erasures {
         Err(Broken::Held { hold: hold.index, rule })
     }
 
-    fn validate_retention(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
+    fn validate_retention(
+        &self,
+        erasure: &Erasure,
+        context: &EntryContext<'_>,
+    ) -> Result<(), Broken> {
         let found = self.retentions().find(|(rule, _)| Some(rule.index) == erasure.basis);
         let Some((rule, age_ms)) = found else {
             return Err(Broken::Invalid("an erasure by retention names a rule in force".into()));
         };
         let (index, keys) = (rule.index, &rule.erasure.keys);
-        let found_ms = facts.now_ms.saturating_sub(facts.newest_ms);
+        let found_ms = context.now_ms.saturating_sub(context.newest_ms);
         let inner = self.rules_within(keys).find(|inner| inner.overlaps(&erasure.keys));
         Err(Broken::Invalid(if !keys.contains(&erasure.keys) {
             format!("rule {index} is for {keys}, found {}", erasure.keys)
@@ -190,7 +194,7 @@ impl Erasures {
         &self,
         erasure: &Erasure,
         index: LeafIndex,
-        facts: &Facts<'_>,
+        context: &EntryContext<'_>,
     ) -> Result<(), Broken> {
         let waits = self.state(index).is_some_and(|(state, _)| state == State::Requested);
         let Some(request) = self.entry(index).filter(|_| waits) else {
@@ -198,7 +202,7 @@ impl Erasures {
         };
         let asked = &request.erasure;
         let (delay_ms, second_author) = self.guard().unwrap_or_default();
-        let waited_ms = facts.now_ms.saturating_sub(request.timestamp_ms);
+        let waited_ms = context.now_ms.saturating_sub(request.timestamp_ms);
         let is_same = (asked.action, &asked.keys, &asked.reference)
             == (erasure.action, &erasure.keys, &erasure.reference);
         if !is_same {
@@ -210,8 +214,8 @@ impl Erasures {
                 "the guard delays a request by {delay}, and request {index} must wait {left} more"
             )));
         }
-        if second_author && *request.author == *facts.author {
-            let author = String::from_utf8_lossy(facts.author);
+        if second_author && *request.author == *context.author {
+            let author = String::from_utf8_lossy(context.author);
             return Err(Broken::Forbidden(format!(
                 "the guard requires a second author, and {author} has made request {index}"
             )));

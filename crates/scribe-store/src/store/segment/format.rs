@@ -10,7 +10,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
 use super::frame::{Frame, LogId, LogIndex};
-use crate::ledger::archive::ArchiveFacts;
+use crate::ledger::archive::ArchiveRecord;
 use crate::ledger::level::FormatLevel;
 use crate::limits::MIB;
 use crate::store::paths::file_name;
@@ -131,8 +131,8 @@ pub struct FooterState {
     pub published: (TreeSize, Hash),
     /// The ledger's format level at the end of the segment.
     pub level: FormatLevel,
-    /// The archive's facts at the end of the segment. Only a ledger that records its level has them.
-    pub archive: Option<Arc<ArchiveFacts>>,
+    /// The archive record at the end of the segment. Only a ledger that records its level has them.
+    pub archive: Option<Arc<ArchiveRecord>>,
 }
 
 /// One entry of the sparse table, which finds a frame without reading the whole segment.
@@ -222,7 +222,7 @@ impl SealedSegment {
     fn encode(&self, sparse: &[SparseEntry]) -> Bytes {
         let state = &self.footer;
         let variable = state.membership.len().next_multiple_of(8) + sparse.len() * SPARSE_LENGTH;
-        let archive = ArchiveFacts::encode(state.archive.as_deref());
+        let archive = ArchiveRecord::encode(state.archive.as_deref());
         let padded = archive.len().next_multiple_of(8);
         let level_length = if state.level.is_recorded() { LEVEL_LENGTH + padded } else { 0 };
         let length = FOOTER_FIXED + level_length + variable + TRAILER_LENGTH;
@@ -314,7 +314,7 @@ impl SealedSegment {
                 return Err(damaged(format!("footer has level {found}, its magic {level}")));
             }
             let length = reader.u32()? as usize;
-            archive = ArchiveFacts::parse(reader.take(length)?).map_err(damaged)?.map(Arc::new);
+            archive = ArchiveRecord::parse(reader.take(length)?).map_err(damaged)?.map(Arc::new);
             reader.skip(length.next_multiple_of(8) - length)?;
         }
         if membership_length > MEMBERSHIP_LENGTH_MAX {

@@ -86,7 +86,7 @@ pub enum FrameKind {
     Publish = 0x13,
     /// Raises the format level; takes no leaves.
     Level = 0x14,
-    /// The archive's facts; takes no leaves.
+    /// The archive record; takes no leaves.
     Archive = 0x15,
     /// Always begins a segment, so that the one before is sealed; takes no leaves.
     Roll = 0x16,

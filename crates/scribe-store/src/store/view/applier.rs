@@ -90,7 +90,7 @@ impl Applier {
             Effects::Membership(membership) => applied.membership = membership.clone(),
             Effects::Publish { size, root } => applied.published = (*size, *root),
             Effects::Level(level) => applied.level = applied.level.max(*level),
-            Effects::Archive(facts) => applied.archive.clone_from(facts),
+            Effects::Archive(record) => applied.archive.clone_from(record),
             Effects::Entries(leaves, _) => {
                 for leaf in leaves {
                     let hashes = &mut self.hashes;

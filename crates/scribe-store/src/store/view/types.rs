@@ -11,7 +11,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind, Metadata};
 
 use crate::ledger::AppliedLeaf;
-use crate::ledger::archive::ArchiveFacts;
+use crate::ledger::archive::ArchiveRecord;
 use crate::ledger::batch::{IdempotencyDigest, PrivateRecord, ZEROS};
 use crate::ledger::level::FormatLevel;
 use crate::ledger::opening::Opened;
@@ -37,7 +37,7 @@ pub struct Applied {
     /// The ledger's format level.
     pub level: FormatLevel,
     /// What the ledger has recorded about its archive.
-    pub archive: Option<Arc<ArchiveFacts>>,
+    pub archive: Option<Arc<ArchiveRecord>>,
 }
 
 impl Default for Applied {
@@ -77,8 +77,8 @@ pub enum Effects {
     Refusals(Vec<IdempotencyDigest>),
     /// The format level rises to this one, unless it is higher.
     Level(FormatLevel),
-    /// New facts of the archive; `None`: the ledger has none.
-    Archive(Option<Arc<ArchiveFacts>>),
+    /// A new archive record; `None`: the ledger has none.
+    Archive(Option<Arc<ArchiveRecord>>),
 }
 
 /// The result of applying a frame.

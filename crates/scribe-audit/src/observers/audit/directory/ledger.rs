@@ -1,4 +1,4 @@
-//! Puts the facts of all segments together, in order, and compares them with each other.
+//! Puts the summaries of all segments together, in order, and compares them with each other.
 
 use std::sync::Arc;
 
@@ -9,9 +9,9 @@ use scribe_proof::hash::{Hash, empty_root};
 use scribe_proof::tree::{LEVEL_MAX, TreeBuilder, level_length, root_at};
 
 use super::derived::TreeReader;
-use super::segment::{Cleared, Facts, Head, Job, Shared};
+use super::segment::{Cleared, Head, Job, SegmentSummary, Shared};
 use crate::export::announced::Announced;
-use crate::ledger::archive::ArchiveFacts;
+use crate::ledger::archive::ArchiveRecord;
 use crate::ledger::erasures::Erasures;
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::authors::Authors;
@@ -33,7 +33,7 @@ pub(crate) struct Ledger {
     /// As a footer stores it.
     membership: Bytes,
     level: FormatLevel,
-    archive: Option<ArchiveFacts>,
+    archive: Option<ArchiveRecord>,
     published: (TreeSize, Hash),
     pub(crate) values: u64,
     pub(crate) missing: u64,
@@ -209,14 +209,14 @@ impl Ledger {
         Ok(())
     }
 
-    /// Takes the facts of the next sealed segment, and compares its footer and MANIFEST record with them.
+    /// Takes the summary of the next sealed segment, and compares its footer and MANIFEST record with them.
     pub(crate) fn take(
         &mut self,
         job: &Job,
-        facts: Facts,
+        summary: SegmentSummary,
         shared: &Shared<'_>,
     ) -> Result<(), AuditError> {
-        let (tree, rules) = (shared.tree, facts.rules);
+        let (tree, rules) = (shared.tree, summary.rules);
         let (name, sealed) = (job.name.as_str(), &job.sealed);
         let (start_size, start_root) = (self.builder.size(), self.builder.root());
         let first = rules.entries.first_timestamp_ms;
@@ -251,7 +251,7 @@ impl Ledger {
             self.before_sweeps = self.builder.size();
         }
         self.note_cleared(name, start_size, rules.cleared, rules.entries.has_restore);
-        if let (None, Some(offset)) = (&self.stray, facts.stray) {
+        if let (None, Some(offset)) = (&self.stray, summary.stray) {
             let reason = "a later erasure is reported done, but this frame without leaves still has a value or a fingerprint";
             let hint = "let the node run until it has rewritten its files";
             self.stray = Some((start_size, Finding::new(name, reason).at(offset).hint(hint)));
@@ -270,7 +270,7 @@ impl Ledger {
             last_chain,
             frame_count: rules.frames,
             // The footer keeps the hash of the bytes that were sealed. All else was checked by its content.
-            body_sha256: if facts.is_filtered { sealed.body_sha256 } else { facts.body_sha256 },
+            body_sha256: if summary.is_filtered { sealed.body_sha256 } else { summary.body_sha256 },
             footer: FooterState {
                 start_size,
                 start_root,
@@ -283,12 +283,12 @@ impl Ledger {
                 level: self.level,
                 archive: self.archive.clone().map(Into::into),
             },
-            sparse: facts.sparse,
+            sparse: summary.sparse,
             ..sealed.clone()
         };
         let footer = derived.encode_footer();
-        if footer != facts.footer {
-            let good = footer.iter().zip(&facts.footer).take_while(|(a, b)| a == b);
+        if footer != summary.footer {
+            let good = footer.iter().zip(&summary.footer).take_while(|(a, b)| a == b);
             let reason = "the footer does not match the frames before it";
             return Err(Finding::new(name, reason)
                 .at(sealed.body_length + good.count() as u64)

@@ -224,15 +224,15 @@ fn expect_heads(
     Ok(())
 }
 
-enum Facts {
-    Sealed(Box<segment::Facts>),
+enum SegmentResult {
+    Sealed(Box<segment::SegmentSummary>),
     Open(Box<FrameRules>),
 }
 
-/// Number and sum of the versions in the index, and the facts of the first open segment.
+/// Number and sum of the versions in the index, and the summary of the first open segment.
 type IndexAndOpen = ((u64, u64), Option<FrameRules>);
 
-/// Checks all sealed segments and the first open one on all processors, and takes their facts in order.
+/// Checks all sealed segments and the first open one on all processors, and takes their summaries in order.
 fn sealed_segments(
     directory: &Path,
     sealed: &[SealedSegment],
@@ -265,18 +265,18 @@ fn sealed_segments(
             jobs.len() as u64 + u64::from(open.is_some()),
             SEGMENTS_AHEAD_MAX,
             |number| match (jobs.get(number as usize), open) {
-                (Some(job), _) => Ok(Facts::Sealed(Box::new(job.run(shared)?))),
+                (Some(job), _) => Ok(SegmentResult::Sealed(Box::new(job.run(shared)?))),
                 (None, Some(open)) => {
-                    Ok(Facts::Open(Box::new(open.run(shared.tree, shared.read)?)))
+                    Ok(SegmentResult::Open(Box::new(open.run(shared.tree, shared.read)?)))
                 }
                 (None, None) => Err(AuditError::Unexpected("there is no such segment".into())),
             },
-            |number, facts| {
-                match facts {
-                    Facts::Sealed(facts) => {
-                        ledger.take(&jobs[number as usize], *facts, shared)?;
+            |number, summary| {
+                match summary {
+                    SegmentResult::Sealed(summary) => {
+                        ledger.take(&jobs[number as usize], *summary, shared)?;
                     }
-                    Facts::Open(facts) => first_open = Some(*facts),
+                    SegmentResult::Open(summary) => first_open = Some(*summary),
                 }
                 Ok(())
             },

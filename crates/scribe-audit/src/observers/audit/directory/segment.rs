@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::derived::{IndexCopy, TreeReader, record_fingerprint};
 use super::frames::{Found, is_mark_or_empty, locate, read_exactly, unreadable};
-use crate::ledger::archive::ArchiveFacts;
+use crate::ledger::archive::ArchiveRecord;
 use crate::ledger::batch::{Batch, ZEROS, parse_refusals};
 use crate::ledger::level::FormatLevel;
 use crate::ledger::rules::indexed_key;
@@ -61,7 +61,7 @@ pub(crate) struct FrameRules {
     /// The highest level that a frame names.
     pub(crate) level: FormatLevel,
     /// What the last frame about the archive says; `None` without such a frame.
-    pub(crate) archive: Option<Option<ArchiveFacts>>,
+    pub(crate) archive: Option<Option<ArchiveRecord>>,
     pub(crate) frames: u32,
     /// In a sealed segment: its number, and the hasher for [`record_fingerprint`].
     in_index: Option<(u32, RandomState)>,
@@ -139,7 +139,7 @@ impl FrameRules {
                 Ok(None)
             }
             FrameKind::Archive => {
-                self.archive = Some(ArchiveFacts::parse(&frame.public).map_err(wrong)?);
+                self.archive = Some(ArchiveRecord::parse(&frame.public).map_err(wrong)?);
                 Ok(None)
             }
             FrameKind::Membership => {
@@ -322,7 +322,7 @@ pub(crate) struct Job {
     pub(crate) previous: Option<(LogId, u32)>,
 }
 
-pub(crate) struct Facts {
+pub(crate) struct SegmentSummary {
     /// The rules after the last frame, with all that they have gathered.
     pub(crate) rules: FrameRules,
     pub(crate) body_sha256: Hash,
@@ -359,7 +359,7 @@ impl Shared<'_> {
 
 impl Job {
     /// Reads and checks the whole file.
-    pub(crate) fn run(&self, shared: &Shared<'_>) -> Result<Facts, AuditError> {
+    pub(crate) fn run(&self, shared: &Shared<'_>) -> Result<SegmentSummary, AuditError> {
         let (name, sealed) = (self.name.as_str(), &self.sealed);
         let file = open_file(&self.path, name)?;
         let length = file.len().map_err(|error| AuditError::io(name, &error))?;
@@ -413,7 +413,7 @@ impl Job {
         }
         let footer = read_exactly(&*file, name, sealed.body_length..length)?;
         (shared.read)(footer.len() as u64);
-        Ok(Facts {
+        Ok(SegmentSummary {
             rules,
             body_sha256: Hash(sha256.finalize().into()),
             is_filtered: filtered,

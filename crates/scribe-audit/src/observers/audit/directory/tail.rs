@@ -140,7 +140,7 @@ impl OpenJob {
     }
 }
 
-/// Checks all frames after the sealed segments. `first` has the facts of the first file, if it was checked before.
+/// Checks all frames after the sealed segments. `first` has the summary of the first file, if it was checked before.
 pub(crate) fn audit(
     directory: &Path,
     inventory: &Inventory,
@@ -157,8 +157,8 @@ pub(crate) fn audit(
             let reason = format!("the frames before it end at log index {next}");
             return Err(Finding::new(name, reason).entry(ledger.builder.size().get()).into());
         }
-        let facts = match first.take() {
-            Some(facts) => facts,
+        let summary = match first.take() {
+            Some(summary) => summary,
             None => {
                 let (previous, size) = (ledger.previous, ledger.builder.size());
                 let last_ms = ledger.last_timestamp_ms;
@@ -166,13 +166,13 @@ pub(crate) fn audit(
             }
         };
         let start = ledger.builder.size();
-        ledger.append(&facts.hashes, &name, |level, hash| tree.push(level, hash))?;
-        ledger.check_heads(&facts.heads, tree, &name)?;
-        ledger.follow(&facts.gathered, start, &name)?;
-        ledger.note_cleared(&name, start, facts.cleared, facts.entries.has_restore);
-        ledger.previous = facts.last;
-        ledger.last_timestamp_ms = facts.entries.last_timestamp_ms;
-        ledger.count(facts.entries).map_err(|reason| Finding::new(&name, reason))?;
+        ledger.append(&summary.hashes, &name, |level, hash| tree.push(level, hash))?;
+        ledger.check_heads(&summary.heads, tree, &name)?;
+        ledger.follow(&summary.gathered, start, &name)?;
+        ledger.note_cleared(&name, start, summary.cleared, summary.entries.has_restore);
+        ledger.previous = summary.last;
+        ledger.last_timestamp_ms = summary.entries.last_timestamp_ms;
+        ledger.count(summary.entries).map_err(|reason| Finding::new(&name, reason))?;
         if let Some((last, _)) = ledger.previous {
             next = last.index.next();
         }

@@ -1,8 +1,8 @@
-//! The archive's place and `archive_first` are facts of the ledger, not settings of each node.
+//! The archive's place and `archive_first` are recorded in the ledger, not settings of each node.
 
 use scribe_node::node::{Change, FormatLevel};
 
-use crate::archive_support::{archive, facts, in_directory, store, url_of};
+use crate::archive_support::{archive, in_directory, recorded_archive, store, url_of};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, publish, put};
 
@@ -20,7 +20,7 @@ async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator(
     // This may be a typing error.
     ledger.options.archive = in_directory(new.path(), true);
     ledger.restart().await;
-    assert_eq!(facts(&ledger.node), Some((url_of(old.path()), true)));
+    assert_eq!(recorded_archive(&ledger.node), Some((url_of(old.path()), true)));
     ledger.node.rooms().archiving.record_archive().await.unwrap();
     publish(&ledger.node, "more").await;
     assert!(new.path().join("log").exists());
@@ -33,7 +33,10 @@ async fn only_the_operator_records_the_archive_of_an_older_ledger() {
     ledger.options.archive = archive(&store());
     ledger.restart().await;
     ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
-    assert_eq!((facts(&ledger.node), ledger.node.base().format_level()), (None, FormatLevel::BASE));
+    assert_eq!(
+        (recorded_archive(&ledger.node), ledger.node.base().format_level()),
+        (None, FormatLevel::BASE)
+    );
     ledger.node.rooms().archiving.record_archive().await.unwrap().unwrap();
     assert_eq!(ledger.node.base().format_level(), FormatLevel::RECORDED);
 }
@@ -43,8 +46,10 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
     let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut cluster =
         TestCluster::with(3, |options| options.archive = in_directory(old.path(), false)).await;
-    eventually("it is recorded", async || (1..=3).all(|id| facts(cluster.node(id)).is_some()))
-        .await;
+    eventually("it is recorded", async || {
+        (1..=3).all(|id| recorded_archive(cluster.node(id)).is_some())
+    })
+    .await;
     for id in [2, 3] {
         cluster.stop_and_release(id).await;
         cluster.change(id, |options| options.archive = in_directory(new.path(), false));
@@ -76,7 +81,7 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
     cluster.change(1, |options| options.archive = in_directory(new.path(), false));
     cluster.start(1).await;
     let (moved, node) = (Some((url_of(new.path()), false)), cluster.node(1));
-    eventually("the move is recorded", async || facts(node) == moved).await;
+    eventually("the move is recorded", async || recorded_archive(node) == moved).await;
     let size = node.append(put("key", "value")).await.unwrap().tree_size;
     eventually("it is archived", async || node.rooms().archiving.wait_archived(size).await.is_ok())
         .await;
@@ -87,7 +92,7 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
 async fn member_that_is_started_without_the_recorded_archive_stops() {
     let objects = store();
     let mut cluster = TestCluster::with(3, |options| options.archive = archive(&objects)).await;
-    eventually("it is recorded", async || facts(cluster.node(3)).is_some()).await;
+    eventually("it is recorded", async || recorded_archive(cluster.node(3)).is_some()).await;
     cluster.stop_and_release(3).await;
     cluster.change(3, |options| options.archive = None);
     cluster.start(3).await;

@@ -2,7 +2,7 @@
 
 use scribe_node::node::repair::{Repair, repair};
 
-use crate::archive_support::{facts, fill, in_directory, url_of};
+use crate::archive_support::{fill, in_directory, recorded_archive, url_of};
 use crate::processes::{command, outcome};
 use crate::test_ledger::{TestLedger, publish};
 
@@ -12,7 +12,7 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
     let mut ledger =
         TestLedger::start_with(|options| options.archive = in_directory(directory.path(), true))
             .await;
-    // The frame is in a sealed segment then, and a start finds the facts in a footer.
+    // The frame is in a sealed segment then, and a start finds the archive record in a footer.
     fill(&ledger, 0..250).await;
     let signed = publish(&ledger.node, "old").await.size;
     ledger.options.archive = None;
@@ -22,7 +22,7 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
     ledger.options.ends_archive = true;
     ledger.restart().await;
     let node = &ledger.node;
-    assert_eq!(facts(node), Some((url_of(directory.path()), true)));
+    assert_eq!(recorded_archive(node), Some((url_of(directory.path()), true)));
     let size = ledger.put("new", "value").await.tree_size;
     node.base().publish(size).await.unwrap_err();
     assert_eq!(node.checkpoint().unwrap().size, signed);
@@ -34,7 +34,7 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
     assert_eq!(node.rooms().archiving.archive_status(), None);
     fill(&ledger, 0..150).await;
     ledger.restart().await;
-    assert_eq!(facts(&ledger.node), None);
+    assert_eq!(recorded_archive(&ledger.node), None);
     ledger.node.shutdown().await;
     repair(&ledger.options, Repair::Check, &mut |_, _| {}).unwrap();
     let (code, out, said) = outcome(&mut command(ledger.directory.path(), &["audit", "data"]));

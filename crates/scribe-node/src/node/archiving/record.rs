@@ -1,4 +1,4 @@
-//! The archive's place and `archive_first` are facts of the ledger. Members with another place do not lead.
+//! The archive's place and `archive_first` are recorded in the ledger. Members with another place do not lead.
 //!
 //! The leader records by itself what weakens no promise: a first archive, `archive_first`, and without it a place that
 //! every voter has moved to. Any other change takes the operator's `scribe archive record`. So does raising the format
@@ -13,20 +13,20 @@ use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
 use crate::consensus::{Leadership, Proposal, ProposalResult};
 use crate::node::base::duty::{Duty, Step, Wake};
 use crate::node::options::StartError;
-use crate::node::{AdminError, ArchiveFacts, Feature, MemberStatus};
+use crate::node::{AdminError, ArchiveRecord, Feature, MemberStatus};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAME_HINT: &str = "give each member the same `archive` and `archive_first`, and restart it";
 
 #[derive(Default)]
-pub(crate) struct KeepFacts {
+pub(crate) struct KeepArchiveRecord {
     /// The difference that was logged last.
     said: Option<String>,
     /// Whether the node has caught up since its start.
     was_ready: bool,
 }
 
-impl Duty<Archiving> for KeepFacts {
+impl Duty<Archiving> for KeepArchiveRecord {
     const NAME: &'static str = "archive facts";
 
     fn first(&self, _: &Archiving) -> Wake {
@@ -34,8 +34,8 @@ impl Duty<Archiving> for KeepFacts {
     }
 
     async fn step(&mut self, archiving: &Archiving) -> Step {
-        archiving.keep_archive_facts().await;
-        // A node that catches up passes facts of the past.
+        archiving.keep_archive_record().await;
+        // A node that catches up passes earlier records.
         let is_ready = archiving.members.is_ready();
         // A member may learn of the record only from its leader. A later one must not stop it: others may be restarting.
         if is_ready
@@ -45,7 +45,7 @@ impl Duty<Archiving> for KeepFacts {
             let hint = error.hint().unwrap_or_default();
             archiving.base.tasks.stop_node(format!("{error}; hint: {hint}"));
         }
-        let differs = archiving.differs_from_facts().filter(|_| is_ready);
+        let differs = archiving.differs_from_record().filter(|_| is_ready);
         if let Some(problem) = differs.as_ref().filter(|_| differs != self.said) {
             tracing::error!("{problem}");
         }
@@ -100,33 +100,33 @@ fn common_settings(members: &[MemberStatus]) -> Result<Settings, AdminError> {
 
 impl Archiving {
     /// What the ledger has recorded about its archive, as of the last frame that this node has applied.
-    pub fn archive_facts(&self) -> Option<Arc<ArchiveFacts>> {
+    pub fn archive_record(&self) -> Option<Arc<ArchiveRecord>> {
         self.base.store.applied().archive
     }
 
-    /// Records the voters' `archive` and `archive_first` as facts of the ledger; `None` if they have no archive. Raises the
-    /// format level to 3.
+    /// Records the voters' `archive` and `archive_first` as recorded in the ledger; `None` if they have no archive.
+    /// Raises the format level to 3.
     ///
     /// # Errors
     /// The voters' settings differ, a member does not know the level, or there is no leader.
-    pub async fn record_archive(&self) -> Result<Option<Arc<ArchiveFacts>>, AdminError> {
+    pub async fn record_archive(&self) -> Result<Option<Arc<ArchiveRecord>>, AdminError> {
         self.base.barrier().await.map_err(AdminError::unavailable)?;
         // Before the level rises: it never falls.
         let settings = common_settings(&self.members.cluster_status().await)?;
-        if settings == Settings::NONE && self.archive_facts().is_none() {
+        if settings == Settings::NONE && self.archive_record().is_none() {
             return Ok(None);
         }
-        self.members.require_level(Feature::ARCHIVE_FACTS).await?;
+        self.members.require_level(Feature::ARCHIVE_RECORD).await?;
         let request = AdminRequest { action: admin::RECORD_ARCHIVE, ..AdminRequest::default() };
         self.members.ask_leader(request).await?;
         self.base.barrier().await.map_err(AdminError::unavailable)?;
-        Ok(self.archive_facts())
+        Ok(self.archive_record())
     }
 
     /// As leader, carries out an operator's [`Self::record_archive`].
     pub(crate) async fn record_archive_here(&self) -> AdminAnswer {
         match common_settings(&self.members.cluster_status().await) {
-            Ok(settings) => self.propose_facts(settings.first).await,
+            Ok(settings) => self.propose_record(settings.first).await,
             Err(error) => AdminAnswer {
                 hint: error.hint().map(str::to_owned),
                 ..AdminAnswer::refused(error.to_string())
@@ -135,19 +135,19 @@ impl Archiving {
     }
 
     /// Records this node's own place.
-    async fn propose_facts(&self, first: bool) -> AdminAnswer {
+    async fn propose_record(&self, first: bool) -> AdminAnswer {
         let Leadership::Leading { term } = *self.base.leadership.borrow() else {
             return AdminAnswer::unavailable("this node does not lead".to_owned());
         };
-        if self.base.format_level() < Feature::ARCHIVE_FACTS.level {
+        if self.base.format_level() < Feature::ARCHIVE_RECORD.level {
             return AdminAnswer::unavailable("the format level has not risen yet".to_owned());
         }
         let url = self.state.archive.as_ref().map(|archive| archive.options.bucket.url());
-        let facts = url.map(|url| ArchiveFacts::new(url, first));
-        if facts.as_ref() == self.archive_facts().as_deref() {
+        let record = url.map(|url| ArchiveRecord::new(url, first));
+        if record.as_ref() == self.archive_record().as_deref() {
             return AdminAnswer::default();
         }
-        let mut pending = self.base.consensus.propose(Proposal::Archive(facts), term).await;
+        let mut pending = self.base.consensus.propose(Proposal::Archive(record), term).await;
         match pending.result().await {
             ProposalResult::Applied(_) => {
                 tracing::info!(archive = url, first, "the ledger has recorded its archive");
@@ -158,13 +158,13 @@ impl Archiving {
     }
 
     /// As leader: records what is due.
-    pub(crate) async fn keep_archive_facts(&self) {
+    pub(crate) async fn keep_archive_record(&self) {
         let leads = matches!(*self.base.leadership.borrow(), Leadership::Leading { .. });
         if !leads || self.base.options.importing || self.base.publisher.may_sign().is_err() {
             return;
         }
         let own = self.archive_settings();
-        let recorded = self.archive_facts().as_deref().map(Settings::recorded);
+        let recorded = self.archive_record().as_deref().map(Settings::recorded);
         let may_record = self.base.format_level().is_recorded();
         let is_settled = match recorded {
             Some(recorded) => own.place == recorded.place && (recorded.first || !own.first),
@@ -182,7 +182,7 @@ impl Archiving {
             self.state.was_restored,
         ) {
             // After a failure, the next round is the next attempt.
-            self.propose_facts(first).await;
+            self.propose_record(first).await;
         }
     }
 
@@ -190,9 +190,9 @@ impl Archiving {
     pub(crate) fn expect_archive_setting(&self) -> Result<(), StartError> {
         let options = &self.base.options;
         let is_missing = options.bucket().is_none() && !options.ends_archive && !options.importing;
-        let Some(facts) = self.archive_facts().filter(|_| is_missing) else { return Ok(()) };
+        let Some(record) = self.archive_record().filter(|_| is_missing) else { return Ok(()) };
         Err(StartError::Identity {
-            rule: format!("the ledger's archive is {}, but the setting `archive` is missing", facts.url),
+            rule: format!("the ledger's archive is {}, but the setting `archive` is missing", record.url),
             hint: "set `archive` to that URL. To stop using the archive, set `archive` to `none` on every node, and then run \
                    `scribe archive record`"
                 .to_owned(),
@@ -200,13 +200,13 @@ impl Archiving {
     }
 
     /// Why this member does not keep the archive that the ledger has recorded, if so.
-    pub(crate) fn differs_from_facts(&self) -> Option<String> {
-        let facts = self.archive_facts().filter(|_| !self.base.follows_archive())?;
+    pub(crate) fn differs_from_record(&self) -> Option<String> {
+        let record = self.archive_record().filter(|_| !self.base.follows_archive())?;
         let own = self.base.options.bucket().map(|bucket| bucket.url());
-        (own != Some(&facts.url)).then(|| {
-            let signs = if facts.first { ", and signs nothing new" } else { "" };
+        (own != Some(&record.url)).then(|| {
+            let signs = if record.first { ", and signs nothing new" } else { "" };
             format!(
-                "the ledger's archive is {facts}, this node's `archive` is {}: as leader it archives nothing{signs}. \
+                "the ledger's archive is {record}, this node's `archive` is {}: as leader it archives nothing{signs}. \
                  Correct the setting, or make it the ledger's with `scribe archive record`",
                 own.unwrap_or("not set")
             )
@@ -215,16 +215,16 @@ impl Archiving {
 
     /// Warnings about members whose archive settings are not the recorded ones, or else not the leader's.
     pub fn archive_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
-        let facts = self.archive_facts().filter(|_| !self.base.follows_archive());
+        let record = self.archive_record().filter(|_| !self.base.follows_archive());
         let leader = self.base.consensus.health_check().current_leader;
         let leaders = members.iter().find(|member| Some(member.member.node_id) == leader);
         let warning = |member: &MemberStatus| {
             let (id, own) = (member.member.node_id, settings_of(member)?);
-            match &facts {
-                Some(facts) => (own.place != Settings::recorded(facts).place).then(|| {
+            match &record {
+                Some(record) => (own.place != Settings::recorded(record).place).then(|| {
                     format!(
                         "the `archive` of node {id} is not the ledger's, {}: correct it, or see `scribe archive record`",
-                        facts.url
+                        record.url
                     )
                 }),
                 None => (own != settings_of(leaders?)?).then(|| {
