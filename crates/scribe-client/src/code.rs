@@ -108,7 +108,7 @@ codes! {
     Overloaded = "overloaded", 503, "The node is overloaded";
     /// The `Range` lies outside the value.
     RangeNotSatisfiable = "range_not_satisfiable", 416, "The range is not satisfiable";
-    /// The principal sends or writes more than it may; the node has room for others.
+    /// The principal sends or writes more than it may; the node has capacity for others.
     RateLimited = "rate_limited", 429, "Over the principal's limit";
     /// The client took too long to send its request.
     RequestTimeout = "request_timeout", 408, "The request took too long";

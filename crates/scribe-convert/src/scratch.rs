@@ -1,4 +1,4 @@
-//! Room for what a conversion must remember: the first bytes in memory, all others in a temporary file.
+//! Space for what a conversion must remember: the first bytes in memory, all others in a temporary file.
 
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};

@@ -30,7 +30,7 @@ pub enum Format {
 pub struct Events {
     pub list: EventList,
     /// Bytes of memory beside the body as it came.
-    pub room_used: usize,
+    pub capacity_used: usize,
     /// Version 0.1.1 found other events in this body.
     pub is_corrected: bool,
     /// The first doubt about a list, and how many events have one.
@@ -40,7 +40,7 @@ pub struct Events {
 }
 
 impl Events {
-    /// Uses at most `room` bytes beside the body.
+    /// Uses at most `capacity` bytes beside the body.
     ///
     /// # Errors
     /// The body as a whole is too large or damaged.
@@ -49,19 +49,19 @@ impl Events {
         format: Format,
         compression: Option<BodyCompression>,
         layout: &Layout,
-        room: usize,
+        capacity: usize,
     ) -> Result<Events, Unreadable> {
         // A file that is sent as it is comes without Content-Encoding.
         let seen = BodyCompression::of(&body);
         let (body, decompressed) = match seen.or(compression).filter(|_| !body.is_empty()) {
             Some(compression) => {
-                let body = Bytes::from(compression.decompress(&body, room)?);
+                let body = Bytes::from(compression.decompress(&body, capacity)?);
                 let length = body.len();
                 (body, length)
             }
             None => (body, 0),
         };
-        let mut found = Found::new(&body, room - decompressed);
+        let mut found = Found::new(&body, capacity - decompressed);
         let text = without_mark(&body);
         if format == Format::Protobuf {
             otlp::records(Message::Protobuf(&body), &mut found)?;
@@ -82,11 +82,12 @@ impl Events {
         }
         let is_corrected =
             found.is_corrected || seen == Some(BodyCompression::Zstd) && compression.is_none();
-        let (room_used, unopened) = (decompressed + found.room_used(), found.unopened.take());
+        let (capacity_used, unopened) =
+            (decompressed + found.capacity_used(), found.unopened.take());
         let dropped_fields = found.dropped_fields.take();
         let (made, spans) = found.finish();
         let list = EventList { body, made: made.into(), spans };
-        Ok(Events { list, room_used, is_corrected, unopened, dropped_fields })
+        Ok(Events { list, capacity_used, is_corrected, unopened, dropped_fields })
     }
 
     pub fn body(&self) -> &[u8] {

@@ -26,27 +26,33 @@ impl BodyCompression {
         }
     }
 
-    pub(super) fn decompress(self, compressed: &[u8], room: usize) -> Result<Vec<u8>, Unreadable> {
+    pub(super) fn decompress(
+        self,
+        compressed: &[u8],
+        capacity: usize,
+    ) -> Result<Vec<u8>, Unreadable> {
         let (name, window, reader): (_, _, Box<dyn Read>) = match self {
             BodyCompression::Gzip => {
                 ("gzip", 0, Box::new(flate2::bufread::MultiGzDecoder::new(compressed)))
             }
-            BodyCompression::Zstd => ("zstd", room / 3, Box::new(Zstd::new(compressed, room / 3))),
+            BodyCompression::Zstd => {
+                ("zstd", capacity / 3, Box::new(Zstd::new(compressed, capacity / 3)))
+            }
         };
-        let most = (room - window).min(BODY_LENGTH_MAX);
+        let most = (capacity - window).min(BODY_LENGTH_MAX);
         let mut body = Vec::new();
         // Growing would copy the body, and hold it twice.
         body.try_reserve_exact(most + 1).map_err(|_| Unreadable::NoMemory)?;
         match reader.take(most as u64 + 1).read_to_end(&mut body) {
             Ok(length) if length > BODY_LENGTH_MAX => Err(Unreadable::TooLong),
-            Ok(length) if length > most => Err(Unreadable::NoRoom),
+            Ok(length) if length > most => Err(Unreadable::NoCapacity),
             Ok(_) => {
                 body.shrink_to_fit();
                 Ok(body)
             }
             Err(error) => Err(match error.kind() {
                 ErrorKind::OutOfMemory => Unreadable::NoMemory,
-                ErrorKind::FileTooLarge if window < BODY_LENGTH_MAX => Unreadable::NoRoom,
+                ErrorKind::FileTooLarge if window < BODY_LENGTH_MAX => Unreadable::NoCapacity,
                 ErrorKind::FileTooLarge => Unreadable::Window(error.to_string()),
                 _ => Unreadable::Damaged(name, error.to_string()),
             }),

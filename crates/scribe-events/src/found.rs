@@ -12,7 +12,7 @@ pub const BODY_LENGTH_MAX: usize = 64 * MIB;
 /// OTLP records as JSON, which each repeat their resource.
 const MADE_LENGTH_MAX: usize = 128 * MIB;
 /// Most memory beside the body as it came.
-pub const ROOM_MAX: usize = BODY_LENGTH_MAX + MADE_LENGTH_MAX;
+pub const CAPACITY_MAX: usize = BODY_LENGTH_MAX + MADE_LENGTH_MAX;
 /// Open brackets in OTLP as JSON, whose outer levels are each a pass over all that is inside.
 pub(super) const NESTING_MAX: usize = 10_000;
 
@@ -22,7 +22,7 @@ pub enum Unreadable {
     #[error(
         "the events of a request take at most {MADE_LENGTH_MAX} bytes, found more: each OTLP record repeats its resource"
     )]
-    NoRoom,
+    NoCapacity,
     #[error("a body has at most {BODY_LENGTH_MAX} bytes when it is unpacked, found more")]
     TooLong,
     #[error("a request has at most {EVENTS_MAX} events, found more")]
@@ -56,7 +56,7 @@ pub struct Found<'a> {
     body: &'a [u8],
     made: Vec<u8>,
     spans: Vec<(u32, u32)>,
-    room: usize,
+    capacity: usize,
     pub(super) is_corrected: bool,
     pub(super) unopened: Option<(Doubt, u64)>,
     pub(super) dropped_fields: Option<String>,
@@ -70,13 +70,13 @@ pub(super) struct Mark {
 }
 
 impl<'a> Found<'a> {
-    pub fn new(body: &'a [u8], room: usize) -> Found<'a> {
-        let room = room.min(MADE_LENGTH_MAX);
+    pub fn new(body: &'a [u8], capacity: usize) -> Found<'a> {
+        let capacity = capacity.min(MADE_LENGTH_MAX);
         Found {
             body,
             made: Vec::new(),
             spans: Vec::new(),
-            room,
+            capacity,
             is_corrected: false,
             unopened: None,
             dropped_fields: None,
@@ -94,7 +94,7 @@ impl<'a> Found<'a> {
         })
     }
 
-    pub(super) fn room_used(&self) -> usize {
+    pub(super) fn capacity_used(&self) -> usize {
         self.made.len() + self.spans.len() * size_of::<(u32, u32)>()
     }
 
@@ -108,18 +108,18 @@ impl<'a> Found<'a> {
     }
 
     /// Bytes that further events may take.
-    pub(super) fn room_left(&self) -> usize {
-        self.room.saturating_sub(self.room_used())
+    pub(super) fn capacity_left(&self) -> usize {
+        self.capacity.saturating_sub(self.capacity_used())
     }
 
     fn push_span(&mut self, start: usize, length: usize) -> Result<(), Unreadable> {
         if self.spans.len() == EVENTS_MAX {
             return Err(Unreadable::TooMany);
         }
-        if self.room_left() < size_of::<(u32, u32)>() {
-            return Err(Unreadable::NoRoom);
+        if self.capacity_left() < size_of::<(u32, u32)>() {
+            return Err(Unreadable::NoCapacity);
         }
-        // Body and room together are far below 4 GiB.
+        // Body and capacity together are far below 4 GiB.
         self.spans.push((start as u32, (start + length) as u32));
         Ok(())
     }
@@ -131,12 +131,13 @@ impl<'a> Found<'a> {
 
     /// Adds an event that is not in the body.
     pub(super) fn push_made(&mut self, event: &[u8]) -> Result<(), Unreadable> {
-        if event.len() > self.room_left() {
-            return Err(Unreadable::NoRoom);
+        if event.len() > self.capacity_left() {
+            return Err(Unreadable::NoCapacity);
         }
         let start = self.body.len() + self.made.len();
         // Records are seldom shorter as JSON, and each growth holds them twice for a moment.
-        let expected = if self.made.is_empty() { self.room.min(2 * self.body.len()) } else { 0 };
+        let expected =
+            if self.made.is_empty() { self.capacity.min(2 * self.body.len()) } else { 0 };
         self.made.try_reserve(event.len().max(expected)).map_err(|_| Unreadable::NoMemory)?;
         self.made.extend_from_slice(event);
         self.push_span(start, event.len())

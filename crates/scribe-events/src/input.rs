@@ -13,7 +13,7 @@ use scribe_convert::rows::CsvObjects;
 
 use super::envelope::omits_list;
 use super::extent::Text;
-use super::found::{Found, ROOM_MAX};
+use super::found::{CAPACITY_MAX, Found};
 use super::reader::{self, Doubt, Layout, Sink};
 use super::review::InputWarning;
 
@@ -194,7 +194,7 @@ impl<R> Window<'_, R> {
     }
 
     /// How many bytes the window may still take.
-    fn room(&mut self) -> usize {
+    fn capacity(&mut self) -> usize {
         let rest = &self.bytes[self.start..];
         if rest.len() < WINDOW_LENGTH_MAX {
             self.is_envelope = None;
@@ -220,14 +220,14 @@ impl<R: BufRead> Text for Window<'_, R> {
     }
 
     fn more(&mut self) -> bool {
-        let room = self.room();
-        if self.has_ended.get() || room == 0 {
+        let capacity = self.capacity();
+        if self.has_ended.get() || capacity == 0 {
             return false;
         }
         self.drop_skipped();
         let next =
             self.text.fill_buf().map_err(|error| self.error.set(Some(error))).unwrap_or_default();
-        let length = next.len().min(room);
+        let length = next.len().min(capacity);
         self.bytes.extend_from_slice(&next[..length]);
         if let Some(decoder) = &mut self.decoder {
             decoder.decode(&next[..length]);
@@ -323,7 +323,7 @@ impl Sink for Fitter<'_> {
     }
 
     fn otlp(&mut self, object: &[u8]) -> Result<bool, Fault> {
-        let mut found = Found::new(object, ROOM_MAX);
+        let mut found = Found::new(object, CAPACITY_MAX);
         match found.otlp(object) {
             Ok(is_otlp) => found.events().try_for_each(|event| self.event(event)).map(|()| is_otlp),
             Err(error) => {

@@ -22,7 +22,7 @@ type Written = Result<(), Unreadable>;
 
 /// Adds the records of an `ExportLogsServiceRequest`.
 pub(super) fn records(request: Message<'_>, found: &mut Found<'_>) -> Written {
-    let mut out = Json { text: Vec::new(), room: 0, is_corrected: false };
+    let mut out = Json { text: Vec::new(), capacity: 0, is_corrected: false };
     let before = found.mark();
     request.each((1, "resourceLogs"), &mut |of_resource| {
         let [resource] = of_resource.pick([(1, "resource")])?;
@@ -90,7 +90,7 @@ fn check_empty(request: Message<'_>) -> Result<(), Malformed> {
 /// JSON text of a limited length. Each field and element begins with a comma, and [`Json::close`] mends the first.
 struct Json {
     text: Vec<u8>,
-    room: usize,
+    capacity: usize,
     /// Version 0.1.1 wrote other bytes.
     is_corrected: bool,
 }
@@ -108,20 +108,20 @@ impl Write for Json {
 impl Json {
     fn begin(&mut self, found: &Found<'_>) {
         self.text.clear();
-        // The resource, the record and its copy among the events share the room.
-        self.room = found.room_left() / 3;
+        // The resource, the record and its copy among the events share the capacity.
+        self.capacity = found.capacity_left() / 3;
     }
 
     fn raw(&mut self, bytes: impl AsRef<[u8]>) -> Written {
-        if self.text.len() + bytes.as_ref().len() > self.room {
-            return Err(Unreadable::NoRoom);
+        if self.text.len() + bytes.as_ref().len() > self.capacity {
+            return Err(Unreadable::NoCapacity);
         }
         self.text.extend_from_slice(bytes.as_ref());
         Ok(())
     }
 
     fn put(&mut self, value: impl serde::Serialize) -> Written {
-        serde_json::to_writer(self, &value).map_err(|_| Unreadable::NoRoom)
+        serde_json::to_writer(self, &value).map_err(|_| Unreadable::NoCapacity)
     }
 
     fn name(&mut self, name: &str) -> Written {

@@ -20,7 +20,7 @@ use crate::error::{Error, Result};
 const WIDTH: u64 = 512;
 /// A block is read when so many of its rows are wanted. For fewer, receipts are less work.
 const WANTED_MIN: u16 = 32;
-/// Only a block that has served so many rows makes room. Else random keys would read each block again and again.
+/// Only a block that has served so many rows makes space. Else random keys would read each block again and again.
 const SERVED_MIN: u16 = 128;
 /// 34 MiB of digests.
 const BLOCKS_MAX: usize = 4_096;
@@ -60,7 +60,7 @@ pub(crate) struct Digests {
     secret: Secret,
     wanted: HashMap<u64, u16>,
     blocks: HashMap<u64, Block>,
-    /// The blocks that may make room, the oldest first.
+    /// The blocks that may make space, the oldest first.
     spare: VecDeque<u64>,
     failures: u8,
     /// The node has refused a block to this token.
@@ -97,7 +97,7 @@ impl Digests {
         Ok(())
     }
 
-    /// Counts a row of an unread block. Returns whether to read it now, and then makes room.
+    /// Counts a row of an unread block. Returns whether to read it now, and then makes space.
     fn pays(&mut self, number: u64) -> bool {
         let wanted = self.wanted.entry(number).or_default();
         *wanted += 1;
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_block_that_has_served_makes_room() {
+    fn only_a_block_that_has_served_is_evicted() {
         let mut digests = Digests::new("", Secret::random(), false);
         for number in 0..BLOCKS_MAX as u64 {
             digests.blocks.insert(

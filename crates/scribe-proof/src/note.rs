@@ -17,7 +17,7 @@ use crate::key::check_name;
 #[doc(no_inline)]
 pub use crate::key::{KeyType, SigningKey, VerifierKey};
 
-/// Longest note, in bytes: the specification asks for room for 16 signatures, and some kinds have 5 kB.
+/// Longest note, in bytes: the specification asks for space for 16 signatures, and some kinds have 5 kB.
 pub const NOTE_LENGTH_MAX: usize = 128 * 1024;
 /// Most signature lines of a note. The specification asks for at least 16.
 pub const SIGNATURES_MAX: usize = 128;

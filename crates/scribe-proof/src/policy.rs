@@ -464,7 +464,7 @@ impl PolicyReader {
         };
         let key = parse_key(key, KeyType::Ed25519)?;
         let logs = &self.policy.logs;
-        check_room(logs.len())?;
+        check_capacity(logs.len())?;
         if logs.iter().any(|log| log.key.public_key() == key.public_key()) {
             return Err(LineProblem::DuplicateKey);
         }
@@ -482,7 +482,7 @@ impl PolicyReader {
         let key = parse_key(key, KeyType::Cosignature)?;
         let name = self.new_name(name)?;
         let witnesses = &self.policy.witnesses;
-        check_room(witnesses.len())?;
+        check_capacity(witnesses.len())?;
         if witnesses.iter().any(|witness| witness.key.public_key() == key.public_key()) {
             return Err(LineProblem::DuplicateKey);
         }
@@ -497,7 +497,7 @@ impl PolicyReader {
             _ => return Err(LineProblem::Items("group <name> <k|any|all> <member>...")),
         };
         let name = self.new_name(name)?;
-        check_room(self.policy.groups.len())?;
+        check_capacity(self.policy.groups.len())?;
         let threshold = match *threshold {
             "any" => Threshold::Any,
             "all" => Threshold::All,
@@ -567,7 +567,7 @@ fn parse_key(text: &str, expected: KeyType) -> Result<VerifierKey, LineProblem> 
     Ok(key)
 }
 
-fn check_room(length: usize) -> Result<(), LineProblem> {
+fn check_capacity(length: usize) -> Result<(), LineProblem> {
     if length >= POLICY_MEMBERS_MAX { Err(LineProblem::TooMany) } else { Ok(()) }
 }
 

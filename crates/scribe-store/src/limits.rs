@@ -204,8 +204,8 @@ pub const HTTP_DRAIN_TIMEOUT_MS: u64 = 10_000;
 pub(crate) const HTTP_CONNECTIONS_MAX: usize = 8_192;
 /// All request bodies over 64 KiB that are received or handled at once.
 pub const HTTP_BODIES_BYTES_MAX: usize = 128 * MIB;
-/// All writes over 64 KiB handed to the sequencer at once. This and [`BULK_ROOM_FRAMES`] together are less than the
-/// sequencer admits, so that small writes find room.
+/// All writes over 64 KiB handed to the sequencer at once. This and [`BULK_CAPACITY_FRAMES`] together are less than the
+/// sequencer admits, so that small writes find capacity.
 pub const HTTP_WRITES_BYTES_MAX: usize = 24 * MIB;
 /// All answers over 64 KiB and pages of watches that clients have not read yet.
 pub const HTTP_ANSWERS_BYTES_MAX: usize = 128 * MIB;
@@ -224,11 +224,11 @@ pub const KEYS_GET_BYTES_MAX: usize = 16 * MIB;
 /// Bulk uploads at once.
 pub const BULK_STREAMS_MAX: usize = 32;
 /// Frames of bulk entries in the sequencer at once: less than half of what it admits, so that single writes find
-/// room.
-pub const BULK_ROOM_FRAMES: usize = 24;
+/// capacity.
+pub const BULK_CAPACITY_FRAMES: usize = 24;
 /// How long a bulk upload may send nothing.
 pub const BULK_IDLE_TIMEOUT_MS: u64 = 600_000;
-/// Longest body of a message between nodes: room for the largest frame of the log. Longer data travels in pieces.
+/// Longest body of a message between nodes: space for the largest frame of the log. Longer data travels in pieces.
 pub const PEER_BODY_LENGTH_MAX: usize = 128 * MIB;
 /// Longest request of a node that has no certificate yet.
 pub const PEER_JOIN_BODY_LENGTH_MAX: usize = 64 * 1_024;
@@ -260,7 +260,7 @@ pub const WITNESS_BACKOFF_MIN_MS: u64 = 500;
 pub const WITNESS_BACKOFF_MAX_MS: u64 = 60_000;
 /// Logs one witness follows: each has a file and a lock.
 pub const WITNESS_LOGS_MAX: usize = 1_024;
-/// Keys trusted to sign for one log: two while it replaces its key, and room for another kind.
+/// Keys trusted to sign for one log: two while it replaces its key, and space for another kind.
 pub const WITNESS_KEYS_PER_LOG_MAX: usize = 8;
 /// Signed requests for one log that a witness holds at once: it decides them one after another.
 pub const WITNESS_WAITING_PER_LOG_MAX: usize = 16;
@@ -359,7 +359,7 @@ pub(crate) const CLIENTS_BYTES_MAX: usize = HTTP_BODIES_BYTES_MAX
     // Measured: an event of the longest value, its connection, and what the allocator keeps.
     + WATCHERS_MAX * 160 * 1_024
     + BULK_STREAMS_MAX * (BULK_LINE_FREE_LENGTH + FRAME_BYTES_TARGET + MIB)
-    + BULK_ROOM_FRAMES * FRAME_BYTES_TARGET
+    + BULK_CAPACITY_FRAMES * FRAME_BYTES_TARGET
     + BULK_RESULTS_ALL_BYTES_MAX;
 const _: () = assert!(CACHES_BYTES_MAX + CLIENTS_BYTES_MAX <= 928 * MIB);
 

@@ -125,7 +125,7 @@ fn build(dir: &Path, entries: u64) -> Outcome<()> {
         let done = Flushed::new(move |outcome| drop(sender.send(outcome)));
         store.log().append(vec![frame.clone()], done)?;
         flushed.recv()??;
-        runtime.block_on(store.apply_room());
+        runtime.block_on(store.apply_capacity());
         let position = store.log().position(frame.log_id.index).ok_or("no position")?;
         store.apply(&frame, position, effects)?;
         first += count;

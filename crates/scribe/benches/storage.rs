@@ -210,12 +210,12 @@ fn engine(value: usize, batch: usize, in_flight: usize, time: Duration) -> Outco
     loop {
         let end = started.elapsed() >= time;
         let made = if end { None } else { Some(maker.frame(batch)?) };
-        // Encoding ran while the frames in flight were synced; now wait for room.
+        // Encoding ran while the frames in flight were synced; now wait for capacity.
         while waiting.len() >= in_flight || (end && !waiting.is_empty()) {
             let latency: Duration = flushed.recv()??;
             latencies.push(latency);
             let (frame, effects) = waiting.pop_front().ok_or("nothing waits")?;
-            runtime.block_on(store.apply_room());
+            runtime.block_on(store.apply_capacity());
             apply(&store, &frame, effects)?;
             acknowledged += batch;
         }
@@ -257,7 +257,7 @@ fn parts() -> Outcome<()> {
     while store.log().sealed().len() < 4 {
         let (frame, effects) = maker.frame(256)?;
         store.log().append(vec![frame.clone()], Flushed::ignore())?;
-        runtime.block_on(store.apply_room());
+        runtime.block_on(store.apply_capacity());
         let position = store.log().position(frame.log_id.index).ok_or("no position")?;
         let (started, wall) = (thread_time()?, Instant::now());
         store.apply(&frame, position, effects)?;

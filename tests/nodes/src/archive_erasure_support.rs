@@ -42,7 +42,7 @@ pub async fn order(node: &Node, what: Order) -> LeafIndex {
 }
 
 pub async fn archive_all(node: &Node) {
-    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
 }
 
 pub async fn wait_done(node: &Node) {

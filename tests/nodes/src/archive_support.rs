@@ -41,7 +41,13 @@ pub async fn fill(ledger: &TestLedger, keys: std::ops::Range<u32>) {
 pub async fn archived(store: &Arc<dyn ObjectStore>, entries: u32) -> TestLedger {
     let ledger = TestLedger::start_with(|options| options.archive = archive(store)).await;
     fill(&ledger, 0..entries).await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     ledger
 }
 
@@ -67,7 +73,7 @@ pub fn segments_in(data_dir: &Path) -> usize {
 }
 
 pub fn recorded_archive(node: &Node) -> Option<(String, bool)> {
-    node.rooms()
+    node.components()
         .archiving
         .archive_record()
         .map(|recorded_archive| (recorded_archive.url.clone(), recorded_archive.first))

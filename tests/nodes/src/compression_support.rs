@@ -34,8 +34,8 @@ pub async fn fill(node: &Node) {
         };
         append_all(node, keys.map(write)).await;
     }
-    if node.rooms().archiving.archive_status().is_some() {
-        node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    if node.components().archiving.archive_status().is_some() {
+        node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     }
 }
 

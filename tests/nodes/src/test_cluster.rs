@@ -142,7 +142,7 @@ impl TestCluster {
 
     /// As [`Self::join`], with changed options.
     pub async fn join_with(&mut self, through: u64, change: impl FnOnce(&mut NodeOptions)) -> u64 {
-        let token = self.node(through).rooms().members.join_token(PATIENCE).unwrap();
+        let token = self.node(through).components().members.join_token(PATIENCE).unwrap();
         let home = self.directory.path().join(format!("joined-{}", token.expires_ms));
         let mut options = self.options_for(home, &free_address());
         change(&mut options);
@@ -246,7 +246,7 @@ impl TestCluster {
     pub async fn make_leader(&self, id: u64) {
         let leader = self.leader().await;
         if leader != id {
-            self.node(leader).rooms().members.administer(Change::Transfer(id)).await.unwrap();
+            self.node(leader).components().members.administer(Change::Transfer(id)).await.unwrap();
         }
         eventually("the chosen node leads", async || self.leader().await == id).await;
     }

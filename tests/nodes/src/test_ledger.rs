@@ -146,7 +146,7 @@ pub async fn check_log(node: &Node, size: u64) {
         let policy = policy(node);
         for index in [0, size / 2, size - 1] {
             let entry = node.entry(scribe_proof::index::LeafIndex::new(index)).unwrap().unwrap();
-            let receipt = node.rooms().reading.receipt(&entry, &published).unwrap();
+            let receipt = node.components().reading.receipt(&entry, &published).unwrap();
             receipt.verify(&policy).unwrap();
         }
     }

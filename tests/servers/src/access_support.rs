@@ -57,7 +57,10 @@ pub async fn try_apply(node: &Node, principals: Value, changes: Value) -> Result
     );
     let if_epoch = node.base().access().await.unwrap().epoch().get();
     let request = json!({ "if_epoch": if_epoch, "changes": added, "sign_in": changes });
-    let changed =
-        node.rooms().access.change_sign_in(serde_json::from_value(request).unwrap(), 0).await?;
+    let changed = node
+        .components()
+        .access
+        .change_sign_in(serde_json::from_value(request).unwrap(), 0)
+        .await?;
     Ok(*changed.indexes.last().unwrap())
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::sorting_support::when_sorted;
 
 pub async fn add_index(node: &Node) {
-    node.rooms().proofs.add_index("e/", "user.id", Some("at")).await.unwrap();
+    node.components().proofs.add_index("e/", "user.id", Some("at")).await.unwrap();
 }
 
 pub fn event(user: u64, day: u64) -> String {
@@ -29,7 +29,7 @@ pub async fn evidence(nodes: &[&Node], asked: Asked, policy: &Policy) -> (Proved
     let mut request = EvidenceRequest::new(asked, Default::default());
     for (count, node) in nodes.iter().cycle().enumerate() {
         request.size = node.base().barrier().await.unwrap();
-        let part = when_sorted(|| node.rooms().proofs.evidence(&request)).await;
+        let part = when_sorted(|| node.components().proofs.evidence(&request)).await;
         for line in part.text.lines() {
             indexes.extend(
                 verifier.line(line.as_bytes()).unwrap().iter().map(|hit| hit.version.index.get()),

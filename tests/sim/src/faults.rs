@@ -33,8 +33,8 @@ enum Heal {
     NoDelay,
     /// Makes a disk as fast as before.
     Speed(u64),
-    /// Gives a disk its room back.
-    Room(u64),
+    /// Gives a disk its space back.
+    Space(u64),
     /// Cuts the power after a sync went to the wrong place: what is only in memory is lost.
     PowerCut(u64),
     /// The object store answers again.
@@ -149,7 +149,7 @@ impl Faults {
                     cluster.cut_power(sim, id, restart);
                 }
             }
-            Heal::Room(id) => cluster.machine(id).disk.lock().set_capacity(None),
+            Heal::Space(id) => cluster.machine(id).disk.lock().set_capacity(None),
             Heal::Store => cluster.store.iter().for_each(|store| store.heal()),
             Heal::Objects => archive::mend(sim, cluster, self.chance.percent(30)),
         }
@@ -411,13 +411,14 @@ impl Faults {
                 self.later(500..=6_000, Heal::Speed(victim));
             }
             Fault::DiskFull => {
-                let room = self.chance.below(60_000);
-                self.trace.line(format_args!("the disk of {} has {room} bytes left", name(victim)));
-                disk.set_capacity(Some(disk.used_bytes() + room));
-                // The node may stop a little later than the disk has room again.
+                let space = self.chance.below(60_000);
+                self.trace
+                    .line(format_args!("the disk of {} has {space} bytes left", name(victim)));
+                disk.set_capacity(Some(disk.used_bytes() + space));
+                // The node may stop a little later than the disk has space again.
                 cluster.disturb(victim, Some(8_000));
                 cluster.count("disks_full");
-                self.later(1_000..=6_000, Heal::Room(victim));
+                self.later(1_000..=6_000, Heal::Space(victim));
             }
             _ => {
                 let kind = *self.chance.pick(&[

@@ -86,7 +86,7 @@ pub async fn serve(
         Request::Read(key, reply) => {
             let read = async {
                 let size = node.base().barrier().await?;
-                Ok((size, node.rooms().reading.read_latest(&key, size).await?))
+                Ok((size, node.components().reading.read_latest(&key, size).await?))
             };
             drop(reply.send(read.await));
         }
@@ -101,13 +101,13 @@ pub async fn serve(
         Request::ReadStale(key, reply) => {
             let size = node.base().applied_size();
             let found =
-                node.rooms().reading.read_latest(&key, size).await.map(|found| (size, found));
+                node.components().reading.read_latest(&key, size).await.map(|found| (size, found));
             drop(reply.send(found));
         }
         Request::Prove(question, reply) => {
             let answer = async {
                 let covers = node.base().barrier().await?;
-                Ok(node.rooms().proofs.answer(question, None, covers).await?.found)
+                Ok(node.components().proofs.answer(question, None, covers).await?.found)
             };
             drop(reply.send(answer.await));
         }
@@ -115,8 +115,8 @@ pub async fn serve(
         Request::Index(add, reply) => {
             // Searches show whether it worked.
             match add {
-                true => drop(node.rooms().proofs.add_index(PREFIX, FIELD, None).await),
-                false => drop(node.rooms().proofs.drop_index(PREFIX, FIELD).await),
+                true => drop(node.components().proofs.add_index(PREFIX, FIELD, None).await),
+                false => drop(node.components().proofs.drop_index(PREFIX, FIELD).await),
             }
             let _ = reply.send(());
         }
@@ -126,22 +126,24 @@ pub async fn serve(
             ));
         }
         Request::Archived(size, reply) => {
-            drop(reply.send(node.rooms().archiving.wait_archived(size).await))
+            drop(reply.send(node.components().archiving.wait_archived(size).await))
         }
         Request::Ready(reply) => drop(reply.send(node.ready().is_ok())),
         Request::Transfer => {
             node.hand_over().await;
         }
-        Request::Token(reply) => drop(reply.send(node.rooms().members.join_token(TOKEN_VALIDITY))),
+        Request::Token(reply) => {
+            drop(reply.send(node.components().members.join_token(TOKEN_VALIDITY)))
+        }
         Request::Admit(token, purpose, reply) => {
             // Each principal may read.
-            let admitted = node.rooms().access.admit(token.as_ref(), purpose).await;
+            let admitted = node.components().access.admit(token.as_ref(), purpose).await;
             let _ = reply
                 .send(admitted.is_ok_and(|who| who.credential.is_some() || !who.rules.is_closed()));
         }
         Request::Access(changes, reply) => drop(reply.send(change_access(&node, changes).await)),
         Request::Administer(change, reply) => {
-            drop(reply.send(node.rooms().members.administer(change).await))
+            drop(reply.send(node.components().members.administer(change).await))
         }
         Request::Membership(reply) => {
             let members = async {

@@ -58,7 +58,7 @@ pub async fn search(
         let mut paging = Paging::default();
         paging.all = all;
         let page = node
-            .rooms()
+            .components()
             .proofs
             .find(&search, paging, size)
             .await
@@ -78,7 +78,8 @@ pub async fn search(
     let mut request = EvidenceRequest::new(Asked::Find { search, all }, size);
     let invalid = |error| NoResults::Invalid(format!("{error}"));
     loop {
-        let part = node.rooms().proofs.evidence(&request).await.map_err(|_| NoResults::Refused)?;
+        let part =
+            node.components().proofs.evidence(&request).await.map_err(|_| NoResults::Refused)?;
         for line in part.text.lines() {
             indexes.extend(
                 verifier

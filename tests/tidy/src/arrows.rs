@@ -34,8 +34,8 @@ const FLOORS: [&str; 22] = [
     "world",
 ];
 
-/// The rooms of `node/` from top to bottom, and the files below all of them.
-const ROOMS: [&str; 10] = [
+/// The components of `node/` from top to bottom, and the files below all of them.
+const COMPONENTS: [&str; 10] = [
     "erasing",
     "compression",
     "access",
@@ -47,7 +47,7 @@ const ROOMS: [&str; 10] = [
     "clock",
     "members",
 ];
-const BELOW_ROOMS: [&str; 3] = ["base", "options", "error"];
+const BELOW_COMPONENTS: [&str; 3] = ["base", "options", "error"];
 
 /// The only circles, both small and natural: an error with the errors of its modules, and notes with signatures.
 const CIRCLES: [&[&str]; 2] =
@@ -88,10 +88,10 @@ fn every_directory_uses_only_what_is_below_it() {
 }
 
 #[test]
-fn a_room_knows_only_what_is_below_it() {
-    let order = [&ROOMS[..], &BELOW_ROOMS].concat();
+fn a_component_knows_only_what_is_below_it() {
+    let order = [&COMPONENTS[..], &BELOW_COMPONENTS].concat();
     let mut broken = Report::new(&format!(
-        "a room uses only what is after it in {order:?}, and never `Node`: give it what it needs"
+        "a component uses only what is after it in {order:?}, and never `Node`: give it what it needs"
     ));
     let house = House::of("crates/scribe-node/src");
     let place =
@@ -99,7 +99,7 @@ fn a_room_knows_only_what_is_below_it() {
     let is_in_node = |module: &Module| module.first().is_some_and(|first| first == "node");
     for (from, uses) in house.arrows().into_iter().filter(|(from, _)| is_in_node(from)) {
         for (to, name) in uses.into_iter().filter(|(to, _)| is_in_node(to)) {
-            // `None`, which is above all rooms, is less than each place.
+            // `None`, which is above all components, is less than each place.
             if place(&to) < place(&from) {
                 broken.at(&house.files[&from], 1, format!("uses `{name}` of `{}`", to.join("::")));
             }
@@ -108,20 +108,21 @@ fn a_room_knows_only_what_is_below_it() {
     broken.check();
 }
 
-/// With private fields, the compiler keeps each room out of the others.
+/// With private fields, the compiler keeps each component out of the others.
 #[test]
-fn the_state_of_a_room_is_private() {
-    let mut broken = Report::new("no other room reaches into a room's state: give it a method");
+fn the_state_of_a_component_is_private() {
+    let mut broken =
+        Report::new("no other component reaches into a component's state: give it a method");
     let house = House::of("crates/scribe-node/src");
-    for room in ROOMS {
-        let file = &house.files[&vec!["node".to_owned(), room.to_owned()]];
+    for component in COMPONENTS {
+        let file = &house.files[&vec!["node".to_owned(), component.to_owned()]];
         let code = code(file);
         let structs = code.split("struct ").skip(1).filter_map(|rest| rest.split_once('}'));
         let owned: Vec<_> = structs
             .map(|(text, _)| text)
             .filter(|text| text.starts_with("State {") || text.contains("base: Arc<Base>"))
             .collect();
-        assert!(!owned.is_empty(), "the room `{room}` has another shape: tell this test");
+        assert!(!owned.is_empty(), "the component `{component}` has another shape: tell this test");
         for text in owned.into_iter().filter(|text| text.contains("pub ") || text.contains("pub("))
         {
             broken.at(file, 1, format!("has a public field: `struct {text}}}`"));

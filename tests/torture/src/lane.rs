@@ -220,7 +220,7 @@ impl Bench {
         episode: &Episode,
         summary: &mut Summary,
     ) -> Result<()> {
-        // Compression could give a full disk room again, so it begins after that phase.
+        // Compression could give a full disk space again, so it begins after that phase.
         let compresses_from = episode.phases.iter().position(|(kind, _)| *kind != Kind::DiskFull);
         for (number, (kind, count)) in episode.phases.iter().enumerate() {
             if Some(number) == compresses_from {

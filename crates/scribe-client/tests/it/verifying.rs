@@ -39,7 +39,7 @@ enum Lie {
     Metadata,
     /// Ignores the condition.
     Condition,
-    /// Has no room for the first line of the next upload, and then loses its response.
+    /// Has no capacity for the first line of the next upload, and then loses its response.
     Overloaded,
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct AppInner {
     pub(crate) bulk_streams: Arc<Places>,
     /// Bytes of unread results, of all uploads.
     pub(crate) bulk_results: Arc<AtomicUsize>,
-    pub(crate) bulk_room: Arc<Semaphore>,
+    pub(crate) bulk_permits: Arc<Semaphore>,
     pub(crate) watchers: Arc<Places>,
     pub(crate) tile_readers: Semaphore,
     pub(crate) page_readers: Semaphore,
@@ -98,7 +98,7 @@ impl App {
         &self,
         read: impl FnOnce() -> Result<T, ApiError> + Clone + Send + 'static,
     ) -> Result<T, ApiError> {
-        if self.node.rooms().archiving.evicted().is_none() {
+        if self.node.components().archiving.evicted().is_none() {
             return self.make_page(read).await;
         }
         let first = read.clone();
@@ -138,7 +138,7 @@ macro_rules! caught_up {
             if !(is_damaged && std::mem::take(&mut is_first)) {
                 break read;
             }
-            let archiving = &$app.node.rooms().archiving;
+            let archiving = &$app.node.components().archiving;
             if !Box::pin(archiving.learn_erasures()).await {
                 break read.map_err(|damage| $app.unless_replica(damage));
             }
@@ -160,7 +160,7 @@ pub(crate) async fn read_size(
     if let Some(index) = min_index(fields)? {
         wait_applied(app, index).await?;
     }
-    app.node.rooms().reading.read_size(at, consistency).await.map_err(|error| match error {
+    app.node.components().reading.read_size(at, consistency).await.map_err(|error| match error {
         ReadError::BeyondTree { asked, size } => {
             ApiError::beyond_end(&app.node, format!("at is tree size {asked}"), size)
         }

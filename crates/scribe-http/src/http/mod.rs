@@ -222,7 +222,7 @@ impl Server {
             answers: Budget::new(limits::HTTP_ANSWERS_BYTES_MAX, "answers"),
             bulk_streams: Places::new(limits::BULK_STREAMS_MAX),
             bulk_results: Arc::default(),
-            bulk_room: Arc::new(Semaphore::new(limits::BULK_ROOM_FRAMES)),
+            bulk_permits: Arc::new(Semaphore::new(limits::BULK_CAPACITY_FRAMES)),
             watchers: Places::new(limits::WATCHERS_MAX),
             tile_readers: Semaphore::new(limits::TILE_READERS_MAX),
             page_readers: Semaphore::new(limits::PAGE_READERS_MAX),

@@ -99,8 +99,8 @@ impl UnrecordedRead {
             let value = serde_json::from_slice(body).unwrap_or_else(|_| text());
             self.request.question.insert("body".to_owned(), value);
         }
-        app.node.rooms().access.record_read(&self.reader, &self.request).await.map_err(|error| {
-            match error {
+        app.node.components().access.record_read(&self.reader, &self.request).await.map_err(
+            |error| match error {
                 AppendError::RateLimited { retry_after_ms, .. } => ApiError::rate_limited(
                     "this reader has caused as many records of reads as it may",
                     retry_after_ms,
@@ -109,8 +109,8 @@ impl UnrecordedRead {
                     "this read must be recorded, and that has failed: {error}"
                 ))
                 .hint("ask a member of the cluster that accepts writes"),
-            }
-        })
+            },
+        )
     }
 }
 

@@ -44,15 +44,15 @@ async fn node_that_joins_a_closed_ledger_admits_nobody_by_its_empty_log() {
     let node = cluster.node(joined);
     eventually("the new node refuses for good", async || {
         let asked = tokio::join!(
-            node.rooms().access.admit(None, Purpose::Read),
-            node.rooms().access.admit(None, Purpose::StaleRead)
+            node.components().access.admit(None, Purpose::Read),
+            node.components().access.admit(None, Purpose::StaleRead)
         );
         assert!(asked.0.is_err() && asked.1.is_err(), "{asked:?}");
         matches!(asked.0, Err(AdmitError::Refused(_)))
     })
     .await;
     assert!(
-        node.rooms()
+        node.components()
             .access
             .admit(Some(&shop.hash()), Purpose::Read)
             .await
@@ -106,10 +106,15 @@ async fn member_that_was_just_removed_admits_no_token_that_was_revoked_since() {
     let removed = cluster.join_with(leader, |options| options.stay_learner = true).await;
     let (leader, token) = (cluster.node(leader), shop.hash());
     let admits = async || {
-        cluster.node(removed).rooms().access.admit(Some(&token), Purpose::Read).await.is_ok()
+        cluster.node(removed).components().access.admit(Some(&token), Purpose::Read).await.is_ok()
     };
     eventually("the new node has a lease", admits).await;
-    leader.rooms().members.administer(scribe_node::node::Change::Remove(removed)).await.unwrap();
+    leader
+        .components()
+        .members
+        .administer(scribe_node::node::Change::Remove(removed))
+        .await
+        .unwrap();
     change(leader, vec![AccessChange::Remove { id }]).await;
     assert!(!admits().await);
 }
@@ -127,7 +132,7 @@ async fn node_that_is_cut_off_refuses_nobody_for_good() {
         cluster.stop(other).await;
     }
     eventually("its lease has ended", async || {
-        server.node.rooms().access.admit(Some(&shop.hash()), Purpose::Read).await.is_err()
+        server.node.components().access.admit(Some(&shop.hash()), Purpose::Read).await.is_err()
     })
     .await;
     // The others may have made this token, given this permission, or opened the ledger.
@@ -183,7 +188,13 @@ async fn copy_for_reading_follows_the_rules_and_says_when_it_is_behind() {
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     let index = ledger.put("orders/1", "paid").await.index.get();
     let (id, shop) = admit(&ledger.node, 1, below_orders("shop")).await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
 
     let bucket = Bucket::in_store(Arc::clone(&store));
     let place = tempfile::tempdir().unwrap();
@@ -195,7 +206,7 @@ async fn copy_for_reading_follows_the_rules_and_says_when_it_is_behind() {
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 20 });
     let copy = Node::start(options).await.unwrap();
-    let first = copy.rooms().access.admit(None, Purpose::StaleRead).await;
+    let first = copy.components().access.admit(None, Purpose::StaleRead).await;
     assert!(matches!(first, Err(AdmitError::Refused(_))), "{first:?}");
 
     let server = TestServer::over(&copy).await;

@@ -54,7 +54,7 @@ async fn every_node_proves_the_same_under_a_majority() {
             let covers = node.base().barrier().await.unwrap();
             let all = Question::list(b"", None);
             let answered =
-                when_sorted(|| node.rooms().proofs.answer(all.clone(), None, covers)).await;
+                when_sorted(|| node.components().proofs.answer(all.clone(), None, covers)).await;
             let answer = Answer::parse(&answered.text).unwrap();
             let found = answer.verify(&policy, &all, None).unwrap();
             let listed: BTreeMap<_, _> = found
@@ -67,7 +67,7 @@ async fn every_node_proves_the_same_under_a_majority() {
             let at = TreeSize::new(30);
             let question = Question::latest(b"k4");
             let answered =
-                when_sorted(|| node.rooms().proofs.answer(question.clone(), Some(at), covers))
+                when_sorted(|| node.components().proofs.answer(question.clone(), Some(at), covers))
                     .await;
             let answer = Answer::parse(&answered.text).unwrap();
             let found = answer.verify(&policy, &question, Some(at)).unwrap();
@@ -79,7 +79,7 @@ async fn every_node_proves_the_same_under_a_majority() {
     let size = cluster.node(leader).base().applied_size();
     let question = Question::latest(b"k4");
     let covers = cluster.node(leader).base().barrier().await.unwrap();
-    cluster.node(leader).rooms().proofs.answer(question, None, covers).await.unwrap();
+    cluster.node(leader).components().proofs.answer(question, None, covers).await.unwrap();
     assert_eq!(cluster.node(leader).base().applied_size(), size);
 }
 
@@ -93,14 +93,15 @@ async fn leader_that_cannot_sort_hands_over() {
     let covers = cluster.node(leader).base().applied_size();
     let asked = cluster.node(cluster.all_but(leader)[0]);
     eventually("another node answers", async || {
-        asked.rooms().proofs.answer(Question::latest(b"k"), None, covers).await.is_ok()
+        asked.components().proofs.answer(Question::latest(b"k"), None, covers).await.is_ok()
     })
     .await;
     assert_ne!(cluster.leader().await, leader);
 
     // It remembers its fault, so it steps down again before any question fails.
     let term = asked.health().current_term;
-    let _ = asked.rooms().members.administer(scribe_node::node::Change::Transfer(leader)).await;
+    let _ =
+        asked.components().members.administer(scribe_node::node::Change::Transfer(leader)).await;
     eventually("it has led, and another node leads", async || {
         asked.health().current_term >= term + 2 && cluster.leader().await != leader
     })
@@ -125,7 +126,7 @@ async fn state_ends_its_checkpoint_also_beside_writers() {
     for _ in 0..4 {
         let size = ledger.put("mine", "v").await.tree_size;
         let question = Question::latest(b"mine");
-        let answered = ledger.node.rooms().proofs.answer(question, None, size).await.unwrap();
+        let answered = ledger.node.components().proofs.answer(question, None, size).await.unwrap();
         assert!(answered.found.at() >= size);
         let entry = answered.found.entry.as_ref().unwrap();
         assert_eq!(entry.index().tree_size(), size);
@@ -171,7 +172,11 @@ async fn large_run_is_merged_before_it_is_due_and_without_a_question() {
     let node = &ledger.node;
     ledger.put("first", "value").await;
     when_sorted(|| {
-        node.rooms().proofs.answer(Question::latest(b"first"), None, node.base().applied_size())
+        node.components().proofs.answer(
+            Question::latest(b"first"),
+            None,
+            node.base().applied_size(),
+        )
     })
     .await;
     for part in 0..263 {
@@ -181,7 +186,7 @@ async fn large_run_is_merged_before_it_is_due_and_without_a_question() {
     eventually("the run is merged", async || run.exists()).await;
     append_all(node, (0..8_000).map(|key| put(&format!("{key}/last"), ""))).await;
     // The node verifies each answer. This one is from that run.
-    node.rooms()
+    node.components()
         .proofs
         .answer(Question::latest(b"7/7"), None, node.base().applied_size())
         .await

@@ -32,11 +32,11 @@ async fn read_replica_looks_at_the_archive_before_it_calls_a_mark_damage() {
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 3_600_000 });
     let replica = start_again(&options).await;
-    assert!(replica.rooms().archiving.learn_erasures().await);
-    assert!(replica.rooms().archiving.evicted().unwrap().0 > 0);
+    assert!(replica.components().archiving.learn_erasures().await);
+    assert!(replica.components().archiving.evicted().unwrap().0 > 0);
 
     let by = erase(&ledger.node, "person").await;
-    let received = || replica.rooms().archiving.evicted().unwrap().1.reads.load(Relaxed);
+    let received = || replica.components().archiving.evicted().unwrap().1.reads.load(Relaxed);
     let before = received();
     eventually("the read finds the erasure", async || {
         replica
@@ -60,7 +60,7 @@ async fn watch_gets_as_far_as_the_damage_and_the_status_names_it() {
     fill(&ledger, 0..260).await;
     archive_all(&ledger.node).await;
     let is_evicted = async || {
-        ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
+        ledger.node.components().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
     };
     eventually("the older segments are evicted", is_evicted).await;
     ledger.restart().await;
@@ -76,6 +76,6 @@ async fn watch_gets_as_far_as_the_damage_and_the_status_names_it() {
     }
     watch.next_entry().await.unwrap_err();
     let problem =
-        || ledger.node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
+        || ledger.node.components().archiving.archive_status().unwrap().problem.unwrap_or_default();
     eventually("the status names it", async || problem().contains("segment 1 back")).await;
 }

@@ -34,7 +34,8 @@ async fn evict(node: &Node) -> Vec<Entry> {
     }
     archive_all(node).await;
     let is_evicted = async || {
-        let (sealed, count) = (node.sealed_list(), node.rooms().archiving.evicted().unwrap().0);
+        let (sealed, count) =
+            (node.sealed_list(), node.components().archiving.evicted().unwrap().0);
         count > 0
             && count + 2 == sealed.len()
             && sealed[count - 1].footer.end_size.get() >= all.len() as u64
@@ -45,9 +46,10 @@ async fn evict(node: &Node) -> Vec<Entry> {
 
 /// Reads of evicted segments, and requests to the store, during some work.
 async fn cost(node: &Node, work: impl Future<Output = ()>) -> [u64; 2] {
-    let stats = node.rooms().archiving.archive_stats().unwrap();
+    let stats = node.components().archiving.archive_stats().unwrap();
     let now = || {
-        [&node.rooms().archiving.evicted().unwrap().1.reads, &stats.gets].map(|it| it.load(Relaxed))
+        [&node.components().archiving.evicted().unwrap().1.reads, &stats.gets]
+            .map(|it| it.load(Relaxed))
     };
     let before = now();
     work.await;
@@ -74,7 +76,8 @@ async fn search_history_and_scan_read_each_byte_once() {
             .await;
         let all = evict(node).await;
         assert!(
-            node.rooms().proofs.indexes().await.unwrap()[0].indexed_size.get() >= all.len() as u64,
+            node.components().proofs.indexes().await.unwrap()[0].indexed_size.get()
+                >= all.len() as u64,
             "the index must keep up without a search"
         );
         let is_right = |entry: &Entry| *entry == all[entry.index.get() as usize];
@@ -82,7 +85,7 @@ async fn search_history_and_scan_read_each_byte_once() {
             let mut paging = Paging::default();
             paging.all = true;
             let found = when_sorted(|| async {
-                node.rooms().proofs.find(&of_user(7), paging, node.base().applied_size()).await
+                node.components().proofs.find(&of_user(7), paging, node.base().applied_size()).await
             })
             .await;
             assert_eq!(found.entries.iter().filter(|(entry, _)| is_right(entry)).count(), 100);
@@ -136,8 +139,10 @@ async fn entry_among_small_pieces_takes_few_requests() {
     }
     ledger.restart().await;
     let node = &ledger.node;
-    eventually("the leader has listed", async || node.rooms().archiving.archive_bytes().is_some())
-        .await;
+    eventually("the leader has listed", async || {
+        node.components().archiving.archive_bytes().is_some()
+    })
+    .await;
     eventually("the table is saved", async || ledger.options.data_dir.join("PIECES").exists())
         .await;
     let read = async {
@@ -205,7 +210,7 @@ async fn store_that_hangs_holds_up_no_write_and_no_recent_page() {
     let status = async |method, path: &str, body| server.send(method, path, &[], body).await.status;
     assert_eq!(status("GET", "/v1/entries?from=5&limit=2", None).await, 200);
     throttled.config_mut(|config| config.wait_get_per_call = std::time::Duration::from_secs(15));
-    let gets = || ledger.node.rooms().archiving.archive_stats().unwrap().gets.load(Relaxed);
+    let gets = || ledger.node.components().archiving.archive_stats().unwrap().gets.load(Relaxed);
     let before = gets();
     let old_pages = (0..12).map(|_| status("GET", "/v1/entries?from=50&limit=2", None));
     let recent = async {

@@ -132,7 +132,7 @@ async fn no_line_and_no_part_overtakes_a_refused_one_at_leader_or_follower() {
 async fn follower_tells_the_leader_with_a_write_that_it_needs_a_checkpoint() {
     let cluster = TestCluster::with(3, |options| options.publish_interval_ms = 3_600_000).await;
     let follower = cluster.node(cluster.follower().await);
-    let _wish = follower.rooms().writing.wish_checkpoint();
+    let _wish = follower.components().writing.wish_checkpoint();
     for key in ["a", "b", "c"] {
         let size = follower.append(put(key, "v")).await.unwrap().tree_size;
         eventually("it comes unasked", async || follower.checkpoint_covering(size).is_some()).await;
@@ -144,16 +144,16 @@ async fn status_shows_round_trip_and_lag_in_bytes() {
     let cluster = apart(Duration::from_millis(40)).await;
     let (leader, far) = (cluster.node(cluster.leader().await), cluster.follower().await);
     cluster.same_everywhere().await;
-    let before = leader.rooms().members.cluster_status().await;
+    let before = leader.components().members.cluster_status().await;
     // Over the end of a segment.
     for number in 0..4 {
         leader.append(put(&number.to_string(), &"v".repeat(30_000))).await.unwrap();
     }
     eventually("a member that stood still lacks the four values", async || {
-        let mut members = leader.rooms().members.cluster_status().await;
+        let mut members = leader.components().members.cluster_status().await;
         members.retain(|one| one.member.node_id != far);
         members.extend(before.iter().filter(|one| one.member.node_id == far).cloned());
-        let link = leader.rooms().members.links(&members).await.pop().unwrap();
+        let link = leader.components().members.links(&members).await.pop().unwrap();
         link.lag_bytes.is_some_and(|lag| (120_000..130_000).contains(&lag))
     })
     .await;
@@ -240,7 +240,7 @@ async fn distant_voter_is_awaited_after_a_replacement() {
     let replace = async || {
         cluster
             .node(1)
-            .rooms()
+            .components()
             .members
             .administer(scribe_node::node::Change::Replace { old: 2, by })
             .await

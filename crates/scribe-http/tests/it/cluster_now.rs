@@ -191,7 +191,8 @@ async fn voter_that_lacks_a_few_large_entries_has_not_caught_up() {
     assert!(cluster.node(back).ready().is_err());
     let third = 1 + 2 + 3 - leader - back;
     for change in [Change::Remove(third), Change::Transfer(back)] {
-        let refusal = server.node.rooms().members.administer(change).await.unwrap_err().to_string();
+        let refusal =
+            server.node.components().members.administer(change).await.unwrap_err().to_string();
         assert!(refusal.contains("caught up"), "{refusal}");
     }
 }

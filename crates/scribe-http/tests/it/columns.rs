@@ -198,7 +198,7 @@ async fn evicted_segments_are_counted_without_the_archive_also_after_an_erasure(
     ledger.restart().await;
     with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
     let is_evicted = async || {
-        ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
+        ledger.node.components().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
     };
     eventually("the older segments are evicted", is_evicted).await;
     let has_all = async || column_metric(&ledger.node, "segments") == ledger.node.sealed_segments();
@@ -215,7 +215,7 @@ async fn evicted_segments_are_counted_without_the_archive_also_after_an_erasure(
     );
     assert!(before.iter().all(|(_, path)| path.exists()));
 
-    let reads = || ledger.node.rooms().archiving.evicted().unwrap().1.reads.load(Relaxed);
+    let reads = || ledger.node.components().archiving.evicted().unwrap().1.reads.load(Relaxed);
     let (server, reads_before) = (TestServer::over(&ledger.node).await, reads());
     let counted =
         ask(&server, "prefix=e/&described=true&filter=@who:u2&from=2026-03-02&limit=0").await;
@@ -252,7 +252,7 @@ async fn evicted_values_of_an_encrypted_archive_stay_in_columns_only_if_asked() 
     ledger.restart().await;
     with_columns(&ledger.node, || 2).await;
     eventually("the older segments are evicted", async || {
-        ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
+        ledger.node.components().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
     })
     .await;
     assert!(!has_in_summaries(&ledger, "role/rare"));
@@ -403,7 +403,7 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
     let replace = async || {
         cluster
             .node(leader)
-            .rooms()
+            .components()
             .members
             .administer(Change::Replace { old: gone, by: new })
             .await
@@ -416,7 +416,7 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
     let voters = [cluster.node(leader), cluster.node(new)];
     for node in voters {
         eventually("segments are evicted", async || {
-            node.rooms().archiving.evicted().unwrap().0 >= 3
+            node.components().archiving.evicted().unwrap().0 >= 3
         })
         .await;
         with_columns(node, || node.sealed_segments()).await;
@@ -424,7 +424,7 @@ async fn replaced_voter_signs_a_described_result_without_reading_evicted_segment
 
     let server = TestServer::over(voters[0]).await;
     let reads =
-        || voters.map(|node| node.rooms().archiving.evicted().unwrap().1.reads.load(Relaxed));
+        || voters.map(|node| node.components().archiving.evicted().unwrap().1.reads.load(Relaxed));
     let reads_for = async |person: &str| {
         let (question, before) = (
             format!("prefix=e/inner&described=true&filter=@who:{person}&from=2026-03-01"),

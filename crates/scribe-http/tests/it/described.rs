@@ -158,7 +158,7 @@ async fn voters_with_and_without_summaries_agree_on_random_descriptions() {
     });
     cluster.start(1).await;
     eventually("node 1 has evicted", async || {
-        cluster.node(1).rooms().archiving.evicted().unwrap().0 >= 4
+        cluster.node(1).components().archiving.evicted().unwrap().0 >= 4
     })
     .await;
     assert!(files_in(&cluster.data_dir(1).join("summaries")).len() >= 4);

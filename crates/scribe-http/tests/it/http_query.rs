@@ -140,7 +140,7 @@ fn summaries(ledger: &TestLedger) -> Vec<std::path::PathBuf> {
 }
 
 fn reads(node: &Node) -> u64 {
-    node.rooms().archiving.archive_stats().unwrap().gets.load(Relaxed)
+    node.components().archiving.archive_stats().unwrap().gets.load(Relaxed)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -196,10 +196,14 @@ async fn summaries_eviction_and_compression_change_no_result_and_no_count() {
         ledger.options.archive.as_mut().unwrap().keep_bytes = Some(1);
         ledger.restart().await;
         let is_evicted = async || {
-            ledger.node.rooms().archiving.evicted().unwrap().0 + 2 == ledger.node.sealed_segments()
+            ledger.node.components().archiving.evicted().unwrap().0 + 2
+                == ledger.node.sealed_segments()
         };
         eventually("the older segments are evicted", is_evicted).await;
-        assert_eq!(summaries(&ledger).len(), ledger.node.rooms().archiving.evicted().unwrap().0);
+        assert_eq!(
+            summaries(&ledger).len(),
+            ledger.node.components().archiving.evicted().unwrap().0
+        );
         assert_eq!(both(&ledger.node).await, first);
         let (server, before) = (TestServer::over(&ledger.node).await, reads(&ledger.node));
         let late = format!("prefix=e/&time=at&from=2026-03-30&since={}", undecided[0] + 400);
@@ -293,7 +297,7 @@ async fn another_node_continues_the_cursor_of_a_stopped_one_beside_writes_and_an
     append_all(cluster.node(first), (0..30).map(|n| put(&format!("e/{n}"), r#"{"a":1}"#))).await;
     let question = "prefix=e/&filter=a:1&from=1h&limit=20";
     let one = page(&TestServer::over(cluster.node(first)).await, question, None).await;
-    cluster.node(first).rooms().members.raise_level(5, false).await.unwrap();
+    cluster.node(first).components().members.raise_level(5, false).await.unwrap();
     cluster.stop(first).await;
     let other = cluster.leader().await;
     let node = cluster.node(other);

@@ -81,7 +81,7 @@ async fn grow(node: &Node, count: usize, round: usize) {
                 Operation::Write { key: write.key, kind: write.kind, condition: write.condition }
             })
             .collect();
-        node.rooms()
+        node.components()
             .writing
             .append_transaction(Transaction {
                 operations,

@@ -184,7 +184,7 @@ async fn watch_on_a_removed_node_ends_with_the_reason() {
     let server = TestServer::over(cluster.node(removed)).await;
     let mut watch = Watch::open(&server, "from=0", &[]).await;
     watch.entry().await;
-    let change = cluster.node(leader).rooms().members.administer(Change::Remove(removed));
+    let change = cluster.node(leader).components().members.administer(Change::Remove(removed));
     change.await.unwrap();
     let problem = loop {
         let (_, name, data) = watch.next().await.expect("a reason before the end");

@@ -75,7 +75,7 @@ async fn compare(nodes: &[&Node], search: &Search, all: bool) -> usize {
     let (mut paging, mut found) = (Paging::default(), Vec::new());
     (paging.all, paging.limit) = (all, 700);
     loop {
-        let page = when_sorted(|| node.rooms().proofs.find(search, paging, size)).await;
+        let page = when_sorted(|| node.components().proofs.find(search, paging, size)).await;
         found.extend(page.entries.iter().map(|(entry, event_ms)| (*event_ms, entry.index.get())));
         paging.after = page.next.map(|next| (next, page.at));
         if paging.after.is_none() {
@@ -144,7 +144,7 @@ async fn any_node_writes_the_next_part_while_writers_and_other_readers_go_on() {
     let cluster = TestCluster::with(3, large_segments).await;
     let nodes = [1, 2, 3].map(|id| cluster.node(id));
     add_index(cluster.node(cluster.follower().await)).await;
-    nodes[0].rooms().proofs.add_index("e/", "day", None).await.unwrap();
+    nodes[0].components().proofs.add_index("e/", "day", None).await.unwrap();
     append_all(nodes[0], (0..2_100).map(|number| put("e/stream", &event(1, number % 28)))).await;
     let of_day = Search::new("e/", "day", "99");
     let latest = scribe_proof::Question::latest(b"e/other");
@@ -152,17 +152,17 @@ async fn any_node_writes_the_next_part_while_writers_and_other_readers_go_on() {
     // Each node finishes its first sort here. After that, no read may be refused.
     for node in nodes {
         let size = node.base().barrier().await.unwrap();
-        when_sorted(|| node.rooms().proofs.search_answer(&search, None, None, size)).await;
-        when_sorted(|| node.rooms().proofs.search_answer(&of_day, None, None, size)).await;
-        when_sorted(|| node.rooms().proofs.answer(latest.clone(), None, size)).await;
+        when_sorted(|| node.components().proofs.search_answer(&search, None, None, size)).await;
+        when_sorted(|| node.components().proofs.search_answer(&of_day, None, None, size)).await;
+        when_sorted(|| node.components().proofs.answer(latest.clone(), None, size)).await;
     }
     let others = async {
         for number in 0..usize::MAX {
             let node = nodes[number % 3];
             node.append(put("e/other", &event(1, 5))).await.unwrap();
             let size = node.base().barrier().await.unwrap();
-            node.rooms().proofs.search_answer(&of_day, None, None, size).await.unwrap();
-            node.rooms().proofs.answer(latest.clone(), None, size).await.unwrap();
+            node.components().proofs.search_answer(&of_day, None, None, size).await.unwrap();
+            node.components().proofs.answer(latest.clone(), None, size).await.unwrap();
         }
     };
     tokio::select! {
@@ -201,17 +201,17 @@ async fn node_with_a_wrong_tag_gets_no_majority() {
     let hidden =
         leader.append(put("e/1", &event(1, 1))).await.unwrap().tree_size.last_index().unwrap();
     let size = leader.append(put("e/2", &event(1, 2))).await.unwrap().tree_size;
-    let index = leader.rooms().proofs.field_index("e/", "user.id").await.unwrap();
+    let index = leader.components().proofs.field_index("e/", "user.id").await.unwrap();
     // The build that the declaration began must not come in between.
     when_sorted(|| async {
-        leader.rooms().proofs.find(&of_user(1), Paging::default(), size).await
+        leader.components().proofs.find(&of_user(1), Paging::default(), size).await
     })
     .await;
     index.sorter.forget();
     index.sorter.at(size, &Hiding(leader, &index, hidden)).unwrap();
     assert_eq!(
         leader
-            .rooms()
+            .components()
             .proofs
             .find(&of_user(1), Paging::default(), size)
             .await
@@ -258,7 +258,7 @@ async fn readers_alone_stop_appending() {
     let server = TestServer::start().await;
     let node = &server.node;
     add_index(node).await;
-    node.rooms().proofs.add_index("e/", "day", None).await.unwrap();
+    node.components().proofs.add_index("e/", "day", None).await.unwrap();
     node.append(put("e/1", &event(1, 1))).await.unwrap();
     let client = Client::new(format!("http://{}", server.addr)).unwrap();
     let ledger = VerifyingClient::new(client, policy(node), MemoryPin::default()).unwrap();
@@ -278,7 +278,7 @@ async fn readers_alone_stop_appending() {
     let (search, mut answered) = (of_user(1), 0);
     let refusal = loop {
         let size = node.base().applied_size();
-        match node.rooms().proofs.search_answer(&search, None, Some(size), size).await {
+        match node.components().proofs.search_answer(&search, None, Some(size), size).await {
             Ok(_) if answered < 50 => answered += 1,
             other => break other.unwrap_err().to_string(),
         }
@@ -294,7 +294,7 @@ async fn cursor_with_too_long_a_key_is_no_damage() {
         EvidenceRequest::new(Asked::List { prefix: b"e/".to_vec(), values: false }, size);
     let sizes = [size.get(), size.get(), size.get(), 0].map(u64::to_be_bytes);
     request.cursor = Some([sizes.as_flattened(), &b"e/".repeat(1_000)].concat());
-    let refusal = server.node.rooms().proofs.evidence(&request).await.unwrap_err().to_string();
+    let refusal = server.node.components().proofs.evidence(&request).await.unwrap_err().to_string();
     assert!(refusal.contains("the cursor is of another question"), "{refusal}");
 }
 
@@ -316,17 +316,17 @@ async fn runs_survive_a_restart_are_made_again_after_damage_and_go_with_their_in
     ledger.restart().await;
     assert_eq!(compare(&[&ledger.node], &of_user(3), true).await, 130);
 
-    ledger.node.rooms().proofs.drop_index("e/", "user.id").await.unwrap().unwrap();
+    ledger.node.components().proofs.drop_index("e/", "user.id").await.unwrap().unwrap();
     eventually("the runs are removed", async || fs::read_dir(&fields).unwrap().count() == 0).await;
     let refused = ledger
         .node
-        .rooms()
+        .components()
         .proofs
         .find(&of_user(1), Paging::default(), ledger.node.base().applied_size())
         .await;
     assert_eq!(refused.unwrap_err(), SearchError::NoIndex);
     ledger.restart().await;
-    assert!(ledger.node.rooms().proofs.indexes().await.unwrap().is_empty());
+    assert!(ledger.node.components().proofs.indexes().await.unwrap().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -356,7 +356,7 @@ async fn search_needs_the_permission_to_read_its_prefix_and_shows_no_other() {
     let server = TestServer::start().await;
     let node = &server.node;
     for prefix in ["orders/", "secret/"] {
-        node.rooms().proofs.add_index(prefix, "day", None).await.unwrap();
+        node.components().proofs.add_index(prefix, "day", None).await.unwrap();
         node.append(put(&format!("{prefix}1"), &event(1, 1))).await.unwrap();
     }
     let tenant = admit(node, 1, below_orders("tenant")).await.1;

@@ -28,15 +28,16 @@ async fn found(node: &Node, user: u64) -> (Vec<u64>, u64) {
     let (proved, indexes, _) = evidence(&[node], all_of(user), &policy(node)).await;
     let (erased, mut paging) = (proved.searched.unwrap().erased, Paging::default());
     paging.all = true;
-    let page =
-        when_sorted(|| async { node.rooms().proofs.find(&of_user(user), paging, proved.at).await })
-            .await;
+    let page = when_sorted(|| async {
+        node.components().proofs.find(&of_user(user), paging, proved.at).await
+    })
+    .await;
     assert_eq!((page.matches, page.erased), (indexes.len() as u64, erased));
     (indexes, erased)
 }
 
 async fn rule_of(node: &Node) -> Rule {
-    node.rooms().proofs.indexes().await.unwrap().remove(0).rule
+    node.components().proofs.indexes().await.unwrap().remove(0).rule
 }
 
 /// The record of a put that is not erased.
@@ -117,7 +118,10 @@ async fn old_root_hash_confirms_a_guess_only_with_the_salt() {
         indexes.push(ledger.put("e/stream", &event(user, 1)).await.index.get());
     }
     let (_, old) = when_sorted(|| async {
-        node.rooms().proofs.search_answer(&of_user(3), None, None, node.base().applied_size()).await
+        node.components()
+            .proofs
+            .search_answer(&of_user(3), None, None, node.base().applied_size())
+            .await
     })
     .await;
     let (rule, old_root) = (old.state.rule, old.state.runs[0].1);
@@ -151,7 +155,7 @@ async fn old_root_hash_confirms_a_guess_only_with_the_salt() {
     };
     assert_eq!(confirmed(&unblinded), None);
     let (_, new) = when_sorted(|| async {
-        node.rooms().proofs.search_answer(&of_user(197), None, Some(old.at), old.at).await
+        node.components().proofs.search_answer(&of_user(197), None, Some(old.at), old.at).await
     })
     .await;
     assert_eq!((new.records.len(), new.erased), (0, 1));
@@ -169,17 +173,19 @@ async fn erasure_between_two_pages_is_counted() {
         (ledger.put("e/stream", &event(1, 3)).await.tree_size, Paging::default());
     paging.all = true;
     let mut request = EvidenceRequest::new(all_of(1), size);
-    let part = when_sorted(|| node.rooms().proofs.evidence(&request)).await;
+    let part = when_sorted(|| node.components().proofs.evidence(&request)).await;
     let page =
-        when_sorted(|| async { node.rooms().proofs.find(&of_user(1), paging, size).await }).await;
+        when_sorted(|| async { node.components().proofs.find(&of_user(1), paging, size).await })
+            .await;
     erase(node, "e/", &[late]).await;
 
     paging.after = Some((page.next.unwrap(), page.at));
     let page =
-        when_sorted(|| async { node.rooms().proofs.find(&of_user(1), paging, size).await }).await;
+        when_sorted(|| async { node.components().proofs.find(&of_user(1), paging, size).await })
+            .await;
     assert_eq!((page.entries.len(), page.matches, page.erased), (1, 1_001, 1));
     request.cursor = part.next;
-    let text = part.text + &when_sorted(|| node.rooms().proofs.evidence(&request)).await.text;
+    let text = part.text + &when_sorted(|| node.components().proofs.evidence(&request)).await.text;
     let mut verifier = Verifier::new(policy(node));
     text.lines().for_each(|line| drop(verifier.line(line.as_bytes())));
     let proved = verifier.finish().unwrap();
@@ -208,7 +214,7 @@ async fn match_that_is_erased_after_its_state_has_the_receipt_of_its_erasure() {
         };
         let witnessed = format!("log {}\nwitness w {}\nquorum w\n", keys[0], address.key);
         let witnessed = scribe_proof::Policy::parse(&witnessed).unwrap();
-        let (part, erasure) = tokio::join!(node.rooms().proofs.evidence(&request), erasing);
+        let (part, erasure) = tokio::join!(node.components().proofs.evidence(&request), erasing);
         let (mut verifier, mut shown) = (Verifier::new(witnessed), None);
         for line in part.unwrap().text.lines() {
             verifier.line(line.as_bytes()).unwrap();
@@ -257,7 +263,7 @@ async fn searches_go_on_while_their_results_are_erased() {
             gone.lock().insert(*index);
             // One more state, at least.
             leader
-                .rooms()
+                .components()
                 .proofs
                 .search_answer(&of_user(1), None, None, leader.base().applied_size())
                 .await

@@ -179,7 +179,7 @@ async fn voters_agree_with_and_without_summaries_compression_and_eviction() {
     let mut cluster = TestCluster::with(3, |options| options.archive = archive(&shared)).await;
     let policy = all_announced(&cluster).await;
     let leader = cluster.node(cluster.leader().await).clone();
-    leader.rooms().members.raise_level(6, false).await.unwrap();
+    leader.components().members.raise_level(6, false).await.unwrap();
     fill(&leader, 100).await;
     archive_all(&leader).await;
     drop(leader);
@@ -193,7 +193,7 @@ async fn voters_agree_with_and_without_summaries_compression_and_eviction() {
         cluster.start(id).await;
     }
     eventually("node 1 has evicted", async || {
-        cluster.node(1).rooms().archiving.evicted().unwrap().0 >= 7
+        cluster.node(1).components().archiving.evicted().unwrap().0 >= 7
     })
     .await;
     cluster.same_everywhere().await;
@@ -250,12 +250,18 @@ async fn file_completes_across_a_lost_voter_a_replacement_and_a_rotation() {
     file.part(&TestServer::over(cluster.node(2)).await).await;
     let by = cluster.join_with(1, |options| options.stay_learner = true).await;
     eventually("node 3 is replaced", async || {
-        cluster.node(1).rooms().members.administer(Change::Replace { old: 3, by }).await.is_ok()
+        cluster
+            .node(1)
+            .components()
+            .members
+            .administer(Change::Replace { old: 3, by })
+            .await
+            .is_ok()
     })
     .await;
     let newest = TestServer::over(cluster.node(by)).await;
     file.part(&newest).await;
-    cluster.node(1).rooms().rotation.rotate_ledger_key().await.unwrap();
+    cluster.node(1).components().rotation.rotate_ledger_key().await.unwrap();
     let (rows, result) = file.finish(&newest, &old_policy).await;
     assert_eq!((rows.len(), result.signers.signed, open(&result)), (3_300, 2, vec![]));
     assert!(result.sentences()[1].ends_with("according to 2 of the 3 nodes in your policy."));
@@ -385,7 +391,7 @@ async fn customer_learns_no_other_name_after_retention_or_an_erasure_around_a_ho
             );
             let scope =
                 scribe_node::node::erasing::order::Scope { except_held: true, all_versions: false };
-            node.rooms().erasing.order_within(order, scope).await.unwrap();
+            node.components().erasing.order_within(order, scope).await.unwrap();
         }
         let get = async |token: &scribe_client::Token, target: &str| {
             let reply = send(&server, Some(token), "GET", target, None).await;

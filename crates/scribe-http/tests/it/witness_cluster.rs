@@ -79,7 +79,7 @@ fn receipt_satisfies(node: &Node, size: TreeSize, policy: &Policy) -> bool {
     let Some(published) = node.checkpoint_covering(size) else {
         return false;
     };
-    node.rooms().reading.receipt(&entry, &published).unwrap().verify(policy).is_ok()
+    node.components().reading.receipt(&entry, &published).unwrap().verify(policy).is_ok()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -68,10 +68,11 @@ async fn proofs_of_each_node_have_two_slow_witnesses_beside_a_writer() {
             let asked = Asked::Find { search: search.clone(), all };
             assert_eq!(evidence(&[node], asked, &both).await.0.results, 1);
             let size = node.base().barrier().await.unwrap();
-            let text = node.rooms().proofs.answer(question.clone(), None, size).await.unwrap().text;
+            let text =
+                node.components().proofs.answer(question.clone(), None, size).await.unwrap().text;
             Answer::parse(&text).unwrap().verify(&both, &question, None).unwrap();
             let (text, _) =
-                node.rooms().proofs.search_answer(&search, None, None, size).await.unwrap();
+                node.components().proofs.search_answer(&search, None, None, size).await.unwrap();
             let answer = SearchAnswer::parse(&text).unwrap();
             answer.verify(&both, &search, search.places().start, None).unwrap();
         }
@@ -99,12 +100,13 @@ async fn state_of_fewer_voters_is_made_again() {
     let mut cluster = TestCluster::new(1).await;
     let size = publish(cluster.node(cluster.leader().await), "a").await.size;
     let question = Question::latest(b"a");
-    cluster.node(1).rooms().proofs.answer(question.clone(), Some(size), size).await.unwrap();
+    cluster.node(1).components().proofs.answer(question.clone(), Some(size), size).await.unwrap();
     cluster.join(1).await;
     cluster.join(1).await;
     let node = cluster.node(1);
     eventually("three vote", async || node.ledger().announcements.len() == 3).await;
-    let text = node.rooms().proofs.answer(question.clone(), Some(size), size).await.unwrap().text;
+    let text =
+        node.components().proofs.answer(question.clone(), Some(size), size).await.unwrap().text;
     Answer::parse(&text).unwrap().verify(&policy(node), &question, Some(size)).unwrap();
 }
 

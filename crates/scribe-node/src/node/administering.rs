@@ -1,4 +1,4 @@
-//! Carries out an operator's request on the leader: checks that a majority follows, and hands the request to its room.
+//! Carries out an operator's request on the leader: checks that a majority follows, and hands the request to its component.
 
 use std::time::Duration;
 

@@ -36,7 +36,7 @@ impl CompressSegments {
     }
 }
 
-/// Lets a node catch up on a disk that has room only for compressed segments.
+/// Lets a node catch up on a disk that has space only for compressed segments.
 struct CompressAhead {
     store: Store,
     copying: Arc<Mutex<()>>,

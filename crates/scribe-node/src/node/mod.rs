@@ -1,7 +1,7 @@
 //! [`Node`], the one handle to a running node: start it, write, read, prove, shut it down.
 //!
-//! Its work is done in *rooms*, such as `writing` and `erasing`. A room owns its state, is given the rooms below it, and
-//! does not know the handle. No room decides about entries.
+//! Its work is done in *components*, such as `writing` and `erasing`. A component owns its state, is given the
+//! components below it, and does not know the handle. No component decides about entries.
 
 pub mod access;
 mod administering;
@@ -40,7 +40,7 @@ use parking_lot::Mutex;
 pub use self::options::NodeOptions;
 use crate::cluster::peer::Server;
 use crate::consensus::ConsensusNode;
-use crate::sequencer::{DiskRoom, SequencerStats};
+use crate::sequencer::{DiskSpace, SequencerStats};
 use crate::store::check::scrub::Scrubber;
 use crate::store::lock::DirLock;
 use crate::store::log::options::LogStats;
@@ -93,9 +93,9 @@ pub struct Node {
     pub(crate) inner: Arc<Inner>,
 }
 
-/// The parts of a node. Our other crates call the public methods of its rooms.
+/// The parts of a node. Our other crates call the public methods of its components.
 #[derive(Debug)]
-#[expect(missing_docs, reason = "ARCHITECTURE.md describes each room")]
+#[expect(missing_docs, reason = "ARCHITECTURE.md describes each component")]
 pub struct Inner {
     base: Arc<base::Base>,
     pub members: members::Members,
@@ -111,7 +111,7 @@ pub struct Inner {
     /// Only one process may sign with the keys of a directory. Released at shutdown.
     key_lock: Mutex<Option<DirLock>>,
     open_report: OpenReport,
-    disk_room: Arc<DiskRoom>,
+    disk_space: Arc<DiskSpace>,
     /// Whether the disk has finished no write for [`crate::limits::DISK_STALL_MS`].
     is_disk_stalled: AtomicBool,
     /// Serializes writes of the floors, because a write continues after its task is cancelled.
@@ -154,13 +154,13 @@ impl Node {
         inner.upgrade().map(|inner| Node { inner })
     }
 
-    /// What all rooms share.
+    /// What all components share.
     pub fn base(&self) -> &base::Base {
         &self.inner.base
     }
 
-    /// The rooms, which do the node's work.
-    pub fn rooms(&self) -> &Inner {
+    /// The components, which do the node's work.
+    pub fn components(&self) -> &Inner {
         &self.inner
     }
 

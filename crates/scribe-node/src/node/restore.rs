@@ -16,7 +16,7 @@ pub mod known;
 mod later;
 pub mod listed;
 pub mod owed;
-mod room;
+mod placement;
 
 use std::io;
 use std::path::Path;
@@ -26,7 +26,7 @@ use scribe_proof::index::TreeSize;
 
 use self::fetch::{Fetched, append, expect_same_job, fetch, on_disk};
 use self::first_start::{BEGINS, CUT, FOLLOWS, UNFINISHED, mark};
-use self::room::Room;
+use self::placement::SegmentPlacement;
 use super::options::{NodeOptions, StartError};
 use super::start::opening::open_stopped;
 use super::start::restriction::Restriction;
@@ -105,17 +105,19 @@ pub async fn restore(
     let address =
         PeerAddress { raft_addr: options.raft_addr.clone(), http_addr: options.http_addr.clone() };
     let filled = async {
-        let room = match new_archive {
-            Some(new) => Room::in_new_archive(options, &store, bucket, new, &owner).await?,
+        let placement = match new_archive {
+            Some(new) => {
+                SegmentPlacement::in_new_archive(options, &store, bucket, new, &owner).await?
+            }
             // A ledger that is cut goes on in another archive, so it evicts nothing to this one.
-            None if until != Until::END => Room::on_disk(&store)?,
-            None => Room::in_archive(options, bucket),
+            None if until != Until::END => SegmentPlacement::on_disk(&store)?,
+            None => SegmentPlacement::in_archive(options, bucket),
         };
         let Fetched { cut, cursor } = fetch(
             &store,
             bucket,
             until,
-            &room,
+            &placement,
             options.compresses_ahead_below(),
             false,
             &mut progress,
@@ -165,12 +167,12 @@ pub async fn follow(
 ) -> Result<Cursor, RestoreError> {
     let owner = bucket.owner().await?.ok_or_else(|| no_archive(bucket))?;
     let store = open(options, bucket, &owner, Until::END, FOLLOWS).await?;
-    let room = Room::in_archive(options, bucket);
+    let placement = SegmentPlacement::in_archive(options, bucket);
     let fetched = fetch(
         &store,
         bucket,
         Until::END,
-        &room,
+        &placement,
         options.compresses_ahead_below(),
         true,
         &mut progress,

@@ -166,7 +166,7 @@ impl Node {
 
     /// Whether writes are refused because the disk is nearly full.
     pub fn disk_full(&self) -> bool {
-        self.inner.disk_room.is_full()
+        self.inner.disk_space.is_full()
     }
 
     pub(super) fn disk_stalled(&self) -> bool {

@@ -98,7 +98,7 @@ pub enum AppendError {
         free_bytes: u64,
         /// Free space below which writes are refused.
         reserve_bytes: u64,
-        /// If the leader has room, but no majority has: the voters whose disks are full. Otherwise empty.
+        /// If the leader has space, but no majority has: the voters whose disks are full. Otherwise empty.
         full_voters: String,
     },
     /// The access rules do not allow it. Nothing was written.
@@ -109,7 +109,7 @@ pub enum AppendError {
     RateLimited {
         /// Name of the principal.
         name: String,
-        /// When there is room again.
+        /// When there is space again.
         retry_after_ms: u64,
     },
     /// Another node leads.

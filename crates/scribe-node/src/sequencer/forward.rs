@@ -114,18 +114,18 @@ impl Forwarder {
             Arc::new(Link { consensus, clock, wishes: Arc::default(), path: Mutex::default() });
         let caller = Arc::clone(&link);
         spawn(async move {
-            let room = Arc::new(Semaphore::new(limits::FORWARDS_IN_FLIGHT_MAX));
-            let distant_room = Arc::new(Semaphore::new(DISTANT_MESSAGES_MAX));
+            let permits = Arc::new(Semaphore::new(limits::FORWARDS_IN_FLIGHT_MAX));
+            let distant_permits = Arc::new(Semaphore::new(DISTANT_MESSAGES_MAX));
             let mut taken: Vec<Item> = Vec::new();
             let mut left_over: Option<Item> = None;
             loop {
                 let after_gap = async {
                     tokio::time::sleep(DISTANT_GAP).await;
-                    Arc::clone(&distant_room).acquire_owned().await
+                    Arc::clone(&distant_permits).acquire_owned().await
                 };
                 let permit = tokio::select! {
                     biased;
-                    permit = Arc::clone(&room).acquire_owned() => permit,
+                    permit = Arc::clone(&permits).acquire_owned() => permit,
                     permit = after_gap => permit,
                 };
                 taken.extend(left_over.take());

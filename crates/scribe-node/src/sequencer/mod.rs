@@ -26,6 +26,7 @@ pub(crate) mod clock;
 pub(crate) mod current_rules;
 #[doc(hidden)]
 pub mod derived;
+mod disk_space;
 mod draft;
 mod erasure;
 pub mod error;
@@ -37,7 +38,6 @@ pub(crate) mod permissions;
 mod proposing;
 mod repeated;
 mod response;
-mod room;
 mod searched;
 mod submission;
 pub(crate) mod time_marks;
@@ -60,7 +60,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 pub use crate::ledger::opening::ImportedEntry;
-pub use room::DiskRoom;
+pub use disk_space::DiskSpace;
 pub(crate) use submission::UnitAppended;
 pub use submission::{
     Admission, Appended, Condition, ErasureWrite, Operation, Transaction, TransactionAppended,
@@ -126,7 +126,7 @@ impl Sequencer {
         consensus: ConsensusNode,
         store: Store,
         time: LedgerTime,
-        disk_room: Arc<DiskRoom>,
+        disk_space: Arc<DiskSpace>,
         rules: CurrentRules,
     ) -> (Self, tokio::task::JoinHandle<()>) {
         let (sender, receiver) = mpsc::channel(limits::SEQUENCER_SUBMISSIONS_MAX);
@@ -143,7 +143,7 @@ impl Sequencer {
             pending: VecDeque::new(),
             admitted_bytes: Arc::clone(&admitted_bytes),
             term: 0,
-            disk_room,
+            disk_space,
             rules,
             written: Written::default(),
             stats: Arc::clone(&stats),
@@ -208,7 +208,7 @@ struct Task {
     /// The term served now, or last.
     term: u64,
     /// Whether new entries are refused for lack of space. A repeated write still gets its outcome.
-    disk_room: Arc<DiskRoom>,
+    disk_space: Arc<DiskSpace>,
     rules: CurrentRules,
     written: Written,
     stats: Arc<SequencerStats>,
@@ -353,7 +353,7 @@ impl Task {
                 }
             }
             let waits = !is_alone && self.may_propose(&overlay, frames_max);
-            let room = overlay.frames.len() < frames_max
+            let has_capacity = overlay.frames.len() < frames_max
                 && self.pending.len() < limits::FRAME_OPERATIONS_MAX;
             tokio::select! {
                 biased;
@@ -369,7 +369,7 @@ impl Task {
                         return if changed.is_ok() { Ended::Rewind { pause: false } } else { Ended::Closed };
                     }
                 }
-                count = self.receiver.recv_many(&mut incoming, limits::FRAME_OPERATIONS_MAX), if room => {
+                count = self.receiver.recv_many(&mut incoming, limits::FRAME_OPERATIONS_MAX), if has_capacity => {
                     if count == 0 {
                         self.rewind(&mut overlay).await;
                         return Ended::Closed;

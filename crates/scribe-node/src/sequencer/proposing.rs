@@ -212,7 +212,7 @@ impl Task {
                     .push((saw, Unconfirmed { unit, finding: Finding::Refused(error) }));
             }
             Verdict::Accept(_) | Verdict::RefuseForGood(_)
-                if let Some(refusal) = self.disk_room.refusal_of(&unit, &self.store) =>
+                if let Some(refusal) = self.disk_space.refusal_of(&unit, &self.store) =>
             {
                 decline(unit, refusal);
             }

@@ -94,14 +94,14 @@ async fn read(
     charset: Option<&Charset>,
     events: &mpsc::UnboundedSender<Result<Held>>,
 ) -> Result<()> {
-    let room = Arc::new(Semaphore::new(AHEAD_MAX));
+    let permits = Arc::new(Semaphore::new(AHEAD_MAX));
     loop {
         match Body::next(&mut reader).await? {
             (b'd', body) => {
                 let mut body = body.in_charset(charset);
-                // Room comes first, so that only one large row is in memory.
+                // Capacity comes first, so that only one large row is in memory.
                 let wait =
-                    |bytes: usize| room.clone().acquire_many_owned(bytes.min(AHEAD_MAX) as u32);
+                    |bytes: usize| permits.clone().acquire_many_owned(bytes.min(AHEAD_MAX) as u32);
                 if body.left() > AHEAD_MAX / 4 {
                     drop(wait(body.left()).await);
                 }

@@ -117,7 +117,7 @@ impl Batch {
     }
 
     /// An empty batch takes any step.
-    pub(super) fn has_room(&self, step: &[Entry]) -> bool {
+    pub(super) fn has_capacity(&self, step: &[Entry]) -> bool {
         let bytes = self.bytes + step.iter().map(Entry::length).sum::<usize>();
         self.entries.is_empty()
             || (self.entries.len() + step.len() <= ENTRIES_MAX && bytes <= BYTES_MAX)
@@ -176,7 +176,7 @@ mod tests {
         let mut cuts = Vec::new();
         for (commit, steps) in [(10, 600), (20, 400), (30, 100), (40, 1_500)] {
             for done in 1..=steps {
-                while !batch.has_room(&step()) {
+                while !batch.has_capacity(&step()) {
                     cuts.push(batch.cut());
                 }
                 batch.push(step(), place(commit, Some(done)));

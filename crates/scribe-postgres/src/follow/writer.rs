@@ -68,7 +68,7 @@ impl Writer {
                 self.metrics.counts().suspected_us = Some(now_us());
             }
         }
-        while !self.batch.has_room(&step) {
+        while !self.batch.has_capacity(&step) {
             self.flush().await?;
         }
         self.batch.push(step, place);
@@ -115,7 +115,7 @@ impl Writer {
 
     /// Adds the entries of one key of a copy. A copy does not move the position, and the order of its keys is free.
     pub(super) async fn copy(&mut self, step: Vec<Entry>) -> Result<()> {
-        if !self.batch.has_room(&step) {
+        if !self.batch.has_capacity(&step) {
             self.send_copies(COPIES_MAX - 1).await?;
         }
         self.batch.push(step, self.batch.place);

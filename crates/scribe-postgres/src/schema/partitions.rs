@@ -66,7 +66,7 @@ impl Schema {
                 .enumerate()
                 .filter(|(_, root)| root.catalog.has_partition(oid));
             for (root_place, root) in roots {
-                // The application reads the root. The name that made room for it is not expected once it is detached.
+                // The application reads the root. The name that made space for it is not expected once it is detached.
                 let name = partition.catalog.full_name();
                 if partition.has_had(&root.catalog.full_name()) && *directory != escaped(&name) {
                     self.chosen.names.remove(&name);

@@ -18,8 +18,8 @@ use crate::common::{ORIGIN, ledger_key, node_key, receipt};
 #[test]
 fn checkpoint_text() {
     let mut checkpoint = Checkpoint::new(ORIGIN, TreeSize::new(1), leaf_hash(b"x"));
-    let room = NOTE_LENGTH_MAX - checkpoint.to_text().len() - 1;
-    checkpoint.extensions = vec!["x".repeat(room)];
+    let capacity = NOTE_LENGTH_MAX - checkpoint.to_text().len() - 1;
+    checkpoint.extensions = vec!["x".repeat(capacity)];
     assert_eq!(checkpoint.to_text().len(), NOTE_LENGTH_MAX);
     assert_eq!(Checkpoint::parse(&checkpoint.to_text()), Ok(checkpoint.clone()));
     // Spaces are allowed.
@@ -41,8 +41,8 @@ fn note_text() {
     let note = |length: usize| {
         let text = String::from("\n");
         let mut note = Note { text, signatures: signatures.clone() };
-        let room = length - note.to_text().len();
-        note.text = "x".repeat(room) + "\n";
+        let capacity = length - note.to_text().len();
+        note.text = "x".repeat(capacity) + "\n";
         assert_eq!(note.to_text().len(), length);
         note
     };
@@ -67,7 +67,7 @@ fn note_text() {
 }
 
 #[test]
-fn note_has_room_for_16_signatures_of_5_kb() {
+fn note_has_capacity_for_16_signatures_of_5_kb() {
     let mut note = sign_note("text\n", &[&ledger_key()]).unwrap();
     for key_id in 0..15 {
         let name = format!("witness-{key_id}.example");
@@ -98,9 +98,9 @@ fn added_signature_must_fit_the_note() {
     note.add_signature(stranger(length)).unwrap();
     assert!(Note::parse(&note.to_text()).is_ok());
     // This text fills the note to the last byte.
-    let room = NOTE_LENGTH_MAX - before.to_text().len() - stranger(64).to_line().len();
+    let capacity = NOTE_LENGTH_MAX - before.to_text().len() - stranger(64).to_line().len();
     let mut note = before;
-    note.text = "x".repeat(room) + &note.text;
+    note.text = "x".repeat(capacity) + &note.text;
     note.add_signature(stranger(64)).unwrap();
     assert_eq!(note.to_text().len(), NOTE_LENGTH_MAX);
     assert!(Note::parse(&note.to_text()).is_ok());
@@ -166,8 +166,8 @@ fn key_names_and_texts() {
 #[test]
 fn policy_text() {
     let policy = crate::common::policy_text();
-    let room = POLICY_LENGTH_MAX - policy.len();
-    let longest = policy + "#" + &"x".repeat(room - 1);
+    let capacity = POLICY_LENGTH_MAX - policy.len();
+    let longest = policy + "#" + &"x".repeat(capacity - 1);
     assert_eq!(longest.len(), POLICY_LENGTH_MAX);
     assert!(Policy::parse(&longest).is_ok());
     assert_eq!(Policy::parse(&(longest + "x")), Err(PolicyError::TooLong { found: 262_145 }));
@@ -240,8 +240,8 @@ fn receipt_text() {
     let mut long = good.clone();
     let note = long.checkpoint_note.clone();
     let (text, lines) = note.split_once("\n\n").unwrap();
-    let room = NOTE_LENGTH_MAX - note.len() - 1;
-    long.checkpoint_note = format!("{text}\n{}\n\n{lines}", "x".repeat(room));
+    let capacity = NOTE_LENGTH_MAX - note.len() - 1;
+    long.checkpoint_note = format!("{text}\n{}\n\n{lines}", "x".repeat(capacity));
     assert_eq!(long.checkpoint_note.len(), NOTE_LENGTH_MAX);
     assert!(
         matches!(long.verify(&key), Err(ReceiptError::Signature(_))),
@@ -371,9 +371,9 @@ fn leaf() {
         body: &body[..length],
         ..put
     };
-    let room = LEAF_LENGTH_MAX - scribe_proof::leaf::LEAF_LENGTH_MIN;
-    check(&of_body(room), Ok(()));
-    check(&of_body(room + 1), Err(LeafError::LeafLength { found: 16_385 }));
+    let capacity = LEAF_LENGTH_MAX - scribe_proof::leaf::LEAF_LENGTH_MIN;
+    check(&of_body(capacity), Ok(()));
+    check(&of_body(capacity + 1), Err(LeafError::LeafLength { found: 16_385 }));
     assert_eq!(Leaf::parse(&[0; LEAF_LENGTH_MAX]), Err(LeafError::UnknownVersion(0)));
     assert_eq!(
         Leaf::parse(&[0; LEAF_LENGTH_MAX + 1]),

@@ -275,7 +275,7 @@ fn new_nodes_alone_are_never_a_majority() {
     let expected = PolicyUpdateError::NewMajority { added: 4, threshold: 4 };
     assert_eq!(error, expected);
     assert!(policy_update::update(&policy, &checkpoint, &announced[..2], &[]).is_ok());
-    // Removing nodes makes no room for more new ones.
+    // Removing nodes makes no space for more new ones.
     let removed = &["node-3", "node-2"];
     assert!(policy_update::update(&policy, &checkpoint, &announced[..2], removed).is_err());
 }

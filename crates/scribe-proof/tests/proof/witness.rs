@@ -95,8 +95,8 @@ fn request_longer_than_the_limit_is_refused() {
     let mut longest = request(PROOF_LINES_MAX);
     longest.old = TreeSize::new(u64::MAX);
     let mut note = longest.checkpoint.note().clone();
-    let room = scribe_proof::note::NOTE_LENGTH_MAX - note.to_text().len();
-    note.text.push_str(&"x".repeat(room - 1));
+    let capacity = scribe_proof::note::NOTE_LENGTH_MAX - note.to_text().len();
+    note.text.push_str(&"x".repeat(capacity - 1));
     note.text.push('\n');
     assert_eq!(note.to_text().len(), scribe_proof::note::NOTE_LENGTH_MAX);
     longest.checkpoint = SignedCheckpoint::from_note(note).unwrap();

@@ -104,7 +104,7 @@ impl Source<'_> {
 
     /// Stores what [`Source::find_earlier_keys`] has found, and reports it.
     pub(super) fn record_keys(&mut self, rows: &[(KeyHash, Span)]) -> Result<(), Error> {
-        self.keys.expect_room_for(0)?;
+        self.keys.expect_capacity_for(0)?;
         Committer::commit_keys(self, rows)?;
         let KeylessRows { unknown, repeated } = self.keys.keyless_rows.unwrap_or_default();
         let known = count_of(rows.len() as u64 - repeated, "key");

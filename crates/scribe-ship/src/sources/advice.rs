@@ -41,7 +41,7 @@ impl Advice {
     pub fn for_stream(stream: &[u8]) -> Advice {
         let last = stream.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
         let letters = last.iter().copied().filter(u8::is_ascii_alphanumeric);
-        // Leaves room for a number.
+        // Leaves space for a number.
         let name = String::from_iter(letters.take(NAME_LENGTH_MAX / 2).map(char::from));
         let name = if name.is_empty() { "files".to_owned() } else { name };
         Advice { name, existing: Vec::new(), row_key: None, hints: Vec::new() }

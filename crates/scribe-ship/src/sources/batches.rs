@@ -93,7 +93,7 @@ impl Committer {
         let longest = entries.iter().map(|entry| entry.value.len()).max().unwrap_or(0);
         let bytes: usize = entries.iter().map(|entry| entry.value.len() + ENTRY_LENGTH).sum();
         let keys = Vec::from_iter(events.iter().filter_map(|queued| queued.key));
-        source.keys.expect_room_for(keys.len())?;
+        source.keys.expect_capacity_for(keys.len())?;
         let keys = events.last().filter(|_| !keys.is_empty()).map(|last| {
             let mut record = KeyRecord::of_batch(&keys, Some(update.position.batch));
             record.unterminated = last.is_unterminated.then_some(last.event.bytes.len());

@@ -232,7 +232,7 @@ impl KnownKeys {
 
     /// # Errors
     /// The source would exceed its limit with so many more keys.
-    pub(super) fn expect_room_for(&self, more: usize) -> Result<(), Error> {
+    pub(super) fn expect_capacity_for(&self, more: usize) -> Result<(), Error> {
         if self.indexes.len() + more <= KEYS_MAX {
             return Ok(());
         }

@@ -109,7 +109,7 @@ impl Transfer<'_, '_> {
                     rows.push((key, Span { index: 0, batch: Batch::Skipped(1) }));
                 }
             }
-            self.source.keys.expect_room_for(rows.len())?;
+            self.source.keys.expect_capacity_for(rows.len())?;
             Committer::commit_keys(self.source, &rows)?;
         }
         let mut update = self.update(whole.end, !whole.has_unfinished_line);

@@ -10,7 +10,7 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// Takes `amount`, or returns how many milliseconds until there is room for it.
+    /// Takes `amount`, or returns how many milliseconds until there is space for it.
     pub fn take(
         &mut self,
         amount: u64,

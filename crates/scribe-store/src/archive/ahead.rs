@@ -90,7 +90,7 @@ impl SegmentPieces {
             let bucket = reader.clone();
             (length, async move { bucket.read_to_rewrite(&place.name()).await })
         });
-        // A running node reads so, and its budget for memory has room for one full piece.
+        // A running node reads so, and its budget for memory has capacity for one full piece.
         let reads = ReadAhead::new(limits::ARCHIVE_PIECE_LENGTH, requests);
         Ok(Self { bucket: bucket.clone(), places: places.into(), reads })
     }

@@ -9,7 +9,7 @@ use super::files::{create_private, put_private, read_delivered};
 use crate::archive::keyring::{ArchiveKey, KeyId, Keyring};
 use crate::world::World;
 
-/// Room for the most keys, each with a comment.
+/// Space for the most keys, each with a comment.
 const FILE_LENGTH_MAX: u64 = 256 * 1_024;
 
 fn text_of(path: &Path) -> Result<String, KeyError> {

@@ -169,7 +169,7 @@ impl BatchBuilder {
         Self::default()
     }
 
-    /// An empty batch with room for about so many entries, whose keys and values have `bytes` in all.
+    /// An empty batch with space for about so many entries, whose keys and values have `bytes` in all.
     pub fn with_capacity(entries: usize, bytes: usize) -> Self {
         Self {
             leaf_ends: Vec::with_capacity(entries),

@@ -83,7 +83,7 @@ impl Store {
                 drop(frames);
                 // A compressed file stays compressed: the plain ones might not fit on the disk.
                 let compression = inner.log.is_compressed(number).then_some(Compression::LOG);
-                self.make_room(inner.log.stored_length(segment) + limits::REPAIR_RESERVE_BYTES);
+                self.free_up_space(inner.log.stored_length(segment) + limits::REPAIR_RESERVE_BYTES);
                 let replaced = inner.rewrite(
                     segment,
                     compression,

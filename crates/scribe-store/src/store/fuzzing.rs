@@ -86,9 +86,9 @@ fn check_frame(bytes: &Bytes) -> bool {
 /// The input as a frame with fitting lengths and right checksums.
 fn valid_frame(data: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = data.to_vec();
-    let room = bytes.len().checked_sub(HEADER_LENGTH)?;
-    let public = be32(&bytes, 48) as usize % (room + 1);
-    let private = be32(&bytes, 60) as usize % (room - public + 1);
+    let capacity = bytes.len().checked_sub(HEADER_LENGTH)?;
+    let public = be32(&bytes, 48) as usize % (capacity + 1);
+    let private = be32(&bytes, 60) as usize % (capacity - public + 1);
     let private_start = HEADER_LENGTH + public;
     let end = private_start + private;
     bytes.truncate(end);
@@ -215,10 +215,10 @@ fn valid_footer(data: &[u8]) -> Option<Vec<u8>> {
     const FIXED: usize = 240;
     const SPARSE: usize = 24;
     let mut bytes = data.to_vec();
-    let room = bytes.len().checked_sub(FIXED + TRAILER_LENGTH)?;
-    let membership = be32(&bytes, 216) as usize % (room + 1);
+    let capacity = bytes.len().checked_sub(FIXED + TRAILER_LENGTH)?;
+    let membership = be32(&bytes, 216) as usize % (capacity + 1);
     let padded = membership.next_multiple_of(8);
-    let sparse = room.checked_sub(padded)? / SPARSE;
+    let sparse = capacity.checked_sub(padded)? / SPARSE;
     let length = FIXED + padded + sparse * SPARSE + TRAILER_LENGTH;
     bytes.truncate(length - TRAILER_LENGTH);
     bytes[..8].copy_from_slice(b"SCRFOOT1");

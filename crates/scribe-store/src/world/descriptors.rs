@@ -33,15 +33,15 @@ impl Default for Descriptors {
 impl Descriptors {
     /// Shares for a process with this limit.
     pub fn within(limit: usize) -> Self {
-        let room = limit - OWN.min(limit / 2);
-        let segments = (room / 8).min(limits::SEGMENT_FILES_OPEN_MAX);
-        let index = (room / 8).min(limits::INDEX_FILES_OPEN_MAX);
-        let peers = (room / 4).min(limits::PEER_CONNECTIONS_MAX);
+        let capacity = limit - OWN.min(limit / 2);
+        let segments = (capacity / 8).min(limits::SEGMENT_FILES_OPEN_MAX);
+        let index = (capacity / 8).min(limits::INDEX_FILES_OPEN_MAX);
+        let peers = (capacity / 4).min(limits::PEER_CONNECTIONS_MAX);
         Self {
             segments,
             index,
             peers,
-            clients: (room - segments - index - peers).min(limits::HTTP_CONNECTIONS_MAX),
+            clients: (capacity - segments - index - peers).min(limits::HTTP_CONNECTIONS_MAX),
         }
     }
 

@@ -102,7 +102,7 @@ async fn state_entries_are_not_in_the_key_index() {
             ledger.put(&format!("{round}/{key}"), &"v".repeat(1_000)).await;
         }
         when_sorted(|| {
-            ledger.node.rooms().proofs.answer(
+            ledger.node.components().proofs.answer(
                 Question::latest(b"k"),
                 None,
                 ledger.node.base().applied_size(),

@@ -18,7 +18,13 @@ async fn restore_to_a_point_evicts_to_its_new_archive() {
     let ledger =
         TestLedger::start_with(|options| options.archive = in_directory(old.path(), false)).await;
     fill(&ledger, 0..900).await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     let (old_url, new_url) = (url_of(old.path()), url_of(new.path()));
     let restore = |home: &Path, at: &str, to: &str| {
         let arguments =
@@ -57,8 +63,8 @@ async fn restore_to_a_point_evicts_to_its_new_archive() {
     let options = NodeOptions { archive, ..options(home.path()) };
     new_keys(&options).unwrap();
     let node = Node::start(options).await.unwrap();
-    assert!(node.rooms().archiving.evicted().unwrap().0 > 4);
-    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    assert!(node.components().archiving.evicted().unwrap().0 > 4);
+    node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     check_log(&node, node.base().applied_size().get()).await;
     node.shutdown().await;
     assert_eq!(outcome(&mut command(home.path(), &["archive", "check", &new_url])).0, 0);

@@ -29,7 +29,7 @@ async fn archive_in_directory() -> (TempDir, PathBuf, TestLedger) {
     let archive = archive(&store()).map(|archive| ArchiveOptions { bucket, ..archive });
     let ledger = TestLedger::start_with(|options| options.archive = archive).await;
     for key in ["first", "second"] {
-        ledger.node.rooms().archiving.mirror(&publish(&ledger.node, key).await).await.unwrap();
+        ledger.node.components().archiving.mirror(&publish(&ledger.node, key).await).await.unwrap();
     }
     ledger.node.shutdown().await;
     (home, directory, ledger)
@@ -85,7 +85,7 @@ async fn restore_changes_a_members_keys_only_to_go_on_with_them() {
     let archive = archive(&store()).map(|archive| ArchiveOptions { bucket, ..archive });
     let mut cluster = TestCluster::with(1, |options| options.archive.clone_from(&archive)).await;
     let size = publish(cluster.node(1), "key").await.size;
-    cluster.node(1).rooms().archiving.wait_archived(size).await.unwrap();
+    cluster.node(1).components().archiving.wait_archived(size).await.unwrap();
     let keys = cluster.key_dir(1);
     let restore = ["restore", &url, "--data-dir", "data", "--key-dir", keys.to_str().unwrap()];
     let go_on = [&restore[..], &["--trust-checkpoint", "archive"]].concat();
@@ -225,7 +225,7 @@ async fn drill_passes_while_the_ledger_signs_more() {
     copy_dir(&directory, &served);
     let newest = objects(&directory).pop_last().unwrap().0;
     ledger.restart().await;
-    ledger.node.rooms().archiving.mirror(&publish(&ledger.node, "more").await).await.unwrap();
+    ledger.node.components().archiving.mirror(&publish(&ledger.node, "more").await).await.unwrap();
     // The archive grows when the restore reads the last object of its list.
     let grow = {
         let served = served.clone();
@@ -272,7 +272,7 @@ async fn restore_and_check_name_what_they_have_not_read() {
         .map(|archive| ArchiveOptions { tiles: Some(true), ..archive });
     let ledger = TestLedger::start_with(|options| options.archive = archive).await;
     crate::archive_support::fill(&ledger, 0..300).await;
-    ledger.node.rooms().archiving.mirror(&publish(&ledger.node, "last").await).await.unwrap();
+    ledger.node.components().archiving.mirror(&publish(&ledger.node, "last").await).await.unwrap();
     let url = url_of(directory.path());
     for is_second in [false, true] {
         let (code, said) = run(home.path(), &["restore", &url, "--data-dir", "drill"]);
@@ -298,6 +298,6 @@ async fn new_archive_begins_at_the_level_of_its_ledger() {
     let first_text = first_text.await.unwrap().unwrap();
     let node = cluster.node(cluster.leader().await);
     let size = publish(node, "key").await.size;
-    node.rooms().archiving.wait_archived(size).await.unwrap();
+    node.components().archiving.wait_archived(size).await.unwrap();
     assert!(first_text.starts_with("scribe-archive/v7"), "{first_text}");
 }

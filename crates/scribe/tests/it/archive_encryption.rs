@@ -52,13 +52,15 @@ async fn plain_archive_is_copied_under_a_key_and_the_node_follows_with_its_evict
     archive_all(&ledger.node).await;
     ledger
         .node
-        .rooms()
+        .components()
         .archiving
         .mirror(&ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap())
         .await
         .unwrap();
-    eventually("it is evicted", async || ledger.node.rooms().archiving.evicted().unwrap().0 >= 2)
-        .await;
+    eventually("it is evicted", async || {
+        ledger.node.components().archiving.evicted().unwrap().0 >= 2
+    })
+    .await;
     ledger.node.shutdown().await;
 
     let key_id = |said: String| said["key ".len()..][..8].to_owned();

@@ -26,12 +26,12 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
     let size = ledger.put("new", "value").await.tree_size;
     node.base().publish(size).await.unwrap_err();
     assert_eq!(node.checkpoint().unwrap().size, signed);
-    let problem = node.rooms().archiving.archive_status().unwrap().problem.unwrap();
+    let problem = node.components().archiving.archive_status().unwrap().problem.unwrap();
     assert!(problem.contains("scribe archive record"), "{problem}");
 
-    assert_eq!(node.rooms().archiving.record_archive().await.unwrap(), None);
+    assert_eq!(node.components().archiving.record_archive().await.unwrap(), None);
     node.base().publish(size).await.unwrap();
-    assert_eq!(node.rooms().archiving.archive_status(), None);
+    assert_eq!(node.components().archiving.archive_status(), None);
     fill(&ledger, 0..150).await;
     ledger.restart().await;
     assert_eq!(recorded_archive(&ledger.node), None);

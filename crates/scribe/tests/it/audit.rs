@@ -431,7 +431,7 @@ async fn audit_of_a_data_directory_finds_a_false_state() {
     for (name, count) in [("first", 10), ("second", 600)] {
         grow(&ledger.node, name, count).await;
         let size = ledger.node.base().applied_size();
-        ledger.node.rooms().proofs.answer(Question::latest(b"k"), None, size).await.unwrap();
+        ledger.node.components().proofs.answer(Question::latest(b"k"), None, size).await.unwrap();
         states.push(ledger.node.base().applied_size().get() - 1);
     }
     ledger.node.shutdown().await;
@@ -456,7 +456,7 @@ async fn audit_of_a_data_directory_finds_a_false_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn audit_without_room_for_temporary_files_says_so() {
+async fn audit_without_space_for_temporary_files_says_so() {
     let ledger = TestLedger::start().await;
     // Keys so long that the first 4,096 do not stay in memory.
     grow(&ledger.node, &"k".repeat(600), 4_200).await;
@@ -464,9 +464,9 @@ async fn audit_without_room_for_temporary_files_says_so() {
     let (place, url) = (ledger.directory.path(), format!("http://{}", server.addr));
     ok(&mut command(place, &["export", "--tiles", "tiles", "--server", &url]));
     fs::create_dir(place.join("room")).unwrap();
-    let audit = |what: &str, no_room: &str| {
+    let audit = |what: &str, no_space: &str| {
         let (code, stdout, stderr) =
-            outcome(command(place, &["audit", what]).env("TMPDIR", no_room));
+            outcome(command(place, &["audit", what]).env("TMPDIR", no_space));
         assert_eq!((code, stdout.as_str()), (2, ""), "{what}: {stderr}");
         assert!(stderr.contains("\nhint: set TMPDIR"), "{what}: {stderr}");
         ok(command(place, &["audit", what]).env("TMPDIR", place.join("room")));

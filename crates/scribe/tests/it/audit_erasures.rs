@@ -306,10 +306,10 @@ async fn erasure_that_broke_a_rule_fails_the_audit() {
         let now_ms = newest.parsed().unwrap().timestamp_ms;
         let mut leaves: Vec<_> = before.iter().map(|one| erasure_leaf(one, "n1", now_ms)).collect();
         leaves.push(erasure_leaf(&last, author, now_ms + later_ms));
-        node.rooms().members.require_level(Feature::ERASURE).await.unwrap();
+        node.components().members.require_level(Feature::ERASURE).await.unwrap();
         let entries =
             leaves.into_iter().map(|leaf| ImportedEntry { leaf: leaf.into(), private: None });
-        node.rooms().writing.import(entries.collect()).await.unwrap();
+        node.components().writing.import(entries.collect()).await.unwrap();
         node.shutdown().await;
         // Leaves alone show it.
         run(home, 0, &["export", "--tiles", "tiles", "--data-dir", "data", "--key-dir", "keys"]);

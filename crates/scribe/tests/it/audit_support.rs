@@ -112,7 +112,7 @@ async fn fill(node: &Node, round: u64, count: u64) {
         idempotency_key: None,
         writer: Writer::Operator(1),
     };
-    node.rooms().writing.append_transaction(transaction).await.unwrap();
+    node.components().writing.append_transaction(transaction).await.unwrap();
     under_conditions(node, round).await;
     assert!(node.base().applied_size() > TreeSize::new(count));
 }

@@ -265,7 +265,7 @@ async fn changes_of_access_at_the_same_time_all_succeed() {
 }
 
 #[tokio::test]
-async fn ended_tokens_make_room_and_a_metric_tells_the_last_end() {
+async fn ended_tokens_free_capacity_and_a_metric_tells_the_last_end() {
     let (_dir, node) = started(&[]).await;
     let tokens = (1..8).map(|number| format!("{{ sha256 = \"{number:064}\", expires_ms = 1 }}"));
     ok(&mut access(&node, "add shop --status --expires 1d"));

@@ -105,7 +105,7 @@ async fn the_newest_key_verifies_a_receipt_of_an_older_entry() {
     let node = cluster.node(1);
     let written = node.put("key", "value").await.unwrap();
     node.prove(written.index).await.unwrap();
-    let rotated = node.rooms().rotation.rotate_ledger_key().await.unwrap();
+    let rotated = node.components().rotation.rotate_ledger_key().await.unwrap();
     for node in [2, 3, 1].map(|id| cluster.node(id)) {
         let (receipt, key) = (node.prove(written.index).await, node.verifier_key().await.unwrap());
         assert_eq!(key.to_text(), rotated.verifier_key);

@@ -25,7 +25,7 @@ async fn sweep_removes_the_key_hash_that_level_5_has_left_and_only_once() {
     assert_eq!(ledger.node.base().format_level().get(), 5);
     assert!(!files_with(&data_dir, &hash).is_empty());
 
-    ledger.node.rooms().members.raise_level(6, false).await.unwrap();
+    ledger.node.components().members.raise_level(6, false).await.unwrap();
     eventually("no file has the hash", async || files_with(&data_dir, &hash).is_empty()).await;
     let sweeps = |node: &Node| {
         node.base()

@@ -34,7 +34,8 @@ fn import(home: &Path, code: i32, flags: &[&str]) -> String {
 /// Starts the imported ledger. It never serves `key`, and in the end no file has the secret. Returns the audit's report.
 async fn expect_erased(home: &Path, key: &str) -> Value {
     let node = start_again(&options(home)).await;
-    let read = node.rooms().reading.read_latest(key.as_bytes(), node.base().applied_size()).await;
+    let read =
+        node.components().reading.read_latest(key.as_bytes(), node.base().applied_size()).await;
     let is_erased = |read: &Result<Option<scribe_store::store::Entry>, _>| match read {
         Ok(entry) => entry.as_ref().is_some_and(|entry| entry.erased_by.is_some()),
         Err(error) => matches!(error, ReadError::Erased { .. }),
@@ -124,7 +125,7 @@ async fn erasure_during_an_export_is_repeated_by_the_import() {
         let entry = stranger.node.entry(erase(&stranger.node).await).unwrap().unwrap();
         let published =
             stranger.node.base().publish(stranger.node.base().applied_size()).await.unwrap();
-        let receipt = stranger.node.rooms().reading.receipt(&entry, &published).unwrap();
+        let receipt = stranger.node.components().reading.receipt(&entry, &published).unwrap();
         file.last_mut().unwrap()["later_erasures"][0] = receipt.to_text().into();
         assert!(import(home_with(&file).path(), 3, &[]).contains("no valid signature"));
     }

@@ -46,7 +46,7 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
     let all = ledger.node.entries(LeafIndex::FIRST, usize::MAX, usize::MAX).unwrap();
     let segment = with_erasure.parent().unwrap().file_name().unwrap().to_str().unwrap();
     let is_evicted =
-        async || ledger.node.rooms().archiving.evicted().unwrap().0 > segment.parse().unwrap();
+        async || ledger.node.components().archiving.evicted().unwrap().0 > segment.parse().unwrap();
     eventually("its segment is evicted", is_evicted).await;
     ledger.node.shutdown().await;
     std::fs::remove_file(with_erasure).unwrap();

@@ -85,7 +85,7 @@ async fn stand_in(cluster: &mut TestCluster, id: u64, asking: u64) -> Server {
 
 async fn all_answer(node: &Node) {
     eventually("every member answers", async || {
-        node.rooms().members.cluster_status().await.iter().all(|member| member.status.is_ok())
+        node.components().members.cluster_status().await.iter().all(|member| member.status.is_ok())
     })
     .await;
 }
@@ -94,7 +94,7 @@ async fn all_answer(node: &Node) {
 async fn refusal_for_a_version(node: &Node) -> String {
     let mut refused = String::new();
     eventually("the refusal names a version", async || {
-        refused = node.rooms().members.require_level(TRIAL).await.unwrap_err().to_string();
+        refused = node.components().members.require_level(TRIAL).await.unwrap_err().to_string();
         refused.contains("runs version") && !refused.contains("is not responding")
     })
     .await;
@@ -102,8 +102,10 @@ async fn refusal_for_a_version(node: &Node) -> String {
 }
 
 async fn raise(node: &Node) {
-    eventually("the level rises", async || node.rooms().members.require_level(TRIAL).await.is_ok())
-        .await;
+    eventually("the level rises", async || {
+        node.components().members.require_level(TRIAL).await.is_ok()
+    })
+    .await;
     assert_eq!(node.base().format_level(), FormatLevel::RECORDED);
 }
 
@@ -133,7 +135,7 @@ async fn level_rises_only_when_every_member_knows_it() {
     drop(server);
     old.shutdown().await;
     let refused =
-        cluster.node(1).rooms().members.require_level(TRIAL).await.unwrap_err().to_string();
+        cluster.node(1).components().members.require_level(TRIAL).await.unwrap_err().to_string();
     assert!(refused.contains("node 3 is not responding"), "{refused}");
     for id in 1..=3 {
         assert_eq!(magic(&cluster.data_dir(id)), "SCRMANI1");
@@ -150,7 +152,7 @@ async fn level_rises_only_when_every_member_knows_it() {
     assert_eq!(cluster.same_everywhere().await.0, size, "the level is no leaf");
     // The feature goes on while a member is down.
     cluster.stop(3).await;
-    cluster.node(2).rooms().members.require_level(TRIAL).await.unwrap();
+    cluster.node(2).components().members.require_level(TRIAL).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -160,7 +162,7 @@ async fn older_node_cannot_join_and_a_current_one_learns_the_level_from_segments
     for round in 0..4 {
         seal(cluster.node(1), &format!("after-{round}")).await;
     }
-    let token = cluster.node(1).rooms().members.join_token(Duration::from_secs(600)).unwrap();
+    let token = cluster.node(1).components().members.join_token(Duration::from_secs(600)).unwrap();
     let address = PeerAddress { raft_addr: free_address(), http_addr: "127.0.0.1:1".to_owned() };
     let released = JoinRequest {
         secret: token.secret.to_vec().into(),
@@ -233,7 +235,7 @@ async fn level_survives_restart_rebuild_archive_and_export() {
     let begins = |path: PathBuf, text: &str| fs::read(path).unwrap().starts_with(text.as_bytes());
     let export = async |node: &Node| {
         node.base().publish(node.base().applied_size()).await.unwrap();
-        node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+        node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
         let server = TestServer::over(node).await;
         let url = format!("http://{}", server.addr);
         run(&["export", "--out", "export", "--server", &url]);

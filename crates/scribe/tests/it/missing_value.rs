@@ -41,7 +41,7 @@ async fn entry_without_its_value_is_damage_for_import_read_and_export() {
     let node = start_again(&options(home.path())).await;
     let size = node.base().publish(node.base().applied_size()).await.unwrap().size;
     assert!(matches!(
-        node.rooms().reading.read_latest(b"lost", size).await,
+        node.components().reading.read_latest(b"lost", size).await,
         Err(ReadError::Damaged(_))
     ));
     assert!(matches!(

@@ -41,7 +41,7 @@ async fn audit_goes_on_after_the_old_key_has_stopped_signing() {
     fs::write(dir.join("policy"), &old).unwrap();
     fs::write(dir.join("kept"), grow(&node, "first", 3).await.to_text()).unwrap();
     expect(run(dir, &server, "prove --prefix first/ --values --out evidence"), 0, "3 results");
-    node.rooms().rotation.rotate_ledger_key().await.unwrap();
+    node.components().rotation.rotate_ledger_key().await.unwrap();
     clock.0.store(ROTATION_OVERLAP_MS + 60_000, Ordering::Relaxed);
     let size = grow(&node, "second", 3).await.checkpoint().size;
     let run = |line: &str| run(dir, &server, line);

@@ -27,8 +27,8 @@ use crate::test_witness::{ForkingLog, TestWitness};
 const OLDER_COPY: &str = "started from an older copy";
 
 async fn archive_all(node: &Node) {
-    if node.rooms().archiving.archived_size().is_some() {
-        node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    if node.components().archiving.archived_size().is_some() {
+        node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     }
 }
 
@@ -452,7 +452,7 @@ async fn uncommitted_writes_do_not_hide_that_a_copy_lacks_archived_entries() {
         (0..10).map(|number| Operation::put(format!("discarded {number}"), "value")).collect();
     let writes = Transaction { operations, idempotency_key: None, writer: Writer::Anyone };
     tokio::select! {
-        outcome = node.rooms().writing.append_transaction(writes) => panic!("without a majority: {outcome:?}"),
+        outcome = node.components().writing.append_transaction(writes) => panic!("without a majority: {outcome:?}"),
         () = eventually("the log has the writes", async || node.health().last_log_index > last_index) => {}
     }
     drop(node);
@@ -543,7 +543,7 @@ async fn killed_member_keeps_its_signed_entries_against_a_divergent_leader() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_does_not_start_with_the_join_token_of_another_cluster() {
     let (mut own, other) = (TestCluster::new(1).await, TestCluster::new(1).await);
-    let token = other.node(1).rooms().members.join_token(Duration::from_secs(600)).unwrap();
+    let token = other.node(1).components().members.join_token(Duration::from_secs(600)).unwrap();
     own.stop_and_release(1).await;
     let mut serve = command(own.data_dir(1).parent().unwrap(), &["serve", "--stop-with-stdin"]);
     serve.args(["--data-dir", "data", "--key-dir", "keys", "--http-addr", "127.0.0.1:0"]);

@@ -391,7 +391,7 @@ async fn answers_tokens_and_archive(commit: &str) {
     let appended = node.append(by_operator()).await.unwrap();
     // A ledger that records its archive first has to accept the new place.
     eventually("the write is archived", async || {
-        node.rooms().archiving.wait_archived(appended.tree_size).await.is_ok()
+        node.components().archiving.wait_archived(appended.tree_size).await.is_ok()
     })
     .await;
     drop(server);

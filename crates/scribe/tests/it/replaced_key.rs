@@ -33,7 +33,7 @@ async fn replaced_key_causes_a_warning_and_later_an_alert_unless_the_policy_has_
     };
     fs::write(dir.join("kept"), grow(&node, "first", 3).await.to_text()).unwrap();
     fs::write(dir.join("old"), policy(&node).to_text()).unwrap();
-    let rotated = node.rooms().rotation.rotate_ledger_key().await.unwrap();
+    let rotated = node.components().rotation.rotate_ledger_key().await.unwrap();
     grow(&node, "second", 3).await;
     fs::write(dir.join("new"), run("policy show").0).unwrap();
     fs::write(dir.join("former"), run("policy show --former-keys").0).unwrap();

@@ -33,7 +33,7 @@ async fn drill_passes_while_a_witness_is_ahead_and_real_loss_fails() {
     .await;
     let archived = publish(&ledger.node, "first").await;
     witness.start(&ledger.node.ledger().verifier_keys[..1]).await;
-    ledger.node.rooms().archiving.mirror(&archived).await.unwrap();
+    ledger.node.components().archiving.mirror(&archived).await.unwrap();
     // The node may archive at any time, so the drill reads a copy that is known to lag.
     let lagging = home.join("lagging");
     copy_dir(&archive, &lagging);
@@ -107,9 +107,9 @@ async fn trusting_a_checkpoint_warns_of_a_key_backup_from_before_a_rotation() {
     let ledger =
         TestLedger::start_with(|options| options.archive = in_directory(&archive, false)).await;
     publish(&ledger.node, "first").await;
-    let rotated = ledger.node.rooms().rotation.rotate_ledger_key().await.unwrap();
+    let rotated = ledger.node.components().rotation.rotate_ledger_key().await.unwrap();
     let newest = publish(&ledger.node, "second").await;
-    ledger.node.rooms().archiving.mirror(&newest).await.unwrap();
+    ledger.node.components().archiving.mirror(&newest).await.unwrap();
     ledger.node.shutdown().await;
     fs::write(home.join("newest"), &newest.note).unwrap();
     fs::create_dir(home.join("keys")).unwrap();

@@ -12,7 +12,7 @@ async fn commands_say_what_is_erased_and_the_audit_holds() {
     let (node, place) = (&ledger.node, ledger.directory.path());
     // Its key has a later version.
     let erased = node
-        .rooms()
+        .components()
         .reading
         .find_version(b"log/3", None, scribe_proof::TreeSize::new(100))
         .unwrap()

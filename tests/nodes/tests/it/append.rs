@@ -218,7 +218,7 @@ async fn transaction_is_written_whole_or_not_at_all() {
 
     let done = ledger
         .node
-        .rooms()
+        .components()
         .writing
         .append_transaction(transaction(vec![
             check("a", Condition::Version(base.index)),
@@ -242,7 +242,7 @@ async fn transaction_is_written_whole_or_not_at_all() {
 
     let error = ledger
         .node
-        .rooms()
+        .components()
         .writing
         .append_transaction(transaction(vec![
             write("d", "4", Condition::None),
@@ -262,7 +262,7 @@ async fn transaction_is_written_whole_or_not_at_all() {
     ] {
         let error = ledger
             .node
-            .rooms()
+            .components()
             .writing
             .append_transaction(transaction(operations))
             .await
@@ -356,7 +356,7 @@ async fn write_refused_under_idempotency_key_stays_refused() {
         idempotency_key: Some("both".to_owned()),
         writer: Writer::Anyone,
     };
-    let refused = node.rooms().writing.append_transaction(transaction.clone()).await;
+    let refused = node.components().writing.append_transaction(transaction.clone()).await;
     assert_eq!(condition_failed(refused.unwrap_err()), Some(annas));
     ledger.check_log(SYSTEM_ENTRIES + 1).await;
     node.append(delete("lock")).await.unwrap();
@@ -364,7 +364,7 @@ async fn write_refused_under_idempotency_key_stays_refused() {
     let late = async |ledger: &TestLedger, size: u64| {
         let error = ledger.node.append(lock("bob")).await.unwrap_err();
         assert_eq!(condition_failed(error), Some(annas), "the same answer");
-        let late = ledger.node.rooms().writing.append_transaction(transaction.clone()).await;
+        let late = ledger.node.components().writing.append_transaction(transaction.clone()).await;
         assert_eq!(condition_failed(late.unwrap_err()), Some(annas));
         let other = Write { idempotency_key: lock("bob").idempotency_key, ..put("k", "v") };
         let other = ledger.node.append(other).await;
@@ -423,7 +423,7 @@ async fn every_checkpoint_extends_the_one_before() {
     for pair in published.windows(2) {
         let (old, new) = (&pair[0], &pair[1]);
         assert!(old.size <= new.size);
-        let proof = ledger.node.rooms().reading.consistency(old.size, new.size).unwrap();
+        let proof = ledger.node.components().reading.consistency(old.size, new.size).unwrap();
         scribe_proof::consistency::verify(old.size, &old.root, new.size, &new.root, &proof)
             .unwrap();
     }
@@ -515,7 +515,7 @@ async fn unfinished_import_is_not_served() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leader_with_room_takes_a_write_only_if_a_majority_has_room() {
+async fn leader_with_space_takes_a_write_only_if_a_majority_has_space() {
     let mut cluster = crate::test_cluster::TestCluster::new(3).await;
     let mut set_reserve = async |id, bytes| {
         cluster.stop_and_release(id).await;

@@ -56,10 +56,10 @@ async fn lost_ledger_comes_back_from_its_archive() {
     let size = ledger.node.base().applied_size();
     let published = ledger.node.base().publish(size).await.unwrap();
     let entry = ledger.node.entry(LeafIndex::new(17)).unwrap().unwrap();
-    let receipt = ledger.node.rooms().reading.receipt(&entry, &published).unwrap();
+    let receipt = ledger.node.components().reading.receipt(&entry, &published).unwrap();
     let policy = policy(&ledger.node);
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
-    assert_eq!(ledger.node.rooms().archiving.archived_size(), Some(size));
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
+    assert_eq!(ledger.node.components().archiving.archived_size(), Some(size));
     assert!(ledger.node.sealed_segments() > 2);
     ledger.node.shutdown().await;
 
@@ -78,7 +78,7 @@ async fn lost_ledger_comes_back_from_its_archive() {
     // The ledger goes on: one entry names the new node's key.
     node.append(put("after", "the loss")).await.unwrap();
     check_log(&node, size.get() + 2).await;
-    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     node.shutdown().await;
     let checked = check(&bucket, &owner, |_, _| {}).await.unwrap();
     assert_eq!(checked.size, TreeSize::new(size.get() + 2));
@@ -89,14 +89,26 @@ async fn forgotten_node_and_restored_one_cannot_both_go_on() {
     let store = store();
     let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..10).await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     let place = tempfile::tempdir().unwrap();
     let new = restored(&ledger, place.path()).await;
     trust_checkpoint(&new, Trusted::Data).unwrap();
 
     // The old node goes on after the restore, so the restored one may not.
     ledger.put("still", "alive").await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     match Node::start(new.clone()).await {
         Err(StartError::Identity { rule, .. }) => {
             assert!(rule.contains("another node has written"), "{rule}");
@@ -117,11 +129,13 @@ async fn forgotten_node_and_restored_one_cannot_both_go_on() {
     let lost = ledger.put("too", "late").await;
     let late = tokio::time::timeout(
         Duration::from_secs(1),
-        ledger.node.rooms().archiving.wait_archived(lost.tree_size),
+        ledger.node.components().archiving.wait_archived(lost.tree_size),
     );
-    assert!(late.await.is_err() || ledger.node.rooms().archiving.archive_status().unwrap().taken);
+    assert!(
+        late.await.is_err() || ledger.node.components().archiving.archive_status().unwrap().taken
+    );
     eventually("the old node notices", async || {
-        ledger.node.rooms().archiving.archive_status().unwrap().taken
+        ledger.node.components().archiving.archive_status().unwrap().taken
     })
     .await;
     node.shutdown().await;
@@ -133,7 +147,7 @@ async fn restore_refuses_what_it_would_harm_and_goes_on_after_a_crash() {
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..200).await;
     let size = ledger.node.base().applied_size();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
     let root = ledger.node.base().root_at(size).unwrap();
     ledger.node.shutdown().await;
     let bucket = Bucket::in_store(Arc::clone(&store));
@@ -180,15 +194,15 @@ async fn archive_of_another_ledger_is_left_alone() {
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     ledger.put("key", "value").await;
     eventually("the node says why", async || {
-        let status = ledger.node.rooms().archiving.archive_status().unwrap();
+        let status = ledger.node.components().archiving.archive_status().unwrap();
         status.problem.is_some_and(|problem| problem.contains("example.com/other"))
     })
     .await;
-    assert_eq!(ledger.node.rooms().archiving.archived_size(), Some(TreeSize::EMPTY));
+    assert_eq!(ledger.node.components().archiving.archived_size(), Some(TreeSize::EMPTY));
     ledger.node.shutdown().await;
     let without = TestLedger::start().await;
     assert_eq!(
-        without.node.rooms().archiving.wait_archived(TreeSize::new(1)).await,
+        without.node.components().archiving.wait_archived(TreeSize::new(1)).await,
         Err(ArchiveError::None)
     );
 }
@@ -221,8 +235,12 @@ async fn with_archive_first_and_a_short_publish_interval_answers_are_proved() {
     .await;
     let size = ledger.put("key", "value").await.tree_size;
     ledger.node.base().publish(size).await.unwrap();
-    let answer =
-        ledger.node.rooms().proofs.answer(scribe_proof::Question::latest(b"key"), None, size).await;
+    let answer = ledger
+        .node
+        .components()
+        .proofs
+        .answer(scribe_proof::Question::latest(b"key"), None, size)
+        .await;
     assert_eq!(answer.unwrap().found.versions.len(), 1);
 }
 
@@ -239,8 +257,8 @@ async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
     fill(&ledger, 0..600).await;
     let size = ledger.node.base().applied_size();
     let root = ledger.node.base().root_at(size).unwrap();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
-    let evicted = |ledger: &TestLedger| ledger.node.rooms().archiving.evicted().unwrap().0;
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
+    let evicted = |ledger: &TestLedger| ledger.node.components().archiving.evicted().unwrap().0;
     eventually("old segments are evicted", async || {
         evicted(&ledger) + 4 >= ledger.node.sealed_segments()
     })
@@ -276,7 +294,7 @@ async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
     let reads = || {
         ledger
             .node
-            .rooms()
+            .components()
             .archiving
             .evicted()
             .unwrap()
@@ -310,7 +328,7 @@ async fn damaged_segment_of_a_node_alone_is_repaired_from_the_archive() {
     .await;
     fill(&ledger, 0..300).await;
     let size = ledger.node.base().applied_size();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
     ledger.node.shutdown().await;
     let log = ledger.options.data_dir.join("log");
     let mut names: Vec<_> = std::fs::read_dir(&log).unwrap().flatten().map(|f| f.path()).collect();
@@ -330,9 +348,9 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..300).await;
     let size = ledger.node.base().applied_size();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
     let published = ledger.node.base().publish(size).await.unwrap();
-    ledger.node.rooms().archiving.mirror(&published).await.unwrap();
+    ledger.node.components().archiving.mirror(&published).await.unwrap();
 
     let bucket = Bucket::in_store(Arc::clone(&store));
     assert_eq!(bucket.read("checkpoint").await.unwrap().unwrap(), published.note.as_bytes());
@@ -356,9 +374,9 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
     // What is archived later comes, too, over the end of a segment.
     fill(&ledger, 300..400).await;
     let size = ledger.node.base().applied_size();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
     let published = ledger.node.base().publish(size).await.unwrap();
-    ledger.node.rooms().archiving.mirror(&published).await.unwrap();
+    ledger.node.components().archiving.mirror(&published).await.unwrap();
     eventually("it has the rest", async || {
         follower.checkpoint().is_some_and(|shown| shown.size == published.size)
     })
@@ -367,7 +385,7 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
     assert_eq!(follower.base().root_at(size).unwrap(), published.root);
     let entry = follower.base().read_entry(LeafIndex::new(350)).await.unwrap().unwrap();
     follower
-        .rooms()
+        .components()
         .reading
         .receipt(&entry, &follower.checkpoint().unwrap())
         .unwrap()
@@ -381,7 +399,7 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
     // It goes on where it was.
     fill(&ledger, 400..410).await;
     let size = ledger.node.base().applied_size();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 20 });
     let follower = Node::start(options).await.unwrap();
@@ -395,7 +413,7 @@ async fn ledger_is_restored_to_a_point_and_goes_on_elsewhere() {
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..200).await;
     let size = ledger.node.base().applied_size();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
     let bucket = Bucket::in_store(Arc::clone(&store));
     let entry = ledger.node.entry(LeafIndex::new(149)).unwrap().unwrap();
     let time_ms = entry.parsed().unwrap().timestamp_ms;
@@ -424,7 +442,13 @@ async fn damaged_object_is_named_and_comes_back_after_it_is_deleted() {
     let store = store();
     let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..150).await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     ledger.node.shutdown().await;
     let bucket = Bucket::in_store(Arc::clone(&store));
     let owner = bucket.owner().await.unwrap().unwrap();
@@ -452,7 +476,13 @@ async fn segment_with_a_damaged_object_stays_and_the_others_are_evicted() {
     let store = store();
     let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..600).await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     let bucket = Bucket::in_store(Arc::clone(&store));
     for (place, length) in bucket.pieces("log").await.unwrap() {
         if place.segment < 2 {
@@ -462,7 +492,7 @@ async fn segment_with_a_damaged_object_stays_and_the_others_are_evicted() {
     ledger.options.archive.as_mut().unwrap().keep_bytes = Some(0);
     ledger.restart().await;
     eventually("others are evicted", async || {
-        ledger.node.rooms().archiving.evicted().unwrap().0 >= 3
+        ledger.node.components().archiving.evicted().unwrap().0 >= 3
     })
     .await;
     assert_eq!(ledger.value("key/0").unwrap(), "v".repeat(1_000));
@@ -473,7 +503,13 @@ async fn restored_node_evicts_without_sealing_another_segment() {
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     fill(&ledger, 0..400).await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     ledger.node.shutdown().await;
     let place = tempfile::tempdir().unwrap();
     let mut new = restored(&ledger, place.path()).await;
@@ -481,7 +517,7 @@ async fn restored_node_evicts_without_sealing_another_segment() {
     new.archive.as_mut().unwrap().keep_bytes = Some(0);
     let node = Node::start(new).await.unwrap();
     eventually("old segments are evicted", async || {
-        node.rooms().archiving.evicted().unwrap().0 >= 3
+        node.components().archiving.evicted().unwrap().0 >= 3
     })
     .await;
     node.shutdown().await;
@@ -519,7 +555,7 @@ async fn bundles_behind_the_first_are_sent_if_they_are_missing() {
         fill(&ledger, keys).await;
         let published =
             ledger.node.base().publish(ledger.node.base().applied_size()).await.unwrap();
-        ledger.node.rooms().archiving.mirror(&published).await.unwrap();
+        ledger.node.components().archiving.mirror(&published).await.unwrap();
         published.size
     };
     for path in Tile::all(mirror(0..520).await).filter_map(|tile| tile.entries_path()).skip(1) {
@@ -535,7 +571,7 @@ async fn followers_learn_that_the_archive_is_taken() {
     let first = Place { segment: 0, offset: 0 }.name();
     store.put(&first.as_str().into(), "foreign".into()).await.unwrap();
     let cluster = TestCluster::with(3, |options| options.archive = archive(&store)).await;
-    let is_taken = |id| cluster.node(id).rooms().archiving.archive_status().unwrap().taken;
+    let is_taken = |id| cluster.node(id).components().archiving.archive_status().unwrap().taken;
     eventually("no node may evict", async || cluster.ids().into_iter().all(is_taken)).await;
 }
 
@@ -584,7 +620,7 @@ async fn slow_upload_is_no_problem_and_its_checkpoint_follows() {
     ledger.put("second", "value").await;
     let size = node.base().publish(node.base().applied_size()).await.unwrap().size;
     eventually("it is archived", async || {
-        let status = node.rooms().archiving.archive_status().unwrap();
+        let status = node.components().archiving.archive_status().unwrap();
         assert_eq!(status.problem, None);
         if status.behind_ms > 3_000 {
             slow.config_mut(|config| config.wait_put_per_call = Duration::ZERO);
@@ -602,7 +638,13 @@ async fn restored_node_offers_even_its_only_sealed_segment_as_a_file() {
     let size = crate::test_ledger::publish(&ledger.node, "last").await.size;
     // Only this long frame ends the first segment, and the restore leaves it out.
     ledger.put("long", &"v".repeat(200_000)).await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     let place = tempfile::tempdir().unwrap();
     let mut new = options(place.path());
     restore(&new, &Bucket::in_store(store), Until { size, ..Until::END }, |_, _| {}).await.unwrap();

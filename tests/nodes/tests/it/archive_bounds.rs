@@ -50,7 +50,7 @@ async fn leader_of_many_segments(store: &Arc<dyn ObjectStore>) -> TestCluster {
             .await
             .unwrap();
     }
-    leader.rooms().archiving.wait_archived(leader.base().applied_size()).await.unwrap();
+    leader.components().archiving.wait_archived(leader.base().applied_size()).await.unwrap();
     let purged = || leader.consensus().metrics().purged.is_some();
     eventually("it sends segments, not entries", async || purged()).await;
     cluster
@@ -76,8 +76,9 @@ async fn node_that_joins_evicts_on_the_way() {
     let mut cluster = leader_of_many_segments(&store).await;
     // No segment names the leader as a member.
     let leader = cluster.join_with(1, |options| options.archive = archive(&store)).await;
-    let promote =
-        async || cluster.node(1).rooms().members.administer(Change::Promote(leader)).await.is_ok();
+    let promote = async || {
+        cluster.node(1).components().members.administer(Change::Promote(leader)).await.is_ok()
+    };
     eventually("it votes", promote).await;
     cluster.make_leader(leader).await;
     let mut id = 0;
@@ -97,7 +98,7 @@ async fn node_that_joins_evicts_on_the_way() {
     let most = most_segments(home.path().to_owned(), joins).await;
     // The count is not atomic: a file may be seen before and after its move.
     assert!(most <= SEGMENTS_KEPT + 6, "{most} segments");
-    assert!(cluster.node(id).rooms().archiving.evicted().unwrap().0 > 15);
+    assert!(cluster.node(id).components().archiving.evicted().unwrap().0 > 15);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -111,8 +112,10 @@ async fn node_that_joins_takes_from_the_leader_what_the_archive_has_wrong() {
     store.put(&name, bytes.into()).await.unwrap();
     let id = join(&mut cluster, home.path(), keeping(&store)).await;
     let node = cluster.node(id);
-    eventually("it evicts the others", async || node.rooms().archiving.evicted().unwrap().0 > 15)
-        .await;
+    eventually("it evicts the others", async || {
+        node.components().archiving.evicted().unwrap().0 > 15
+    })
+    .await;
     check_log(node, node.base().applied_size().get()).await;
 }
 
@@ -131,13 +134,15 @@ async fn copy_for_reading_evicts_at_its_start_and_later() {
 
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 10 });
     let copy = Node::start(options).await.unwrap();
-    let at_start = copy.rooms().archiving.evicted().unwrap().0;
+    let at_start = copy.components().archiving.evicted().unwrap().0;
     fill(&ledger, 0..300).await;
     let size = ledger.node.base().applied_size();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
     eventually("it has all", async || copy.base().applied_size() == size).await;
-    eventually("it evicts", async || copy.rooms().archiving.evicted().unwrap().0 >= at_start + 3)
-        .await;
+    eventually("it evicts", async || {
+        copy.components().archiving.evicted().unwrap().0 >= at_start + 3
+    })
+    .await;
     for index in (0..size.get()).step_by(20).map(LeafIndex::new) {
         let (own, true_one) =
             (copy.base().read_entry(index).await, ledger.node.base().read_entry(index).await);

@@ -37,13 +37,13 @@ async fn evicted_archive_of_an_older_level_is_compressed_by_a_copy_then_erased_a
     ledger.restart().await;
     archive_all(&ledger.node).await;
     eventually("a segment is evicted", async || {
-        ledger.node.rooms().archiving.evicted().unwrap().0 > 0
+        ledger.node.components().archiving.evicted().unwrap().0 > 0
     })
     .await;
     let ((stored, plain), before_level) = (bytes(&old).await, ledger.node.base().applied_size());
     assert_eq!(stored, plain);
 
-    ledger.node.rooms().members.raise_level(6, false).await.unwrap();
+    ledger.node.components().members.raise_level(6, false).await.unwrap();
     fill(&ledger, 200..210).await;
     ledger.node.shutdown().await;
     let (from, to) = (Bucket::in_store(Arc::clone(&old)), Bucket::in_store(Arc::clone(&new)));
@@ -58,7 +58,7 @@ async fn evicted_archive_of_an_older_level_is_compressed_by_a_copy_then_erased_a
     ledger.restart().await;
     assert_eq!(ledger.value("person").unwrap(), SECRET);
     let is_shown =
-        async || ledger.node.rooms().archiving.archive_bytes() == Some(bytes(&new).await);
+        async || ledger.node.components().archiving.archive_bytes() == Some(bytes(&new).await);
     eventually("the leader knows the bytes", is_shown).await;
     erase(&ledger.node, "person").await;
     eventually("it knows them after an erasure", is_shown).await;

@@ -107,8 +107,10 @@ async fn evicted_values_are_erased_and_a_missing_key_loses_nothing() {
     let neighbour = ledger.put("neighbour", NEIGHBOUR).await.tree_size.last_index().unwrap();
     fill(&ledger, 0..300).await;
     archive_all(&ledger.node).await;
-    eventually("it is evicted", async || ledger.node.rooms().archiving.evicted().unwrap().0 >= 2)
-        .await;
+    eventually("it is evicted", async || {
+        ledger.node.components().archiving.evicted().unwrap().0 >= 2
+    })
+    .await;
     let read = async |node: &Node, index| {
         node.base().read_entry(index).await.map(|entry| entry.unwrap().value())
     };
@@ -130,7 +132,7 @@ async fn evicted_values_are_erased_and_a_missing_key_loses_nothing() {
         ledger.put("while", "the key is away").await;
         let error = read(&ledger.node, neighbour).await.unwrap_err().to_string();
         assert!(error.contains("`archive_key_file`") && !error.contains("damage"), "{error}");
-        let status = || ledger.node.rooms().archiving.archive_status().unwrap();
+        let status = || ledger.node.components().archiving.archive_status().unwrap();
         eventually("it says why", async || {
             status().problem.is_some_and(|problem| problem.contains("`archive_key_file`"))
         })
@@ -153,7 +155,7 @@ async fn leader_uses_a_new_key_only_when_every_member_has_it() {
         cluster.node(leader).append(put("key", "value")).await.unwrap();
         let size = cluster.node(leader).base().applied_size();
         eventually("it is archived", async || {
-            cluster.node(leader).rooms().archiving.wait_archived(size).await.is_ok()
+            cluster.node(leader).components().archiving.wait_archived(size).await.is_ok()
         })
         .await;
         bucket(&store, &[1]).newest_key().await.unwrap().unwrap()
@@ -169,9 +171,9 @@ async fn leader_uses_a_new_key_only_when_every_member_has_it() {
     assert_eq!(newest_key(next).await, id(1));
     let warnings = cluster
         .node(next)
-        .rooms()
+        .components()
         .archiving
-        .archive_warnings(&cluster.node(next).rooms().members.cluster_status().await);
+        .archive_warnings(&cluster.node(next).components().members.cluster_status().await);
     assert!(
         warnings.concat().contains(&format!("node {late} lacks the archive's key {}", id(2))),
         "{warnings:?}"
@@ -196,7 +198,8 @@ async fn leader_with_a_wrong_key_lets_another_member_lead() {
     let leader = cluster.node(cluster.leader().await);
     let term = leader.health().current_term;
     // It may have handed over again before this returns.
-    let _ = leader.rooms().members.administer(scribe_node::node::Change::Transfer(wrong)).await;
+    let _ =
+        leader.components().members.administer(scribe_node::node::Change::Transfer(wrong)).await;
     eventually("it has led, and another member leads", async || {
         let leader = cluster.leader().await;
         leader != wrong && cluster.node(leader).health().current_term >= term + 2
@@ -229,7 +232,7 @@ async fn two_voters_with_different_faults_do_not_pass_leadership_back_and_forth(
     let node = cluster.node(wrong_key).clone();
     eventually("it leads, and has found its fault", async || {
         cluster.leader().await == wrong_key
-            && node.rooms().archiving.archive_status().unwrap().problem.is_some()
+            && node.components().archiving.archive_status().unwrap().problem.is_some()
     })
     .await;
     let term = node.health().current_term;
@@ -252,7 +255,7 @@ async fn emptied_place_of_another_ledger_is_used_and_a_lost_old_key_is_reported(
         TestLedger::start_with(|options| options.archive = encrypted(&store, &[1])).await;
     let says = async |node: &Node, text: &str| {
         let problem =
-            || node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
+            || node.components().archiving.archive_status().unwrap().problem.unwrap_or_default();
         eventually(text, async || problem().contains(text)).await;
     };
     says(&ledger.node, "another ledger").await;
@@ -262,7 +265,7 @@ async fn emptied_place_of_another_ledger_is_used_and_a_lost_old_key_is_reported(
     }
     let size = ledger.put("key", "value").await.tree_size;
     eventually("it is archived", async || {
-        ledger.node.rooms().archiving.wait_archived(size).await.is_ok()
+        ledger.node.components().archiving.wait_archived(size).await.is_ok()
     })
     .await;
     checked(&bucket(&store, &[1])).await.unwrap();

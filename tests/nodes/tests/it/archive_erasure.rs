@@ -421,7 +421,7 @@ async fn leader_without_the_archive_of_a_member_calls_no_erasure_done() {
     .await;
     let index = index.into_inner().unwrap();
     eventually("each member has erased", async || {
-        let members = leader.rooms().members.cluster_status().await;
+        let members = leader.components().members.cluster_status().await;
         members.iter().all(|it| it.status.as_ref().is_ok_and(|said| said.erased > index.get()))
     })
     .await;
@@ -429,7 +429,7 @@ async fn leader_without_the_archive_of_a_member_calls_no_erasure_done() {
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     assert!(leader.base().with_erasures(|all| all.oldest_pending().is_some()).unwrap());
     let problem =
-        leader.rooms().erasing.erasure_progress(index).await.archive.unwrap().problem.unwrap();
+        leader.components().erasing.erasure_progress(index).await.archive.unwrap().problem.unwrap();
     assert!(problem.contains("the leader lacks the setting `archive`"), "{problem}");
 
     cluster.stop_and_release(1).await;

@@ -29,7 +29,7 @@ fn in_directory(directory: &Path, keep_bytes: Option<u64>) -> Option<ArchiveOpti
 }
 
 fn evicted(node: &Node) -> usize {
-    node.rooms().archiving.evicted().unwrap().0
+    node.components().archiving.evicted().unwrap().0
 }
 
 /// A ledger that has evicted all that it can, and the directory of its archive.
@@ -41,7 +41,7 @@ async fn evicting() -> (TestLedger, PathBuf, TempDir) {
         TestLedger::start_with(|options| options.archive = in_directory(&directory, Some(0))).await;
     fill(&ledger, 0..300).await;
     let node = &ledger.node;
-    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     eventually("it evicts", async || {
         evicted(node) > 1 && evicted(node) + 2 == node.sealed_segments()
     })
@@ -82,13 +82,13 @@ async fn node_starts_and_signs_while_its_store_is_away() {
         assert!(matches!(error, scribe_node::node::AppendError::ConditionFailed { .. }), "{error}");
     }
     eventually("it says so", async || {
-        ledger.node.rooms().archiving.archive_status().unwrap().problem.is_some()
+        ledger.node.components().archiving.archive_status().unwrap().problem.is_some()
     })
     .await;
     assert!(!directory.exists(), "the node has made the folder on its own disk");
     std::fs::rename(&away, &directory).unwrap();
     eventually("the archive goes on", async || {
-        ledger.node.rooms().archiving.wait_archived(size).await.is_ok()
+        ledger.node.components().archiving.wait_archived(size).await.is_ok()
     })
     .await;
 }
@@ -148,15 +148,17 @@ async fn gap_stops_eviction_and_no_later_entry_counts_as_archived() {
     std::fs::remove_dir_all(directory.join("log/0000000000")).unwrap();
     ledger.restart().await;
     let node = &ledger.node;
-    eventually("it notices", async || node.rooms().archiving.archive_status().unwrap().incomplete)
-        .await;
-    let before = (evicted(node), node.rooms().archiving.archived_size());
+    eventually("it notices", async || {
+        node.components().archiving.archive_status().unwrap().incomplete
+    })
+    .await;
+    let before = (evicted(node), node.components().archiving.archived_size());
     fill(&ledger, 0..150).await;
     let newest = format!("log/{:010}", node.sealed_segments() - 1);
     eventually("uploads go on", async || directory.join(&newest).exists()).await;
     // This takes longer than several rounds of the eviction.
-    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap_err();
-    assert_eq!((evicted(node), node.rooms().archiving.archived_size()), before);
+    node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap_err();
+    assert_eq!((evicted(node), node.components().archiving.archived_size()), before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -165,13 +167,15 @@ async fn loss_that_a_read_finds_is_a_gap_without_a_restart() {
     ledger.restart().await;
     let node = &ledger.node;
     eventually("it has listed the archive", async || {
-        node.rooms().archiving.archive_bytes().is_some()
+        node.components().archiving.archive_bytes().is_some()
     })
     .await;
     std::fs::remove_dir_all(directory.join("log/0000000000")).unwrap();
     node.base().read_entry(LeafIndex::new(9)).await.unwrap_err();
-    eventually("it notices", async || node.rooms().archiving.archive_status().unwrap().incomplete)
-        .await;
+    eventually("it notices", async || {
+        node.components().archiving.archive_status().unwrap().incomplete
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -187,7 +191,7 @@ async fn leader_fills_a_gap_from_a_member_that_has_the_segment() {
         cluster.node(1).append(put(&key.to_string(), &"v".repeat(40_000))).await.unwrap();
     }
     let size = cluster.node(2).base().barrier().await.unwrap();
-    cluster.node(2).rooms().archiving.wait_archived(size).await.unwrap();
+    cluster.node(2).components().archiving.wait_archived(size).await.unwrap();
     eventually("node 2 evicts", async || has_evicted_first(&cluster, 2)).await;
     let (bucket, lost) = (Bucket::in_store(Arc::clone(&store)), "log/0000000000/0000000000");
     store.delete(&lost.into()).await.unwrap();
@@ -213,7 +217,7 @@ async fn leader_that_cannot_read_its_newest_segment_hands_over() {
     .await;
     flip(&newest, offset.unwrap());
     eventually("it is archived", async || {
-        cluster.node(2).rooms().archiving.wait_archived(size).await.is_ok()
+        cluster.node(2).components().archiving.wait_archived(size).await.is_ok()
     })
     .await;
     assert_ne!(cluster.leader().await, 1);
@@ -232,7 +236,7 @@ async fn check_gap_is_filled_beside_a_damaged_leader(lost_segment: u32) {
         cluster.node(1).append(put(&key.to_string(), &"v".repeat(40_000))).await.unwrap();
     }
     let size = cluster.node(2).base().barrier().await.unwrap();
-    cluster.node(2).rooms().archiving.wait_archived(size).await.unwrap();
+    cluster.node(2).components().archiving.wait_archived(size).await.unwrap();
     cluster.same_sealed().await;
     let first = &segment_files(&cluster.data_dir(2))[0];
     flip(first, std::fs::metadata(first).unwrap().len() as usize / 2);
@@ -268,7 +272,7 @@ async fn leader_fills_a_gap_when_the_member_with_the_segment_is_back() {
     }
     for id in [2, 3] {
         let size = cluster.node(id).base().barrier().await.unwrap();
-        cluster.node(id).rooms().archiving.wait_archived(size).await.unwrap();
+        cluster.node(id).components().archiving.wait_archived(size).await.unwrap();
         eventually("it evicts", async || has_evicted_first(&cluster, id)).await;
     }
     cluster.same_sealed().await;
@@ -277,15 +281,15 @@ async fn leader_fills_a_gap_when_the_member_with_the_segment_is_back() {
     cluster.make_leader(2).await;
     let leader = cluster.node(2);
     eventually("it notices", async || {
-        leader.rooms().archiving.archive_status().unwrap().incomplete
+        leader.components().archiving.archive_status().unwrap().incomplete
     })
     .await;
     // This takes longer than the first attempt to fetch the segment.
     let size = leader.append(put("later", "v")).await.unwrap().tree_size;
-    leader.rooms().archiving.wait_archived(size).await.unwrap_err();
+    leader.components().archiving.wait_archived(size).await.unwrap_err();
     cluster.start(1).await;
     eventually("the archive goes on", async || {
-        cluster.node(2).rooms().archiving.wait_archived(size).await.is_ok()
+        cluster.node(2).components().archiving.wait_archived(size).await.is_ok()
     })
     .await;
 }
@@ -300,7 +304,7 @@ async fn entry_in_a_store_that_was_emptied_is_archived_only_with_all_before_it()
     }
     let size = ledger.put("after", "the loss").await.tree_size;
     eventually("it is archived", async || {
-        ledger.node.rooms().archiving.wait_archived(size).await.is_ok()
+        ledger.node.components().archiving.wait_archived(size).await.is_ok()
     })
     .await;
     let owner = bucket.owner().await.unwrap().unwrap();
@@ -329,7 +333,7 @@ async fn copy_for_reading_is_not_ready_while_its_next_object_is_lost() {
     for key in ["lost", "later"] {
         ledger
             .node
-            .rooms()
+            .components()
             .archiving
             .wait_archived(ledger.put(key, "value").await.tree_size)
             .await
@@ -372,9 +376,10 @@ async fn restore_and_reads_stay_within_archive_keep() {
     copy_dir(&ledger.options.key_dir, &new.key_dir);
     trust_checkpoint(&new, Trusted::Data).unwrap();
     let node = start_again(&new).await;
-    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
-    let (least, received) =
-        (evicted(&node), || node.rooms().archiving.archive_stats().unwrap().gets.load(Relaxed));
+    node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    let (least, received) = (evicted(&node), || {
+        node.components().archiving.archive_stats().unwrap().gets.load(Relaxed)
+    });
     let before = received();
     for index in 0..node.base().applied_size().get() {
         node.base().read_entry(LeafIndex::new(index)).await.unwrap().unwrap();
@@ -397,7 +402,7 @@ async fn member_without_the_archive_hands_over_and_gets_no_cosignature_beyond_it
     eventually("another node leads", async || cluster.leader().await != 3).await;
     let term = cluster.node(3).health().current_term;
     // Node 3 may have handed over again before the answer.
-    let _ = cluster.node(1).rooms().members.administer(Change::Transfer(3)).await;
+    let _ = cluster.node(1).components().members.administer(Change::Transfer(3)).await;
     eventually("it was elected", async || cluster.node(3).health().current_term > term).await;
     let mut size = None;
     eventually("a write", async || {
@@ -435,13 +440,13 @@ async fn leader_leaves_if_it_alone_has_lost_the_share() {
     .await;
     let leader = cluster.leader().await;
     let other = cluster.node(cluster.all_but(leader)[0]);
-    other.rooms().archiving.wait_archived(publish(other, "before").await.size).await.unwrap();
+    other.components().archiving.wait_archived(publish(other, "before").await.size).await.unwrap();
     let link = link_of(&cluster.data_dir(leader));
     std::fs::remove_file(&link).unwrap();
     std::fs::write(&link, "no folder").unwrap();
     let size = other.append(put("after", "v")).await.unwrap().index.tree_size();
     eventually("the archive goes on", async || {
-        other.rooms().archiving.wait_archived(size).await.is_ok()
+        other.components().archiving.wait_archived(size).await.is_ok()
     })
     .await;
     assert_ne!(cluster.leader().await, leader);

@@ -73,7 +73,8 @@ async fn scrub_finds(ledger: &mut TestLedger, text: &str) {
     ledger.options.archive_scrub_ms = 100;
     ledger.restart().await;
     let node = &ledger.node;
-    let problem = || node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
+    let problem =
+        || node.components().archiving.archive_status().unwrap().problem.unwrap_or_default();
     eventually("the scrub reports it", async || problem().contains(text)).await;
 }
 
@@ -86,10 +87,10 @@ async fn archive_with_undeleted_objects_is_continued_copied_restored_and_erased(
     let Replaced { ledger, bucket, .. } = &replaced;
     ledger.put("last", "value").await;
     archive_all(&ledger.node).await;
-    let size = ledger.node.rooms().archiving.archived_size().unwrap();
+    let size = ledger.node.components().archiving.archived_size().unwrap();
     checked(bucket).await.unwrap();
     eventually("each segment is scrubbed", async || scrubbed(&ledger.node) > 3).await;
-    assert_eq!(ledger.node.rooms().archiving.archive_status().unwrap().problem, None);
+    assert_eq!(ledger.node.components().archiving.archive_status().unwrap().problem, None);
 
     let (owner, to) = (bucket.owner().await.unwrap().unwrap(), Bucket::in_store(store()));
     assert!(
@@ -133,7 +134,7 @@ async fn read_replica_continues_in_the_middle_of_an_object() {
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     replaced.replace_all().await;
     assert!(!bucket.has(&cursor.place.name()).await.unwrap());
-    let size = replaced.ledger.node.rooms().archiving.archived_size().unwrap();
+    let size = replaced.ledger.node.components().archiving.archived_size().unwrap();
     options.follow = Some(FollowOptions { bucket, cursor, interval_ms: 20 });
     let replica = start_again(&options).await;
     eventually("it has the later entry", async || replica.base().applied_size() >= size).await;
@@ -162,7 +163,7 @@ async fn leader_replaces_a_lost_object_of_the_open_segment_without_a_restart() {
     for key in ["a", "b", "c", "d"] {
         ledger
             .node
-            .rooms()
+            .components()
             .archiving
             .wait_archived(ledger.put(key, "value").await.tree_size)
             .await

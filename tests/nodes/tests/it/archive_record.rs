@@ -15,13 +15,13 @@ async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator(
     ledger.restart().await;
     // Only `archive_first` makes it upload: its interval is an hour.
     let size = publish(&ledger.node, "key").await.size;
-    assert_eq!(ledger.node.rooms().archiving.archived_size(), Some(size));
+    assert_eq!(ledger.node.components().archiving.archived_size(), Some(size));
 
     // This may be a typing error.
     ledger.options.archive = in_directory(new.path(), true);
     ledger.restart().await;
     assert_eq!(recorded_archive(&ledger.node), Some((url_of(old.path()), true)));
-    ledger.node.rooms().archiving.record_archive().await.unwrap();
+    ledger.node.components().archiving.record_archive().await.unwrap();
     publish(&ledger.node, "more").await;
     assert!(new.path().join("log").exists());
 }
@@ -29,15 +29,21 @@ async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_operator_records_the_archive_of_an_older_ledger() {
     let mut ledger = TestLedger::start_with(crate::test_ledger::from_level_2).await;
-    assert_eq!(ledger.node.rooms().archiving.record_archive().await.unwrap(), None);
+    assert_eq!(ledger.node.components().archiving.record_archive().await.unwrap(), None);
     ledger.options.archive = archive(&store());
     ledger.restart().await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     assert_eq!(
         (recorded_archive(&ledger.node), ledger.node.base().format_level()),
         (None, FormatLevel::BASE)
     );
-    ledger.node.rooms().archiving.record_archive().await.unwrap().unwrap();
+    ledger.node.components().archiving.record_archive().await.unwrap().unwrap();
     assert_eq!(ledger.node.base().format_level(), FormatLevel::RECORDED);
 }
 
@@ -59,21 +65,21 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
     let first = cluster.node(1);
     let term = first.health().current_term;
     // Node 2 may have handed over again before the answer.
-    let _ = first.rooms().members.administer(Change::Transfer(2)).await;
+    let _ = first.components().members.administer(Change::Transfer(2)).await;
     eventually("it leads again", async || {
         first.health().current_term > term && cluster.leader().await == 1
     })
     .await;
     eventually("both are named", async || {
         first
-            .rooms()
+            .components()
             .archiving
-            .archive_warnings(&first.rooms().members.cluster_status().await)
+            .archive_warnings(&first.components().members.cluster_status().await)
             .len()
             == 2
     })
     .await;
-    let refused = first.rooms().archiving.record_archive().await.unwrap_err().to_string();
+    let refused = first.components().archiving.record_archive().await.unwrap_err().to_string();
     assert!(refused.contains("different archive settings"), "{refused}");
     assert!(!new.path().join("log").exists());
 
@@ -83,8 +89,10 @@ async fn majority_with_another_place_leaves_leadership_to_the_member_with_the_re
     let (moved, node) = (Some((url_of(new.path()), false)), cluster.node(1));
     eventually("the move is recorded", async || recorded_archive(node) == moved).await;
     let size = node.append(put("key", "value")).await.unwrap().tree_size;
-    eventually("it is archived", async || node.rooms().archiving.wait_archived(size).await.is_ok())
-        .await;
+    eventually("it is archived", async || {
+        node.components().archiving.wait_archived(size).await.is_ok()
+    })
+    .await;
     assert!(new.path().join("log").exists());
 }
 

@@ -142,9 +142,9 @@ async fn restored_node_with_the_id_of_an_earlier_one_does_not_start_beside_the_o
         let leaf = Leaf { kind: LeafKind::System, subtype, body: &body, timestamp_ms, ..Leaf::PUT };
         ImportedEntry { leaf: leaf.encode().unwrap().into(), private: None }
     });
-    let size = ledger.node.rooms().writing.import(earlier.collect()).await.unwrap();
+    let size = ledger.node.components().writing.import(earlier.collect()).await.unwrap();
     ledger.node.base().publish(size).await.unwrap();
-    ledger.node.rooms().archiving.wait_archived(size).await.unwrap();
+    ledger.node.components().archiving.wait_archived(size).await.unwrap();
     let place = tempfile::tempdir().unwrap();
     let new = restored(&ledger, place.path()).await;
     trust_checkpoint(&new, Trusted::Data).unwrap();
@@ -209,7 +209,13 @@ async fn restore_to_a_point_ends_inside_a_frame_of_many_writes() {
     let ledger = archived(&store, 0).await;
     crate::test_ledger::append_all(&ledger.node, (0..200).map(|at| put(&at.to_string(), "v")))
         .await;
-    ledger.node.rooms().archiving.wait_archived(ledger.node.base().applied_size()).await.unwrap();
+    ledger
+        .node
+        .components()
+        .archiving
+        .wait_archived(ledger.node.base().applied_size())
+        .await
+        .unwrap();
     for size in [50, 51, 120] {
         let place = tempfile::tempdir().unwrap();
         let mut new = options(place.path());

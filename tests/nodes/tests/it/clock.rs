@@ -99,7 +99,7 @@ async fn leader_with_a_wrong_clock_writes_right_times() {
     eventually("the node with the wrong clock leads", async || {
         let leader = cluster.leader().await;
         if leader != 1 {
-            let _ = cluster.node(leader).rooms().members.administer(Change::Transfer(1)).await;
+            let _ = cluster.node(leader).components().members.administer(Change::Transfer(1)).await;
         }
         leader == 1
     })
@@ -122,7 +122,7 @@ async fn state_as_of_a_time_stays_the_same() {
     let writing = tokio::spawn(async move { while node.append(put("a", "x")).await.is_ok() {} });
     for _ in 0..50 {
         let now_ms = ledger.node.ledger_time_ms();
-        ledger.node.rooms().reading.wait_time(now_ms).await.unwrap();
+        ledger.node.components().reading.wait_time(now_ms).await.unwrap();
         let size = ledger.node.size_at_time(now_ms).unwrap();
         for _ in 0..3 {
             ledger.put("b", "y").await;
@@ -130,7 +130,7 @@ async fn state_as_of_a_time_stays_the_same() {
         assert_eq!(ledger.node.size_at_time(now_ms).unwrap(), size);
     }
     let far_ms = ledger.node.ledger_time_ms() + MINUTE as u64;
-    assert!(ledger.node.rooms().reading.wait_time(far_ms).await.unwrap_err() > 50_000);
+    assert!(ledger.node.components().reading.wait_time(far_ms).await.unwrap_err() > 50_000);
     writing.abort();
 }
 

@@ -255,7 +255,7 @@ async fn joined_node_becomes_a_voter_and_replaces_a_dead_one() {
         cluster.node(through).consensus().voters().contains(&new)
     })
     .await;
-    cluster.node(new).rooms().members.administer(Change::Remove(dead)).await.unwrap();
+    cluster.node(new).components().members.administer(Change::Remove(dead)).await.unwrap();
     let voters = cluster.node(through).consensus().voters();
     assert!(!voters.contains(&dead) && voters.len() == 3, "{voters:?}");
     // Three voters are left, so one may fail.
@@ -298,7 +298,7 @@ async fn removed_node_is_refused_and_causes_no_election() {
     let mut cluster = TestCluster::new(3).await;
     let removed = cluster.follower().await;
     let leader = cluster.leader().await;
-    cluster.node(leader).rooms().members.administer(Change::Remove(removed)).await.unwrap();
+    cluster.node(leader).components().members.administer(Change::Remove(removed)).await.unwrap();
     let term = cluster.node(leader).health().current_term;
     cluster.stop(removed).await;
     cluster.start(removed).await;
@@ -332,27 +332,27 @@ async fn change_that_would_stop_the_ledger_is_refused() {
     };
     let node = cluster.node(leader);
     assert!(
-        refused(node.rooms().members.administer(Change::Remove(77)).await)
+        refused(node.components().members.administer(Change::Remove(77)).await)
             .contains("is not a member")
     );
     assert!(
-        refused(node.rooms().members.administer(Change::Promote(77)).await)
+        refused(node.components().members.administer(Change::Promote(77)).await)
             .contains("is not a member")
     );
     assert!(
-        refused(node.rooms().members.administer(Change::Transfer(77)).await)
+        refused(node.components().members.administer(Change::Transfer(77)).await)
             .contains("only a voter can lead")
     );
     // Without `followers[0]`, removing `followers[1]` would leave the leader without a majority. `followers[0]`
     // answered a moment ago, so the leader must check who is reachable now.
     cluster.stop(followers[0]).await;
     let node = cluster.node(leader);
-    let rule = refused(node.rooms().members.administer(Change::Remove(followers[1])).await);
+    let rule = refused(node.components().members.administer(Change::Remove(followers[1])).await);
     assert!(rule.contains("a majority of the voters must be reachable"), "{rule}");
-    node.rooms().members.administer(Change::Remove(followers[0])).await.unwrap();
-    node.rooms().members.administer(Change::Remove(followers[1])).await.unwrap();
+    node.components().members.administer(Change::Remove(followers[0])).await.unwrap();
+    node.components().members.administer(Change::Remove(followers[1])).await.unwrap();
     assert!(
-        refused(node.rooms().members.administer(Change::Remove(leader)).await)
+        refused(node.components().members.administer(Change::Remove(leader)).await)
             .contains("is the last")
     );
 }
@@ -363,10 +363,10 @@ async fn leadership_moves_on_request_and_on_removal() {
     let leader = cluster.leader().await;
     let to = cluster.follower().await;
     // The follower forwards the request to the leader.
-    cluster.node(to).rooms().members.administer(Change::Transfer(to)).await.unwrap();
+    cluster.node(to).components().members.administer(Change::Transfer(to)).await.unwrap();
     eventually("the node asked for leads", async || cluster.leader().await == to).await;
     // The leader hands over before it is removed.
-    cluster.node(leader).rooms().members.administer(Change::Remove(to)).await.unwrap();
+    cluster.node(leader).components().members.administer(Change::Remove(to)).await.unwrap();
     let voters = cluster.node(leader).consensus().voters();
     assert!(!voters.contains(&to), "{voters:?}");
     cluster.node(leader).append(put("key", "value")).await.unwrap();
@@ -378,7 +378,7 @@ async fn transfer_of_leadership_to_a_stopped_node_fails() {
     let leader = cluster.leader().await;
     let gone = cluster.follower().await;
     cluster.stop(gone).await;
-    let handed = cluster.node(leader).rooms().members.administer(Change::Transfer(gone));
+    let handed = cluster.node(leader).components().members.administer(Change::Transfer(gone));
     let refused = handed.await.unwrap_err();
     assert!(refused.to_string().contains("did not take"), "{refused}");
 }
@@ -586,7 +586,7 @@ async fn member_with_missing_or_foreign_data_does_not_start() {
 async fn join_at_the_address_of_a_running_member_is_rejected_and_keeps_the_token() {
     let cluster = TestCluster::new(3).await;
     cluster.leader().await;
-    let token = cluster.node(1).rooms().members.join_token(Duration::from_secs(600)).unwrap();
+    let token = cluster.node(1).components().members.join_token(Duration::from_secs(600)).unwrap();
     let home = tempfile::tempdir().unwrap();
     let key_dir = home.path().join("keys");
     let join = async |raft_addr| {

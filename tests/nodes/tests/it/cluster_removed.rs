@@ -127,7 +127,7 @@ async fn false_transfer_of_leadership_wins_no_vote() {
     .await;
 
     // A removed node. The followers may not know that yet.
-    let remove = cluster.node(leader).rooms().members.administer(Change::Remove(removed));
+    let remove = cluster.node(leader).components().members.administer(Change::Remove(removed));
     remove.await.unwrap();
     cluster.stop(removed).await;
     let impostor = Impostor::of(&cluster, removed);
@@ -166,7 +166,7 @@ async fn every_node_closes_connections_of_a_removed_node() {
     }
     assert_eq!(open(), 3);
 
-    let remove = cluster.node(leader).rooms().members.administer(Change::Remove(removed));
+    let remove = cluster.node(leader).components().members.administer(Change::Remove(removed));
     remove.await.unwrap();
     eventually("every connection of the removed node is closed", async || open() == 0).await;
     // New connections are refused.

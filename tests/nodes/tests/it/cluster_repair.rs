@@ -232,7 +232,7 @@ async fn segment_without_a_good_copy_is_left_unchanged() {
         cluster.node(*id).check(|_, _| {}).unwrap_err();
         assert_eq!(repaired(&cluster, *id), 0);
     }
-    let statuses = cluster.node(ids[0]).rooms().members.cluster_status().await;
+    let statuses = cluster.node(ids[0]).components().members.cluster_status().await;
     for status in statuses {
         let said = status.status.unwrap();
         assert_eq!(said.mending_total, length(&all[0][1]) as u64);

@@ -38,8 +38,8 @@ async fn leader_archives_its_entries_before_it_hands_leadership_over() {
     let leader = cluster.node(cluster.leader().await);
     leader.append(put("k", "v")).await.unwrap();
     let size = leader.base().applied_size();
-    assert!(leader.rooms().archiving.archived_size() < Some(size));
+    assert!(leader.components().archiving.archived_size() < Some(size));
     leader.leave().await;
     assert!(!leader.health().is_leader);
-    assert!(leader.rooms().archiving.archived_size() >= Some(size));
+    assert!(leader.components().archiving.archived_size() >= Some(size));
 }

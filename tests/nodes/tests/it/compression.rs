@@ -81,7 +81,7 @@ async fn members_compress_and_a_node_joins_from_their_files() {
     let mut cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
     let is_raised =
-        async || cluster.node(leader).rooms().members.raise_level(6, false).await.is_ok();
+        async || cluster.node(leader).components().members.raise_level(6, false).await.is_ok();
     eventually("the level rises", is_raised).await;
     fill(cluster.node(leader)).await;
     let mut firsts = Vec::new();
@@ -112,7 +112,7 @@ async fn erase_interval_holds_the_next_pass_back_while_the_erasure_is_in_force()
     eventually("the node names the setting", async || {
         let is_sealed = node.sealed_list().iter().any(|it| it.footer.end_size.contains(second));
         is_sealed
-            && format!("{:?}", node.rooms().erasing.erasure_progress(second).await)
+            && format!("{:?}", node.components().erasing.erasure_progress(second).await)
                 .contains("erase_interval")
     })
     .await;
@@ -156,7 +156,7 @@ async fn node_with_a_small_disk_compresses_while_it_joins() {
     // The marks come before their erase entry, and the level's frame comes last.
     wait_done(cluster.node(leader), erase(cluster.node(leader), "ada/").await).await;
     let is_raised =
-        async || cluster.node(leader).rooms().members.raise_level(6, false).await.is_ok();
+        async || cluster.node(leader).components().members.raise_level(6, false).await.is_ok();
     eventually("the level rises", is_raised).await;
     let sealed_level = || cluster.node(leader).sealed_list().last().unwrap().footer.level.get();
     eventually("a footer has the level", async || sealed_level() == 6).await;

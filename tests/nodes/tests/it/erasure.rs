@@ -42,7 +42,7 @@ async fn fill(node: &Node, segments: usize) {
         let operations =
             vec![Operation::put("ada/both", MARKER), Operation::put("adam", format!("{round}"))];
         let (idempotency_key, writer) = (Some(format!("both/{round}")), Writer::Anyone);
-        node.rooms()
+        node.components()
             .writing
             .append_transaction(Transaction { operations, idempotency_key, writer })
             .await
@@ -88,7 +88,7 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     let mut cluster = TestCluster::with(3, |options| options.archive = Some(archive.clone())).await;
     let node = cluster.node(cluster.follower().await).clone();
     fill(&node, 8).await;
-    node.rooms().archiving.wait_archived(node.base().applied_size()).await.unwrap();
+    node.components().archiving.wait_archived(node.base().applied_size()).await.unwrap();
     let receipt = node.prove(node.get("ada/1").await.unwrap().unwrap().index).await.unwrap();
     cluster.same_everywhere().await;
     let secrets = secrets_of(&cluster.data_dir(1));
@@ -108,8 +108,10 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
         options.archive = Some(ArchiveOptions { keep_bytes: Some(128 << 10), ..archive.clone() })
     });
     cluster.start(2).await;
-    eventually("it evicts", async || cluster.node(2).rooms().archiving.evicted().unwrap().0 > 2)
-        .await;
+    eventually("it evicts", async || {
+        cluster.node(2).components().archiving.evicted().unwrap().0 > 2
+    })
+    .await;
     let mut copy = options(home.path());
     let cursor = follow(&copy, &archive.bucket, |_, _| {}).await.unwrap();
     copy.follow = Some(FollowOptions { bucket: archive.bucket.clone(), cursor, interval_ms: 10 });
@@ -122,7 +124,7 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     expect_only_ada_erased(cluster.node(1), erasure).await;
     assert_eq!(cluster.node(1).get("ada/1").await.unwrap(), None, "a tombstone came first");
     let holders = async || {
-        let progress = cluster.node(1).rooms().erasing.erasure_progress(erasure).await;
+        let progress = cluster.node(1).components().erasing.erasure_progress(erasure).await;
         let left = progress.nodes.into_iter().chain(progress.archive).filter(|holder| !holder.done);
         left.map(|holder| holder.node_id).collect::<Vec<_>>()
     };
@@ -166,7 +168,7 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     assert!(node.append(keyed("bob/1", &format!("{:>9000}", 1))).await.unwrap().replayed);
     let later = node.append(put("ada/1", "a new value")).await.unwrap();
     assert_eq!(node.get("ada/1").await.unwrap().unwrap().value(), "a new value");
-    node.rooms().archiving.wait_archived(later.tree_size).await.unwrap();
+    node.components().archiving.wait_archived(later.tree_size).await.unwrap();
     copy.shutdown().await;
 }
 
@@ -259,7 +261,7 @@ async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
         memory: memory.of(None),
         stopping: &Default::default(),
     };
-    let (appended, outcome) = ledger.node.rooms().writing.append_stream(&request).await;
+    let (appended, outcome) = ledger.node.components().writing.append_stream(&request).await;
     outcome.unwrap();
     let written: Vec<_> = (appended.first_index.unwrap()..).take(6).map(LeafIndex::new).collect();
     let key = format!("stream {} at 0", "ab".repeat(32));
@@ -362,7 +364,7 @@ async fn retention_goes_around_holds_and_longer_rules_and_stops_at_a_wrong_clock
 
     move_clock(&mut ledger, &ahead, 3_650).await;
     eventually("retention stops", async || {
-        ledger.node.rooms().erasing.retention_problem().is_some()
+        ledger.node.components().erasing.retention_problem().is_some()
     })
     .await;
     // As a script does that sets the machine up.
@@ -371,7 +373,7 @@ async fn retention_goes_around_holds_and_longer_rules_and_stops_at_a_wrong_clock
     assert_eq!(order(&ledger.node, Order::RunRetention).await.unwrap().values, 2);
     assert_eq!(erased(&ledger.node).await, ["logs/a", "logs/long/a", "logs/z", "logs/young"]);
     eventually("the alert ends", async || {
-        ledger.node.rooms().erasing.retention_problem().is_none()
+        ledger.node.components().erasing.retention_problem().is_none()
     })
     .await;
 }

@@ -64,7 +64,7 @@ async fn read_replica_of_an_archive_that_has_moved_is_not_ready_unless_the_archi
     ledger.node.shutdown().await;
     let (place, piece) = pieces(&bucket).await.pop_last().unwrap();
     let has_all = async || {
-        replica.base().applied_size() >= ledger.node.rooms().archiving.archived_size().unwrap()
+        replica.base().applied_size() >= ledger.node.components().archiving.archived_size().unwrap()
     };
     eventually("the replica has all", has_all).await;
     bucket.replace(&place.name(), vec![0; piece.len()].into()).await.unwrap();
@@ -94,7 +94,7 @@ async fn end_of_a_hold_excuses_only_what_it_has_held_from_the_stop_of_retention(
         move_clock(&mut ledger, &ahead, 1).await;
         let node = &ledger.node;
         let has_run = async || {
-            node.rooms().erasing.retention_problem().is_some()
+            node.components().erasing.retention_problem().is_some()
                 || is_erased(node, "mail/held/1").await
         };
         eventually("the rule runs", has_run).await;
@@ -153,7 +153,7 @@ async fn each_member_says_that_retention_has_stopped() {
         let says_so = async || {
             cluster
                 .node(id)
-                .rooms()
+                .components()
                 .erasing
                 .leaders_retention_problem()
                 .await

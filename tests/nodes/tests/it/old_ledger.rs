@@ -25,7 +25,7 @@ fn evicting(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
 async fn evict_all(node: &Node) {
     archive_all(node).await;
     eventually("it evicts", async || {
-        node.rooms().archiving.evicted().unwrap().0 + 2 >= node.sealed_segments()
+        node.components().archiving.evicted().unwrap().0 + 2 >= node.sealed_segments()
     })
     .await;
 }
@@ -132,7 +132,7 @@ async fn size_of_the_sorted_runs_is_known_without_the_archive() {
     let ledger = evicted_ledger(&store()).await;
     let store = ledger.node.store().clone();
     let sealed = store.log().sealed_records().last().unwrap().footer.end_size.get();
-    let reads = || ledger.node.rooms().archiving.evicted().unwrap().1.reads.load(Relaxed);
+    let reads = || ledger.node.components().archiving.evicted().unwrap().1.reads.load(Relaxed);
     let (before, estimate) = (reads(), store.evicted_record_bytes(0..sealed));
     assert_eq!(reads(), before);
     let mut bytes = Vec::new();
@@ -155,8 +155,9 @@ async fn scrub_reports_damage_until_it_is_gone_and_makes_missing_summaries() {
     let mut bytes = good.to_vec();
     bytes[good.len() / 2] ^= 1;
     store.put(&name, bytes.into()).await.unwrap();
-    let problem =
-        |node: &Node| node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
+    let problem = |node: &Node| {
+        node.components().archiving.archive_status().unwrap().problem.unwrap_or_default()
+    };
     // After a restart it begins at the damage, however long the period is.
     for period_ms in [500, 86_400_000, 500] {
         ledger.options.archive_scrub_ms = period_ms;
@@ -183,7 +184,7 @@ async fn scrub_reports_an_object_that_was_put_back_with_an_erased_value() {
     ledger.options.archive_scrub_ms = 500;
     ledger.restart().await;
     let problem =
-        || ledger.node.rooms().archiving.archive_status().unwrap().problem.unwrap_or_default();
+        || ledger.node.components().archiving.archive_status().unwrap().problem.unwrap_or_default();
     eventually("it finds the value", async || {
         problem().contains("`scribe archive erase` removes it")
     })

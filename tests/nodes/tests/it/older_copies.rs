@@ -61,7 +61,12 @@ async fn restored_member_stands_aside_until_it_is_replaced() {
     let through = cluster.all_but(copy)[0];
     let by = cluster.join_with(through, |options| options.stay_learner = true).await;
     let replace = async || {
-        cluster.node(through).rooms().members.administer(Change::Replace { old: copy, by }).await
+        cluster
+            .node(through)
+            .components()
+            .members
+            .administer(Change::Replace { old: copy, by })
+            .await
     };
     eventually("the copy is replaced", async || replace().await.is_ok()).await;
     cluster.stop(copy).await;

@@ -58,7 +58,7 @@ async fn both_keys_sign_for_thirty_days_then_only_the_new_one() {
     let (_, by) = published(&ledger.node, "before", &[&old]).await;
     assert_eq!(by, [true]);
 
-    let rotated = ledger.node.rooms().rotation.rotate_ledger_key().await.unwrap();
+    let rotated = ledger.node.components().rotation.rotate_ledger_key().await.unwrap();
     let new = VerifierKey::parse(&rotated.verifier_key).unwrap();
     assert_ne!(new, old);
     // The entry contains the signed rotation and its own index.
@@ -98,7 +98,7 @@ async fn both_keys_sign_for_thirty_days_then_only_the_new_one() {
         assert_eq!(key_files(&ledger.options.key_dir), 2);
         ledger.restart().await;
     }
-    let again = ledger.node.rooms().rotation.rotate_ledger_key().await.unwrap();
+    let again = ledger.node.components().rotation.rotate_ledger_key().await.unwrap();
     let newest = VerifierKey::parse(&again.verifier_key).unwrap();
     let (_, by) = published(&ledger.node, "again", &[&old, &new, &newest]).await;
     assert_eq!(by, [false, true, true]);
@@ -112,7 +112,7 @@ async fn every_voter_signs_with_both_keys_after_a_rotation() {
     let old_policy = policy(cluster.node(leader));
     let old = ledger_key(cluster.node(leader));
     let follower = cluster.follower().await;
-    let rotated = cluster.node(follower).rooms().rotation.rotate_ledger_key().await.unwrap();
+    let rotated = cluster.node(follower).components().rotation.rotate_ledger_key().await.unwrap();
     let new = VerifierKey::parse(&rotated.verifier_key).unwrap();
     let joined = cluster.join(follower).await;
     eventually("the new node is a voter", async || {
@@ -140,7 +140,7 @@ async fn rotation_needs_every_voter() {
     let gone = cluster.follower().await;
     cluster.stop(gone).await;
     let old = ledger_key(cluster.node(leader));
-    let refused = cluster.node(leader).rooms().rotation.rotate_ledger_key().await.unwrap_err();
+    let refused = cluster.node(leader).components().rotation.rotate_ledger_key().await.unwrap_err();
     assert!(
         matches!(&refused, AdminError::Refused { rule, .. } if rule.contains(&format!("not stored by [{gone}]"))),
         "{refused}"
@@ -151,7 +151,7 @@ async fn rotation_needs_every_voter() {
     assert_eq!(by, [true]);
     cluster.start(gone).await;
     eventually("the key rotates with all voters", async || {
-        cluster.node(leader).rooms().rotation.rotate_ledger_key().await.is_ok()
+        cluster.node(leader).components().rotation.rotate_ledger_key().await.is_ok()
     })
     .await;
     let new = ledger_key(cluster.node(leader));
@@ -165,7 +165,7 @@ async fn rotation_needs_every_voter() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_a_key_of_its_ledger_is_not_ready() {
     let mut ledger = TestLedger::start().await;
-    ledger.node.rooms().rotation.rotate_ledger_key().await.unwrap();
+    ledger.node.components().rotation.rotate_ledger_key().await.unwrap();
     assert_eq!(ledger.node.ready(), Ok(()));
     // As from a backup made before the rotation.
     let new = ledger_key(&ledger.node);
@@ -203,7 +203,7 @@ async fn crash_during_a_rotation_leaves_a_working_ledger() {
     }
     // Crash here: the entry is committed, but its leader has signed nothing with the new key.
     let leader = cluster.leader().await;
-    let rotated = cluster.node(leader).rooms().rotation.rotate_ledger_key().await.unwrap();
+    let rotated = cluster.node(leader).components().rotation.rotate_ledger_key().await.unwrap();
     let new = VerifierKey::parse(&rotated.verifier_key).unwrap();
     cluster.stop(leader).await;
     let next = cluster.leader().await;
@@ -322,14 +322,19 @@ async fn answers_go_on_after_a_rotation() {
     append_all(cluster.node(leader), std::iter::once(put("k", "v"))).await;
     let at = cluster.node(leader).base().barrier().await.unwrap();
     let before =
-        cluster.node(leader).rooms().proofs.answer(question.clone(), None, at).await.unwrap();
+        cluster.node(leader).components().proofs.answer(question.clone(), None, at).await.unwrap();
     cluster.node(follower).base().publish(before.found.state().tree_size()).await.unwrap();
-    let rotated = cluster.node(leader).rooms().rotation.rotate_ledger_key().await.unwrap();
+    let rotated = cluster.node(leader).components().rotation.rotate_ledger_key().await.unwrap();
     let new = VerifierKey::parse(&rotated.verifier_key).unwrap();
     append_all(cluster.node(leader), std::iter::once(put("k", "w"))).await;
     // The state from before the rotation covers this, but the new key did not sign for it.
-    let after =
-        cluster.node(follower).rooms().proofs.answer(question.clone(), Some(at), at).await.unwrap();
+    let after = cluster
+        .node(follower)
+        .components()
+        .proofs
+        .answer(question.clone(), Some(at), at)
+        .await
+        .unwrap();
     let answer = Answer::parse(&after.text).unwrap();
     answer.verify(&new, &question, Some(at)).unwrap();
 }

@@ -138,7 +138,7 @@ impl Archive {
     ) {
         let name = &machine.name;
         self.store
-            .called_archived(name, node.rooms().archiving.archived_size().unwrap_or_default());
+            .called_archived(name, node.components().archiving.archived_size().unwrap_or_default());
         if let Some(signed) = signed.filter(|_| self.shape.first) {
             self.store.expect_accepted(&format!("with archive_first, {name} has signed"), signed);
         }
@@ -147,7 +147,7 @@ impl Archive {
         let size_before =
             self.sizes.insert(machine.id, node.base().applied_size().get()).unwrap_or(0);
         let before = self.evicted.entry(machine.id).or_default();
-        if node.rooms().archiving.evicted().is_none_or(|(count, _)| count == 0) {
+        if node.components().archiving.evicted().is_none_or(|(count, _)| count == 0) {
             return before.clear();
         }
         let files: BTreeSet<PathBuf> = machine.disk.lock().files().into_iter().collect();
@@ -195,7 +195,7 @@ impl Archive {
             return None;
         }
         for machine in cluster.machines.iter().filter(|machine| machine.is_healthy()) {
-            let status = machine.node()?.rooms().archiving.archive_status()?;
+            let status = machine.node()?.components().archiving.archive_status()?;
             if status.size < size || status.taken || status.incomplete {
                 return Some(format!("{} has {size} entries, and says {status:?}", machine.name));
             }

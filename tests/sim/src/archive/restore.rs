@@ -260,7 +260,7 @@ impl Restorer {
         let writer = Writer::Operator(restored.node_id);
         let written = node.append(put("restored".to_owned(), "goes on".to_owned(), writer)).await;
         let size = written.map_err(|error| format!("no write: {error}"))?.index.tree_size();
-        node.rooms()
+        node.components()
             .archiving
             .wait_archived(size)
             .await

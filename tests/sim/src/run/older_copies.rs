@@ -192,7 +192,7 @@ impl World {
             let unwritten = machines.iter().find_map(|one| probes.waiting_for(one, &self.court));
             let unarchived = machines.iter().find_map(|machine| {
                 let node = machine.node()?;
-                (node.rooms().archiving.archived_size()? < node.base().applied_size())
+                (node.components().archiving.archived_size()? < node.base().applied_size())
                     .then(|| format!("the archive lacks entries of {}", machine.name))
             });
             let Some(waiting) = unwritten.or(unarchived) else { break };

@@ -262,8 +262,8 @@ impl Piece {
     fn push(&mut self, item: Item<'_>, sizes: Sizes, scratch: &mut Scratch) -> io::Result<()> {
         self.memory.extend_from_slice(item.0);
         self.items += 1;
-        let room = if self.file.is_some() { sizes.buffer_bytes } else { sizes.memory_bytes };
-        if self.memory.len() > room {
+        let capacity = if self.file.is_some() { sizes.buffer_bytes } else { sizes.memory_bytes };
+        if self.memory.len() > capacity {
             self.write(scratch)?;
         }
         Ok(())

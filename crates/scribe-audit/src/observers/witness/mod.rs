@@ -198,7 +198,7 @@ struct Followed {
     /// Locked from the comparison with the last checkpoint until the new one is on disk.
     last: Arc<tokio::sync::Mutex<Option<Remembered>>>,
     /// One permit per request that waits for `last` or holds it.
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// The last cosigned note, for monitors.
     newest: RwLock<Option<Arc<str>>>,
 }
@@ -269,7 +269,7 @@ impl Witness {
             floors.0.insert(log.id(), size);
             let entry = Followed {
                 last: Arc::new(tokio::sync::Mutex::new(last)),
-                room: Arc::new(Semaphore::new(limits::WITNESS_WAITING_PER_LOG_MAX)),
+                permits: Arc::new(Semaphore::new(limits::WITNESS_WAITING_PER_LOG_MAX)),
                 newest: RwLock::new(newest),
                 log,
             };
@@ -365,7 +365,7 @@ impl Witness {
         };
         // Before the lock: a request that the log did not sign must not take it.
         let signatures = decide::signed_by(&followed.log, &request.checkpoint)?;
-        let Ok(room) = Arc::clone(&followed.room).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&followed.permits).try_acquire_owned() else {
             return Ok(Outcome::Busy);
         };
         let last = Arc::clone(&followed.last).lock_owned().await;
@@ -374,7 +374,7 @@ impl Witness {
         // held until memory and disk agree.
         let done = blocking::run(move || {
             let mut last = last;
-            let _room = room;
+            let _permit = permit;
             inner.cosign(&followed, &mut last, &request, signatures)
         });
         done.await.unwrap_or_else(|error| Ok(Outcome::Failed(format!("the task failed: {error}"))))

@@ -419,7 +419,7 @@ async fn too_many_requests_for_one_log_are_refused() {
         let witness = witness.clone();
         waiting.spawn(async move { witness.add_checkpoint(&request(0, 5, 0)).await });
     }
-    while followed.room.available_permits() > 0 {
+    while followed.permits.available_permits() > 0 {
         tokio::task::yield_now().await;
     }
     let turned_away = witness.add_checkpoint(&request(0, 5, 0)).await;

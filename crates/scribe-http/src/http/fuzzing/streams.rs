@@ -7,21 +7,22 @@ use scribe_events::found::Unreadable;
 use scribe_events::reader::Layout;
 
 /// Small, so that the fuzzer reaches the limit.
-const ROOM: usize = 256 * 1_024;
+const CAPACITY: usize = 256 * 1_024;
 
-/// A body in each format: the events keep the limit, lose no line, and do not depend on the room.
+/// A body in each format: the events keep the limit, lose no line, and do not depend on the capacity.
 pub fn stream_body(data: &[u8]) {
-    let data = &data[..data.len().min(ROOM)];
+    let data = &data[..data.len().min(CAPACITY)];
     for format in [Format::Lines, Format::Any, Format::Protobuf] {
         let layout = Layout { only_lines: format == Format::Lines, ..Layout::default() };
-        let read = |room| Events::read(Bytes::copy_from_slice(data), format, None, &layout, room);
-        let Ok(events) = read(ROOM) else { continue };
+        let read =
+            |capacity| Events::read(Bytes::copy_from_slice(data), format, None, &layout, capacity);
+        let Ok(events) = read(CAPACITY) else { continue };
         let found: Vec<Bytes> = events.list.iter().collect();
-        assert!(events.list.lengths().sum::<usize>() <= data.len() + ROOM);
+        assert!(events.list.lengths().sum::<usize>() <= data.len() + CAPACITY);
         assert!(found.iter().all(|event| !event.trim_ascii().is_empty()));
         match read(64) {
             Ok(again) => assert!(again.list.iter().eq(found.iter().cloned())),
-            Err(error) => assert_eq!(error, Unreadable::NoRoom),
+            Err(error) => assert_eq!(error, Unreadable::NoCapacity),
         }
         let are_json = found.iter().all(|event| event_content_type(event) == MEDIA_JSON);
         if format == Format::Protobuf {

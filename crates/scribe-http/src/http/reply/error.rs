@@ -256,7 +256,7 @@ impl ApiError {
     /// A failed read. Only the node knows whether a missing value is erased or lost.
     pub(crate) fn of_read(node: &Node, error: ReadError) -> ApiError {
         let ReadError::Erased { index, by } = error else { return error.into() };
-        let is_lost = node.rooms().erasing.is_loss(by);
+        let is_lost = node.components().erasing.is_loss(by);
         is_lost.map_or_else(ApiError::from, |is_lost| ApiError::erased(index, by, is_lost))
     }
 
@@ -302,7 +302,7 @@ impl ApiError {
         .retry_after(1_000)
     }
 
-    /// The node has no room for the request now.
+    /// The node has no capacity for the request now.
     pub(crate) fn overloaded(detail: impl Into<String>, retry_after_ms: u64) -> ApiError {
         ApiError::new(ErrorCode::Overloaded, detail).retry_after(retry_after_ms)
     }

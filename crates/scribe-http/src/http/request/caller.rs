@@ -176,7 +176,7 @@ impl Caller {
             Some(_) => {}
         }
         let Admitted { rules, credential, is_current, .. } =
-            app.node.rooms().access.admit(token.as_ref(), purpose).await?;
+            app.node.components().access.admit(token.as_ref(), purpose).await?;
         if let Some(credential) = credential {
             let principal =
                 Arc::clone(rules.principal(&credential, app.node.base().later_time_ms())?);
@@ -237,7 +237,7 @@ impl Caller {
     /// 503: the node does not know the current rules, or they have changed.
     pub(crate) async fn confirm_refusal(&self, app: &App) -> Result<(), ApiError> {
         if self.is_current
-            || app.node.rooms().access.confirm_access().await?.epoch() == self.rules.epoch()
+            || app.node.components().access.confirm_access().await?.epoch() == self.rules.epoch()
         {
             return Ok(());
         }
@@ -254,7 +254,7 @@ impl Caller {
             return Ok(());
         }
         if let Some(signed_in) = self.signed_in() {
-            let (rules, _) = app.node.rooms().access.rules_for(purpose).await?;
+            let (rules, _) = app.node.components().access.rules_for(purpose).await?;
             let now_ms = app.node.base().later_time_ms();
             let now = signed_in.check_again(&rules, now_ms)?;
             let now = now.filter(|_| !jwt::is_key_withdrawn(app, signed_in, now_ms));
@@ -264,7 +264,7 @@ impl Caller {
             Who::Principal { credential, .. } => Some(&credential.token),
             _ => None,
         };
-        let rules = app.node.rooms().access.admit(token, purpose).await?.rules;
+        let rules = app.node.components().access.admit(token, purpose).await?.rules;
         match &self.who {
             Who::Principal { credential, principal, .. } => {
                 let now = rules.principal(credential, app.node.base().later_time_ms())?;

@@ -60,7 +60,7 @@ pub(super) async fn admit(
     purpose: Purpose,
 ) -> Result<Option<JwtAdmission>, ApiError> {
     let chosen = chosen_principal(fields)?;
-    let (rules, is_current) = app.node.rooms().access.rules_for(purpose).await?;
+    let (rules, is_current) = app.node.components().access.rules_for(purpose).await?;
     let now_ms = app.node.base().later_time_ms();
     let is_same = |known: &&KnownJwt| {
         known.signed_in.epoch == rules.epoch()
@@ -82,20 +82,21 @@ pub(super) async fn admit(
             return Err(NotAllowed::unknown(&error.to_string(), hint).into());
         }
     };
-    let (rules, is_current, signed_in) = match app.node.rooms().access.sign_in(&rules, &jwt, chosen)
-    {
-        Ok(signed_in) => (rules, is_current, signed_in),
-        Err(refusal) if refusal.cause == RefusalCause::Foreign && !rules.is_closed() => {
-            return Ok(None);
-        }
-        // This costs no question to the leader. So old links do not lock out the others behind one address.
-        Err(refusal) if refusal.cause == RefusalCause::Expired => return Err(refusal.into()),
-        Err(_) => {
-            app.count_wrong_token(peer)?;
-            let (rules, signed_in) = app.node.rooms().access.sign_in_afresh(&jwt, chosen).await?;
-            (rules, true, signed_in)
-        }
-    };
+    let (rules, is_current, signed_in) =
+        match app.node.components().access.sign_in(&rules, &jwt, chosen) {
+            Ok(signed_in) => (rules, is_current, signed_in),
+            Err(refusal) if refusal.cause == RefusalCause::Foreign && !rules.is_closed() => {
+                return Ok(None);
+            }
+            // This costs no question to the leader. So old links do not lock out the others behind one address.
+            Err(refusal) if refusal.cause == RefusalCause::Expired => return Err(refusal.into()),
+            Err(_) => {
+                app.count_wrong_token(peer)?;
+                let (rules, signed_in) =
+                    app.node.components().access.sign_in_afresh(&jwt, chosen).await?;
+                (rules, true, signed_in)
+            }
+        };
     let signed_in = Arc::new(signed_in);
     *watch.known_jwt.lock() = Some(Box::new(KnownJwt {
         text: text.to_vec(),
@@ -107,7 +108,7 @@ pub(super) async fn admit(
 
 /// Whether the issuer has withdrawn the key of a request that began earlier, such as a watch or an upload.
 pub(crate) fn is_key_withdrawn(app: &App, signed_in: &SignedIn, now_ms: u64) -> bool {
-    !is_recent(signed_in, now_ms) && !app.node.rooms().access.has_key_of(signed_in)
+    !is_recent(signed_in, now_ms) && !app.node.components().access.has_key_of(signed_in)
 }
 
 fn is_recent(signed_in: &SignedIn, now_ms: u64) -> bool {

@@ -61,7 +61,7 @@ pub(crate) async fn change_issuers(
     let (asked, uid) = read_change(&app, &caller, request).await?;
     Ok(fresh(json_with_status(
         StatusCode::CREATED,
-        &app.node.rooms().access.change_sign_in(asked, uid).await?,
+        &app.node.components().access.change_sign_in(asked, uid).await?,
     )))
 }
 
@@ -86,13 +86,13 @@ async fn read_change<T: DeserializeOwned>(
 pub(crate) async fn issuers(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
     app.node.base().barrier().await?;
-    Ok(fresh(json_reply(&Box::pin(app.node.rooms().access.sign_in_rules()).await?)))
+    Ok(fresh(json_reply(&Box::pin(app.node.components().access.sign_in_rules()).await?)))
 }
 
 /// `GET /v1/sign-in`
 pub(crate) async fn providers(State(app): State<App>) -> Reply {
     let mut shown = SignInProviders::default();
-    shown.providers = Box::pin(app.node.rooms().access.sign_in_providers()).await?;
+    shown.providers = Box::pin(app.node.components().access.sign_in_providers()).await?;
     Ok(fresh(json_reply(&shown)))
 }
 
@@ -101,7 +101,7 @@ pub(crate) async fn log(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
     app.node.base().barrier().await?;
     let mut log = AccessLog::default();
-    log.changes = Box::pin(app.node.rooms().access.access_log()).await?;
+    log.changes = Box::pin(app.node.components().access.access_log()).await?;
     Ok(fresh(json_reply(&log)))
 }
 

@@ -50,7 +50,7 @@ pub(crate) async fn answer(
     let size = size_to_prove(&app, at, size).await?;
     let share = app.answers.of(caller.id()).reserve(length).await?;
     let answered =
-        app.node.rooms().proofs.answer(question, at.is_some().then_some(size), size).await?;
+        app.node.components().proofs.answer(question, at.is_some().then_some(size), size).await?;
     let found = &answered.found;
     let at = found.at().get();
     let index = found.entry.as_ref().map(|entry| entry.index().get());
@@ -75,7 +75,7 @@ pub(crate) async fn answer(
 /// Without a bound, readers alone would append for ever.
 async fn size_to_prove(app: &App, at: Option<At>, size: TreeSize) -> Result<TreeSize, ApiError> {
     let Some(at) = at else { return Ok(size) };
-    let states = app.node.rooms().proofs.states_at_end(size, STATES_IN_A_ROW_MAX).await?;
+    let states = app.node.components().proofs.states_at_end(size, STATES_IN_A_ROW_MAX).await?;
     let before = TreeSize::new(size.get().saturating_sub(1));
     match at {
         // A state entry changes no key, and this client does not insist on a size.

@@ -242,7 +242,7 @@ impl Upload {
                     }
                 }
                 // Here and not in `submit`: a group that waits there would be overtaken.
-                app.node.rooms().proofs.let_sorter_keep_up().await;
+                app.node.components().proofs.let_sorter_keep_up().await;
                 let permit = match admit(&app, group.admission_units(), in_flight.is_empty()).await
                 {
                     Some(permit) => Some(permit),
@@ -260,7 +260,7 @@ impl Upload {
             if group.is_empty() && in_flight.is_empty() && no_more {
                 return End::Complete;
             }
-            // Only a client that reads results makes room for more.
+            // Only a client that reads results makes space for more.
             let full = !no_more && self.begin.is_none() && self.results.are_full();
             let reading = !no_more && !full && !group.is_full(frames);
             tokio::select! {
@@ -279,7 +279,7 @@ impl Upload {
                     // Groups that the node has are still answered, then the answer is cut off.
                     return self.cut_off_after(&mut in_flight).await;
                 }
-                room = self.results.room(), if full => if !room {
+                has_capacity = self.results.wait_for_capacity(), if full => if !has_capacity {
                     return End::CutOff;
                 },
                 more = self.lines.more(), if reading => match more {
@@ -388,15 +388,15 @@ impl Upload {
     }
 }
 
-/// Reserves room for a group, so that uploads leave the sequencer room for single writes. Waits only if `patient`.
-/// `None` if there is no room now, or the node stops.
+/// Reserves space for a group, so that uploads leave the sequencer capacity for single writes. Waits only if `patient`.
+/// `None` if there is no capacity now, or the node stops.
 async fn admit(app: &App, units: u32, patient: bool) -> Option<OwnedSemaphorePermit> {
-    let room = Arc::clone(&app.bulk_room);
+    let permits = Arc::clone(&app.bulk_permits);
     if !patient {
-        return room.try_acquire_many_owned(units).ok();
+        return permits.try_acquire_many_owned(units).ok();
     }
     tokio::select! {
-        permit = room.acquire_many_owned(units) => permit.ok(),
+        permit = permits.acquire_many_owned(units) => permit.ok(),
         () = app.stopping.cancelled() => None,
     }
 }
@@ -455,7 +455,7 @@ impl Group {
     fn admission_units(&self) -> u32 {
         let units = 1 + self.byte_length / limits::FRAME_BYTES_TARGET;
         let units = units.max(self.lines.len().div_ceil(limits::FRAME_OPERATIONS_MAX));
-        u32::try_from(units.min(limits::BULK_ROOM_FRAMES)).unwrap_or(1)
+        u32::try_from(units.min(limits::BULK_CAPACITY_FRAMES)).unwrap_or(1)
     }
 }
 
@@ -472,7 +472,7 @@ async fn submit(
         Order::Each => app.node.append_many(writes).await,
         Order::Kept => {
             writes.truncate(lines.iter().take_while(|(_, refused)| refused.is_none()).count());
-            app.node.rooms().writing.append_in_order(writes).await
+            app.node.components().writing.append_in_order(writes).await
         }
         Order::Stopped(_) => Vec::new(),
     };

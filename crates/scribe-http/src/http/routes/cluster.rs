@@ -29,17 +29,17 @@ const MEMBERS_PREFIX: &str = "/v1/cluster/members/";
 
 /// `GET /v1/cluster`
 pub(crate) async fn cluster(State(app): State<App>) -> Reply {
-    let (statuses, failures_tolerated) = app.node.rooms().members.dependable_members().await;
-    let links = app.node.rooms().members.links(&statuses).await;
+    let (statuses, failures_tolerated) = app.node.components().members.dependable_members().await;
+    let links = app.node.components().members.links(&statuses).await;
     let formats = statuses.iter().filter_map(|status| {
         let known = status.status.as_ref().ok()?.level_max;
         Some(MemberFormat::new(status.member.node_id, known))
     });
     let formats = formats.collect();
-    let of_archive = app.node.rooms().archiving.archive_warnings(&statuses);
+    let of_archive = app.node.components().archiving.archive_warnings(&statuses);
     let (mut members, waiting) = members_of(&app, statuses);
     let node = health::now(&app);
-    let removed = app.node.rooms().members.removed().is_some();
+    let removed = app.node.components().members.removed().is_some();
     if removed {
         // A removed node knows only old states of the others, and must not give advice.
         members.retain(|member| member.node_id == node.node_id);
@@ -47,7 +47,9 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     let voters = members.iter().filter(|member| member.role == VOTER).count();
     let cluster = Cluster {
         // A node that is cut off remembers a leader that may be gone.
-        leader: node.current_leader.filter(|_| removed || app.node.rooms().members.is_in_touch()),
+        leader: node
+            .current_leader
+            .filter(|_| removed || app.node.components().members.is_in_touch()),
         node,
         failures_tolerated: if removed { 0 } else { failures_tolerated },
         warning: match app.node.consensus().may_join_raft() {
@@ -68,7 +70,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
 
 /// `GET /v1/cluster/members`
 pub(crate) async fn members(State(app): State<App>) -> Reply {
-    let (members, _) = members_of(&app, app.node.rooms().members.dependable_members().await.0);
+    let (members, _) = members_of(&app, app.node.components().members.dependable_members().await.0);
     Ok(fresh(json_reply(&Members { members })))
 }
 
@@ -76,11 +78,11 @@ pub(crate) async fn members(State(app): State<App>) -> Reply {
 pub(crate) async fn leader(State(app): State<App>) -> Reply {
     let mut health = app.node.health();
     // A node that is cut off remembers a leader that the others may have replaced.
-    health.current_leader.take_if(|_| !app.node.rooms().members.is_in_touch());
+    health.current_leader.take_if(|_| !app.node.components().members.is_in_touch());
     let is_this_node = health.current_leader == Some(health.node_id);
     let http_addr = match health.current_leader {
         Some(_) if app.node.is_alone() => Some(app.options.http_addr.clone()),
-        Some(leader) => app.node.rooms().members.http_addr(leader),
+        Some(leader) => app.node.components().members.http_addr(leader),
         None => None,
     };
     Ok(fresh(json_reply(&Leader {
@@ -104,7 +106,7 @@ pub(crate) async fn token(State(app): State<App>, operator: Operator, request: R
     let node = app.node.clone();
     // Waits for the disk: the token must be known after a restart.
     let token =
-        blocking::run(move || node.rooms().members.join_token(Duration::from_secs(seconds)))
+        blocking::run(move || node.components().members.join_token(Duration::from_secs(seconds)))
             .await??;
     let token = ClusterToken { token: token.to_string(), expires_ms: token.expires_ms };
     Ok(fresh(json_with_status(StatusCode::CREATED, &token)))
@@ -148,7 +150,7 @@ pub(crate) async fn rotate_key(
 ) -> Reply {
     let Nothing {} = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
-    let rotated = app.node.rooms().rotation.rotate_ledger_key().await?;
+    let rotated = app.node.components().rotation.rotate_ledger_key().await?;
     Ok(fresh(json_reply(&KeyRotated {
         verifier_key: rotated.verifier_key,
         index: rotated.index.get(),
@@ -163,7 +165,7 @@ pub(crate) async fn record_archive(
 ) -> Reply {
     let Nothing {} = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
-    let record = app.node.rooms().archiving.record_archive().await?;
+    let record = app.node.components().archiving.record_archive().await?;
     Ok(fresh(json_reply(&super::ledger::record_of(record.as_deref()))))
 }
 
@@ -175,7 +177,7 @@ pub(crate) async fn raise_level(
 ) -> Reply {
     let LevelRequest { level, dry_run, .. } = parse_json(&app, request).await?;
     operator.confirm(&app).await?;
-    app.node.rooms().members.raise_level(level, dry_run).await?;
+    app.node.components().members.raise_level(level, dry_run).await?;
     Ok(fresh(json_reply(&Format::new(app.node.base().format_level().get(), Vec::new()))))
 }
 
@@ -186,7 +188,7 @@ struct Nothing {}
 
 async fn change(app: &App, operator: Operator, change: Change) -> Reply {
     operator.confirm(app).await?;
-    app.node.rooms().members.administer(change).await?;
+    app.node.components().members.administer(change).await?;
     Ok(fresh(json_reply(&ClusterChanged { done: true })))
 }
 

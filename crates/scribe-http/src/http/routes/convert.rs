@@ -92,7 +92,7 @@ pub(crate) fn shown(node: &Node, found: &Entry, view: View) -> Result<EntryView,
 
 /// Whether the entry that covers a value records its loss.
 fn is_lost(node: &Node, entry: &Entry) -> Result<bool, ReadError> {
-    entry.erased_by.map_or(Ok(false), |by| node.rooms().erasing.is_loss(by))
+    entry.erased_by.map_or(Ok(false), |by| node.components().erasing.is_loss(by))
 }
 
 fn erased_by(entry: &Entry) -> Option<u64> {

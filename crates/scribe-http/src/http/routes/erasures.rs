@@ -136,7 +136,7 @@ pub(crate) async fn order(
     let (reference, dry_run) = (asked.reference.unwrap_or_default(), asked.dry_run);
     let scope = Scope { except_held: asked.except_held, all_versions: asked.all_versions };
     let order = ErasureOrder { what, reference, dry_run, idempotency_key, writer };
-    let ordered = app.node.rooms().erasing.order_within(order, scope).await?;
+    let ordered = app.node.components().erasing.order_within(order, scope).await?;
     let mut told = ErasureOutcome::default();
     (told.values, told.keys, told.current) = (ordered.values, ordered.keys, ordered.current);
     (told.deleted, told.below) = (ordered.deleted, ordered.below.get());
@@ -220,7 +220,7 @@ pub(crate) async fn list(
     })?;
     // Each page would ask the leader.
     if page.next.is_none() && caller.check(Needs::Names).is_ok() {
-        page.retention_problem = app.node.rooms().erasing.leaders_retention_problem().await;
+        page.retention_problem = app.node.components().erasing.leaders_retention_problem().await;
     }
     Ok(fresh(json_reply(&page)))
 }
@@ -257,12 +257,13 @@ pub(crate) async fn one(
 ) -> Reply {
     let (mut view, erases) = find(&app, &caller, &request.map(drop)).await?;
     if view.state == "requested" {
-        let requests = app.node.rooms().erasing.requests_with(LeafIndex::new(view.index));
+        let requests = app.node.components().erasing.requests_with(LeafIndex::new(view.index));
         let together = requests.map_or(0, |requests| requests.len());
         view.together = Some(together as u64);
     }
     if erases {
-        let progress = app.node.rooms().erasing.erasure_progress(LeafIndex::new(view.index)).await;
+        let progress =
+            app.node.components().erasing.erasure_progress(LeafIndex::new(view.index)).await;
         // A problem may name paths and buckets.
         let tells = caller.check(Needs::Status).is_ok();
         let shown = |problem: Option<String>| match problem {

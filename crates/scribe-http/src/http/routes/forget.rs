@@ -127,7 +127,9 @@ pub(crate) async fn plan(
     exchange.expect_readable(&asked)?;
     let work = |it: Exchange| async move {
         let mut plan = it
-            .if_still_allowed(it.app.node.rooms().erasing.plan_forget(&asked, &it.of_order).await)
+            .if_still_allowed(
+                it.app.node.components().erasing.plan_forget(&asked, &it.of_order).await,
+            )
             .await?;
         plan.notes.extend(crate::node::access::reads::notes_for_forgetting(
             &*it.app.node.base().access().await?,
@@ -149,7 +151,7 @@ pub(crate) async fn order(
     let asked: OrderRequest =
         exchange.read(operator, request, limits::JSON_BODY_LENGTH_MAX).await?;
     let work = |it: Exchange| async move {
-        it.app.node.rooms().erasing.send_order(asked, &it.of_order).await.map_err(failed)
+        it.app.node.components().erasing.send_order(asked, &it.of_order).await.map_err(failed)
     };
     exchange.reply(work).await
 }
@@ -174,7 +176,7 @@ pub(crate) async fn status(
     let exchange = Exchange::new(app, caller, &request);
     let work = |it: Exchange| async move {
         it.if_still_allowed(
-            it.app.node.rooms().erasing.order_status(&reference, &it.of_order).await,
+            it.app.node.components().erasing.order_status(&reference, &it.of_order).await,
         )
         .await
     };
@@ -193,7 +195,7 @@ pub(crate) async fn file(
     exchange.expect_readable(&asked.request)?;
     let work = |it: Exchange| async move {
         let node = it.app.node.clone();
-        let draft = node.rooms().erasing.draft_page(&asked, &it.of_order).await?;
+        let draft = node.components().erasing.draft_page(&asked, &it.of_order).await?;
         let size = draft.size();
         let published = match prove::witnessed(&it.app, &it.fields, size)
             .await?
@@ -206,8 +208,10 @@ pub(crate) async fn file(
                 .await
                 .map_err(|error| ApiError::not_published(error.to_string(), None))?,
         };
-        let page =
-            it.app.read_tiles(move || node.rooms().erasing.finish_page(draft, &published)).await?;
+        let page = it
+            .app
+            .read_tiles(move || node.components().erasing.finish_page(draft, &published))
+            .await?;
         it.if_still_allowed(page).await
     };
     exchange.reply(work).await

@@ -21,7 +21,7 @@ pub(crate) async fn live(State(app): State<App>, Extension(caller): Extension<Ca
 pub(crate) async fn ready(State(app): State<App>, Extension(caller): Extension<Caller>) -> Reply {
     let mut found = now(&app);
     if found.reason.is_none() {
-        found = health(&app, app.node.rooms().members.why_behind().await);
+        found = health(&app, app.node.components().members.why_behind().await);
     }
     Ok(health_reply(&shown_to(&caller, found)))
 }

@@ -31,7 +31,7 @@ fn view(status: IndexStatus) -> IndexView {
 
 /// The indexes that the caller may know of.
 async fn visible(app: &App, caller: &Caller) -> Result<Vec<IndexStatus>, ApiError> {
-    let mut indexes = app.node.rooms().proofs.indexes().await?;
+    let mut indexes = app.node.components().proofs.indexes().await?;
     indexes.retain(|index| caller.or_audits(caller.reads_name(&index.rule.prefix)).is_ok());
     Ok(indexes)
 }
@@ -92,7 +92,7 @@ pub(crate) async fn add(State(app): State<App>, operator: Operator, request: Req
     operator.confirm(&app).await?;
     let (index, is_new) = app
         .node
-        .rooms()
+        .components()
         .proofs
         .add_index(&asked.prefix, &asked.field, asked.time_field.as_deref())
         .await?;
@@ -110,7 +110,7 @@ pub(crate) async fn remove(
     let query = Query::of(&request)?;
     let (prefix, field) = (query.required("prefix")?, query.required("field")?);
     operator.confirm(&app).await?;
-    match app.node.rooms().proofs.drop_index(prefix, field).await? {
+    match app.node.components().proofs.drop_index(prefix, field).await? {
         Some(index) => Ok(fresh(json_reply(&view(index)))),
         None => Err(no_index(&app, &caller, prefix, field)
             .await

@@ -147,7 +147,7 @@ pub(super) async fn explain_mismatch(
     let writer = caller.writer(app);
     match tokio::time::timeout(
         FIRST_WRITE_WAIT,
-        app.node.rooms().writing.first_write(&key, &writer, written),
+        app.node.components().writing.first_write(&key, &writer, written),
     )
     .await
     {
@@ -186,7 +186,7 @@ async fn read_put(
     });
     let (value, share) = value.await?.into_parts();
     // Wait for memory. If the node refused instead, small writes would starve large ones.
-    let room = app.writes.of(caller.id()).reserve(value.len()).await?;
+    let capacity = app.writes.of(caller.id()).reserve(value.len()).await?;
     let value =
         if value.len() <= COPIED_LENGTH_MAX { Bytes::copy_from_slice(&value) } else { value };
     let write = Write {
@@ -196,7 +196,7 @@ async fn read_put(
         idempotency_key: write.idempotency_key,
         writer: caller.writer(app),
     };
-    Ok(Put { write, wait, proof: prove::wanted(request.headers()), memory: (share, room) })
+    Ok(Put { write, wait, proof: prove::wanted(request.headers()), memory: (share, capacity) })
 }
 
 async fn delete(
@@ -276,7 +276,7 @@ async fn appended_reply(
 
 /// Refuses to wait for an archive that does not exist, before anything is written.
 pub(crate) fn check_wait(app: &App, wait: Wait) -> Result<Wait, ApiError> {
-    if wait == Wait::Archived && app.node.rooms().archiving.archived_size().is_none() {
+    if wait == Wait::Archived && app.node.components().archiving.archived_size().is_none() {
         return Err(ApiError::no_archive());
     }
     Ok(wait)
@@ -304,7 +304,7 @@ pub(crate) async fn reach(app: &App, wait: Wait, size: TreeSize) -> Result<(), S
             .await
             .map(drop)
             .map_err(|error| error.to_string()),
-        Wait::Archived => Box::pin(app.node.rooms().archiving.wait_archived(size))
+        Wait::Archived => Box::pin(app.node.components().archiving.wait_archived(size))
             .await
             .map_err(|error| error.to_string()),
     }
@@ -408,7 +408,7 @@ async fn find(
         _ => read_size(app, at, consistency, fields).await?,
     };
     let entry = match index {
-        None => app.node.rooms().reading.read_latest(key, size).await?,
+        None => app.node.components().reading.read_latest(key, size).await?,
         Some(index) if !size.contains(index) => {
             return Err(ApiError::beyond_end(
                 &app.node,
@@ -437,7 +437,7 @@ async fn find(
 }
 
 fn etag(index: LeafIndex) -> HeaderValue {
-    // Exactly as long as the text: `Bytes` allocates once more for a vector with spare room.
+    // Exactly as long as the text: `Bytes` allocates once more for a vector with spare capacity.
     let mut text = Vec::with_capacity(3 + index.get().checked_ilog10().unwrap_or(0) as usize);
     text.push(b'"');
     convert::write_number(&mut text, index.get());
@@ -508,7 +508,7 @@ async fn history(
     let applied = app.node.base().applied_size();
     if let Some(last) = cursor.map(|cursor| cursor.below.next_index())
         && applied.contains(last)
-        && app.node.rooms().reading.find_version(&key, Some(last), applied)?.is_none()
+        && app.node.components().reading.find_version(&key, Some(last), applied)?.is_none()
     {
         return Err(cursor::refused());
     }
@@ -627,11 +627,11 @@ pub(super) async fn receipt_of(app: &App, entry: Entry, fields: &HeaderMap) -> R
         };
     let (index, size) = (entry.index, published.size);
     // Most receipts need no disk, and so no other thread.
-    let receipt = match app.node.rooms().reading.receipt_in_memory(&entry, &published)? {
+    let receipt = match app.node.components().reading.receipt_in_memory(&entry, &published)? {
         Some(receipt) => receipt,
         None => {
             let node = app.node.clone();
-            app.read_tiles(move || node.rooms().reading.receipt(&entry, &published)).await??
+            app.read_tiles(move || node.components().reading.receipt(&entry, &published)).await??
         }
     };
     let text = receipt.to_text();

@@ -33,7 +33,7 @@ pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
         tree_size: app.node.base().applied_size().get(),
         published_size: published.as_ref().map_or(0, |published| published.size.get()),
         published_ms: published.as_ref().and_then(|published| cosigned_ms(&published.note)),
-        archived_size: app.node.rooms().archiving.archived_size().map(TreeSize::get),
+        archived_size: app.node.components().archiving.archived_size().map(TreeSize::get),
         checkpoint: published.map(|published| published.note.clone()),
         rotations: ledger.rotations,
         announcements: ledger
@@ -59,8 +59,9 @@ fn cosigned_ms(note: &str) -> Option<u64> {
 pub(crate) async fn archive(State(app): State<App>) -> Reply {
     // A node that lags would say that the archive holds all entries.
     app.node.base().barrier().await?;
-    let status = app.node.rooms().archiving.archive_status().ok_or_else(ApiError::no_archive)?;
-    let (stored_bytes, plain_bytes) = app.node.rooms().archiving.archive_bytes().unzip();
+    let status =
+        app.node.components().archiving.archive_status().ok_or_else(ApiError::no_archive)?;
+    let (stored_bytes, plain_bytes) = app.node.components().archiving.archive_bytes().unzip();
     Ok(json_reply(&ArchiveState {
         url: status.url,
         size: status.size.get(),
@@ -68,7 +69,7 @@ pub(crate) async fn archive(State(app): State<App>) -> Reply {
         behind_ms: status.behind_ms,
         problem: status.problem,
         taken: status.taken,
-        recorded: record_of(app.node.rooms().archiving.archive_record().as_deref()),
+        recorded: record_of(app.node.components().archiving.archive_record().as_deref()),
         stored_bytes,
         plain_bytes,
     }))

@@ -24,7 +24,7 @@ pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply
     }
     let node = app.node.clone();
     let proof = blocking::run(move || -> Result<InclusionProof, ApiError> {
-        let (leaf_hash, hashes) = node.rooms().reading.inclusion(index, size)?;
+        let (leaf_hash, hashes) = node.components().reading.inclusion(index, size)?;
         Ok(InclusionProof {
             index: index.get(),
             tree_size: size.get(),
@@ -53,7 +53,7 @@ pub(crate) async fn consistency(State(app): State<App>, request: Request) -> Rep
         let hashes = if old.is_empty() || old == new {
             Vec::new()
         } else {
-            node.rooms().reading.consistency(old, new)?
+            node.components().reading.consistency(old, new)?
         };
         Ok(ConsistencyProof {
             old_size: old.get(),

@@ -51,7 +51,7 @@ pub(super) async fn witnessed(
     if !wants_witnesses(fields) {
         return Ok(None);
     }
-    let found = Box::pin(app.node.rooms().proofs.witnessed_covering(size)).await;
+    let found = Box::pin(app.node.components().proofs.witnessed_covering(size)).await;
     found.map_err(|error| ApiError::not_published(error.to_string(), None))
 }
 
@@ -61,7 +61,8 @@ pub(super) fn announce(
     wait: Wait,
     proof: Option<ProofWanted>,
 ) -> Option<impl Send + Sync + use<>> {
-    (wait == Wait::Published || proof.is_some()).then(|| app.node.rooms().writing.wish_checkpoint())
+    (wait == Wait::Published || proof.is_some())
+        .then(|| app.node.components().writing.wish_checkpoint())
 }
 
 /// Adds the member `proof` to the JSON object that acknowledges these entries. Returns its share of the memory.
@@ -98,7 +99,7 @@ async fn of_write(
             let entry = node.entry(index).ok()??.with_value().ok()?;
             // A repeated PUT may name the entry of another author.
             writer.wrote(entry.parsed().ok()?.key, Some(&entry)).ok()?;
-            Some(node.rooms().reading.receipt(&entry, &published).ok()?.to_text())
+            Some(node.components().reading.receipt(&entry, &published).ok()?.to_text())
         };
         let receipts = indexes.into_iter().map(receipt).collect::<Option<_>>()?;
         Some(Proof::new(receipts, sizes.and_then(|sizes| link(&node, sizes))))
@@ -145,13 +146,14 @@ async fn of_read(app: &App, caller: &Caller, wanted: ProofWanted, entry: &Entry)
     let sizes = sizes_to_link(app, caller, wanted, &published);
     // While the checkpoint stays, most reads need no disk, and so no other thread.
     if sizes.is_none()
-        && let Some(receipt) = app.node.rooms().reading.receipt_in_memory(entry, &published).ok()?
+        && let Some(receipt) =
+            app.node.components().reading.receipt_in_memory(entry, &published).ok()?
     {
         return Some(Proof::new(vec![receipt.to_text()], None));
     }
     let (node, entry) = (app.node.clone(), entry.clone());
     let prove = move || {
-        let receipt = node.rooms().reading.receipt(&entry, &published).ok()?.to_text();
+        let receipt = node.components().reading.receipt(&entry, &published).ok()?.to_text();
         Some(Proof::new(vec![receipt], sizes.and_then(|sizes| link(&node, sizes))))
     };
     app.read_tiles(prove).await.ok()?
@@ -185,6 +187,6 @@ fn sizes_to_link(
 
 /// May wait for the disk.
 fn link(node: &Node, (old, new): (TreeSize, TreeSize)) -> Option<ProofConsistency> {
-    let hashes = node.rooms().reading.consistency(old, new).ok()?;
+    let hashes = node.components().reading.consistency(old, new).ok()?;
     Some(ProofConsistency::new(old.get(), new.get(), hexes(&hashes)))
 }

@@ -141,7 +141,7 @@ pub(super) async fn add_descriptions(
     let index;
     (index, query.streams) = caught_up!(
         app,
-        app.node.rooms().reading.descriptions(prefix, list).await.map_err(refusal)
+        app.node.components().reading.descriptions(prefix, list).await.map_err(refusal)
     )?;
     Ok(Some(index))
 }
@@ -260,7 +260,7 @@ pub(crate) async fn query(
         let busy = || ApiError::overloaded("too many queries wait for this node", 1_000);
         let turn = Arc::new(app.scans.take(caller.claimant()).await.ok_or_else(busy)?);
         let held = Box::new(Arc::clone(&turn));
-        match app.node.rooms().reading.query(wanted.clone(), start.clone(), held).await {
+        match app.node.components().reading.query(wanted.clone(), start.clone(), held).await {
             Ok(found) => Ok((found, turn)),
             Err(QueryError::Read(error)) => Err(error.into()),
             Err(QueryError::TooManyValues(rule)) => {

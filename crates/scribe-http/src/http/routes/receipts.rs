@@ -100,7 +100,7 @@ pub(crate) async fn receipts(
         let (node, found, published) = (app.node.clone(), Arc::clone(&found), published.clone());
         let prove = move || {
             let indexes = found.iter().filter_map(|(_, index)| index.as_ref().ok().copied());
-            node.rooms().reading.read_ahead(indexes)?;
+            node.components().reading.read_ahead(indexes)?;
             let prove = |(key, index)| receipt(&node, key, index, published.as_deref());
             found.iter().cloned().map(prove).collect::<Result<Vec<_>, ApiError>>()
         };
@@ -130,7 +130,7 @@ fn find(node: &Node, wanted: &Wanted, size: TreeSize) -> Result<LeafIndex, ApiEr
     {
         return Err(ApiError::beyond_end(node, format!("index {index} was asked for"), size));
     }
-    match (node.rooms().reading.find_version(&wanted.key, wanted.index, size)?, wanted.index) {
+    match (node.components().reading.find_version(&wanted.key, wanted.index, size)?, wanted.index) {
         (Some(index), _) => Ok(index),
         (None, Some(index)) => Err(ApiError::not_found(format!(
             "the entry at index {index} is not a version of this key"
@@ -185,6 +185,6 @@ fn receipt(
         .version(&key, index)?
         .ok_or_else(|| ApiError::not_found(format!("there is no entry at index {index}")))?;
     answer.index = Some(index.get());
-    answer.receipt = Some(node.rooms().reading.receipt(&entry, published)?.to_text());
+    answer.receipt = Some(node.components().reading.receipt(&entry, published)?.to_text());
     Ok(answer)
 }

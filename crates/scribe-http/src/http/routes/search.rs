@@ -135,10 +135,10 @@ pub(crate) async fn find(
     };
     caught_up!(app, {
         let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
-        let proofs = &app.node.rooms().proofs;
+        let proofs = &app.node.components().proofs;
         let found = match unsearched_of(&query)? {
             Some(reason) => proofs.unsearched(&search, reason, paging, size).await,
-            None => app.node.rooms().proofs.find(&search, paging, size).await,
+            None => app.node.components().proofs.find(&search, paging, size).await,
         };
         match found {
             Ok(found) => {
@@ -184,7 +184,7 @@ pub(super) async fn answer(
     caught_up!(app, {
         match app
             .node
-            .rooms()
+            .components()
             .proofs
             .search_answer(&search, page.map(|(place, _)| place), at, size)
             .await
@@ -240,7 +240,7 @@ pub(crate) async fn evidence(
     wanted.sees_names = caller.check(Needs::Names).is_ok();
     let search = if let Asked::Find { search, .. } = &wanted.asked { Some(search) } else { None };
     caught_up!(app, {
-        match app.node.rooms().proofs.evidence(&wanted).await {
+        match app.node.components().proofs.evidence(&wanted).await {
             Ok(part) => Ok(text_reply(part.text, headers::NDJSON, part.next)),
             Err(error) => Err(refusal(&app, &caller, search, error).await),
         }

@@ -126,14 +126,19 @@ pub(super) async fn part(
         let size = read_size(app, at, Consistency::Linearizable, fields).await?;
         (asked.at, asked.as_of_ms) = match at {
             Some(At::Time { timestamp_ms }) => (size.get(), timestamp_ms),
-            _ => Box::pin(app.node.rooms().proofs.horizon(at.map(|_| size))).await?,
+            _ => Box::pin(app.node.components().proofs.horizon(at.map(|_| size))).await?,
         };
     }
     let busy = || ApiError::overloaded("too many signed results wait for this node", 1_000);
     let _turn = app.signed_parts.take(caller.claimant()).await.ok_or_else(busy)?;
     let mut part = caught_up!(
         app,
-        app.node.rooms().proofs.signed_part(&asked, position.clone()).await.map_err(ApiError::from)
+        app.node
+            .components()
+            .proofs
+            .signed_part(&asked, position.clone())
+            .await
+            .map_err(ApiError::from)
     )?;
     let next = part.next.take().map(|next| cursor_of(question, &asked, next, list));
     Ok((part, next))

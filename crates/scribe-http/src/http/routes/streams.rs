@@ -14,7 +14,7 @@ use scribe_client::wire::{MEDIA_JSON, MEDIA_NDJSON, Problem, StreamAppended};
 use scribe_events::body::{Events, Format};
 use scribe_events::compression::BodyCompression;
 use scribe_events::envelope::{PATH_STEPS_MAX, is_kubernetes_list, is_path};
-use scribe_events::found::{BODY_LENGTH_MAX, ROOM_MAX, Unreadable};
+use scribe_events::found::{BODY_LENGTH_MAX, CAPACITY_MAX, Unreadable};
 use scribe_events::message;
 use scribe_events::reader::{Doubt, Layout};
 use scribe_proof::index::LeafIndex;
@@ -40,7 +40,7 @@ const MEDIA_PROTOBUF: &str = "application/x-protobuf";
 /// raised its limit.
 const RETRY_AFTER_MAX_MS: u64 = 5_000;
 /// Enough for the longest body and the places of its events. Only a request that needs more gets more.
-const ROOM_LARGE: usize = BODY_LENGTH_MAX + 8 * MIB;
+const CAPACITY_LARGE: usize = BODY_LENGTH_MAX + 8 * MIB;
 
 /// What the head of a request asks for.
 struct Head {
@@ -70,7 +70,8 @@ pub(crate) async fn answer(
         let too_large = |found| ApiError::body_too_large(found, limit).hint("send smaller batches");
         let body =
             read_body(&mut body, limit, app.budget.of(caller.id()), watch, too_large).await?;
-        let (events, (naming, name), _room) = read_events(app, caller, &head, &body.bytes).await?;
+        let (events, (naming, name), _reservation) =
+            read_events(app, caller, &head, &body.bytes).await?;
         let request = StreamRequest {
             key: head.key.clone(),
             events: &events.list,
@@ -83,7 +84,7 @@ pub(crate) async fn answer(
             memory: app.writes.of(caller.id()),
             stopping: &app.stopping,
         };
-        let (mut appended, outcome) = app.node.rooms().writing.append_stream(&request).await;
+        let (mut appended, outcome) = app.node.components().writing.append_stream(&request).await;
         app.metrics.count_events(&appended);
         outcome.map_err(|error| interrupted(error, &appended, events.list.spans.len()))?;
         let unopened = events.unopened.as_ref();
@@ -236,15 +237,15 @@ async fn read_events(
         None if format == Format::Protobuf || head.layout.is_otlp => body.len() * 8,
         None => body.len() / 8,
     };
-    let mut room = guess.clamp(BUDGET_UNIT, ROOM_LARGE);
+    let mut capacity = guess.clamp(BUDGET_UNIT, CAPACITY_LARGE);
     loop {
-        let mut share = app.answers.of(caller.id()).reserve(room).await?;
-        let is_short = room.max(body.len()) <= BUDGET_UNIT;
+        let mut share = app.answers.of(caller.id()).reserve(capacity).await?;
+        let is_short = capacity.max(body.len()) <= BUDGET_UNIT;
         let (body, key, given) = (body.clone(), head.key.clone(), head.idempotency_key.clone());
         let (layout, keep_repeats) = (head.layout.clone(), head.keep_repeats);
         let read = move || {
-            let events = Events::read(body, format, compression, &layout, room)?;
-            shrink(&mut share, events.room_used);
+            let events = Events::read(body, format, compression, &layout, capacity)?;
+            shrink(&mut share, events.capacity_used);
             // The events of Kubernetes have IDs, so only a retry has the same body.
             if given.is_none() && keep_repeats.unwrap_or_else(|| !is_kubernetes_list(events.body()))
             {
@@ -266,9 +267,9 @@ async fn read_events(
         };
         match read {
             Ok(read) => return Ok(read),
-            Err(Unreadable::NoRoom) if room <= ROOM_LARGE / 8 => room *= 4,
-            Err(Unreadable::NoRoom) if room < ROOM_LARGE => room = ROOM_LARGE,
-            Err(Unreadable::NoRoom) if room < ROOM_MAX => room = ROOM_MAX,
+            Err(Unreadable::NoCapacity) if capacity <= CAPACITY_LARGE / 8 => capacity *= 4,
+            Err(Unreadable::NoCapacity) if capacity < CAPACITY_LARGE => capacity = CAPACITY_LARGE,
+            Err(Unreadable::NoCapacity) if capacity < CAPACITY_MAX => capacity = CAPACITY_MAX,
             Err(unreadable) => return Err(refusal(unreadable)),
         }
     }
@@ -287,7 +288,7 @@ fn name_of(key: &[u8], idempotency_key: Option<&str>, format: Format, body: &[u8
 
 fn refusal(unreadable: Unreadable) -> ApiError {
     let (code, hint) = match unreadable {
-        Unreadable::NoRoom | Unreadable::TooLong | Unreadable::TooMany => {
+        Unreadable::NoCapacity | Unreadable::TooLong | Unreadable::TooMany => {
             (ErrorCode::BodyTooLarge, "send smaller batches")
         }
         Unreadable::Window(_) => {

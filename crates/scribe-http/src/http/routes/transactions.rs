@@ -94,7 +94,7 @@ pub(crate) async fn transaction(
             convert::operation(operation).map_err(|error| error.about_operation(place))
         })
         .collect::<Result<Vec<_>, ApiError>>()?;
-    let room = app.writes.of(caller.id()).reserve(body.bytes.len()).await?;
+    let reservation = app.writes.of(caller.id()).reserve(body.bytes.len()).await?;
     let written = operations.iter().filter_map(|operation| match operation {
         Operation::Write { key, kind, .. } => Some((key.clone(), *kind == WriteKind::Delete)),
         Operation::Check { .. } => None,
@@ -103,7 +103,7 @@ pub(crate) async fn transaction(
     let wish = prove::announce(&app, wait, proof);
     let appended = app
         .node
-        .rooms()
+        .components()
         .writing
         .append_transaction(Transaction {
             operations,
@@ -112,7 +112,7 @@ pub(crate) async fn transaction(
         })
         .await
         .map_err(|error| ApiError::from_append(error, true));
-    drop((body, room, wish));
+    drop((body, reservation, wish));
     let appended = match appended {
         Ok(appended) => appended,
         Err(refused) => return Err(explain_mismatch(&app, &caller, refused, named).await),
@@ -310,7 +310,7 @@ fn scan_page(
         if details && directories.is_none() {
             let puts = found.iter().filter(|(_, version)| version.kind == LeafKind::Put);
             let shown = puts.map(|(_, version)| version.index).take(limit - keys.len());
-            node.rooms().reading.read_ahead(shown)?;
+            node.components().reading.read_ahead(shown)?;
         }
         for (key, version) in found {
             looked_at += 1;

@@ -148,7 +148,8 @@ fn returns_from_provider(uri: &Uri) -> bool {
 
 /// The origin of each provider's token endpoint, after a space. The node has checked their characters.
 async fn token_origins(app: &App) -> String {
-    let providers = Box::pin(app.node.rooms().access.sign_in_providers()).await.unwrap_or_default();
+    let providers =
+        Box::pin(app.node.components().access.sign_in_providers()).await.unwrap_or_default();
     let endpoints = providers.iter().filter_map(|provider| provider.token_endpoint.as_deref());
     let urls = endpoints.filter_map(|endpoint| reqwest::Url::parse(endpoint).ok());
     urls.map(|url| format!(" {}", url.origin().ascii_serialization())).collect()

@@ -46,7 +46,7 @@ pub async fn serve_witness(
         witness,
         tls,
         budget: Budget::new(crate::limits::HTTP_BODIES_BYTES_MAX, "request bodies"),
-        room: Semaphore::new(limits::WITNESS_REQUESTS_MAX),
+        permits: Semaphore::new(limits::WITNESS_REQUESTS_MAX),
         stopping: CancellationToken::new(),
         metrics: HttpMetrics::default(),
         log_limit: LogLimit::new(),
@@ -62,7 +62,7 @@ struct Inner {
     tls: Option<Arc<HttpTls>>,
     budget: Budget,
     /// Limits the requests at work.
-    room: Semaphore,
+    permits: Semaphore,
     pub(crate) stopping: CancellationToken,
     metrics: HttpMetrics,
     log_limit: LogLimit,
@@ -120,7 +120,7 @@ impl Inner {
 
     async fn add_checkpoint(&self, request: Request<Incoming>, watch: &Watch) -> Reply {
         // Refuse before reading anything: this costs nothing under load.
-        let Ok(_room) = self.room.try_acquire() else {
+        let Ok(_permit) = self.permits.try_acquire() else {
             return Err(ApiError::overloaded("too many requests are in progress", 1_000)
                 .leaving_request_unread());
         };

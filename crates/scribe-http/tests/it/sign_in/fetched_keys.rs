@@ -108,7 +108,7 @@ async fn keys_are_fetched_sparingly_and_outlast_the_issuer_for_a_day() {
     clock.set(23 * 60 * MINUTE);
     ledger.restart().await;
     assert_eq!((status_with(&ledger, 2).await, status_with(&ledger, 3).await), (200, 503));
-    let problems = ledger.node.rooms().access.sign_in_rules().await.unwrap().key_problems;
+    let problems = ledger.node.components().access.sign_in_rules().await.unwrap().key_problems;
     assert!(problems["app"].contains("a node follows no redirect"), "{problems:?}");
     clock.set(25 * 60 * MINUTE);
     assert_eq!(status_with(&ledger, 2).await, 503);

@@ -220,22 +220,22 @@ impl Connection {
         };
         let (answer, answered) = oneshot::channel();
         let mut unsent = Some((parts, answer));
-        // Send at once if there is room, before any await: calls then leave in the order they are first polled.
+        // Send at once if there is capacity, before any await: calls then leave in the order they are first polled.
         let mut place = self.in_flight.try_acquire().ok();
         if place.is_some()
-            && let Some(room) = self.outbox.try_room_for(body_length)
+            && let Some(permit) = self.outbox.try_reserve(body_length)
         {
-            self.send(&entry, kind, body_length, &mut unsent, room)?;
+            self.send(&entry, kind, body_length, &mut unsent, permit)?;
         }
         let exchange = async {
             if unsent.is_some() {
                 if place.is_none() {
                     place = self.in_flight.acquire().await.ok();
                 }
-                let Some(room) = self.outbox.room_for(body_length).await else {
+                let Some(permit) = self.outbox.reserve(body_length).await else {
                     return Err(CallError::unreachable(self.reason()));
                 };
-                self.send(&entry, kind, body_length, &mut unsent, room)?;
+                self.send(&entry, kind, body_length, &mut unsent, permit)?;
             }
             let answer = answered.await.unwrap_or_else(|_| {
                 let text = self.reason();
@@ -248,7 +248,7 @@ impl Connection {
             drop(place);
             answer
         };
-        // The end of the connection also ends the wait for a place or for room.
+        // The end of the connection also ends the wait for a place or for capacity.
         let exchange = async {
             let mut exchange = pin!(exchange);
             tokio::select! {
@@ -310,7 +310,7 @@ impl Connection {
         kind: u8,
         body_length: usize,
         unsent: &mut Option<(Vec<Bytes>, oneshot::Sender<Answer>)>,
-        room: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> Result<(), CallError> {
         let mut pending = self.shared.pending.lock();
         let Some(pending) = pending.as_mut() else {
@@ -323,7 +323,7 @@ impl Connection {
                 header: Header::new(Role::Request, kind, entry.id, body_length),
                 parts,
                 state: Some(Arc::clone(&entry.state)),
-                room: Some(room),
+                permit: Some(permit),
             });
         }
         Ok(())

@@ -18,7 +18,7 @@ use crate::store::segment::frame::LogId;
 const MAGIC: [u8; 8] = *b"scribe\x00\x02";
 const HELLO_LENGTH: usize = 44;
 const FLOOR_LENGTH: usize = 21;
-/// Longest hello that is read: room for fields of later versions.
+/// Longest hello that is read: space for fields of later versions.
 pub(crate) const HELLO_LENGTH_MAX: usize = 256;
 /// Protocol byte of hello and refusal frames, whatever protocol is agreed on.
 pub(crate) const HELLO_PROTOCOL: u8 = 0;

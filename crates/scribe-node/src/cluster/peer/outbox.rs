@@ -67,7 +67,7 @@ pub(crate) struct Outgoing {
     pub parts: Vec<Bytes>,
     pub state: Option<Arc<CallState>>,
     /// Its share of the queue, released once it is written.
-    pub room: Option<OwnedSemaphorePermit>,
+    pub permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Outgoing {
@@ -76,7 +76,7 @@ impl Outgoing {
             header: Header::new(role, 0, request_id, 0),
             parts: Vec::new(),
             state: None,
-            room: None,
+            permit: None,
         }
     }
 }
@@ -84,24 +84,24 @@ impl Outgoing {
 #[derive(Debug, Clone)]
 pub(crate) struct Outbox {
     sender: mpsc::UnboundedSender<Outgoing>,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
 }
 
 impl Outbox {
     pub(crate) fn new() -> (Outbox, mpsc::UnboundedReceiver<Outgoing>) {
-        // The number of frames has no limit: frames with a body need room in bytes, the others are few.
+        // The number of frames has no limit: frames with a body need capacity in bytes, the others are few.
         let (sender, receiver) = mpsc::unbounded_channel();
-        let room = Arc::new(Semaphore::new(limits::PEER_QUEUE_BYTES_MAX));
-        (Outbox { sender, room }, receiver)
+        let capacity = Arc::new(Semaphore::new(limits::PEER_QUEUE_BYTES_MAX));
+        (Outbox { sender, capacity }, receiver)
     }
 
-    /// Waits until the queue has room for a body. A body longer than the queue waits until the queue is empty.
-    pub(crate) async fn room_for(&self, body_length: usize) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.room).acquire_many_owned(share(body_length)).await.ok()
+    /// Waits until the queue has capacity for a body. A body longer than the queue waits until the queue is empty.
+    pub(crate) async fn reserve(&self, body_length: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.capacity).acquire_many_owned(share(body_length)).await.ok()
     }
 
-    pub(crate) fn try_room_for(&self, body_length: usize) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.room).try_acquire_many_owned(share(body_length)).ok()
+    pub(crate) fn try_reserve(&self, body_length: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.capacity).try_acquire_many_owned(share(body_length)).ok()
     }
 
     /// Queues a frame. Does nothing once the connection is over, which the reader reports.
@@ -121,7 +121,7 @@ struct Batch {
     small: BytesMut,
     length: usize,
     states: Vec<Arc<CallState>>,
-    rooms: Vec<OwnedSemaphorePermit>,
+    permits: Vec<OwnedSemaphorePermit>,
     asks: bool,
 }
 
@@ -133,7 +133,7 @@ impl Batch {
             }
             self.states.push(state);
         }
-        self.rooms.extend(frame.room);
+        self.permits.extend(frame.permit);
         self.asks |= frame.header.role == Role::Request;
         self.length += HEADER_LENGTH + frame.header.body_length;
         frame.header.put(&mut self.small);
@@ -192,7 +192,7 @@ pub(crate) async fn write<W: AsyncWrite + Unpin>(
         for state in batch.states.drain(..) {
             state.sending.store(WRITTEN, Relaxed);
         }
-        batch.rooms.clear();
+        batch.permits.clear();
         batch.length = 0;
     }
 }

@@ -82,7 +82,7 @@ impl ConnectionPool {
     }
 
     /// Sends a request and waits for its answer. Long parts are not copied. Dropping the future gives up the call,
-    /// but not the bytes already sent. On an open connection with room, calls leave in the order their futures are
+    /// but not the bytes already sent. On an open connection with capacity, calls leave in the order their futures are
     /// first polled.
     pub async fn call(
         &self,

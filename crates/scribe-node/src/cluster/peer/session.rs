@@ -274,12 +274,12 @@ impl Answerer {
             self.refuse(request_id, remote_code::ANSWER_TOO_LONG, &text);
             return;
         }
-        let room = self.outbox.room_for(length).await;
+        let permit = self.outbox.reserve(length).await;
         self.outbox.push(Outgoing {
             header: Header::new(Role::Response, kind, request_id, length),
             parts: response.parts,
             state: None,
-            room,
+            permit,
         });
     }
 
@@ -289,7 +289,7 @@ impl Answerer {
             header: Header::new(Role::Error, 0, request_id, body.len()),
             parts: vec![body],
             state: None,
-            room: None,
+            permit: None,
         });
     }
 }

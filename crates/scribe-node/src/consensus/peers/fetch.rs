@@ -142,7 +142,7 @@ impl ConsensusNode {
             .map_or(segments.len(), |first| place_of(first.segment.number as usize + step));
         drop(missing);
         if bound.is_none() {
-            self.expect_room(fetching.total).await?;
+            self.expect_space(fetching.total).await?;
         }
         if let Some(last) = segments.last().filter(|_| first_end < segments.len()) {
             self.store.await_erasures(last.footer.end_size);
@@ -242,17 +242,17 @@ impl ConsensusNode {
         blocking(move || staging.missing(&list)).await
     }
 
-    async fn expect_room(&self, needed: u64) -> Result<(), AnswerError> {
+    async fn expect_space(&self, needed: u64) -> Result<(), AnswerError> {
         let (store, wanted) =
             (self.store.clone(), needed.saturating_add(limits::DISK_RESERVE_BYTES));
         if needed == 0 || store.log().free_bytes() >= wanted {
             return Ok(());
         }
-        let free = blocking(move || Ok(store.make_room(wanted))).await?;
+        let free = blocking(move || Ok(store.free_up_space(wanted))).await?;
         if free >= wanted {
             return Ok(());
         }
-        // Deletes what was fetched before: the log needs the room.
+        // Deletes what was fetched before: the log needs the space.
         self.missing(&[]).await?;
         Err(failed(format!(
             "{needed} bytes of segments do not fit: {free} are free, {} of them are kept back",
@@ -269,7 +269,7 @@ impl ConsensusNode {
     ) -> Result<(), AnswerError> {
         let mut missing = self.missing(list).await?;
         let needed = bytes_left(&missing);
-        self.expect_room(needed).await?;
+        self.expect_space(needed).await?;
         if let Some(bound) = bound {
             for wanted in &missing {
                 if !ticking(fetching.progress, bound.fetch(wanted)).await {

@@ -16,7 +16,7 @@ use crate::store::segment::format::SealedSegment;
 
 /// How far a term may lie above this node's. Each election adds one.
 const TERM_STEP_MAX: u64 = 1 << 20;
-/// Highest term: room for further elections must remain.
+/// Highest term: space for further elections must remain.
 const TERM_MAX: u64 = 1 << 62;
 
 #[derive(Debug, Clone, Copy)]

@@ -55,7 +55,7 @@ where
         Self { requests: Some(requests), send, calls, sent, pipelines: false }
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.sent.len() < if self.pipelines { APPENDS_MAX } else { 1 }
             && self.sent.iter().map(|sent| sent.bytes).sum::<usize>() < BYTES_MAX
     }
@@ -94,9 +94,9 @@ where
             if let Poll::Ready(Some(reply)) = this.calls.poll_next_unpin(context) {
                 return Poll::Ready(Some(this.finish(reply)));
             }
-            let has_room = this.has_room();
+            let has_capacity = this.has_capacity();
             match &mut this.requests {
-                Some(requests) if has_room => {
+                Some(requests) if has_capacity => {
                     match std::task::ready!(requests.poll_next_unpin(context)) {
                         Some(request) => this.begin(request),
                         None => this.requests = None,

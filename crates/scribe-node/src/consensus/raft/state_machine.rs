@@ -231,7 +231,7 @@ impl StateMachine {
                 ));
             }
             for frame in &frames {
-                self.store.apply_room().await;
+                self.store.apply_capacity().await;
                 self.apply_frame(frame, &entry_of(frame)?.payload)?;
             }
         }
@@ -311,7 +311,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
             // The only back-pressure besides the sequencer's: appends never wait for sealing.
-            self.store.apply_room().await;
+            self.store.apply_capacity().await;
             let frame = frame_of(&entry);
             let outcome = self.apply_frame(&frame, &entry.payload)?;
             // Visible first, then answered: a client that gets the answer can read its write.

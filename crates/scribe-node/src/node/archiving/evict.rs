@@ -34,11 +34,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(60);
 /// How long a segment stays on the disk after its copy in the archive was found damaged. Others are evicted meanwhile.
 const DAMAGED_PAUSE: Duration = Duration::from_secs(60 * 60);
-/// A fetched segment needs room beside the newest two, which always stay. With less it would be evicted again at once.
+/// A fetched segment needs space beside the newest two, which always stay. With less it would be evicted again at once.
 const SEGMENTS_KEPT_MIN: u64 = 3;
 /// With more segments than this beyond `archive_keep`, eviction no longer gives way to writers: they would fill the disk.
 const LATE_SEGMENTS: u64 = 2;
-/// Segments wait for the field indexes only in the room of so many full ones. So a broken index cannot fill the disk.
+/// Segments wait for the field indexes only in the space of so many full ones. So a broken index cannot fill the disk.
 const UNINDEXED_SEGMENTS: u64 = 4;
 /// A segment that a catch-up has read from the archive this recently is evicted without a second reading.
 const JUST_READ: Duration = Duration::from_secs(10 * 60);
@@ -109,7 +109,7 @@ impl Duty<Archiving> for Evict {
         evictor.damaged.retain(|_, found| found.elapsed() < DAMAGED_PAUSE);
         evictor.just_read.retain(|_, read| read.elapsed() < JUST_READ);
         evictor.fetch_lacking().await;
-        evictor.make_room(0).await;
+        evictor.free_up_space(0).await;
         evictor.fetch_one().await;
         Ok(self.first(archiving))
     }
@@ -150,7 +150,7 @@ impl DiskBound for Eviction {
             // If it is late, a later step evicts.
             let _ = evictor.archive.wait(TreeSize::new(1), FIRST_ANSWER).await;
         }
-        evictor.make_room(0).await;
+        evictor.free_up_space(0).await;
     }
 }
 
@@ -160,7 +160,7 @@ impl Evictor {
     }
 
     /// Evicts segments until `more_bytes` fit within `archive_keep`. Returns whether they do.
-    async fn make_room(&mut self, more_bytes: u64) -> bool {
+    async fn free_up_space(&mut self, more_bytes: u64) -> bool {
         let Some(keep_bytes) = self.archive.options.keep_bytes else { return true };
         let keep_bytes = keep_bytes.saturating_sub(more_bytes);
         let due = self.without_unindexed(self.due(keep_bytes)).await;
@@ -179,12 +179,12 @@ impl Evictor {
         self.store.log().sealed_bytes_here() <= keep_bytes
     }
 
-    /// Leaves out the segments that a field index has not read yet, as far as there is room for them.
+    /// Leaves out the segments that a field index has not read yet, as far as there is space for them.
     async fn without_unindexed(&self, mut due: Vec<SealedSegment>) -> Vec<SealedSegment> {
-        let (log, mut room) = (self.store.log(), self.unindexed_bytes_max);
+        let (log, mut space) = (self.store.log(), self.unindexed_bytes_max);
         // Below twice the reserve, no index is kept up.
         if due.is_empty()
-            || log.free_bytes() < self.reserve_bytes.saturating_mul(2).saturating_add(room)
+            || log.free_bytes() < self.reserve_bytes.saturating_mul(2).saturating_add(space)
         {
             return due;
         }
@@ -193,8 +193,8 @@ impl Evictor {
         due.retain(|segment| {
             let length = log.stored_length(segment);
             let waits =
-                length <= room && indexed.is_some_and(|size| size < segment.footer.end_size);
-            room -= if waits { length } else { 0 };
+                length <= space && indexed.is_some_and(|size| size < segment.footer.end_size);
+            space -= if waits { length } else { 0 };
             !waits
         });
         due
@@ -284,7 +284,7 @@ impl Evictor {
         }
     }
 
-    /// Fetches a segment that is read often, after it has made room. Or else the newest one, if `archive_keep` has grown.
+    /// Fetches a segment that is read often, after it has made space. Or else the newest one, if `archive_keep` has grown.
     async fn fetch_one(&mut self) {
         let keep_bytes = self.archive.options.keep_bytes.unwrap_or(u64::MAX);
         let (log, wanted) = (self.store.log().clone(), self.remote.next_wanted());
@@ -298,7 +298,7 @@ impl Evictor {
         let Some(number) = found else { return };
         let length = log.sealed_records()[number as usize].file_length;
         let fits = match wanted {
-            Some(_) => keep_bytes >= SEGMENTS_KEPT_MIN * length && self.make_room(length).await,
+            Some(_) => keep_bytes >= SEGMENTS_KEPT_MIN * length && self.free_up_space(length).await,
             // Twice: the next sealed segment must not push it out again.
             None => log.sealed_bytes_here() + 2 * length <= keep_bytes,
         };
@@ -357,7 +357,7 @@ impl Evictor {
         }
     }
 
-    /// `None` if the segment is here, or if the disk has no room for it and for the next segment of the writers.
+    /// `None` if the segment is here, or if the disk has no space for it and for the next segment of the writers.
     async fn begin_fetch(&self, number: u32) -> Option<Repair> {
         let log = self.store.log();
         let length = log.sealed_records().get(number as usize)?.file_length;

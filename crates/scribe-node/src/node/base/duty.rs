@@ -1,4 +1,4 @@
-//! Background work. A duty is a name and a step, which says when to run it again. Each step is given one room.
+//! Background work. A duty is a name and a step, which says when to run it again. Each step is given one component.
 
 use std::time::Duration;
 
@@ -11,20 +11,20 @@ use crate::backoff::Backoff;
 /// When to run the next step, or why this one failed.
 pub(crate) type Step = Result<Wake, Box<dyn std::error::Error + Send + Sync>>;
 
-pub(crate) trait Duty<Room>: Send + 'static {
+pub(crate) trait Duty<Component>: Send + 'static {
     /// Its name in the log, and in `scribe_duty_failures_total`.
     const NAME: &'static str;
     const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
-    fn step(&mut self, room: &Room) -> impl Future<Output = Step> + Send;
+    fn step(&mut self, component: &Component) -> impl Future<Output = Step> + Send;
 
     /// When to run the first step.
-    fn first(&self, _: &Room) -> Wake {
+    fn first(&self, _: &Component) -> Wake {
         Wake::now()
     }
 
     /// When to try again after a failure, if that is before the backoff ends.
-    fn retry(&self, _: &Room) -> Wake {
+    fn retry(&self, _: &Component) -> Wake {
         Wake::never()
     }
 

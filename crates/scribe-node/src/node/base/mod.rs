@@ -1,6 +1,6 @@
-//! What all rooms of a node share: its parts, and the few rules that need nothing else.
+//! What all components of a node share: its parts, and the few rules that need nothing else.
 //!
-//! A method without a comment is described at the method of `Node` that has its name. The same goes for the rooms.
+//! A method without a comment is described at the method of `Node` that has its name. The same goes for the components.
 
 pub mod budget;
 pub(crate) mod duty;
@@ -42,7 +42,7 @@ use crate::world::task::spawn;
 /// The name of the duty with which a read replica follows its archive.
 pub(crate) const FOLLOW: &str = "follow";
 
-/// The parts that all rooms share.
+/// The parts that all components share.
 #[derive(Debug)]
 pub struct Base {
     pub(crate) store: Store,

@@ -34,13 +34,13 @@ impl Duty<Node> for WatchSpace {
             ));
             return Ok(Wake::never());
         }
-        let room = &node.inner.disk_room;
-        let was_full = room.is_full();
-        room.set_free(node.free_bytes());
-        if room.is_full() && !was_full {
-            let reason = room.refusal();
+        let space = &node.inner.disk_space;
+        let was_full = space.is_full();
+        space.set_free(node.free_bytes());
+        if space.is_full() && !was_full {
+            let reason = space.refusal();
             tracing::warn!(%reason, "this node refuses writes while it leads, until there is space again");
-        } else if was_full && !room.is_full() {
+        } else if was_full && !space.is_full() {
             tracing::info!("writes are accepted again: there is enough space");
         }
         Ok(Wake::after(DISK_WATCH_INTERVAL))
@@ -55,10 +55,10 @@ impl Duty<Node> for WatchVotersSpace {
 
     async fn step(&mut self, node: &Node) -> Step {
         let full = match node.base().leading_term() {
-            Some(_) => node.inner.members.voters_without_room().await,
+            Some(_) => node.inner.members.voters_without_space().await,
             None => Vec::new(),
         };
-        if node.inner.disk_room.set_full_voters(&full) && !full.is_empty() {
+        if node.inner.disk_space.set_full_voters(&full) && !full.is_empty() {
             tracing::warn!(voters = ?full, "writes are refused until a majority has disk space again");
         }
         Ok(node.base().new_leadership().or(Wake::after(2 * DISK_WATCH_INTERVAL)))

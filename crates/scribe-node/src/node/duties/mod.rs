@@ -1,4 +1,4 @@
-//! The loop that runs a node's background work, and the duties that belong to no room.
+//! The loop that runs a node's background work, and the duties that belong to no component.
 
 pub(crate) mod background;
 pub(crate) mod floors;

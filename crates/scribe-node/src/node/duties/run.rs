@@ -14,18 +14,20 @@ use crate::node::{Inner, Node};
 const LONG_STEP: Duration = Duration::from_secs(60);
 
 /// Runs a duty until the node stops. Its log lines carry its name.
-pub(crate) async fn run<R, D: Duty<R>>(inner: Weak<Inner>, room: fn(&Node) -> &R, duty: D) {
+pub(crate) async fn run<R, D: Duty<R>>(inner: Weak<Inner>, component: fn(&Node) -> &R, duty: D) {
     // The span has the highest level, so that a log of warnings still shows it.
-    repeat(inner, room, duty).instrument(tracing::error_span!("background", duty = D::NAME)).await;
+    repeat(inner, component, duty)
+        .instrument(tracing::error_span!("background", duty = D::NAME))
+        .await;
 }
 
-async fn repeat<R, D: Duty<R>>(inner: Weak<Inner>, room: fn(&Node) -> &R, mut duty: D) {
+async fn repeat<R, D: Duty<R>>(inner: Weak<Inner>, component: fn(&Node) -> &R, mut duty: D) {
     let mut backoff = D::BACKOFF;
     let mut wake = match Node::of(&inner) {
         Some(node) => {
             // The metric must exist before it rises.
             node.base().tasks.note(D::NAME, None);
-            duty.first(room(&node))
+            duty.first(component(&node))
         }
         None => return,
     };
@@ -33,7 +35,7 @@ async fn repeat<R, D: Duty<R>>(inner: Weak<Inner>, room: fn(&Node) -> &R, mut du
         wake.0.await;
         let Some(node) = Node::of(&inner) else { return };
         let began = Instant::now();
-        let step = duty.step(room(&node)).await;
+        let step = duty.step(component(&node)).await;
         if step.is_ok() || began.elapsed() > LONG_STEP {
             backoff.reset();
         }
@@ -42,8 +44,8 @@ async fn repeat<R, D: Duty<R>>(inner: Weak<Inner>, room: fn(&Node) -> &R, mut du
         if let Some(problem) = problem.filter(|problem| before.as_ref() != Some(problem)) {
             D::log(&problem);
         }
-        wake =
-            step.unwrap_or_else(|_| Wake::after(backoff.next_pause()).or(duty.retry(room(&node))));
+        wake = step
+            .unwrap_or_else(|_| Wake::after(backoff.next_pause()).or(duty.retry(component(&node))));
     }
 }
 
@@ -52,8 +54,12 @@ impl Node {
         self.start_in(|node| node, duty);
     }
 
-    pub(in crate::node) fn start_in<R: 'static, D: Duty<R>>(&self, room: fn(&Node) -> &R, duty: D) {
-        self.spawn(D::NAME, |inner| run(inner, room, duty));
+    pub(in crate::node) fn start_in<R: 'static, D: Duty<R>>(
+        &self,
+        component: fn(&Node) -> &R,
+        duty: D,
+    ) {
+        self.spawn(D::NAME, |inner| run(inner, component, duty));
     }
 
     pub(in crate::node) fn spawn<F>(&self, name: &'static str, duty: impl FnOnce(Weak<Inner>) -> F)

@@ -113,8 +113,8 @@ impl Spellings {
                 terms.extend(field.and_then(|field| self.term(&field, text)));
             });
         }
-        let room = (LISTED_MAX + 1).saturating_sub(self.terms.len());
-        self.terms.extend(terms.into_iter().take(room));
+        let capacity = (LISTED_MAX + 1).saturating_sub(self.terms.len());
+        self.terms.extend(terms.into_iter().take(capacity));
     }
 
     /// The term for a text, if it has a part of the filter only in another case.

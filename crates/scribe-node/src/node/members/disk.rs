@@ -25,15 +25,15 @@ impl Members {
         problem(self.sync_allowed(), || self.probe_disk()).await
     }
 
-    /// The other voters whose disks are nearly full, unless a majority is known to have room without them.
-    pub(crate) async fn voters_without_room(&self) -> Vec<NodeId> {
+    /// The other voters whose disks are nearly full, unless a majority is known to have space without them.
+    pub(crate) async fn voters_without_space(&self) -> Vec<NodeId> {
         let asked = self.other_voters().into_iter().map(|id| async move {
             let status = tokio::time::timeout(ROUND_TRIP_MAX, self.ask_status(id)).await;
             Some((id, status.ok()?.ok()?.disk_full))
         });
         let answers = join_all(asked).await;
-        let with_room = 1 + answers.iter().flatten().filter(|(_, is_full)| !is_full).count();
-        let lacks_majority = 2 * with_room <= answers.len() + 1;
+        let with_space = 1 + answers.iter().flatten().filter(|(_, is_full)| !is_full).count();
+        let lacks_majority = 2 * with_space <= answers.len() + 1;
         let full = answers.into_iter().flatten().filter(|(_, is_full)| *is_full && lacks_majority);
         full.map(|(id, _)| id).collect()
     }

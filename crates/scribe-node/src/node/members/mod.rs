@@ -83,7 +83,7 @@ pub struct MemberStatus {
     pub status: Result<StatusAnswer, String>,
 }
 
-/// This node, asked as any other member is. Its responses need every room, so this room knows no more of it.
+/// This node, asked as any other member is. Its responses need every component, so this component knows no more of it.
 pub(crate) trait OwnMember: Send + Sync {
     fn is_ready(self: Arc<Self>) -> bool;
     fn status(self: Arc<Self>) -> BoxFuture<'static, StatusAnswer>;

@@ -246,7 +246,7 @@ impl Writer {
         let mut answered = loop {
             match self.proofs.prove_answer(state, question.clone(), Some(at), Proving::AtMost(most))
             {
-                // With long keys, an answer has room for fewer.
+                // With long keys, an answer has capacity for fewer.
                 Err(ReadError::Invalid(_)) if most > 1 => most = most.div_ceil(4),
                 answered => break answered?,
             }

@@ -76,7 +76,7 @@ impl Leaves for Limited<'_> {
 
     fn go_on(&self) -> io::Result<()> {
         self.source.go_on()?;
-        match self.limits.store.make_room(self.limits.free_min) {
+        match self.limits.store.free_up_space(self.limits.free_min) {
             free if free < self.limits.free_min => Err(io::Error::other(format!(
                 "{} bytes of the disk must stay free, found {free}",
                 self.limits.free_min
@@ -86,7 +86,7 @@ impl Leaves for Limited<'_> {
     }
 }
 
-/// Gives the room for a moment; `None` once the node has stopped.
+/// Gives the space for a moment; `None` once the node has stopped.
 pub(crate) type WeakProofs = Arc<dyn Fn() -> Option<Proofs> + Send + Sync>;
 
 /// Keeps the keys up, and each field index from its declaration to its drop.

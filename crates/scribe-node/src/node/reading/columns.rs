@@ -83,7 +83,7 @@ impl Duty<Reading> for KeepColumns {
     async fn step(&mut self, reading: &Reading) -> Step {
         let base = &reading.base;
         self.follow_descriptions(reading).await;
-        // Columns leave room for writes, for the indexes, and for the copy of a segment that an erasure or a repair makes.
+        // Columns leave space for writes, for the indexes, and for the copy of a segment that an erasure or a repair makes.
         let free_min = base
             .options
             .disk_reserve_bytes

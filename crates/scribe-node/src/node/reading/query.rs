@@ -345,8 +345,8 @@ impl<'a> PageBuilder<'a> {
         }
     }
 
-    /// Whether the page has room for more, after so many more listed versions with so many bytes.
-    fn has_room_after(&self, count: usize, bytes: usize) -> bool {
+    /// Whether the page has capacity for more, after so many more listed versions with so many bytes.
+    fn has_capacity_after(&self, count: usize, bytes: usize) -> bool {
         self.page.listed.len() + count < self.wanted.limit.max(1)
             && self.listed_bytes + bytes < limits::PAGE_BYTES_MAX
     }
@@ -424,7 +424,7 @@ impl Visitor for PageBuilder<'_> {
             page.listed.push((copy_of(&entry), evaluated, code_of(&content, evaluated.outcome)));
             self.listed_bytes += entry.byte_length();
         }
-        Ok(self.has_room_after(0, 0) && self.refusal.is_none())
+        Ok(self.has_capacity_after(0, 0) && self.refusal.is_none())
     }
 
     fn add_counts(&mut self, counted: ColumnCounts) -> bool {
@@ -461,7 +461,7 @@ impl Visitor for PageBuilder<'_> {
         let mut groups = self.page.groups.clone();
         groups.without += later.groups.without;
         let add = |(value, count): (&str, u64)| groups.add(value.to_owned(), count);
-        if !self.has_room_after(later.listed.len(), fork.listed_bytes)
+        if !self.has_capacity_after(later.listed.len(), fork.listed_bytes)
             || later.groups.sorted().into_iter().try_for_each(add).is_err()
         {
             return false;

@@ -62,8 +62,8 @@ impl StreamGaps {
     }
 
     pub(super) fn add_all(&mut self, other: StreamGaps) {
-        let room = ACTORS_MAX - self.longer_actors.len();
-        self.longer_actors.extend(other.longer_actors.into_iter().take(room));
+        let capacity = ACTORS_MAX - self.longer_actors.len();
+        self.longer_actors.extend(other.longer_actors.into_iter().take(capacity));
         other.gaps.into_iter().for_each(|gap| self.insert(gap));
     }
 

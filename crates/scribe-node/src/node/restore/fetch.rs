@@ -8,7 +8,7 @@ use scribe_proof::leaf::{Leaf, LeafKind};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
-use super::room::Room;
+use super::placement::SegmentPlacement;
 use crate::archive::Bucket;
 use crate::archive::cursor::{Cursor, Place, Unit, find_footer};
 use crate::archive::fetch::{FetchError, Pieces};
@@ -49,10 +49,13 @@ impl Until {
         let leaves =
             (0..batch.count()).map(|at| Leaf::parse(batch.leaf_bytes(at).unwrap_or_default()));
         let leaves = leaves.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
-        let room =
+        let capacity =
             usize::try_from(self.size.get().saturating_sub(size.get())).unwrap_or(usize::MAX);
-        let allowed =
-            leaves.iter().take(room).take_while(|leaf| leaf.timestamp_ms <= self.time_ms).count();
+        let allowed = leaves
+            .iter()
+            .take(capacity)
+            .take_while(|leaf| leaf.timestamp_ms <= self.time_ms)
+            .count();
         if allowed == leaves.len() {
             return Ok(None);
         }
@@ -129,13 +132,13 @@ pub(super) async fn expect_same_job(
     }
 }
 
-/// Fetches everything that the store lacks. Evicts older segments on the way, if `room` says so. Else compresses them,
-/// if they would leave less than `compresses_below` free.
+/// Fetches everything that the store lacks. Evicts older segments on the way, if `placement` says so. Else compresses
+/// them, if they would leave less than `compresses_below` free.
 pub(super) async fn fetch(
     store: &Store,
     bucket: &Bucket,
     until: Until,
-    room: &Room,
+    placement: &SegmentPlacement,
     compresses_below: Option<u64>,
     follows: bool,
     progress: &mut impl FnMut(u64, u64),
@@ -148,13 +151,13 @@ pub(super) async fn fetch(
     let mut done: u64 = sealed.iter().map(|segment| segment.file_length).sum();
     let total = done + pieces.bytes_from(first);
     let may_compress =
-        !room.evicts() && bucket.archive_level().await? >= Some(FormatLevel::COMPRESSION);
+        !placement.evicts() && bucket.archive_level().await? >= Some(FormatLevel::COMPRESSION);
     let compresses_below = compresses_below.filter(|_| may_compress);
     // A restore that ends earlier may end below that level. So it compresses only when the disk is nearly full.
     let compresses_all = until == Until::END
         && compresses_below.is_some_and(|free| store.is_tight(total - done, free));
-    if until == Until::END && !room.evicts() && !compresses_all {
-        room.expect_free(store, total - done)?;
+    if until == Until::END && !placement.evicts() && !compresses_all {
+        placement.expect_free(store, total - done)?;
     }
     let mut read = pieces.read(bucket, first);
     let mut segment: Vec<(Place, Bytes)> = Vec::new();
@@ -199,10 +202,10 @@ pub(super) async fn fetch(
             (stop, _) => break stop,
         }
         if let Some(footer) = footer {
-            let (whole, room) = (std::mem::take(&mut segment), room.clone());
-            room.expect_free(store, footer.file_length)?;
+            let (whole, placement) = (std::mem::take(&mut segment), placement.clone());
+            placement.expect_free(store, footer.file_length)?;
             // Crash after the copy: the next restore finds the same objects there.
-            room.copy(&footer, &whole).await?;
+            placement.copy(&footer, &whole).await?;
             on_disk(store, move |store| {
                 install(store, &footer, &whole)?;
                 if compresses_all
@@ -214,7 +217,7 @@ pub(super) async fn fetch(
                         .compress_ahead()
                         .or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })?;
                 }
-                room.evict(store)
+                placement.evict(store)
             })
             .await?;
         }

@@ -78,10 +78,11 @@ pub async fn append_batch(
         keys::put_private(marker, b"")?;
     }
     if level > node.base().format_level() {
-        let raised = node.rooms().members.require_level(Feature::new("the export", level)).await;
+        let raised =
+            node.components().members.require_level(Feature::new("the export", level)).await;
         raised.map_err(node_failed)?;
     }
-    let appended = node.rooms().writing.import(entries).await;
+    let appended = node.components().writing.import(entries).await;
     appended.map_err(|error| {
         node_failed(format!("cannot append starting at index {first}: {error}"))
     })?;
@@ -147,7 +148,7 @@ pub async fn append_erasures(
     if !marker.exists() {
         keys::put_private(marker, b"")?;
     }
-    let appended = node.rooms().erasing.append_as_ledger(wanted).await;
+    let appended = node.components().erasing.append_as_ledger(wanted).await;
     appended.map_err(|error| node_failed(format!("cannot append the erasures: {error}")))?;
     let Some(list) = list else { return Ok(None) };
     repeat_now(node, list, size).await.map(Some).map_err(OfflineImportError::List)

@@ -54,7 +54,7 @@ use crate::publisher::archive_rule::ArchiveRule;
 use crate::publisher::sorting::Sorting;
 use crate::sequencer::clock::LedgerTime;
 use crate::sequencer::current_rules::CurrentRules;
-use crate::sequencer::{DiskRoom, Preparer, Sequencer};
+use crate::sequencer::{DiskSpace, Preparer, Sequencer};
 use crate::store::lock::DirLock;
 use crate::store::view::index::IndexKind;
 use crate::store::view::options::OpenReport;
@@ -130,7 +130,7 @@ impl Archives {
 /// The running parts from which a node is assembled.
 struct Core {
     base: Arc<Base>,
-    disk_room: Arc<DiskRoom>,
+    disk_space: Arc<DiskSpace>,
     archives: Archives,
     /// Whether the node compares its log with its peers, its archive and its witnesses after the start.
     takes_first_look: bool,
@@ -263,7 +263,7 @@ impl Node {
         conditions: StartConditions,
         port: Option<&RaftPort>,
     ) -> Self {
-        let Core { base, disk_room, archives, .. } = core;
+        let Core { base, disk_space, archives, .. } = core;
         let Opened { remote, open_report, key_lock, files, .. } = opened;
         let tls = port.and_then(|port| match &port.options.security {
             Security::Tls(identity) => Some(Arc::clone(identity)),
@@ -306,7 +306,7 @@ impl Node {
                 compression,
                 key_lock: Mutex::new(Some(key_lock)),
                 open_report,
-                disk_room: Arc::clone(disk_room),
+                disk_space: Arc::clone(disk_space),
                 is_disk_stalled: AtomicBool::new(false),
                 saving_floors: Arc::default(),
                 stalled_for: Mutex::default(),
@@ -513,14 +513,14 @@ fn start_core(
     conditions: StartConditions,
 ) -> Result<Core, StartError> {
     let StartConditions { is_alone, began_ledger, .. } = conditions;
-    let disk_room = Arc::new(DiskRoom::new(options.disk_reserve_bytes));
+    let disk_space = Arc::new(DiskSpace::new(options.disk_reserve_bytes));
     let time = LedgerTime::new(options.world.clone());
     let rules = CurrentRules::new(store.clone());
     let (sequencer, sequencer_task) = Sequencer::start(
         consensus.clone(),
         store.clone(),
         time.clone(),
-        Arc::clone(&disk_room),
+        Arc::clone(&disk_space),
         rules.clone(),
     );
     let preparer = Preparer::new(options.world.clone(), options.value_length_max);
@@ -563,7 +563,7 @@ fn start_core(
         options,
         is_alone,
     });
-    Ok(Core { base, disk_room, archives, takes_first_look })
+    Ok(Core { base, disk_space, archives, takes_first_look })
 }
 
 /// Binds the Raft port of a member. Puts the chosen port into the member's address.

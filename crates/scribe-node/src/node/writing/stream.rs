@@ -343,7 +343,8 @@ impl Stream<'_> {
         }
         writing.proofs.let_sorter_keep_up().await;
         let start = |place: usize| counts[..place].iter().sum::<usize>();
-        let _room = request.memory.reserve(self.cost(&versions[..start(counts.len())])).await?;
+        let _reservation =
+            request.memory.reserve(self.cost(&versions[..start(counts.len())])).await?;
         let operation = |(version, content_type): (&Version, &&str)| {
             let piece = version.piece.map(|(n, all)| (PIECE.to_owned(), format!("{n}/{all}")));
             let metadata = Metadata::new((*content_type).to_owned(), piece.into_iter().collect())?;

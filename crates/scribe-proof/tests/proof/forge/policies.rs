@@ -106,9 +106,9 @@ impl PlainPolicy {
         let key = plain.key(words.first()?)?;
         let url = PlainPolicy::url(&words[1..])?;
         let twice = self.logs.iter().any(|(other, _)| other.public == key.public);
-        let room = self.logs.len() < 128;
+        let has_capacity = self.logs.len() < 128;
         let same_id = self.has_key_id(&key) && !plain.weak(TextFlaw::DuplicateKeyIds);
-        if key.kind != 1 || twice || same_id || !room {
+        if key.kind != 1 || twice || same_id || !has_capacity {
             return None;
         }
         self.logs.push((key, url));
@@ -131,9 +131,9 @@ impl PlainPolicy {
         let same_id = self.has_key_id(&key)
             && !plain.weak(TextFlaw::DuplicateKeyIds)
             && !plain.weak(TextFlaw::DuplicateKeys);
-        let room = self.witnesses.len() < 128;
+        let has_capacity = self.witnesses.len() < 128;
         let kind_fits = key.kind == 4 || plain.weak(TextFlaw::TypeConfused);
-        if !kind_fits || twice || same_id || !room || !self.is_new(name) {
+        if !kind_fits || twice || same_id || !has_capacity || !self.is_new(name) {
             return None;
         }
         let url = PlainPolicy::url(url)?;

@@ -61,9 +61,9 @@ fn true_notes(rng: &mut Rng) -> Vec<PlainNote> {
         change_question(rng, &mut question);
     }
     let mut rest = question.leaves();
-    let mut room = question.limit.unwrap_or(u64::MAX);
+    let mut capacity = question.limit.unwrap_or(u64::MAX);
     let mut notes = Vec::new();
-    while notes.is_empty() || !rest.is_empty() && room > 0 {
+    while notes.is_empty() || !rest.is_empty() && capacity > 0 {
         let length = (1 + rng.below(16)).min(rest.end - rest.start);
         let (range, after) = if question.oldest_first {
             (rest.start..rest.start + length, rest.start + length..rest.end)
@@ -71,8 +71,8 @@ fn true_notes(rng: &mut Rng) -> Vec<PlainNote> {
             (rest.end - length..rest.end, rest.start..rest.end - length)
         };
         let note = question.scan(if rng.one_in(4) { any_head(rng) } else { HEAD }, range);
-        if let Some(left) = room.checked_sub(note.listed.len() as u64) {
-            room = left;
+        if let Some(left) = capacity.checked_sub(note.listed.len() as u64) {
+            capacity = left;
             rest = after;
             notes.push(note);
         }

@@ -206,7 +206,7 @@ impl Store {
             resume(inner.log.disk(), &inner.make_incoming()?, segment)?
         };
         let needed = segment.file_length - transfer.have;
-        let free = self.make_room(needed.saturating_add(limits::REPAIR_RESERVE_BYTES));
+        let free = self.free_up_space(needed.saturating_add(limits::REPAIR_RESERVE_BYTES));
         if free < needed.saturating_add(limits::REPAIR_RESERVE_BYTES) {
             return Err(io::Error::new(
                 io::ErrorKind::StorageFull,

@@ -71,7 +71,7 @@ impl NextSegment {
     }
 
     /// Allocates a file if one is wanted. Any error but a full disk goes to `poison`: on a full disk the writer
-    /// itself fails when it needs room, and the sequencer refuses writes long before.
+    /// itself fails when it needs space, and the sequencer refuses writes long before.
     pub(crate) fn step(
         &self,
         disk: &dyn Disk,

@@ -177,7 +177,7 @@ pub(crate) struct Cursor {
     /// Number of the last segment, sealed or not; `None` in an empty log.
     pub(crate) segment: Option<u32>,
     /// End of its last frame, and its leaves; `None` if no frame may be added to it.
-    room: Option<(u32, u64)>,
+    capacity: Option<(u32, u64)>,
 }
 
 impl Cursor {
@@ -192,7 +192,7 @@ impl Cursor {
         let length = frame.length() as u64;
         let count = u64::from(frame.count);
         let (header, chain) = encode_header_with(&frame, self.chain, private_crc);
-        let fits = self.room.filter(|(offset, leaves)| {
+        let fits = self.capacity.filter(|(offset, leaves)| {
             frame.kind != FrameKind::Roll
                 && u64::from(*offset) + length <= options.segment_bytes_max
                 && leaves + count <= options.segment_leaves_max
@@ -212,7 +212,7 @@ impl Cursor {
         self.last = Some(frame.log_id);
         self.chain = chain;
         self.segment = Some(number);
-        self.room = Some((offset + length as u32, leaves + count));
+        self.capacity = Some((offset + length as u32, leaves + count));
         Placed { frame, header, segment: number, offset, starts }
     }
 }
@@ -284,7 +284,7 @@ impl LogState {
             last: self.last,
             chain: self.chain,
             segment: open.map(|open| open.number).or(self.sealed.last().map(|s| s.number)),
-            room: open.map(|open| (open.end(), open.leaves)),
+            capacity: open.map(|open| (open.end(), open.leaves)),
         }
     }
 

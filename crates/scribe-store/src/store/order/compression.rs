@@ -10,7 +10,7 @@ use crate::world::disk::Open;
 
 /// The copy that is being compressed.
 const COPY_NAME: &str = "packing";
-/// A run with less than this part of the leaves stays plain: it takes little room, and is soon merged again.
+/// A run with less than this part of the leaves stays plain: it takes little space, and is soon merged again.
 const SMALLEST_PART: u64 = 32;
 
 fn waiting(kept: &Kept) -> impl Iterator<Item = &Arc<Run>> {
@@ -46,8 +46,8 @@ impl Sorter {
         if self.compression.lock().is_some() || !self.disk.exists(&self.location.directory)? {
             return Ok(None);
         }
-        let room = self.disk.free_bytes(&self.location.directory)?.saturating_sub(free_min);
-        let run = waiting(&kept).find(|run| run.bytes <= room).cloned();
+        let space = self.disk.free_bytes(&self.location.directory)?.saturating_sub(free_min);
+        let run = waiting(&kept).find(|run| run.bytes <= space).cloned();
         self.compression.lock().clone_from(&run);
         Ok(run)
     }

@@ -8,8 +8,8 @@
 //! records                   as in scribe_proof::order
 //! ```
 //!
-//! The table has room for a record of each leaf. So the place of every part is known before the first record is written.
-//! These are the plain bytes: a finished file may be replaced by a compressed one.
+//! The table has space for a record of each leaf. So the place of every part is known before the first record is
+//! written. These are the plain bytes: a finished file may be replaced by a compressed one.
 
 use std::cell::RefCell;
 use std::io;
@@ -244,7 +244,7 @@ impl FileRun {
 
     pub(super) fn is_worth_compressing(&self) -> io::Result<bool> {
         let (bytes, block) = (self.bytes()?, u64::from(Compression::RUN.block_length));
-        // With few records for its leaves, most of the file is a hole, which takes no room.
+        // With few records for its leaves, most of the file is a hole, which takes no space.
         if bytes < self.records_offset {
             return Ok(false);
         }

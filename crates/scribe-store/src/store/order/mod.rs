@@ -378,7 +378,7 @@ impl Sorter {
         let mut have = kept.newest.clone();
         if covered.get() > end_of(&have) + self.sorted_at_once {
             // To find out later would cost hours of reading, and its price.
-            self.expect_room_for_sort(source.evicted_record_bytes(end_of(&have)..covered.get()))?;
+            self.expect_space_for_sort(source.evicted_record_bytes(end_of(&have)..covered.get()))?;
         }
         while end_of(&have) < covered.get() {
             have.push(Arc::new(self.sort(end_of(&have)..covered.get(), kept.edition, source)?));
@@ -554,7 +554,7 @@ impl Sorter {
             Sink::Memory(MemoryWriter::default())
         } else {
             self.disk.create_dir_all(&self.location.directory)?;
-            self.expect_room(bytes)?;
+            self.expect_space(bytes)?;
             let path = self.location.path(temporary);
             Sink::File(Box::new(RunWriter::create(&*self.disk, &path, leaves.clone(), purpose)?))
         };
@@ -562,7 +562,7 @@ impl Sorter {
     }
 
     /// Records of so many bytes are on the disk twice: in the parts, and in the merged runs.
-    fn expect_room_for_sort(&self, bytes: u64) -> io::Result<()> {
+    fn expect_space_for_sort(&self, bytes: u64) -> io::Result<()> {
         let Some(data_dir) = self.location.directory.parent().filter(|_| bytes > 0) else {
             return Ok(());
         };
@@ -579,7 +579,7 @@ impl Sorter {
         Err(io::Error::new(io::ErrorKind::StorageFull, reason))
     }
 
-    fn expect_room(&self, bytes: u64) -> io::Result<()> {
+    fn expect_space(&self, bytes: u64) -> io::Result<()> {
         let reserve = self.reserve_bytes;
         // The hashes take less than the records.
         let needed = 2 * bytes;

@@ -427,7 +427,7 @@ impl Leaves for Filling<'_> {
 }
 
 #[test]
-fn run_stays_plain_until_its_copy_has_room() {
+fn run_stays_plain_until_its_copy_has_space() {
     let made = Made::new(5_200);
     let (disk, plain) = disk_with_a_run(&made);
     let order = open(&disk);

@@ -86,7 +86,7 @@ fn power_cut_at_any_step_of_a_rewrite_leaves_no_erased_value_behind_the_mark() {
 }
 
 #[test]
-fn columns_give_way_oldest_first_and_are_not_built_into_the_room() {
+fn columns_give_way_oldest_first_and_are_not_built_into_the_freed_space() {
     let (disk, frames, _) = with_columns();
     let store = open_with_columns(&disk, &frames);
     store.tidy_columns(0).unwrap();
@@ -95,7 +95,7 @@ fn columns_give_way_oldest_first_and_are_not_built_into_the_room() {
     store.tidy_columns(0).unwrap();
     assert_eq!(store.column_stats(), all);
 
-    assert!(store.make_room(all.bytes + 1) > all.bytes);
+    assert!(store.free_up_space(all.bytes + 1) > all.bytes);
     let changed = summaries(&disk).into_iter().filter(|(path, bytes)| files[path] != *bytes);
     assert!(changed.map(|(path, _)| path).eq(files.keys().take(1).cloned()));
     assert!(store.next_for_columns(false, 0).is_none());

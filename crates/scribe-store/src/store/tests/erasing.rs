@@ -268,7 +268,7 @@ fn repair_filters_an_old_copy_and_refuses_a_changed_one() {
 }
 
 #[test]
-fn full_disk_stops_a_pass_until_there_is_room() {
+fn full_disk_stops_a_pass_until_there_is_space() {
     let (model, erasures) = (Model::of(&some_ops(40)), [erasure(3, 50)]);
     let disk = filled(&frames_with(&model, &erasures));
     let store = open_on(&disk);

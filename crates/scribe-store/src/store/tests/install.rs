@@ -223,7 +223,7 @@ fn segments_that_wait_for_the_sealer_are_installed_instead() {
             append(&follower, std::slice::from_ref(frame), 1).unwrap();
         }
         let runs = leader.model.prefix(45);
-        apply_without_room(&follower, &runs.frames);
+        apply_without_capacity(&follower, &runs.frames);
         assert!(follower.segments_waiting() > 1);
         drop(sealing);
         runs.compare(&follower);
@@ -242,7 +242,7 @@ fn segments_that_wait_for_the_sealer_are_installed_instead() {
 }
 
 /// Applies frames without waiting for the sealer.
-fn apply_without_room(store: &Store, frames: &[Frame]) {
+fn apply_without_capacity(store: &Store, frames: &[Frame]) {
     for frame in frames {
         let effects = effects_of(frame, store.applied().tree_size);
         let position = store.log().position(frame.log_id.index).unwrap();
@@ -257,7 +257,7 @@ fn segment_that_waits_for_the_sealer_offers_its_applied_frames_to_the_archive() 
     append(&store, &model.frames, 1).unwrap();
     let mut ends = std::collections::BTreeMap::new();
     for frame in &model.frames {
-        apply_without_room(&store, std::slice::from_ref(frame));
+        apply_without_capacity(&store, std::slice::from_ref(frame));
         let at = store.log().position(frame.log_id.index).unwrap();
         ends.insert(at.segment, u64::from(at.offset + at.length));
         for (&segment, &length) in &ends {

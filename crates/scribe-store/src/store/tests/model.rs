@@ -563,7 +563,7 @@ pub(crate) fn apply_rest(store: &Store, frames: &[Frame]) -> std::io::Result<()>
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let next = store.applied().last_log_id.map_or(0, |id| id.index.0 + 1);
     for frame in frames.iter().filter(|frame| frame.log_id.index.0 >= next) {
-        runtime.block_on(store.apply_room());
+        runtime.block_on(store.apply_capacity());
         let effects = effects_of(frame, store.applied().tree_size);
         let position = store.log().position(frame.log_id.index).expect("the frame is in the log");
         let ticket = store.apply(frame, position, effects)?;

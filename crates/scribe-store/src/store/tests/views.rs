@@ -342,7 +342,7 @@ fn damage_tables(directory: &Path) {
 #[test]
 fn damaged_index_is_rebuilt_while_entries_are_sealed() {
     let model = Model::of(&some_ops(200));
-    // With and without room for a second index.
+    // With and without space for a second index.
     for disk_reserve_bytes in [0, u64::MAX] {
         let dir = tempfile::tempdir().unwrap();
         let mut options = options(IndexKind::Fjall);

@@ -180,13 +180,13 @@ impl Store {
     /// Waits while more than `limits::SEGMENTS_UNSEALED_MAX` full segments are unsealed, unless the store fails.
     ///
     /// Called before each apply: this bounds memory and the time of a restart.
-    pub async fn apply_room(&self) {
+    pub async fn apply_capacity(&self) {
         let mut waiting = self.0.waiting.subscribe();
-        let room = waiting.wait_for(|waiting| {
+        let capacity = waiting.wait_for(|waiting| {
             *waiting <= limits::SEGMENTS_UNSEALED_MAX || self.0.failed.load(Ordering::Acquire)
         });
         // The only error is a dropped sender, which this handle keeps.
-        let _ = room.await;
+        let _ = capacity.await;
     }
 
     /// Waits until all full segments are sealed, or the store fails.
@@ -365,7 +365,7 @@ impl View {
         }
         drop(failure);
         self.failed.store(true, Ordering::Release);
-        // Wakes tasks in [`Store::apply_room`].
+        // Wakes tasks in [`Store::apply_capacity`].
         self.waiting.send_modify(|_| ());
     }
 

@@ -36,7 +36,7 @@ impl View {
         let Some(job) = self.seal_jobs.lock().pop_front() else {
             return Step::Idle;
         };
-        // The index database can panic on damage. Without the sealer, apply would wait for room for ever.
+        // The index database can panic on damage. Without the sealer, apply would wait for space for ever.
         match catch_unwind(AssertUnwindSafe(|| self.run(job))) {
             Ok(true) => Step::Done,
             Ok(false) => Step::Ended,

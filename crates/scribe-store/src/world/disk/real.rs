@@ -18,8 +18,8 @@ const ZERO_LENGTH: usize = 64 * 1_024;
 /// Bytes of a removed file that are freed at once, and the shortest pause after that.
 const FREED_LENGTH: u64 = 8 << 20;
 const FREED_PAUSE_MIN: Duration = Duration::from_millis(10);
-/// A disk with less room, beside a few such files, needs the space at once.
-const FREED_ROOM_MIN: u64 = 2 << 30;
+/// A disk with less space, beside a few such files, needs the space at once.
+const FREED_SPACE_MIN: u64 = 2 << 30;
 
 /// The file system of the machine.
 #[derive(Debug, Clone, Copy, Default)]
@@ -225,8 +225,9 @@ impl DiskFile for RealFile {
         let reopened = OpenOptions::new().write(true).open(self.link());
         let file = reopened.as_ref().unwrap_or(&self.0);
         for step in (0..metadata.len().div_ceil(FREED_LENGTH)).rev() {
-            let room = rustix::fs::fstatvfs(file)?;
-            if room.f_bavail.saturating_mul(room.f_frsize) < FREED_ROOM_MIN + 4 * metadata.len() {
+            let space = rustix::fs::fstatvfs(file)?;
+            if space.f_bavail.saturating_mul(space.f_frsize) < FREED_SPACE_MIN + 4 * metadata.len()
+            {
                 return file.set_len(0);
             }
             let began = Instant::now();

@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use crate::cli::output::{Failure, say, show_time};
 use crate::codec::Hex;
 
-/// Leaves room for the number of a batch.
+/// Leaves space for the number of a batch.
 const NAME_LENGTH_MAX: usize = 200;
 /// The ledger's 24 hours, less a margin for clocks and for the way to the first batch.
 const REPEATABLE_FOR: Duration = Duration::from_secs(24 * 60 * 60 - 5 * 60);

@@ -19,7 +19,7 @@ use crate::cli::common::verifying::trust::{read_policy, with_all_voters};
 use crate::cli::output::{Failure, is_accepted, say, shell_word, show_time};
 use crate::observers::monitor::proof::{Consistency, consistent};
 
-/// Most announcements that are fetched. A policy has room for no more.
+/// Most announcements that are fetched. A policy has capacity for no more.
 const ANNOUNCED_MAX: usize = scribe_proof::policy::POLICY_MEMBERS_MAX;
 
 /// Update a policy with new nodes and a new ledger key

@@ -122,7 +122,7 @@ settings! {
     "heartbeat_interval", Kind::Duration(10, 60_000), "250ms", tuning = true,
         "interval between the leader's heartbeats",
         heartbeat_interval_ms: u64 = number;
-    // Heartbeats can be 450 ms apart, so a shorter lease would leave little room for a round trip of 300 ms.
+    // Heartbeats can be 450 ms apart, so a shorter lease would leave little space for a round trip of 300 ms.
     "election_timeout_min", Kind::Duration(20, HOUR_MS), "750ms", tuning = true,
         "time that an election may take before another one begins; it doubles after a failure",
         election_timeout_min_ms: u64 = election_timeout_min;

@@ -346,7 +346,7 @@ pub(crate) struct Shared<'a> {
 }
 
 impl Shared<'_> {
-    fn room(&self) -> (Vec<Hash>, Gathered) {
+    fn spare_buffers(&self) -> (Vec<Hash>, Gathered) {
         self.spare.lock().pop().unwrap_or_default()
     }
 
@@ -383,7 +383,7 @@ impl Job {
         let mut sha256 = Sha256::new();
         sha256.update(&header);
         let mut rules = FrameRules::new(name, &wanted, self.previous, sealed.footer.start_size, 0);
-        (rules.hashes, rules.gathered) = shared.room();
+        (rules.hashes, rules.gathered) = shared.spare_buffers();
         rules.in_index = shared.index.map(|_| (sealed.number, shared.hasher.clone()));
         let mut sparse = SparseBuilder::new(sealed.footer.start_size);
         let start = SEGMENT_HEADER_LENGTH as u64;

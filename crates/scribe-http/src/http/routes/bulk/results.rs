@@ -42,7 +42,7 @@ pub(crate) struct Results {
     all: Arc<AtomicUsize>,
     /// Rings when there is a result, or the end.
     readable: Notify,
-    /// Rings when there is room, or the client is gone.
+    /// Rings when there is capacity, or the client is gone.
     writable: Notify,
 }
 
@@ -127,8 +127,8 @@ impl Results {
         own >= limits::BULK_RESULTS_BYTES_MAX || (crowded && own >= limits::MIB)
     }
 
-    /// Waits for room. `false` if the client is gone.
-    pub(crate) async fn room(&self) -> bool {
+    /// Waits for capacity. `false` if the client is gone.
+    pub(crate) async fn wait_for_capacity(&self) -> bool {
         loop {
             let writable = self.writable.notified();
             if self.state.lock().reader_gone {

@@ -144,9 +144,9 @@ impl PageDraft {
                 }
                 State::Done => self.done = closed_by,
             }
-            let room = VERSIONS_MAX.saturating_sub(self.cursor.versions) as usize;
+            let capacity = VERSIONS_MAX.saturating_sub(self.cursor.versions) as usize;
             let add = |(listed, others): &mut (Vec<LeafIndex>, u64), key: &[u8], index| {
-                if listed.len() < room && visibility.sees_key(key) {
+                if listed.len() < capacity && visibility.sees_key(key) {
                     listed.push(index)
                 } else {
                     *others += 1

@@ -339,8 +339,8 @@ impl KeyIndex for FjallIndex {
         self.compress_if_empty()?;
         let open = self.handle()?;
         self.forget.expired.fetch_max(batch.expired.get(), Ordering::Relaxed);
-        open.merger.wait_for_room(&open.remembered)?;
-        open.merger.wait_for_room(&open.versions)?;
+        open.merger.wait_for_space(&open.remembered)?;
+        open.merger.wait_for_space(&open.versions)?;
 
         // Both keyspaces have the watermark, so a lost or empty one is noticed. The watermark's key is shorter than
         // any idempotency key, and is written at its place in their order.

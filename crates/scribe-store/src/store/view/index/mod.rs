@@ -226,7 +226,7 @@ pub trait KeyIndex: Send + Sync + std::fmt::Debug {
     }
     /// Deletes everything.
     fn clear(&self) -> io::Result<()>;
-    /// An empty index beside this one, to fill and then [`KeyIndex::switch`] to. `None` if there is no room for both.
+    /// An empty index beside this one, to fill and then [`KeyIndex::switch`] to. `None` if there is no space for both.
     fn beside(&self) -> io::Result<Option<Box<dyn KeyIndex>>> {
         Ok(None)
     }

@@ -30,8 +30,8 @@ impl KeyHash {
 pub(crate) struct KeyFilter {
     /// Each part is three times as large as all parts before it. Keys go into the last.
     parts: Vec<Vec<u64>>,
-    /// Keys that the last part has room for.
-    room: usize,
+    /// Keys that the last part has capacity for.
+    capacity: usize,
     bytes_max: usize,
 }
 
@@ -42,9 +42,9 @@ impl std::fmt::Debug for KeyFilter {
 }
 
 impl KeyFilter {
-    /// An empty filter with room for `keys`.
+    /// An empty filter with space for `keys`.
     pub(crate) fn new(keys: usize, bytes_max: usize) -> Self {
-        let mut filter = Self { parts: Vec::new(), room: 0, bytes_max };
+        let mut filter = Self { parts: Vec::new(), capacity: 0, bytes_max };
         filter.add_part(keys.div_ceil(KEYS_PER_BLOCK).min(bytes_max / BLOCK_BYTES).max(1));
         filter
     }
@@ -60,16 +60,16 @@ impl KeyFilter {
         if self.may_have(key) {
             return;
         }
-        if self.room == 0 {
+        if self.capacity == 0 {
             let bytes = self.bytes();
             let more = (3 * bytes).min(self.bytes_max.saturating_sub(bytes));
             // A small last part would soon name every key.
             match more >= bytes {
                 true => self.add_part(more / BLOCK_BYTES),
-                false => self.room = usize::MAX,
+                false => self.capacity = usize::MAX,
             }
         }
-        self.room -= 1;
+        self.capacity -= 1;
         if let Some(part) = self.parts.last_mut() {
             let block = block_of(key, part.len());
             part[block].iter_mut().zip(key.bits()).for_each(|(word, bit)| *word |= bit);
@@ -78,7 +78,7 @@ impl KeyFilter {
 
     fn add_part(&mut self, blocks: usize) {
         self.parts.push(vec![0; blocks * WORDS_PER_BLOCK]);
-        self.room = blocks * KEYS_PER_BLOCK;
+        self.capacity = blocks * KEYS_PER_BLOCK;
     }
 
     fn bytes(&self) -> usize {

@@ -1,7 +1,7 @@
 //! Builds the [columns](super::columns) of sealed segments, and removes them when they must give way.
 //!
-//! Existing disks were not sized for columns. They are built only while they take less than half of the spare room, and the
-//! oldest are removed once they take more than all of it, or when other work needs their bytes.
+//! Existing disks were not sized for columns. They are built only while they take less than half of the spare space,
+//! and the oldest are removed once they take more than all of it, or when other work needs their bytes.
 
 use std::io;
 
@@ -69,7 +69,7 @@ impl Store {
     }
 
     /// Removes columns, oldest first, until `needed` bytes are free. Returns the bytes that are free then. Blocks only if it removes any.
-    pub fn make_room(&self, needed: u64) -> u64 {
+    pub fn free_up_space(&self, needed: u64) -> u64 {
         let free = self.log().free_bytes();
         if free >= needed {
             return free;
@@ -80,7 +80,7 @@ impl Store {
         self.log().free_bytes()
     }
 
-    /// The newest segment that needs columns, if there is room for them. Evicted ones count only if the caller `reads_archive`.
+    /// The newest segment that needs columns, if there is space for them. Evicted ones count only if the caller `reads_archive`.
     pub fn next_for_columns(&self, reads_archive: bool, free_min: u64) -> Option<SealedSegment> {
         let is_wanted = |segment: &&SealedSegment| {
             let inventory = self.0.summaries.inventory.lock();

@@ -264,7 +264,7 @@ impl Store {
             .write_synced(new.clone(), bytes)
             .and_then(|()| disk.rename(&new, &self.summary_path(segment)));
         self.0.summaries.inventory.lock().forget(segment.number);
-        // The file must not keep the room that the disk lacks. If it cannot be removed, the next erasure tries again.
+        // The file must not keep the space that the disk lacks. If it cannot be removed, the next erasure tries again.
         written.inspect_err(|_| drop(disk.remove(&new)))
     }
 

@@ -120,7 +120,7 @@ impl Certificates {
         let file = self.key_dir.join(CERTIFICATE_FILE);
         let dates = Dates::read(&file)?;
         dates.may_replace(in_use, &file, now_ms())?;
-        node.rooms().members.reload_certificates()?;
+        node.components().members.reload_certificates()?;
         self.uses(dates);
         Ok(())
     }

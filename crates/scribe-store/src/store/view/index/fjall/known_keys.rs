@@ -53,9 +53,9 @@ impl KnownKeys {
 
     fn new(keyspace: &Keyspace, bytes_max: usize, add_key: AddKey) -> Self {
         let records = keyspace.approximate_len();
-        let room = records + records / 2 + 4 * limits::SEGMENT_LEAVES_MAX as usize;
+        let capacity = records + records / 2 + 4 * limits::SEGMENT_LEAVES_MAX as usize;
         let shared = Shared {
-            filter: RwLock::new(KeyFilter::new(room, bytes_max)),
+            filter: RwLock::new(KeyFilter::new(capacity, bytes_max)),
             add_key,
             is_complete: AtomicBool::new(keyspace.table_count() == 0),
             is_closing: AtomicBool::new(false),

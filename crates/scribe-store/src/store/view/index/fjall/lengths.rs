@@ -62,7 +62,7 @@ fn check_list(keyspace: &Path, current: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Refuses a table that counts more sections than its file has room for.
+/// Refuses a table that counts more sections than its file has capacity for.
 ///
 /// A file without a count passes. The database deletes it if a crash left it unfinished, and else refuses it.
 fn check_table(path: &Path) -> io::Result<()> {
@@ -76,8 +76,8 @@ fn check_table(path: &Path) -> io::Result<()> {
     let mut trailer = [0; TRAILER_LENGTH];
     file.read_exact_at(&mut trailer, trailer_at)?;
     let position = u64::from_le_bytes(std::array::from_fn(|at| trailer[SECTIONS_POSITION_AT + at]));
-    let room = length.saturating_sub(position).checked_sub(SECTIONS_HEAD_LENGTH as u64);
-    let Some(room) = room.filter(|_| trailer.starts_with(b"SFA!")) else {
+    let capacity = length.saturating_sub(position).checked_sub(SECTIONS_HEAD_LENGTH as u64);
+    let Some(capacity) = capacity.filter(|_| trailer.starts_with(b"SFA!")) else {
         return Ok(());
     };
     let mut head = [0; SECTIONS_HEAD_LENGTH];
@@ -85,7 +85,7 @@ fn check_table(path: &Path) -> io::Result<()> {
     let [b'T', b'O', b'C', b'!', count @ ..] = head else {
         return Ok(());
     };
-    let (count, count_max) = (u32::from_le_bytes(count), room / SECTION_LENGTH_MIN);
+    let (count, count_max) = (u32::from_le_bytes(count), capacity / SECTION_LENGTH_MIN);
     if u64::from(count) > count_max {
         return Err(corrupt(format!(
             "key index: a table counts {count} sections, and has room for {count_max}"

@@ -67,7 +67,8 @@ impl Merger {
             move || {
                 crate::world::background::give_way();
                 // A full keyspace may use the reserve: the alternative is a new index.
-                let fits = |keyspace| is_full(keyspace) || has_room(keyspace, &directory, &options);
+                let fits =
+                    |keyspace| is_full(keyspace) || has_space(keyspace, &directory, &options);
                 let step = || -> io::Result<bool> {
                     let changed = fits(&versions) && merge_versions(&versions, &searches)?;
                     Ok((fits(&remembered) && merge_remembered(&remembered)?) || changed)
@@ -98,7 +99,7 @@ impl Merger {
     }
 
     /// Blocks until the keyspace can take one more table. Merges fall behind on a busy processor and on a full disk.
-    pub(crate) fn wait_for_room(&self, keyspace: &Keyspace) -> io::Result<()> {
+    pub(crate) fn wait_for_space(&self, keyspace: &Keyspace) -> io::Result<()> {
         let began = Instant::now();
         while is_full(keyspace) {
             if self.failed.load(Ordering::Acquire) || began.elapsed() > MERGE_WAIT {
@@ -178,7 +179,7 @@ fn are_small(new_tables: usize, level_bytes: &[u64]) -> bool {
         && rewritten.is_some_and(|bytes| bytes / REWRITE_FACTOR_MAX > *new_bytes)
 }
 
-/// Whether merges wait for more new tables. Never while a level is too large: its merges would grow beyond their room.
+/// Whether merges wait for more new tables. Never while a level is too large: its merges would grow beyond their space.
 fn gathers(new_tables: usize, level_bytes: &[u64], searches: u64) -> bool {
     // The last level has no target, and the database leaves the first ones empty until it needs them.
     let [new_bytes, between @ .., _] = level_bytes else { return false };
@@ -199,7 +200,7 @@ fn is_full(keyspace: &Keyspace) -> bool {
 }
 
 /// Whether tables can be merged without using the reserve: new tables are written before the old ones go.
-fn has_room(keyspace: &Keyspace, directory: &Path, options: &IndexOptions) -> bool {
+fn has_space(keyspace: &Keyspace, directory: &Path, options: &IndexOptions) -> bool {
     let needed = keyspace.disk_space().min(limits::INDEX_MERGE_BYTES_MAX);
     let free = RealDisk.free_bytes(directory).unwrap_or(0);
     free >= options.disk_reserve_bytes.saturating_add(needed)

@@ -184,7 +184,7 @@ fn new_tables_wait_for_more_until_they_are_many_or_often_searched() {
 }
 
 #[test]
-fn index_opens_whole_after_many_batches_without_room_for_a_merge() {
+fn index_opens_whole_after_many_batches_without_space_for_a_merge() {
     let dir = tempfile::tempdir().unwrap();
     let options = IndexOptions { disk_reserve_bytes: u64::MAX, ..IndexOptions::default() };
     let open = || {
@@ -281,8 +281,8 @@ fn tables(index: &FjallIndex) -> usize {
 fn tables_are_merged_after_a_failure_and_spare_the_reserve() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("index");
-    let without_room = IndexOptions { disk_reserve_bytes: u64::MAX, ..IndexOptions::default() };
-    let index = FjallIndex::open(&path, without_room, Default::default()).unwrap();
+    let without_space = IndexOptions { disk_reserve_bytes: u64::MAX, ..IndexOptions::default() };
+    let index = FjallIndex::open(&path, without_space, Default::default()).unwrap();
     (0..20).for_each(|number| ingest(&index, number));
     assert_eq!(tables(&index), 20);
     drop(index);

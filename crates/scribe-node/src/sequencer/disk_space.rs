@@ -11,14 +11,14 @@ use crate::store::Store;
 
 /// Free disk space at the last check, and the part of it that writes may not use.
 #[derive(Debug)]
-pub struct DiskRoom {
+pub struct DiskSpace {
     free_bytes: AtomicU64,
     reserve_bytes: u64,
-    /// On the leader: the voters whose disks are full, if no majority has room without them.
+    /// On the leader: the voters whose disks are full, if no majority has space without them.
     full_voters: Mutex<Vec<NodeId>>,
 }
 
-impl DiskRoom {
+impl DiskSpace {
     /// Not full, until `set_free` is called.
     pub fn new(reserve_bytes: u64) -> Self {
         Self { free_bytes: AtomicU64::new(u64::MAX), reserve_bytes, full_voters: Mutex::default() }
@@ -29,7 +29,7 @@ impl DiskRoom {
         self.free_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Notes the voters that keep a majority from having room. Returns whether that is news.
+    /// Notes the voters that keep a majority from having space. Returns whether that is news.
     pub(crate) fn set_full_voters(&self, voters: &[NodeId]) -> bool {
         std::mem::replace(&mut *self.full_voters.lock(), voters.to_vec()) != voters
     }
@@ -39,12 +39,12 @@ impl DiskRoom {
         self.free_bytes.load(Ordering::Relaxed) < self.reserve_bytes
     }
 
-    /// Why the leader or a majority has no room for a unit, if so.
+    /// Why the leader or a majority has no space for a unit, if so.
     pub(super) fn refusal_of(&self, unit: &Unit, store: &Store) -> Option<AppendError> {
         let free_bytes = self.free_bytes.load(Ordering::Relaxed);
         let later_bytes = if let Admission::With(bytes) = unit.admission { bytes } else { 0 };
-        let has_room = free_bytes >= self.reserve_bytes.saturating_add(later_bytes);
-        if has_room && self.full_voters.lock().is_empty() || unit.changes_rules() {
+        let has_space = free_bytes >= self.reserve_bytes.saturating_add(later_bytes);
+        if has_space && self.full_voters.lock().is_empty() || unit.changes_rules() {
             return None;
         }
         // The rest of an admitted request, and the tombstones of an erasure, may use half of the reserve.

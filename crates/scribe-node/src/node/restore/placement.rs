@@ -24,14 +24,14 @@ use crate::world::blocking;
 
 /// Where the older segments of a restore stay. The default keeps all on the disk.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Room {
+pub(super) struct SegmentPlacement {
     /// `archive_keep`, and the URL of the archive that has the rest.
     keep: Option<(u64, String)>,
     /// An archive that gets a copy of each sealed segment.
     new_archive: Option<(Bucket, Owner)>,
 }
 
-impl Room {
+impl SegmentPlacement {
     /// For a ledger that goes on in the archive that is read.
     pub(super) fn in_archive(options: &NodeOptions, bucket: &Bucket) -> Self {
         let keep_bytes = options.archive_at(bucket).and_then(|own| own.keep_bytes);
@@ -71,23 +71,23 @@ impl Room {
         if new.owner().await?.is_some() {
             new.claim(owner, FormatLevel::BASE).await?;
         }
-        let room = Self {
+        let placement = Self {
             new_archive: Some((new.clone(), owner.clone())),
             ..Self::in_archive(options, new)
         };
         for segment in sealed.iter() {
             if copied.get(&segment.number) != Some(&segment.file_length) {
-                room.copy(segment, &read_again(old, store, segment, &sealed).await?).await?;
+                placement.copy(segment, &read_again(old, store, segment, &sealed).await?).await?;
             }
         }
-        Ok(room)
+        Ok(placement)
     }
 
     pub(super) fn evicts(&self) -> bool {
         self.keep.is_some()
     }
 
-    /// Refuses to go on if the disk has no room for `bytes` more.
+    /// Refuses to go on if the disk has no space for `bytes` more.
     pub(super) fn expect_free(&self, store: &Store, bytes: u64) -> Result<(), RestoreError> {
         let free = store.log().free_bytes();
         if free >= bytes {
