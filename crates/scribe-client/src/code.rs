@@ -114,7 +114,7 @@ codes! {
     RequestTimeout = "request_timeout", 408, "The request took too long";
     /// A transaction has too many operations or bytes.
     TransactionTooLarge = "transaction_too_large", 413, "The transaction is too large";
-    /// The ledger is closed, and the request has no token that counts.
+    /// Authentication is enabled, and the request has no token that counts.
     Unauthorized = "unauthorized", 401, "A token is needed";
     /// The node is starting, stopping, or without a majority; nothing was written.
     Unavailable = "unavailable", 503, "The node is unavailable";

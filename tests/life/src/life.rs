@@ -84,7 +84,7 @@ pub struct Life<'a> {
     pub healed: bool,
     /// The states that say where the ledger comes from.
     pub past: BTreeSet<State>,
-    /// A tree size at which the ledger was closed.
+    /// A tree size at which authentication was enabled.
     pub closed_at: Option<u64>,
     /// Each revoked token, with a tree size at which it was revoked.
     pub revoked: Vec<(u64, String)>,

@@ -21,7 +21,7 @@ pub enum Rule {
     Honest,
     /// A node that is ready serves, and the hint of a refusal leads out.
     Serves,
-    /// A closed ledger gives no value to a request without a valid token.
+    /// A ledger with authentication gives no value to a request without a valid token.
     Closed,
     /// No node serves an erased value, and once the erasure is done no file has a trace of it.
     Erased,

@@ -43,7 +43,7 @@ pub struct Clients {
     pub machines: Vec<Arc<Machine>>,
     pub court: Court,
     pub store: Option<Store>,
-    /// If the seed closes the ledger.
+    /// If the seed enables authentication.
     pub outsiders: Option<Arc<Outsiders>>,
     /// Set when clients must begin nothing new.
     pub stopping: AtomicBool,
@@ -121,7 +121,7 @@ impl Client {
         }
     }
 
-    /// Admits and removes principals, and closes the ledger if the seed says so.
+    /// Admits and removes principals, and enables authentication if the seed says so.
     async fn govern(mut self) {
         let mut admitted = 0_u8;
         while !self.all.stopping.load(Relaxed) {
@@ -146,7 +146,8 @@ impl Client {
                 None => AccessChange::Add(principal),
                 Some(credential) => AccessChange::Remove { id: credential.principal },
             }];
-            let closes = outsiders.as_ref().is_some_and(|outsiders| !outsiders.is_closed());
+            let closes =
+                outsiders.as_ref().is_some_and(|outsiders| !outsiders.requires_authentication());
             changes.extend(
                 closes.then_some(AccessChange::Ledger { closed: true, public: Public::Nothing }),
             );

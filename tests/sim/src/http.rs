@@ -70,7 +70,7 @@ pub async fn status_with_token(machine: &Machine, line: &str, token: &str) -> u1
 pub struct HttpClients {
     pub mix: Mutex<Mix>,
     key: OnceLock<VerifierKey>,
-    /// Only if the seed closes the ledger.
+    /// Only if the seed enables authentication.
     token: OnceLock<Token>,
     /// The machines that have led, in their order.
     leaders: Mutex<Vec<u64>>,
@@ -131,7 +131,7 @@ pub async fn run(all: Arc<Clients>) {
     running.join_all().await;
 }
 
-/// Fetches the ledger's key, and adds a principal if the seed closes the ledger.
+/// Fetches the ledger's key, and adds a principal if the seed enables authentication.
 async fn prepare(all: &Clients, machine: &Machine, chance: &mut Chance) -> Option<()> {
     let (sender, receiver) = oneshot::channel();
     machine.inbox()?.send(Request::Key(sender)).ok()?;

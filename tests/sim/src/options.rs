@@ -200,7 +200,7 @@ pub struct Options {
     pub fault_every_ms: u64,
     pub faults: Vec<Fault>,
     pub archive: Option<ArchiveShape>,
-    /// Whether the first principal closes the ledger.
+    /// Whether the first principal enables authentication.
     pub closed: bool,
     /// Whether an operator erases values.
     pub erases: bool,

@@ -1,4 +1,5 @@
-//! Clients without a token, with a revoked one, and with JWTs that no longer count ask the nodes of a closed ledger for values.
+//! Clients without a token, with a revoked one, and with JWTs that no longer count ask the nodes of a ledger with
+//! authentication for values.
 //!
 //! After a change of access has returned, no node may give them one. The exception is in SECURITY.md: a node that is cut
 //! off answers stale reads by the last rules it knows.
@@ -104,7 +105,7 @@ impl Outsiders {
         self.locked_out.lock().push(LockedOut { who, index, returned_ms: self.trace.now_ms() });
     }
 
-    pub fn is_closed(&self) -> bool {
+    pub fn requires_authentication(&self) -> bool {
         self.locked_out.lock().iter().any(|locked| locked.who == Outsider::NoToken)
     }
 

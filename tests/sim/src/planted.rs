@@ -183,7 +183,10 @@ const TESTS: [(&str, &str); 25] = [
     ),
     ("index-needs-no-right", "it access::entry_asked_for_by_index_needs_the_permission_to_its_key"),
     ("second-credential-ignored", "it access::only_a_token_that_counts_opens_the_ledger"),
-    ("last-removal-opens", "it access::ledger_stays_closed_without_principals_and_after_a_restart"),
+    (
+        "last-removal-opens",
+        "it access::authentication_stays_enabled_without_principals_and_after_a_restart",
+    ),
     ("full-disk-stops-revocation", "it access::access_is_taken_away_also_while_the_disk_is_full"),
     ("pages-not-checked", "it http_pages::foreign_web_pages_may_read_only_hashes_and_probes"),
     (

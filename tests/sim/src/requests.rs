@@ -138,8 +138,10 @@ pub async fn serve(
         Request::Admit(token, purpose, reply) => {
             // Each principal may read.
             let admitted = node.components().access.admit(token.as_ref(), purpose).await;
-            let _ = reply
-                .send(admitted.is_ok_and(|who| who.credential.is_some() || !who.rules.is_closed()));
+            let _ =
+                reply.send(admitted.is_ok_and(|who| {
+                    who.credential.is_some() || !who.rules.requires_authentication()
+                }));
         }
         Request::Access(changes, reply) => drop(reply.send(change_access(&node, changes).await)),
         Request::Administer(change, reply) => {

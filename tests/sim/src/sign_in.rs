@@ -1,4 +1,4 @@
-//! On a closed ledger, an operator admits workloads by their JWTs, and ends each identity a moment later.
+//! On a ledger with authentication, an operator admits workloads by their JWTs, and ends each identity a moment later.
 //!
 //! The clients write as these identities, also after their end. The outsiders ask with their JWTs.
 
@@ -49,7 +49,7 @@ pub async fn govern(clients: Arc<Clients>, outsiders: Arc<Outsiders>) {
     // A new name each time: an earlier attempt may have been written.
     for workload in (0..).take_while(|_| !clients.stopping.load(Relaxed)) {
         sleep(chance.ms(100..=1_000)).await;
-        if !outsiders.is_closed() {
+        if !outsiders.requires_authentication() {
             continue;
         }
         let machine: &Arc<Machine> = chance.pick(&clients.machines);

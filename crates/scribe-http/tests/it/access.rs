@@ -336,7 +336,7 @@ async fn only_a_token_that_counts_opens_the_ledger() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ledger_stays_closed_without_principals_and_after_a_restart() {
+async fn authentication_stays_enabled_without_principals_and_after_a_restart() {
     let mut ledger = TestLedger::start().await;
     ledger.put("orders/1", "before").await;
     let (id, _) = admit(&ledger.node, 1, below_orders("shop")).await;
@@ -504,7 +504,7 @@ async fn slow_request_learns_nothing_after_the_rules_changed() {
         connection.write(head.as_bytes()).await;
         connection
     };
-    // While the ledger is open, this machine may ask for a join token.
+    // While authentication is disabled, this machine may ask for a join token.
     let mut joins = begin("POST /v1/cluster/tokens HTTP/1.1\r\n".to_owned()).await;
     joins.write(b"content-length: 2\r\n\r\n{").await;
     let watch = "GET /v1/watch HTTP/1.1\r\n".to_owned();
@@ -654,7 +654,7 @@ async fn access_is_changed_through_the_socket_beside_the_keys() {
         keep_open: false,
     };
     let body = serde_json::to_string(&add).unwrap();
-    // Even from this machine, and while the ledger is open.
+    // Even from this machine, and while authentication is disabled.
     send(&server, None, "POST", "/v1/access", Some(&body)).await.problem(403, "forbidden");
     let changed = operator.change_access(&add).await.unwrap();
     assert_eq!(changed.in_force, [1]);

@@ -34,7 +34,7 @@ async fn expect_not_known(server: &TestServer, token: Option<&Token>, target: &s
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_that_joins_a_closed_ledger_admits_nobody_by_its_empty_log() {
+async fn node_that_joins_a_ledger_with_authentication_admits_nobody_by_its_empty_log() {
     let mut cluster = TestCluster::new(1).await;
     let leader = cluster.leader().await;
     let value = "v".repeat(1_000);
@@ -135,7 +135,7 @@ async fn node_that_is_cut_off_refuses_nobody_for_good() {
         server.node.components().access.admit(Some(&shop.hash()), Purpose::Read).await.is_err()
     })
     .await;
-    // The others may have made this token, given this permission, or opened the ledger.
+    // The others may have made this token, given this permission, or disabled authentication.
     let new = Token::from_random(&[2; 64]).unwrap();
     expect_not_known(&server, Some(&new), "/v1/keys/orders%2F1").await;
     expect_not_known(&server, Some(&shop), foreign).await;
@@ -161,7 +161,7 @@ async fn node_that_is_cut_off_refuses_nobody_for_good() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn last_member_of_an_open_ledger_answers_stale_reads_after_a_restart() {
+async fn last_member_of_a_ledger_without_authentication_answers_stale_reads_after_a_restart() {
     let mut cluster = TestCluster::new(3).await;
     let (leader, left) = (cluster.leader().await, cluster.follower().await);
     let index = cluster.node(leader).append(put("orders/1", "paid")).await.unwrap().index.get();

@@ -150,7 +150,7 @@ async fn web_pages_cannot_change_the_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn open_ledger_serves_a_proxy_only_its_health() {
+async fn ledger_without_authentication_serves_a_proxy_only_its_health() {
     let server = TestServer::start().await;
     server.must_put("a", b"secret").await;
     for field in [("x-forwarded-for", "203.0.113.9"), ("via", "1.1 proxy")] {

@@ -150,7 +150,7 @@ async fn bad_request_erases_nothing() {
         let problem = server.post(ERASURES, &body).await.problem(status, code);
         assert!(problem["detail"].as_str().unwrap().contains(says), "{body}: {problem}");
     }
-    // On an open ledger, a proxy's clients may not erase.
+    // On a ledger without authentication, a proxy's clients may not erase.
     let headers = [("content-type", "application/json"), ("x-forwarded-for", "192.0.2.1")];
     let body = json!({ "action": "erase", "key": "a" }).to_string();
     server

@@ -333,7 +333,7 @@ async fn wrong_change_is_refused_whole_and_raises_no_level() {
         (server.node.base().format_level(), server.node.base().applied_size()),
         (level, size)
     );
-    // A proxy before an open ledger may have users of its own.
+    // A proxy before a ledger without authentication may have users of its own.
     assert_eq!(
         ask(&server, &token(&server.node, &json!({})), "PUT /v1/keys/a", Some(&json!(1)))
             .await

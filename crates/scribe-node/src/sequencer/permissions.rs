@@ -93,7 +93,11 @@ pub(super) fn check_writer(
         return check_change(unit, rules, if_epoch);
     }
     let Writer::Principal(credential) = &unit.writer else {
-        return if rules.is_closed() { Err(NotAllowed::no_token().into()) } else { Ok(()) };
+        return if rules.requires_authentication() {
+            Err(NotAllowed::no_token().into())
+        } else {
+            Ok(())
+        };
     };
     let principal = rules.principal(credential, now_ms)?;
     let may_erase = |key| {

@@ -242,7 +242,7 @@ pub(crate) enum Content {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Idempotency {
     pub key_hash: [u8; 16],
-    /// The same key of a client without a token: a retry may come after the ledger was closed.
+    /// The same key of a client without a token: a retry may come after authentication was enabled.
     pub key_hash_before: Option<[u8; 16]>,
     pub fingerprint: [u8; 16],
 }

@@ -98,7 +98,7 @@ pub fn access_record(data: &[u8]) {
     rules.fold(LeafIndex::new(7), data);
     let Some(record) = parse(data) else {
         assert!(
-            rules.is_closed() && rules.principals().is_empty(),
+            rules.requires_authentication() && rules.principals().is_empty(),
             "an unknown change gives rights"
         );
         return;

@@ -20,7 +20,7 @@ impl NotAllowed {
         NotAllowed { unknown_client: false, rule: rule.into(), hint: Some(hint.to_owned()) }
     }
 
-    /// No token was sent to a closed ledger.
+    /// No token was sent to a ledger with authentication.
     pub fn no_token() -> NotAllowed {
         let hint = "send `Authorization: Bearer TOKEN`, or set SCRIBE_TOKEN for `scribe`; on a member's machine, \
                     `scribe access add` creates a token, and SCRIBE_SERVER=unix:KEY_DIR/operator.sock needs none";

@@ -54,7 +54,7 @@ impl Writer {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rules {
     pub(super) epoch: TreeSize,
-    closed: bool,
+    requires_authentication: bool,
     pub(super) public: Public,
     principals: BTreeMap<u64, Arc<Principal>>,
     /// By hash: the principal's id, and when the token ends.
@@ -69,13 +69,13 @@ impl Rules {
     }
 
     /// Whether requests need a token.
-    pub fn is_closed(&self) -> bool {
-        self.closed
+    pub fn requires_authentication(&self) -> bool {
+        self.requires_authentication
     }
 
-    /// What requests without a token may read: everything from an open ledger.
+    /// What requests without a token may read: everything from a ledger without authentication.
     pub fn public(&self) -> Public {
-        if self.closed { self.public } else { Public::Names }
+        if self.requires_authentication { self.public } else { Public::Names }
     }
 
     /// The principals by id.
@@ -83,12 +83,12 @@ impl Rules {
         &self.principals
     }
 
-    /// Adds the access entry at `index`. An entry of a later version closes the ledger to everybody: what it takes away
+    /// Adds the access entry at `index`. An entry of a later version denies access to everybody: what it takes away
     /// is unknown.
     pub fn fold(&mut self, index: LeafIndex, body: &[u8]) {
         self.epoch = index.tree_size();
         let Some(record) = parse(body) else {
-            *self = Rules { epoch: self.epoch, closed: true, ..Rules::default() };
+            *self = Rules { epoch: self.epoch, requires_authentication: true, ..Rules::default() };
             return;
         };
         match record.change {
@@ -96,7 +96,7 @@ impl Rules {
             AccessChange::Set { id, principal } => self.put(id, principal),
             AccessChange::Remove { id } => self.take(id),
             AccessChange::Ledger { closed, public } => {
-                (self.closed, self.public) = (closed, public)
+                (self.requires_authentication, self.public) = (closed, public)
             }
         }
     }
@@ -231,7 +231,7 @@ impl Rules {
         let principals = self.principals.iter();
         Access {
             epoch: self.epoch.get(),
-            closed: self.closed,
+            closed: self.requires_authentication,
             public: self.public,
             principals: principals
                 .map(|(id, principal)| KnownPrincipal { id: *id, principal: (**principal).clone() })
@@ -328,7 +328,7 @@ mod tests {
         let mut rules = Rules::default();
         fold(&mut rules, 4, AccessChange::Add(principal("shop", 1)));
         rules.fold(LeafIndex::new(5), br#"{"version":2,"node":1,"uid":0,"change":"?"}"#);
-        assert!(rules.is_closed() && rules.principals().is_empty());
+        assert!(rules.requires_authentication() && rules.principals().is_empty());
         assert!(rules.identify(&Hash([1; 32]), 0).is_err());
     }
 }

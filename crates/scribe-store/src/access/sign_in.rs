@@ -63,7 +63,7 @@ pub struct JwtRefusal {
 /// The kinds of [`JwtRefusal`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RefusalCause {
-    /// The token is for another service. An open ledger ignores it.
+    /// The token is for another service. A ledger without authentication ignores it.
     Foreign,
     /// Nothing else was looked at, and newer rules would say the same.
     Expired,

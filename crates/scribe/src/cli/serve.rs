@@ -114,7 +114,8 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         http_options.tls = Some(own_certificate(&config, &http_options.http_addr)?);
     }
     let certificates = Certificates::of(&options_of_node, &http_options);
-    // A client cannot connect to 0.0.0.0. An open ledger serves only this machine, which it knows by the loopback address.
+    // A client cannot connect to 0.0.0.0. A ledger without authentication serves only this machine, which it knows by
+    // the loopback address.
     let reached_and_local = match address.ip().is_unspecified() {
         true => [http_options.http_addr.clone(), format!("127.0.0.1:{}", address.port())],
         false => [address.to_string(), address.to_string()],

@@ -144,7 +144,7 @@ impl Run {
             (1..=NODES).map(|id| (id, (network.raft_addr(id), network.http_addr(id)))).collect();
         let mut flags = member::init(&directory.path().join("cluster"), &addresses);
         for flags in flags.values_mut() {
-            // The ledger stays open, and the clients are on another machine.
+            // Authentication stays disabled, and the clients are on another machine.
             let tls = flags.iter().position(|flag| flag == "--http-tls-cert").unwrap();
             flags.splice(tls..tls + 2, ["--insecure".to_owned()]);
         }

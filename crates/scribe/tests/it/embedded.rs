@@ -78,7 +78,7 @@ async fn a_watch_gives_each_entry_of_its_prefix_once_and_ends_with_its_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_member_of_a_closed_ledger_writes_reads_and_proves() {
+async fn every_member_of_a_ledger_with_authentication_writes_reads_and_proves() {
     let cluster = TestCluster::new(3).await;
     let close = AccessChange::Ledger { closed: true, public: Public::Nothing };
     change(cluster.node(1), vec![close]).await;

@@ -147,7 +147,7 @@ fn unpack(commit: &str, names: &[&str]) -> TempDir {
     top
 }
 
-/// A write that a closed ledger takes, too.
+/// A write that a ledger with authentication takes, too.
 fn by_operator() -> Write {
     Write { writer: Writer::Operator(1), ..put("today", "a value") }
 }

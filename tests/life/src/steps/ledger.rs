@@ -122,7 +122,7 @@ pub fn read(life: &mut Life<'_>) -> Done {
     life.check(true)
 }
 
-/// Admits a principal, which closes the ledger. Returns its name and its token.
+/// Admits a principal, which enables authentication. Returns its name and its token.
 fn admit(life: &mut Life<'_>, n: usize) -> Done<(String, String)> {
     life.until("`access add` succeeds", |life| {
         let name = format!("app{}", life.fresh());

@@ -4,7 +4,8 @@
 //! read or write keys ask the caller for each key or range, and make every write in the caller's name; the leader checks
 //! that write again.
 //!
-//! On an open ledger the client's position decides: this machine may use the ledger, but no web page of another origin.
+//! On a ledger without authentication the client's position decides: this machine may use the ledger, but no web page
+//! of another origin.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -135,8 +136,8 @@ impl Caller {
     /// Finds out who sends a request.
     ///
     /// # Errors
-    /// 401 for a token that does not count; 403 for a web page, or another machine, on an open ledger; 503 if the node
-    /// does not know the current rules.
+    /// 401 for a token that does not count; 403 for a web page, or another machine, on a ledger without authentication;
+    /// 503 if the node does not know the current rules.
     pub(crate) async fn identify(
         app: &App,
         watch: &Watch,
@@ -183,7 +184,7 @@ impl Caller {
             let who = Who::Principal { credential, principal, signed_in: None };
             return Caller { rules, who, is_current }.counted(app);
         }
-        if !rules.is_closed() {
+        if !rules.requires_authentication() {
             pages::check(&app.options, path, fields)?;
             pages::check_peer(&app.options, peer, version, fields)?;
         }
@@ -270,8 +271,10 @@ impl Caller {
                 let now = rules.principal(credential, app.node.base().later_time_ms())?;
                 expect_same_permissions(principal, Some(now))
             }
-            // An open ledger shows values, a closed one at most names.
-            Who::Anyone if rules.is_closed() && !self.rules.is_closed() => {
+            // A ledger without authentication shows values, any other at most names.
+            Who::Anyone
+                if rules.requires_authentication() && !self.rules.requires_authentication() =>
+            {
                 Err(NotAllowed::no_token().into())
             }
             Who::Anyone if rules.public() < self.rules.public() => {
@@ -359,8 +362,8 @@ impl Caller {
     }
 
     /// Whether requests without a token are refused.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.rules.is_closed()
+    pub(crate) fn requires_authentication(&self) -> bool {
+        self.rules.requires_authentication()
     }
 
     /// Whether everybody may see what needs this, so that caches may keep it for all.
@@ -369,7 +372,7 @@ impl Caller {
             Needs::Nothing => true,
             Needs::Hashes => self.rules.public() >= Public::Proofs,
             Needs::Names | Needs::Answers | Needs::Erasures => self.rules.public() >= Public::Names,
-            _ => !self.rules.is_closed(),
+            _ => !self.rules.requires_authentication(),
         }
     }
 
@@ -382,8 +385,8 @@ impl Caller {
             Who::Operator { .. } => return Ok(()),
             Who::Unchecked if needs == Needs::Nothing => return Ok(()),
             Who::Unchecked => return Err(NotAllowed::no_token().into()),
-            // On an open ledger, `Operator` looks at the connection.
-            Who::Anyone if !self.rules.is_closed() => return Ok(()),
+            // On a ledger without authentication, `Operator` looks at the connection.
+            Who::Anyone if !self.rules.requires_authentication() => return Ok(()),
             Who::Anyone if self.is_public(needs) => return Ok(()),
             Who::Anyone if needs == Needs::Operator => {
                 return Err(
@@ -399,7 +402,7 @@ impl Caller {
         let permission = match needs {
             Needs::Nothing | Needs::Hashes | Needs::Receipts | Needs::Answers => return Ok(()),
             Needs::Erasures | Needs::Erase => return Ok(()),
-            _ if self.rules.is_closed() && self.is_public(needs) => return Ok(()),
+            _ if self.rules.requires_authentication() && self.is_public(needs) => return Ok(()),
             Needs::Names if principal.audit || principal.read_all => return Ok(()),
             Needs::Names => "`audit` or all keys to read",
             Needs::List if principal.audit => return Ok(()),
@@ -611,8 +614,8 @@ fn token_hash(watch: &Watch, fields: &HeaderMap, rules: &Rules) -> Result<Option
                 is_bearer.then(|| Box::new(KnownToken { header: first.as_bytes().to_vec(), hash }));
             Ok(Some(hash))
         }
-        // A proxy in front of an open ledger may have users of its own, and send their credentials along.
-        Err(_) if !rules.is_closed() => Ok(None),
+        // A proxy in front of a ledger without authentication may have users of its own, and send their credentials along.
+        Err(_) if !rules.requires_authentication() => Ok(None),
         Err(rule) => Err(NotAllowed::unknown(&rule, TOKEN_HINT).into()),
     }
 }

@@ -47,7 +47,8 @@ pub(super) fn find(fields: &HeaderMap) -> Option<Cow<'_, [u8]>> {
     (given.next().is_none() && memchr::memchr(b'.', &found).is_some()).then_some(found)
 }
 
-/// Verifies a JWT. `None` on an open ledger, for a token that is not meant for it: a proxy may have users of its own.
+/// Verifies a JWT. `None` on a ledger without authentication, for a token that is not meant for it: a proxy may have
+/// users of its own.
 ///
 /// # Errors
 /// 401, 429 after too many wrong tokens, or 503 if the node lacks the current rules or the issuer's keys.
@@ -76,7 +77,7 @@ pub(super) async fn admit(
     }
     let jwt = match Jwt::parse(text) {
         Ok(jwt) => jwt,
-        Err(_) if !rules.is_closed() => return Ok(None),
+        Err(_) if !rules.requires_authentication() => return Ok(None),
         Err(error) => {
             let hint = "send an ID token, or an access token that is a signed JWT; docs/sign-in.md has the rules";
             return Err(NotAllowed::unknown(&error.to_string(), hint).into());
@@ -85,7 +86,9 @@ pub(super) async fn admit(
     let (rules, is_current, signed_in) =
         match app.node.components().access.sign_in(&rules, &jwt, chosen) {
             Ok(signed_in) => (rules, is_current, signed_in),
-            Err(refusal) if refusal.cause == RefusalCause::Foreign && !rules.is_closed() => {
+            Err(refusal)
+                if refusal.cause == RefusalCause::Foreign && !rules.requires_authentication() =>
+            {
                 return Ok(None);
             }
             // This costs no question to the leader. So old links do not lock out the others behind one address.

@@ -1,9 +1,10 @@
 //! Only programs on the node's own machine may change the cluster: no web pages, no proxies.
 //!
-//! An operator comes through the socket beside the node's keys. On an open ledger, position counts, too: a join token
-//! is as powerful as the ledger's signing key, so the TCP connection must come from a loopback address.
-//! Browsers and proxies on that machine have one too: an `Origin` header, a proxy's header or HTTP/1.0 gives them away.
-//! Headers can only refuse a request, never allow it. A proxy that adds no header and speaks HTTP/1.1 is not noticed.
+//! An operator comes through the socket beside the node's keys. On a ledger without authentication, position counts,
+//! too: a join token is as powerful as the ledger's signing key, so the TCP connection must come from a loopback
+//! address. Browsers and proxies on that machine have one too: an `Origin` header, a proxy's header or HTTP/1.0 gives
+//! them away. Headers can only refuse a request, never allow it. A proxy that adds no header and speaks HTTP/1.1 is not
+//! noticed.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -28,22 +29,22 @@ const HINT: &str = "run `scribe cluster …` on the node's own machine, against 
 /// Proof that a request may change the cluster. Every handler that changes it must take one.
 #[derive(Debug)]
 pub(crate) struct Operator {
-    /// Whether the request came through the operator's socket. Otherwise the ledger was open when it began.
+    /// Whether the request came through the operator's socket. Otherwise authentication was disabled when it began.
     by_socket: bool,
 }
 
 impl Operator {
     /// Confirms, right before the change, that position still gives the permission. This node may lag: a majority says
-    /// whether the ledger was closed.
+    /// whether authentication was enabled.
     ///
     /// # Errors
-    /// The ledger is closed, or no majority answers.
+    /// Authentication is enabled, or no majority answers.
     pub(crate) async fn confirm(self, app: &App) -> Result<(), ApiError> {
         if self.by_socket {
             return Ok(());
         }
         app.node.base().barrier().await?;
-        match app.node.base().access().await?.is_closed() {
+        match app.node.base().access().await?.requires_authentication() {
             true => Err(NotAllowed::no_token().into()),
             false => Ok(()),
         }
@@ -60,7 +61,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Operator {
         let by_socket = matches!(watch.peer(), Peer::Operator { .. });
         match watch.peer() {
             Peer::Operator { .. } => {}
-            // A closed ledger has refused the request before: there, position gives no permission.
+            // A ledger with authentication has refused the request before: there, position gives no permission.
             Peer::Address(peer) => check(peer, parts.version, &parts.method, &parts.headers)
                 .map_err(ApiError::leaving_request_unread)?,
         }

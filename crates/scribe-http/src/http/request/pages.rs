@@ -1,5 +1,5 @@
-//! Guards an open ledger, where every program on this machine may do everything: against web pages of other origins,
-//! and other machines.
+//! Guards a ledger without authentication, where every program on this machine may do everything: against web pages of
+//! other origins, and other machines.
 //!
 //! A browser that reaches the port sends requests there for any page. It marks them with `Sec-Fetch-Site` or
 //! `Origin`. With DNS rebinding, a page's own name leads to this node: then its origin looks right, but `Host` has
@@ -79,8 +79,8 @@ pub(super) fn check_origin(path: &str, fields: &HeaderMap) -> Result<(), ApiErro
     .leaving_request_unread())
 }
 
-/// Refuses clients on other machines while the ledger is open, unless `--insecure` allows them. A proxy on this machine
-/// brings such clients, too.
+/// Refuses clients on other machines while authentication is disabled, unless `--insecure` allows them. A proxy on this
+/// machine brings such clients, too.
 ///
 /// # Errors
 /// 401: with a token, they could come.
@@ -141,7 +141,7 @@ fn host_text(fields: &HeaderMap) -> Option<&str> {
 
 /// Whether `Host` is an IP address or `localhost`.
 pub(crate) fn names_an_address(fields: &HeaderMap) -> bool {
-    // Nearly every request to an open ledger: nothing is allocated for it.
+    // Nearly every request to a ledger without authentication: nothing is allocated for it.
     if host_text(fields).is_some_and(|host| host.parse::<SocketAddrV4>().is_ok()) {
         return true;
     }

@@ -119,6 +119,6 @@ pub(crate) async fn own(Extension(caller): Extension<Caller>) -> Reply {
         identity.records_reads = signed_in.issuer.record_reads.is_some();
         identity
     });
-    let (operator, closed) = (caller.operator().is_some(), caller.is_closed());
+    let (operator, closed) = (caller.operator().is_some(), caller.requires_authentication());
     Ok(fresh(json_reply(&AccessSelf { principal, operator, closed, identity })))
 }

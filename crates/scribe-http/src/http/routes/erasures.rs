@@ -113,7 +113,7 @@ pub(crate) async fn order(
     operator: Result<Operator, ApiError>,
     request: Request,
 ) -> Reply {
-    // On an open ledger each program of the machine may write, but only an operator may erase.
+    // On a ledger without authentication each program of the machine may write, but only an operator may erase.
     let operator = match caller.principal() {
         Some(_) => None,
         None => Some(operator?),

@@ -37,9 +37,9 @@ pub(crate) async fn diagnosis(State(app): State<App>, operator: Operator) -> Rep
     })))
 }
 
-/// Hides from strangers how much is written to a closed ledger.
+/// Hides from strangers how much is written to a ledger with authentication.
 fn shown_to(caller: &Caller, health: Health) -> Health {
-    match caller.is_closed() {
+    match caller.requires_authentication() {
         true => Health { last_log_index: None, last_applied: None, current_term: 0, ..health },
         false => health,
     }

@@ -122,7 +122,7 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
     }
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
     document.components.get_or_insert_default().add_security_scheme(TOKEN_SCHEME, bearer);
-    // The empty requirement is for an open ledger, which needs no token.
+    // The empty requirement is for a ledger without authentication, which needs no token.
     document.security =
         Some(vec![SecurityRequirement::new(TOKEN_SCHEME, [""; 0]), SecurityRequirement::default()]);
     for route in routes {

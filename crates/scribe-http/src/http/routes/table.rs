@@ -28,7 +28,7 @@ pub(crate) struct RouteSpec {
     pub(crate) path: &'static str,
     pub(crate) id: &'static str,
     summary: &'static str,
-    /// The permission that a request needs on a closed ledger.
+    /// The permission that a request needs on a ledger with authentication.
     pub(crate) needs: Needs,
     /// How current the rules of access must be. `Other` is for writes and for routes that tell of no key.
     purpose: Purpose,

@@ -36,7 +36,7 @@ pub enum Purpose {
     Read,
     /// It reads keys or values, and accepts old ones. A node that was current and is cut off uses its last rules.
     StaleRead,
-    /// It reads checkpoints, hashes or proofs: as `StaleRead` on an open ledger, else as `Read`.
+    /// It reads checkpoints, hashes or proofs: as `StaleRead` on a ledger without authentication, else as `Read`.
     Hashes,
     /// The last rules are enough: the leader checks a write again, and monitoring must see a node that is cut off.
     Other,
@@ -48,7 +48,7 @@ pub enum Purpose {
 pub struct Admitted {
     /// The rules for this request.
     pub rules: Arc<Rules>,
-    /// `None` without a token. A closed ledger then shows only what is public, which is never a value.
+    /// `None` without a token. A ledger with authentication then shows only what is public, which is never a value.
     pub credential: Option<Credential>,
     /// Whether the rules are current. If not, call `Node::confirm_access` before a refusal.
     pub is_current: bool,
@@ -81,7 +81,7 @@ impl Access {
     /// Finds out who sends a request. `token` is the hash of its token. Operators need no admission.
     ///
     /// # Errors
-    /// The token is not valid, a read of a closed ledger has no token, or this node cannot tell.
+    /// The token is not valid, a read of a ledger with authentication has no token, or this node cannot tell.
     pub async fn admit(
         &self,
         token: Option<&Hash>,
@@ -163,14 +163,14 @@ impl Access {
             Purpose::Other => return Ok(false),
             Purpose::StaleRead => true,
             // Each read of a copy is stale.
-            Purpose::Read if self.base.follows_archive() => !rules.is_closed(),
+            Purpose::Read if self.base.follows_archive() => !rules.requires_authentication(),
             Purpose::Read => false,
-            Purpose::Hashes => !rules.is_closed(),
+            Purpose::Hashes => !rules.requires_authentication(),
         };
         if may_be_stale && has_caught_up && !self.lags(&rules) {
             return Ok(false);
         }
-        if !may_be_stale && !rules.is_closed() {
+        if !may_be_stale && !rules.requires_authentication() {
             // As long as a linearizable read waits for an election.
             return self.confirm().await.map(|()| true);
         }

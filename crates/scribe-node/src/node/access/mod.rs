@@ -121,7 +121,7 @@ impl Access {
         let invalid = |rule: String| AppendError::Invalid { rule, hint: None };
         let AccessRequest { if_epoch, changes, keep_open } = request;
         let asked = changes.len() + sign_in.len();
-        // One place is left for the change that closes the ledger.
+        // One place is left for the change that enables authentication.
         let most = limits::ACCESS_CHANGES_MAX - 1;
         if asked == 0 || asked > most {
             let rule = format!("1 to {most} changes are made at once, found {asked}");
@@ -132,7 +132,7 @@ impl Access {
         let adds = changes.iter().any(|change| matches!(change, AccessChange::Add(_)));
         let says = changes.iter().any(|change| matches!(change, AccessChange::Ledger { .. }));
         let public = rules.to_wire().public;
-        let closing = (adds && !says && !keep_open && !rules.is_closed())
+        let closing = (adds && !says && !keep_open && !rules.requires_authentication())
             .then_some(AccessChange::Ledger { closed: true, public });
         let node = self.base.consensus.health_check().node_id;
         let record_of =

@@ -43,8 +43,8 @@ impl Node {
         self.base().rules.in_memory()
     }
 
-    /// Changes who may do what, for the operator of this machine with the user id `uid`. The first principal closes the
-    /// ledger, unless the request says otherwise.
+    /// Changes who may do what, for the operator of this machine with the user id `uid`. The first principal enables
+    /// authentication, unless the request says otherwise.
     ///
     /// # Errors
     /// A change breaks a rule, another change came first, or a member's version does not know access entries.

@@ -52,7 +52,8 @@ impl Node {
             .await
     }
 
-    /// This node's operator, as the `writer` of a [`Write`] or a [`Transaction`]. A closed ledger takes its writes, too.
+    /// This node's operator, as the `writer` of a [`Write`] or a [`Transaction`]. A ledger with authentication takes
+    /// its writes, too.
     pub fn operator(&self) -> Writer {
         Writer::Operator(self.base().consensus.node_id())
     }

@@ -153,7 +153,7 @@ async fn public_of(archiving: &Archiving) -> Result<Public, String> {
         .archive
         .as_ref()
         .is_some_and(|archive| archive.options.bucket.hides_names(archive.options.tiles));
-    Ok(match if rules.is_closed() { rules.public() } else { Public::Names } {
+    Ok(match if rules.requires_authentication() { rules.public() } else { Public::Names } {
         Public::Names if hides_names => Public::Proofs,
         public => public,
     })

@@ -81,7 +81,7 @@ impl Writing {
         // This node must know the erasure: else it would compare an erased event, and confirm a guess.
         self.base.barrier().await.map_err(|error| AppendError::Unavailable(error.to_string()))?;
         let key = part.idempotency_key.as_deref().unwrap_or_default();
-        // The first attempt may have come before the ledger was closed.
+        // The first attempt may have come before authentication was enabled.
         let hashes = [key_hash(key, &part.writer)?, key_hash(key, &Writer::Anyone)?];
         let store = self.base.store.clone();
         let compared = blocking::io(move || compare(&store, &hashes, &part.operations)).await;

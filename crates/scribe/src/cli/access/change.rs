@@ -60,7 +60,7 @@ impl Changes {
             .map(of_access)
             .chain(self.sign_in.iter().cloned().map(of_sign_in));
         let bodies: Vec<_> = bodies.collect::<Result<_, _>>()?;
-        // The node keeps one place for the change that closes the ledger.
+        // The node keeps one place for the change that enables authentication.
         if bodies.len() >= limits::ACCESS_CHANGES_MAX {
             let (most, found) = (limits::ACCESS_CHANGES_MAX - 1, bodies.len());
             return Err(Failure::user(format!(

@@ -302,7 +302,7 @@ async fn give_erase(
     })
 }
 
-/// Closes or opens the ledger, or sets what is public. What is `None` stays.
+/// Enables or disables authentication, or sets what is public. What is `None` stays.
 async fn set_ledger(
     client: &Client,
     closed: Option<bool>,

@@ -242,7 +242,7 @@ async fn facts(ready: &[PathBuf]) -> Result<Option<LedgerInfo>, Failure> {
 struct Member {
     address: PeerAddress,
     client: Client,
-    /// The operator's socket, which answers also when the ledger is closed.
+    /// The operator's socket, which answers also when authentication is enabled.
     socket: PathBuf,
 }
 
