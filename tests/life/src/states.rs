@@ -17,7 +17,7 @@ pub enum State {
     DiskLost,
     /// All disks are lost.
     AllLost,
-    /// A copy for reading runs.
+    /// A read replica runs.
     ReadCopy,
     Open,
     Closed,

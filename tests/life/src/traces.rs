@@ -150,7 +150,7 @@ impl Life<'_> {
         names.into_iter().map(|name| objects.get(&name).map(|bytes| (name, bytes))).collect()
     }
 
-    /// Searches each voter, also a stopped one, and the archive. *Done* does not speak for a copy for reading, so that
+    /// Searches each voter, also a stopped one, and the archive. *Done* does not speak for a read replica, so that
     /// gets time.
     pub fn search_everywhere(&mut self) -> Done {
         self.with_role(Role::Voter).into_iter().for_each(|n| self.search_node(n));

@@ -72,7 +72,7 @@ impl App {
 
     /// A read replica that could not look at its archive in time cannot tell damage from an erasure.
     pub(crate) fn unless_replica(&self, damage: ApiError) -> ApiError {
-        if !self.node.base().follows_archive() {
+        if !self.node.base().is_read_replica() {
             return damage;
         }
         ApiError::unavailable(format!(

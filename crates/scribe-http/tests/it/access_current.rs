@@ -183,7 +183,7 @@ async fn last_member_of_a_ledger_without_authentication_answers_stale_reads_afte
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copy_for_reading_follows_the_rules_and_says_when_it_is_behind() {
+async fn read_replica_follows_the_rules_and_says_when_it_is_behind() {
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     let index = ledger.put("orders/1", "paid").await.index.get();

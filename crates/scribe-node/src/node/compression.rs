@@ -142,7 +142,7 @@ impl Compression {
     /// How many of the first segments may be compressed. One bad bit ruins a whole block, so by default only those that
     /// have a second copy.
     fn compressible_segments(&self) -> usize {
-        let has_others = || self.base.consensus.members().len() > 1 || self.base.follows_archive();
+        let has_others = || self.base.consensus.members().len() > 1 || self.base.is_read_replica();
         match (self.base.options.pack_files, self.archiving.archive()) {
             (Some(false), _) => 0,
             (Some(true), _) => usize::MAX,

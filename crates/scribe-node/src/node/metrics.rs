@@ -34,8 +34,8 @@ pub fn scrape(node: &Node) -> Scrape {
     out.add("scribe_ready 1 if the node should be sent traffic", assessment.not_ready().is_none());
     let abilities = Ability::ALL.into_iter().filter(|(ability, _)| match ability {
         Ability::Serve => true,
-        Ability::Commit | Ability::Sign => !node.base().follows_archive(),
-        Ability::Archive => node.inner.archiving.has_archive() && !node.base().follows_archive(),
+        Ability::Commit | Ability::Sign => !node.base().is_read_replica(),
+        Ability::Archive => node.inner.archiving.has_archive() && !node.base().is_read_replica(),
     });
     let can = abilities.map(|(ability, name)| (name, assessment.cannot(ability).is_none()));
     out.add_each(

@@ -25,7 +25,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
 use self::fetch::{Fetched, append, expect_same_job, fetch, on_disk};
-use self::first_start::{BEGINS, CUT, FOLLOWS, UNFINISHED, mark};
+use self::first_start::{BEGINS, CUT, READ_REPLICA, UNFINISHED, mark};
 use self::placement::SegmentPlacement;
 use super::options::{NodeOptions, StartError};
 use super::start::opening::open_stopped;
@@ -54,7 +54,7 @@ pub(super) use self::first_start::{is_pending, refuse_unfinished, take_over_arch
 pub use self::kept::LATER_FILE;
 
 /// Id of a node that is no member. No member has it.
-const FOLLOWER: NodeId = 0;
+const READ_REPLICA_ID: NodeId = 0;
 
 /// What was restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -166,7 +166,7 @@ pub async fn follow(
     mut progress: impl FnMut(u64, u64),
 ) -> Result<Cursor, RestoreError> {
     let owner = bucket.owner().await?.ok_or_else(|| no_archive(bucket))?;
-    let store = open(options, bucket, &owner, Until::END, FOLLOWS).await?;
+    let store = open(options, bucket, &owner, Until::END, READ_REPLICA).await?;
     let placement = SegmentPlacement::in_archive(options, bucket);
     let fetched = fetch(
         &store,
@@ -180,7 +180,7 @@ pub async fn follow(
     .await;
     close(&store).await?;
     // Keys of its own: it shows what the ledger's keys signed, and signs nothing that leaves it.
-    KeyDir::open_or_create(&options.key_dir, Some(&owner.origin), FOLLOWER)
+    KeyDir::open_or_create(&options.key_dir, Some(&owner.origin), READ_REPLICA_ID)
         .map_err(StartError::from)?;
     match fetched {
         Ok(fetched) => Ok(fetched.cursor),
@@ -253,11 +253,11 @@ async fn close(store: &Store) -> Result<(), RestoreError> {
 
 /// Prepares an empty directory. Changes nothing in one whose restore is to go on.
 fn begin(data_dir: &Path, owner: &Owner, state: &str) -> Result<LogIdentity, RestoreError> {
-    let new = LogIdentity { cluster_id: owner.cluster_id, node_id: FOLLOWER };
+    let new = LogIdentity { cluster_id: owner.cluster_id, node_id: READ_REPLICA_ID };
     let path = data_dir.display().to_string();
     let found = std::fs::read_to_string(data_dir.join(RESTORED_FILE));
     // A directory that follows is not restored into, and the other way round.
-    if found.is_ok_and(|found| (found == FOLLOWS) == (state == FOLLOWS)) {
+    if found.is_ok_and(|found| (found == READ_REPLICA) == (state == READ_REPLICA)) {
         let identity = read_identity(&RealDisk, data_dir)?.unwrap_or(new);
         if identity.cluster_id != owner.cluster_id {
             let reason = format!("it is of another ledger than `{}`", owner.origin);

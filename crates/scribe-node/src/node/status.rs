@@ -95,7 +95,7 @@ impl Node {
         };
         let unless_caught_up =
             |reason: &str| (!base.lease.has_caught_up()).then(|| reason.to_owned());
-        if self.base().follows_archive() {
+        if self.base().is_read_replica() {
             let catches_up = unless_caught_up("the archive's entries are not applied yet");
             return HealthInputs { catches_up, leads: false, ..reading };
         }
@@ -154,7 +154,7 @@ impl Node {
     /// Checks that this node gets new entries.
     ///
     /// # Errors
-    /// The node was removed from the cluster, is cut off from it, or gets only heartbeats. A copy for reading cannot read the archive.
+    /// The node was removed from the cluster, is cut off from it, or gets only heartbeats. A read replica cannot read the archive.
     pub fn connected(&self) -> Result<(), String> {
         self.inputs_of_connection().misses_entries().map_or(Ok(()), Err)
     }

@@ -298,7 +298,7 @@ impl Remote {
                 let from = *cursor;
                 let segment = own.sealed()[from.place.segment as usize].clone();
                 let checked = cursor.advance(bytes, false, |_, _, unit| match unit {
-                    // A copy for reading may have got filtered frames, and then has sealed them with another hash.
+                    // A read replica may have got filtered frames, and then has sealed them with another hash.
                     Unit::Footer(found)
                         if !segment.is_same(&SealedSegment {
                             body_sha256: segment.body_sha256,

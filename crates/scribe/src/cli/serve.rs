@@ -254,7 +254,7 @@ fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
         true => format!("curl --cacert {}", shell_word(config.key_dir.join(CA_FILE).display())),
         false => "curl".to_owned(),
     };
-    let (keys, request) = match node.base().follows_archive() {
+    let (keys, request) = match node.base().is_read_replica() {
         true => ("none, as a read replica".to_owned(), format!("{local}/v1/keys")),
         false => (
             config.key_dir.display().to_string(),

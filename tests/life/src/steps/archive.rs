@@ -88,7 +88,7 @@ impl Life<'_> {
         self.make_store_whole()
     }
 
-    /// Moves the ledger's settings to an empty place. A copy for reading ends: its archive does not grow any more.
+    /// Moves the ledger's settings to an empty place. A read replica ends: its archive does not grow any more.
     pub fn new_archive(&mut self) -> Done {
         self.store_back()?;
         self.drop_copy();

@@ -217,7 +217,7 @@ fn all_pages(node: &Node, target: &str) -> Look<(Vec<(u64, String)>, u64)> {
     }
 }
 
-/// Asks each voter, and each copy for reading. Without the store a node may refuse, but it must not leave an event out.
+/// Asks each voter, and each read replica. Without the store a node may refuse, but it must not leave an event out.
 fn ask_everywhere(life: &mut Life<'_>, what: &str, of_user: impl Fn(usize) -> String) -> Done {
     stream(life)?;
     let (user, day, voter) = (life.below(2), 1 + life.below(2), life.any_running());

@@ -1,4 +1,4 @@
-//! `archive_keep` bounds the disk of a node that joins, and of a copy for reading.
+//! `archive_keep` bounds the disk of a node that joins, and of a read replica.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -121,7 +121,7 @@ async fn node_that_joins_takes_from_the_leader_what_the_archive_has_wrong() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "large: `.ci/run large` runs it"]
-async fn copy_for_reading_evicts_at_its_start_and_later() {
+async fn read_replica_evicts_at_its_start_and_later() {
     let (store, home) = (store(), tempfile::tempdir().unwrap());
     let ledger = archived(&store, 700).await;
     let mut options =

@@ -1,4 +1,4 @@
-//! Those who read an archive after erasures: its check, a restore, a copy for reading, and `archive erase`.
+//! Those who read an archive after erasures: its check, a restore, a read replica, and `archive erase`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -334,7 +334,7 @@ async fn values_that_are_still_there_are_named_left_out_of_a_copy_and_erased() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copy_for_reading_that_has_sealed_filtered_frames_restarts_repairs_and_evicts() {
+async fn read_replica_that_has_sealed_filtered_frames_restarts_repairs_and_evicts() {
     let store = store();
     let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
     let (bucket, home) = (Bucket::in_store(Arc::clone(&store)), tempfile::tempdir().unwrap());

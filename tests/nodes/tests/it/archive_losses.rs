@@ -323,7 +323,7 @@ async fn clean_stop_archives_the_rest() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copy_for_reading_is_not_ready_while_its_next_object_is_lost() {
+async fn read_replica_is_not_ready_while_its_next_object_is_lost() {
     let store = store();
     let ledger = archived(&store, 1).await;
     let bucket = Bucket::in_store(Arc::clone(&store));

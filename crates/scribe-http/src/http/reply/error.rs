@@ -271,9 +271,9 @@ impl ApiError {
     }
 
     /// The request names something beyond `size`, the newest that the node can learn of. Only a member knows that the
-    /// ledger ends there. A copy for reading may be behind, and a shorter ledger would look like a fork.
+    /// ledger ends there. A read replica may be behind, and a shorter ledger would look like a fork.
     pub(crate) fn beyond(node: &Node, detail: String, size: TreeSize) -> ApiError {
-        if !node.base().follows_archive() {
+        if !node.base().is_read_replica() {
             return ApiError::future(detail, size);
         }
         let detail = format!("{detail}, as far as this read replica knows");

@@ -69,7 +69,7 @@ pub(crate) async fn entry(
         if !size.contains(index) {
             let detail =
                 format!("there is no entry at index {index}, the ledger has {size} entries");
-            return Err(match app.node.base().follows_archive() {
+            return Err(match app.node.base().is_read_replica() {
                 true => ApiError::beyond(&app.node, detail, size),
                 false => ApiError::not_found(detail),
             });

@@ -271,7 +271,7 @@ pub(crate) async fn query(
     if let Start::First { .. } = start {
         cursor.total = found.leaves_before;
     }
-    let is_replica = app.node.base().follows_archive();
+    let is_replica = app.node.base().is_read_replica();
     // A page may have megabytes, so the turn lasts until it is written.
     let write = move || {
         let _turn = turn;

@@ -72,7 +72,7 @@ fn position_of(
 
 fn expect_voters(app: &App, parameters: &Query<'_>) -> Result<(), ApiError> {
     let (found, hint) = match parameters.consistency()? {
-        _ if app.node.base().follows_archive() => ("a read replica", "ask a member of the cluster"),
+        _ if app.node.base().is_read_replica() => ("a read replica", "ask a member of the cluster"),
         Consistency::Stale => ("consistency=stale", "leave it out"),
         Consistency::Linearizable => return Ok(()),
     };

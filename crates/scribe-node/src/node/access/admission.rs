@@ -100,7 +100,7 @@ impl Access {
         }
     }
 
-    /// The rules after every change that was acknowledged before this call. On a copy for reading: that it has read.
+    /// The rules after every change that was acknowledged before this call. On a read replica: that it has read.
     ///
     /// # Errors
     /// [`AdmitError::NotKnown`], at once if this node is cut off.
@@ -137,7 +137,7 @@ impl Access {
 
     fn has_current_rules(&self) -> bool {
         let lease = &self.base.lease;
-        if self.base.follows_archive() {
+        if self.base.is_read_replica() {
             return lease.has_caught_up() && self.base.connected().is_ok();
         }
         if self.base.is_alone {
@@ -163,7 +163,7 @@ impl Access {
             Purpose::Other => return Ok(false),
             Purpose::StaleRead => true,
             // Each read of a copy is stale.
-            Purpose::Read if self.base.follows_archive() => !rules.requires_authentication(),
+            Purpose::Read if self.base.is_read_replica() => !rules.requires_authentication(),
             Purpose::Read => false,
             Purpose::Hashes => !rules.requires_authentication(),
         };
@@ -212,7 +212,7 @@ impl Access {
 
     /// Waits until this node has applied all that was committed, or all that its start has fetched from the archive.
     async fn confirm(&self) -> Result<(), AdmitError> {
-        if !self.base.follows_archive() {
+        if !self.base.is_read_replica() {
             let confirmed = self.base.barrier().await;
             return confirmed.map(drop).map_err(|error| AdmitError::NotKnown(error.to_string()));
         }

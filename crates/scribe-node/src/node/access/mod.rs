@@ -164,7 +164,7 @@ impl Access {
         let epoch = appended.tree_size();
         // An auditor sees the change only below a checkpoint.
         self.base.publish_soon(epoch);
-        // Copies for reading learn of the change only from the archive.
+        // Read replicas learn of the change only from the archive.
         self.archiving.ask_for(epoch);
         let (in_force, unsure) = self.followers_of(epoch).await;
         // A removed member is not asked, and may still have its lease on the old rules.

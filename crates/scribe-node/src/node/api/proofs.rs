@@ -91,7 +91,7 @@ impl Node {
     pub fn ledger(&self) -> LedgerInfo {
         let keys = &self.base().keys;
         // A read replica's own key signs nothing, so it must not stand in for the ledger's.
-        if self.base().follows_archive()
+        if self.base().is_read_replica()
             && !matches!(
                 announced::ledger_keys(KeyEntryList::read(&self.base().store), &keys.origin),
                 Ok(Some(_))

@@ -2,11 +2,11 @@
 
 pub(super) mod evict;
 pub(super) mod evicted_to;
-pub(super) mod follow;
 pub(super) mod keys;
 pub(super) mod mirror;
 pub(super) mod reach;
 pub(super) mod record;
+pub(super) mod replica;
 pub(super) mod scrub;
 mod settings;
 pub(super) mod status;

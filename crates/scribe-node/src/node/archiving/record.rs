@@ -201,7 +201,7 @@ impl Archiving {
 
     /// Why this member does not keep the archive that the ledger has recorded, if so.
     pub(crate) fn differs_from_record(&self) -> Option<String> {
-        let record = self.archive_record().filter(|_| !self.base.follows_archive())?;
+        let record = self.archive_record().filter(|_| !self.base.is_read_replica())?;
         let own = self.base.options.bucket().map(|bucket| bucket.url());
         (own != Some(&record.url)).then(|| {
             let signs = if record.first { ", and signs nothing new" } else { "" };
@@ -215,7 +215,7 @@ impl Archiving {
 
     /// Warnings about members whose archive settings are not the recorded ones, or else not the leader's.
     pub fn archive_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
-        let record = self.archive_record().filter(|_| !self.base.follows_archive());
+        let record = self.archive_record().filter(|_| !self.base.is_read_replica());
         let leader = self.base.consensus.health_check().current_leader;
         let leaders = members.iter().find(|member| Some(member.member.node_id) == leader);
         let warning = |member: &MemberStatus| {

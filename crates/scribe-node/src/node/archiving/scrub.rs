@@ -116,7 +116,7 @@ impl Archiving {
 
     /// The number of entries that the archive is known to have.
     fn size_to_scrub(&self) -> TreeSize {
-        let followed = self.base.follows_archive().then(|| self.base.applied_size());
+        let followed = self.base.is_read_replica().then(|| self.base.applied_size());
         self.archived_size().or(followed).unwrap_or_default().min(self.base.applied_size())
     }
 

@@ -353,7 +353,7 @@ async fn append(
         }
         archive.whole_segments.store(uploader.archived().place.segment, Ordering::Release);
         let taken = *uploader.taken();
-        // An erasure waits for the footer of its segment, and a copy for reading for the roll after it.
+        // An erasure waits for the footer of its segment, and a read replica for the roll after it.
         let is_erasing = store.with_erasures(|all| all.oldest_pending().is_some()).unwrap_or(false);
         let is_roll_next = is_erasing && taken.place.offset == 0;
         // Frames without leaves wait for the next entry: an idle ledger uploads nothing.

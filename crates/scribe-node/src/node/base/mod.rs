@@ -66,7 +66,7 @@ impl Base {
     /// Waits until everything acknowledged before is applied here. Reads at the returned size are linearizable, but not on
     /// a node that follows an archive.
     pub async fn barrier(&self) -> Result<TreeSize, ReadError> {
-        if self.follows_archive() {
+        if self.is_read_replica() {
             // No member can say what was acknowledged.
             return Ok(self.applied_size());
         }
@@ -128,7 +128,7 @@ impl Base {
     }
 
     pub(crate) fn connected(&self) -> Result<(), String> {
-        if self.follows_archive() {
+        if self.is_read_replica() {
             return self.follow_problem().map_or(Ok(()), Err);
         }
         self.consensus.may_serve().map_err(|restriction| restriction.to_string())?;
@@ -160,7 +160,7 @@ impl Base {
     }
 
     /// Whether this node follows an archive: it takes no writes, and answers each read as of what it has.
-    pub fn follows_archive(&self) -> bool {
+    pub fn is_read_replica(&self) -> bool {
         self.options.follow.is_some()
     }
 

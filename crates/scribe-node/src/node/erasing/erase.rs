@@ -123,7 +123,7 @@ impl Erasing {
             self.proofs.erase_in_indexes(below).await?;
             self.base.slowly(move |store| store.files_erased(below)).await?;
             // No done entry waits for a read replica, so it must not rest.
-            let ended = (rewritten() > before && !self.base.follows_archive()).then(Instant::now);
+            let ended = (rewritten() > before && !self.base.is_read_replica()).then(Instant::now);
             *finished.lock() = Finished { ended, ..Finished::default() };
         }
         if in_index < below {

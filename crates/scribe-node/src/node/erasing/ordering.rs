@@ -363,7 +363,7 @@ impl Erasing {
         let write = ErasureWrite { entries, writer, idempotency_key, fingerprint };
         let appended = self.writing.append_job(Job::Erasure(write)).await?;
         let size = appended.tree_size();
-        // An auditor sees the entries only below a checkpoint, and a copy for reading only in the archive.
+        // An auditor sees the entries only below a checkpoint, and a read replica only in the archive.
         if !self.base.options.importing {
             self.base.publish_soon(size);
         }

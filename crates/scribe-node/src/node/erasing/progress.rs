@@ -155,7 +155,7 @@ impl Erasing {
         let health = self.base.consensus.health_check();
         let has_rules =
             self.base.with_erasures(|all| all.retentions().next().is_some()).unwrap_or(false);
-        if health.is_leader || !has_rules || self.base.follows_archive() {
+        if health.is_leader || !has_rules || self.base.is_read_replica() {
             return self.retention_problem();
         }
         let Some(leader) = health.current_leader else {

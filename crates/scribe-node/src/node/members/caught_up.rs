@@ -75,7 +75,7 @@ impl Members {
 
     /// The log index up to which all is committed now, as a majority confirms.
     async fn committed_index(&self, deadline: Instant) -> Option<u64> {
-        if self.base.is_alone || self.base.follows_archive() {
+        if self.base.is_alone || self.base.is_read_replica() {
             // No other member can be ahead.
             return Some(0);
         }

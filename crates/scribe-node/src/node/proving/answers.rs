@@ -268,7 +268,7 @@ impl Proofs {
         subject: &Subject,
         size: TreeSize,
     ) -> Result<Arc<ProvedState>, StateEntryError> {
-        if self.base.follows_archive() {
+        if self.base.is_read_replica() {
             let reason =
                 "this node follows an archive, and writes no state entry: ask a node of the ledger";
             return Err(PublishError::Unavailable(reason.to_owned()).into());

@@ -135,7 +135,7 @@ impl Proofs {
     }
 
     async fn declare(&self, declaration: &Declaration) -> Result<(), AdminError> {
-        if self.base.follows_archive() {
+        if self.base.is_read_replica() {
             let rule = "this node follows an archive, and changes no index".to_owned();
             return Err(AdminError::Refused {
                 rule,

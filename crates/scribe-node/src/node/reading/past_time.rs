@@ -37,7 +37,7 @@ impl Reading {
         if self.has_entry_after(time_ms) {
             return self.base.barrier().await;
         }
-        if self.base.follows_archive() {
+        if self.base.is_read_replica() {
             return Err(ReadError::Invalid(format!(
                 "at is {time_ms} ms after 1970; without consistency=stale that needs a later entry, and there is none"
             )));

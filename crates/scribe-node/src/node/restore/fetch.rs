@@ -123,7 +123,7 @@ pub(super) async fn expect_same_job(
         }
         None => None,
     };
-    // A copy for reading seals filtered frames with another SHA-256 than the archive's.
+    // A read replica seals filtered frames with another SHA-256 than the archive's.
     match footer.is_some_and(|footer| {
         last.is_same(&SealedSegment { body_sha256: last.body_sha256, ..footer })
     }) {
@@ -186,7 +186,7 @@ pub(super) async fn fetch(
         let (after, good, stop) = on_disk(store, move |store| {
             let mut marks = Marks::default();
             let part = good_part(cursor, &bytes, until, &mut marks);
-            // A copy for reading gets the erasures with the later pieces.
+            // A read replica gets the erasures with the later pieces.
             if !follows {
                 marks.store(store.directory())?;
             }

@@ -24,7 +24,7 @@ pub const RESTORED_FILE: &str = "RESTORED";
 /// Its text while the restore is not finished.
 pub(super) const UNFINISHED: &str = crate::archive::restored::RESTORE_UNFINISHED;
 /// Its text in the directory of a node that follows an archive.
-pub(super) const FOLLOWS: &str = "follows\n";
+pub(super) const READ_REPLICA: &str = "follows\n";
 /// Begins its text when the restore is finished. The log index of the new node's membership follows.
 pub(super) const BEGINS: &str = "begins ";
 /// The same, if the ledger was restored to a point: the archive goes on behind it.
@@ -42,7 +42,7 @@ pub(in crate::node) fn refuse_unfinished(options: &NodeOptions) -> Result<(), St
             format!("the restore into `{data_dir}` is not finished"),
             "run the same `scribe restore` again, it goes on where it stopped",
         ),
-        Ok(text) if text == FOLLOWS && options.follow.is_none() => (
+        Ok(text) if text == READ_REPLICA && options.follow.is_none() => (
             format!("`{data_dir}` follows an archive"),
             "start it with --follow; `scribe restore` makes a ledger that takes writes",
         ),

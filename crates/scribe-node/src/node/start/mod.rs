@@ -20,7 +20,9 @@ use scribe_proof::index::TreeSize;
 use self::beginning::{check_keys, check_not_older, identity, open_keys, refuse_unfinished_import};
 use self::opening::{OpenStore, open_store};
 use super::access::{Access, admission, sign_in};
-use super::archiving::{Archiving, evict, evicted_to, follow, keys, mirror, reach, record, upload};
+use super::archiving::{
+    Archiving, evict, evicted_to, keys, mirror, reach, record, replica, upload,
+};
 use super::base::duty::Duty as _;
 use super::base::lease::Lease;
 use super::base::tasks::Tasks;
@@ -358,7 +360,7 @@ impl Node {
     fn start_remaining_duties(&self, archive: Option<Arc<Archive>>) {
         match self.base().options.follow.clone() {
             Some(options) => {
-                self.start_in(|node| &node.inner.archiving, follow::Follow::new(options))
+                self.start_in(|node| &node.inner.archiving, replica::Replicate::new(options))
             }
             None => self.start_duty(upkeep::Upkeep),
         }

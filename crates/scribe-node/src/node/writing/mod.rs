@@ -317,7 +317,7 @@ impl Writing {
 
     /// Checks a job as far as possible without the sequencer. `None` if that has answered it.
     fn prepare(&self, Attempt { job, unknown_since }: Attempt, reply: Reply) -> Option<Box<Unit>> {
-        if self.base.follows_archive() {
+        if self.base.is_read_replica() {
             let reason = "this node follows an archive, and accepts no writes".to_owned();
             reply.send(Err(AppendError::Unavailable(reason)));
             return None;

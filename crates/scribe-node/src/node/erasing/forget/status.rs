@@ -195,7 +195,7 @@ impl Erasing {
     /// Checks a reference, and waits until this node has all that the ledger has acknowledged.
     pub(super) async fn begin(&self, reference: &str) -> Result<TreeSize, OrderError> {
         expect_reference(reference)?;
-        if self.base.follows_archive() {
+        if self.base.is_read_replica() {
             let rule = "this node is a read replica, which lags, so it cannot speak for an order";
             return Err(invalid(rule, Some("ask a member of the cluster")));
         }

@@ -1,5 +1,5 @@
-//! A node that follows an archive: it has no vote, no keys of the ledger and no peers, and takes each piece as a follower
-//! takes entries from its leader.
+//! A read replica, which follows an archive: it has no vote, no keys of the ledger and no peers, and takes each piece
+//! as a follower takes entries from its leader.
 
 use std::time::Duration;
 
@@ -19,11 +19,11 @@ use crate::store::segment::frame::Frame;
 /// How long a reader waits for a look at the archive.
 const LOOK_WAIT: Duration = Duration::from_secs(5);
 
-pub(crate) struct Follow(FollowOptions, Option<LastPiece>);
+pub(crate) struct Replicate(FollowOptions, Option<LastPiece>);
 
-impl Follow {
-    pub(crate) fn new(options: FollowOptions) -> Follow {
-        Follow(options, None)
+impl Replicate {
+    pub(crate) fn new(options: FollowOptions) -> Replicate {
+        Replicate(options, None)
     }
 }
 
@@ -37,7 +37,7 @@ fn head(place: Place) -> usize {
 }
 
 /// Whether the archive still has the last piece that the replica has taken. If not, the ledger may go on before it.
-async fn has_last_piece(Follow(follow, last): &mut Follow) -> Result<bool, BucketError> {
+async fn has_last_piece(Replicate(follow, last): &mut Replicate) -> Result<bool, BucketError> {
     let (bucket, end) = (&follow.bucket, follow.cursor.place);
     if let Some((place, taken)) = last {
         let found = bucket.read_range(&place.name(), 0..taken.len() as u64).await?;
@@ -56,7 +56,7 @@ async fn has_last_piece(Follow(follow, last): &mut Follow) -> Result<bool, Bucke
     Ok(last.is_some())
 }
 
-impl Duty<Archiving> for Follow {
+impl Duty<Archiving> for Replicate {
     const NAME: &'static str = FOLLOW;
 
     async fn step(&mut self, archiving: &Archiving) -> Step {
@@ -115,7 +115,7 @@ impl Archiving {
     /// Applies what explains the marks that this node has just read: the archive has them before a node that lags has
     /// their erase entry. Returns whether that worked.
     pub async fn learn_erasures(&self) -> bool {
-        if !self.base.follows_archive() {
+        if !self.base.is_read_replica() {
             return self.base.barrier().await.is_ok();
         }
         let archiving = &self.state;
@@ -132,7 +132,7 @@ impl Archiving {
     }
 
     /// As [`Self::take_piece`], but a piece that the store has lost is an error.
-    async fn take_next(&self, follow: &mut Follow) -> Result<bool, String> {
+    async fn take_next(&self, follow: &mut Replicate) -> Result<bool, String> {
         let end = follow.0.cursor.place;
         if self.take_piece(follow, end).await? {
             return Ok(true);
@@ -178,7 +178,7 @@ impl Archiving {
     /// Takes the new bytes of the piece that begins at `place`. `false` if there is none yet.
     async fn take_piece(
         &self,
-        Follow(follow, last): &mut Follow,
+        Replicate(follow, last): &mut Replicate,
         place: Place,
     ) -> Result<bool, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
@@ -205,8 +205,8 @@ impl Archiving {
         Ok(true)
     }
 
-    /// How long ago a copy for reading last had all of its archive; `None` on other nodes.
+    /// How long ago a read replica last had all of its archive; `None` on other nodes.
     pub(crate) fn follow_age(&self) -> Option<Duration> {
-        self.base.follows_archive().then(|| self.state.followed_at.lock().elapsed())
+        self.base.is_read_replica().then(|| self.state.followed_at.lock().elapsed())
     }
 }
