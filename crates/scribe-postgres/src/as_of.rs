@@ -1,4 +1,4 @@
-//! The rows of a table at a time of the database. The ledger's own time is later by the follower's lag.
+//! The rows of a table at a time of the database. The ledger's own time is later by the connector's lag.
 
 mod doubts;
 
@@ -54,7 +54,7 @@ struct Positions<'a> {
 }
 
 impl Positions<'_> {
-    /// Whether the follower read the catalog between `time` and the schema at `index`. It does so each minute.
+    /// Whether the connector read the catalog between `time` and the schema at `index`. It does so each minute.
     async fn has_looked(&self, time: Timestamp, index: u64) -> Result<bool> {
         // The last position before the schema may be that of a start, before the first look.
         let Some(last) = self.at(index).await? else { return Ok(false) };
@@ -196,7 +196,7 @@ fn too_early(time: Timestamp) -> Error {
 }
 
 /// The last schema that was recorded up to `time`, and the index and time of each later one, the oldest first. A
-/// follower that was down records today's schema before older commits, so a tree size does not find it.
+/// connector that was down records today's schema before older commits, so a tree size does not find it.
 async fn schemas(client: &Client, key: &str, time: Timestamp) -> Result<(Schema, Vec<(u64, u64)>)> {
     let (mut request, mut later) = (client.history(key), Vec::new());
     loop {

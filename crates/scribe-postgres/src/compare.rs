@@ -38,11 +38,11 @@ const WAITING_BYTES_MAX: usize = 2 << 20;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct CompareOptions {
-    /// Let the follower append the rows that differ, and compare again.
+    /// Let the connector append the rows that differ, and compare again.
     pub repair: bool,
-    /// First let the follower give up these tables and columns, which are expected and not followed.
+    /// First let the connector give up these tables and columns, which are expected and not followed.
     pub give_up: Vec<String>,
-    /// How long to wait for a follower that does not run, a node that is unavailable, an open transaction, or a lock.
+    /// How long to wait for a connector that does not run, a node that is unavailable, an open transaction, or a lock.
     pub patience: Duration,
     /// How many differences to name, and how many findings.
     pub limit: u64,
@@ -83,7 +83,7 @@ pub enum Line {
     },
     /// The ledger lacks a table or a column that is expected.
     Unfollowed(Unfollowed),
-    /// A finding of the follower since the last comparison.
+    /// A finding of the connector since the last comparison.
     Finding(Finding),
     /// The result.
     Compared(Compared),
@@ -167,7 +167,7 @@ impl<'a> Comparison<'a> {
         Asker { verifying: self.verifying, patience: self.options.patience, say: self.say }
     }
 
-    /// Asks the follower to give names up, and waits for that. Only a name that is reported can be given up.
+    /// Asks the connector to give names up, and waits for that. Only a name that is reported can be given up.
     async fn give_up(&mut self) -> Result<()> {
         let name = self.name;
         self.position().await?;
@@ -206,12 +206,12 @@ impl<'a> Comparison<'a> {
         if items.is_empty() { Ok(()) } else { self.repair(&items).await }
     }
 
-    /// Asks the follower to repair these tables, and waits for that.
+    /// Asks the connector to repair these tables, and waits for that.
     async fn repair(&mut self, directories: &[String]) -> Result<()> {
         let (client, key) = (self.verifying.client(), self.name.key(REPAIR));
         let request = put(client, &key, &directories).await?;
         let is_done = async |position: &Position| {
-            // An erasure may take the request before the follower has read it.
+            // An erasure may take the request before the connector has read it.
             if position.repaired < request && ledger::written_ms(client, &key).await?.is_none() {
                 put(client, &key, &directories).await?;
             }
@@ -229,7 +229,7 @@ impl<'a> Comparison<'a> {
         let (client, key) = (self.verifying.client(), self.name.key(POSITION));
         let end = Instant::now() + self.options.patience;
         loop {
-            // Asked first: a follower that runs writes an erased position again.
+            // Asked first: a connector that runs writes an erased position again.
             let is_taken = ledger::taken(client, &key).await?.is_some();
             match ledger::position(client, self.name).await? {
                 Some(position) => return Ok(position),
@@ -248,7 +248,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Waits as long as a follower has the slot. Returns the leaf index of a position that satisfies `is_done`.
+    /// Waits as long as a connector has the slot. Returns the leaf index of a position that satisfies `is_done`.
     async fn wait(
         &mut self,
         why: &str,
@@ -323,12 +323,12 @@ impl<'a> Comparison<'a> {
                 Ok::<_, Error>((cut, schema.unwrap_or_default()))
             };
             let found = found.await;
-            // A follower that copies for an hour is no reason to give up.
+            // A connector that copies for an hour is no reason to give up.
             end += waiting.elapsed().saturating_sub(REMINDER);
             let is_taken =
                 |error: &Error| error.is_erased() || matches!(error.kind, ErrorKind::Passing);
             let (cut, schema) = match found {
-                // The follower writes them again.
+                // The connector writes them again.
                 Err(error) if is_taken(&error) && Instant::now() < end => continue,
                 found => found?,
             };
@@ -354,7 +354,7 @@ impl<'a> Comparison<'a> {
             if Instant::now() > end {
                 return Err(Error::other(why).hint("try again, or with a longer --wait"));
             }
-            // While this slot exists, the follower reads the catalog at each pulse.
+            // While this slot exists, the connector reads the catalog at each pulse.
             sleep(POLL * 5).await;
         }
     }

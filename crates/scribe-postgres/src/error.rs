@@ -77,7 +77,7 @@ impl Error {
             || error.problem().is_some_and(|problem| problem.status == 410)
     }
 
-    /// Whether a follower should start over from the ledger's position.
+    /// Whether a connector should start over from the ledger's position.
     pub(crate) fn may_pass(&self) -> bool {
         let ErrorKind::Ledger(error) = &self.kind else {
             return matches!(self.kind, ErrorKind::Passing);

@@ -115,8 +115,8 @@ fn columns(version: &EntryView) -> Map<String, Value> {
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
-/// An older row under the names of a newer one. With `is_checked`, the follower has found the database's old row equal to
-/// it, so the columns that it lacks had their defaults.
+/// An older row under the names of a newer one. With `is_checked`, the connector has found the database's old row equal
+/// to it, so the columns that it lacks had their defaults.
 fn carried_over(
     mut old: Map<String, Value>,
     new: &Map<String, Value>,
@@ -141,7 +141,7 @@ fn carried_over(
     old
 }
 
-/// What the follower's other keys say about a row.
+/// What the connector's other keys say about a row.
 struct Context<'a> {
     client: &'a Client,
     name: &'a str,

@@ -19,7 +19,7 @@ pub(crate) fn parse<T: DeserializeOwned>(key: &str, value: &[u8]) -> Result<T> {
     })
 }
 
-/// One of the follower's own values, and its leaf index. `None` also if it is erased.
+/// One of the connector's own values, and its leaf index. `None` also if it is erased.
 pub(crate) async fn read<T: DeserializeOwned>(
     client: &Client,
     key: &str,
@@ -28,7 +28,7 @@ pub(crate) async fn read<T: DeserializeOwned>(
     Ok(Some((parse(key, &value.bytes)?, value.head.index)))
 }
 
-/// The version at this index of one of the follower's own values. `None` if it is erased.
+/// The version at this index of one of the connector's own values. `None` if it is erased.
 pub(crate) async fn read_at<T: DeserializeOwned>(
     client: &Client,
     key: &str,
@@ -161,7 +161,7 @@ impl Value {
     }
 }
 
-/// The version that a tombstone names as its previous one. An erasure's tombstones do so, and the follower's do not.
+/// The version that a tombstone names as its previous one. An erasure's tombstones do so, and the connector's do not.
 fn deleted_version(entry: &EntryView) -> Option<u64> {
     match (entry.kind, entry.prev) {
         (Kind::Delete, PrevView::Version(index)) => Some(index),

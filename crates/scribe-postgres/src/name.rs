@@ -1,4 +1,4 @@
-//! The name of a follower, and the names that come from it.
+//! The name of a connector, and the names that come from it.
 
 use std::fmt;
 use std::str::FromStr;

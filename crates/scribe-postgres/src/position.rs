@@ -1,4 +1,4 @@
-//! The follower's own keys in the ledger, and their values.
+//! The connector's own keys in the ledger, and their values.
 
 use std::fmt;
 
@@ -12,9 +12,9 @@ use crate::progress::{counted, grouped};
 /// A key below `NAME/`. Like `POSITION` and `SCHEMA`, and unlike the keys of tables, it has no dot.
 pub(crate) const FINDINGS: &str = "findings";
 pub(crate) const COMPARED: &str = "compared";
-/// Its value lists the tables that the follower is asked to repair.
+/// Its value lists the tables that the connector is asked to repair.
 pub(crate) const REPAIR: &str = "repair";
-/// In that list, this and a name ask the follower to give the name up. No directory has a slash.
+/// In that list, this and a name ask the connector to give the name up. No directory has a slash.
 pub(crate) const GIVE_UP: &str = "give-up/";
 
 /// The version of all these values.
@@ -75,7 +75,7 @@ impl Place {
     }
 }
 
-/// The value of `NAME/position`, which is the last entry of each of the follower's transactions.
+/// The value of `NAME/position`, which is the last entry of each of the connector's transactions.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub format: u32,

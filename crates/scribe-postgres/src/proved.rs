@@ -171,7 +171,7 @@ impl<'a> Cut<'a> {
         Ok(cut)
     }
 
-    /// The latest value of one of the follower's own keys, among the first `size` entries.
+    /// The latest value of one of the connector's own keys, among the first `size` entries.
     pub(crate) async fn read<T: DeserializeOwned>(
         &self,
         key: &str,

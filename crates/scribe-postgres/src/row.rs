@@ -171,7 +171,7 @@ impl Layout {
                 Cell::Text(text) if !text.contains(['%', '/']) => key.push_str(text),
                 Cell::Text(text) => key.push_str(&escaped(text)),
                 Cell::Hashed { sha256, .. } => key.push_str(sha256),
-                // The follower writes no such row.
+                // The connector writes no such row.
                 Cell::Null | Cell::Unchanged | Cell::Erased => key.push_str("%00"),
             }
         }

@@ -56,7 +56,7 @@ pub(crate) struct Chosen {
     /// The `lc_monetary` of all values, unless it is `C`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub money: Option<String>,
-    /// False if the follower is of a release that records less about tables.
+    /// False if the connector is of a release that records less about tables.
     pub has_lineages: bool,
 }
 
@@ -218,14 +218,14 @@ impl Schema {
         self.tables.iter().filter(|table| table.is_published())
     }
 
-    /// Whether a follower that has recorded `self` knows the tables as `merged` does.
+    /// Whether a connector that has recorded `self` knows the tables as `merged` does.
     pub(crate) fn is_current(&self, merged: &Schema) -> bool {
         let mut merged = merged.clone();
         merged.publication.owner.take_if(|_| self.publication.owner.is_none());
         if self.chosen.has_lineages {
             return *self == merged;
         }
-        // The follower is of an earlier release.
+        // The connector is of an earlier release.
         let released = |schema: &Schema| {
             let mut tables = schema.tables.clone();
             for table in &mut tables {
@@ -377,7 +377,7 @@ impl Table {
         self.is_dropped && !self.work.is_retired
     }
 
-    /// Whether the follower has work that needs the stream at a snapshot.
+    /// Whether the connector has work that needs the stream at a snapshot.
     pub(crate) fn wants_snapshot(&self) -> bool {
         self.wants_copy() || self.work.checks_drop
     }

@@ -344,7 +344,7 @@ async fn exclude_tables(
     Ok(excluded)
 }
 
-/// The tables to follow, the OIDs of those that only a schema has brought in, and what the follower must be told.
+/// The tables to follow, the OIDs of those that only a schema has brought in, and what the connector must be told.
 async fn choose(
     connection: &mut Connection,
     name: &Name,
@@ -358,7 +358,7 @@ async fn choose(
         wishes.system.clone_from(&before.system);
     }
     for pattern in &options.exclude_columns {
-        // The follower keeps to a column that is renamed since.
+        // The connector keeps to a column that is renamed since.
         if !wishes.patterns.insert(pattern.clone()) && !before.has_column(pattern) {
             continue;
         }
@@ -653,7 +653,7 @@ fn publish_table(
              hint: the follower's log will have the `scribe erase` command for them; `compare` shows one finding",
             root.sql()
         ));
-        // PostgreSQL then describes the table again, and the follower reads the comment before the next change.
+        // PostgreSQL then describes the table again, and the connector reads the comment before the next change.
         group.extend(tree.iter().map(grant_select));
     }
     group

@@ -23,7 +23,7 @@ const PIECE_LENGTH_MAX: usize = 960;
 /// They must fit into one transaction, with their value and a position.
 const PIECES_MAX: usize = 1_000;
 
-/// One of the follower's own values.
+/// One of the connector's own values.
 pub(crate) trait Spelled: Serialize + DeserializeOwned {
     /// Its key below `NAME/`.
     const KEY: &str;

@@ -1,4 +1,4 @@
-//! Where a follower is, and how to end it.
+//! Where a connector is, and how to end it.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use crate::progress::{Say, counted, grouped};
 use crate::schema::{Schema, Table, Unfollowed};
 use crate::setup::undo;
 
-/// What the database and the ledger say about a follower. Nothing of it is proved.
+/// What the database and the ledger say about a connector. Nothing of it is proved.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Status {
@@ -154,7 +154,7 @@ pub async fn status(address: &Address, client: &Client, name: &Name) -> Result<S
 /// publication and the triggers.
 ///
 /// # Errors
-/// A follower has the slot, or the database cannot be asked.
+/// A connector has the slot, or the database cannot be asked.
 pub async fn stop(address: &Address, name: &Name, say: Say<'_>) -> Result<String> {
     let mut connection = Connection::open(address).await?;
     match server::slot(&mut connection, name).await? {

@@ -45,7 +45,7 @@ pub(crate) struct Watched {
     pub money: Option<String>,
 }
 
-/// What `setup` tells the follower. It has no ledger, so it writes this as the comment of the publication.
+/// What `setup` tells the connector. It has no ledger, so it writes this as the comment of the publication.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Wishes {
@@ -55,13 +55,13 @@ pub(crate) struct Wishes {
     pub stamp: Option<String>,
     /// The comment has come through a dump or an upgrade at some time.
     pub was_moved: bool,
-    /// By OID, the name under which a table was published. It may be renamed before the follower sees it.
+    /// By OID, the name under which a table was published. It may be renamed before the connector sees it.
     pub tables: BTreeMap<u32, String>,
     pub schemas: BTreeSet<String>,
     pub excluded_tables: BTreeSet<String>,
     /// `SCHEMA.TABLE.COLUMN` of columns that existed.
     pub excluded_columns: BTreeSet<String>,
-    /// For those: the OID of the table, and the number. A column may be renamed before the follower sees it.
+    /// For those: the OID of the table, and the number. A column may be renamed before the connector sees it.
     pub places: BTreeMap<String, (u32, i16)>,
     /// The OIDs of the excluded tables, so that `setup` knows one that is renamed.
     pub excluded_oids: BTreeSet<u32>,

@@ -86,7 +86,7 @@ pub(crate) async fn money_locale(connection: &mut Connection) -> Result<Option<S
     Ok((decimals != "2").then_some(locale))
 }
 
-/// What a follower asks again and again.
+/// What a connector asks again and again.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Pulse {
     /// The end of the WAL that is on disk.

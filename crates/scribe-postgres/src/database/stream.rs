@@ -1,6 +1,6 @@
 //! The replication stream: one task reads ahead, and one tells the server how far the ledger is.
 //!
-//! The second task also keeps the connection alive while the follower does not read, as during a copy.
+//! The second task also keeps the connection alive while the connector does not read, as during a copy.
 
 use std::sync::Arc;
 use std::time::Duration;

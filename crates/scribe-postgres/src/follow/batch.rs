@@ -35,7 +35,7 @@ impl Entry {
         Entry { key: key.into(), value: None, metadata: Metadata::new() }
     }
 
-    /// One of the follower's own values.
+    /// One of the connector's own values.
     pub(super) fn json(key: String, value: &impl Serialize) -> Entry {
         // These values have only strings as the keys of their maps.
         let value = serde_json::to_string(value).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Turns the change of a row into entries, and checks its old row against the ledger. Pure.
 //!
 //! A change takes two steps: the new row arrives at its key, and then the old row leaves its key if that is another
-//! one. A step depends only on the change and on what the ledger has, so a follower can continue between any two.
+//! one. A step depends only on the change and on what the ledger has, so a connector can continue between any two.
 //!
 //! The old row of an erased key is neither checked nor written: that would bring the erased value back.
 
@@ -66,7 +66,7 @@ pub(super) struct Origin {
     pub commit: Lsn,
     pub metadata: Metadata,
     pub row_length_max: usize,
-    /// The follower has converted the texts itself.
+    /// The connector has converted the texts itself.
     pub is_converted: bool,
 }
 

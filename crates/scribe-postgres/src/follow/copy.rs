@@ -11,7 +11,7 @@ use super::batch::{Entry, Metadata};
 use super::changes::{BAD_BYTES, Origin, bad_bytes_warning};
 use super::erased_rows::ErasedRows;
 use super::moves::Mover;
-use super::options::Follower;
+use super::options::Connector;
 use super::partitions::PartitionRecorder;
 use super::unlisted::Unlisted;
 use super::writer::Writer;
@@ -84,13 +84,13 @@ impl Plan<'_> {
 
 /// The ledger must be at exactly the snapshot's LSN. `is_asked`: `compare --repair` has named the table.
 pub(super) async fn copy_rows(
-    follower: &Follower<'_>,
+    connector: &Connector<'_>,
     table: &Table,
     is_asked: bool,
     snapshot: &mut Snapshot,
     writer: &mut Writer,
 ) -> Result<()> {
-    let Follower { client, name, options, say, .. } = *follower;
+    let Connector { client, name, options, say, .. } = *connector;
     let moved = table.with_new_key();
     let mut layout = moved.layout(name);
     let metadata = Metadata::from([(names::LSN.to_owned(), snapshot.lsn.to_string())]);
@@ -149,19 +149,19 @@ pub(super) async fn copy_rows(
     if table.moves_unchecked() && !table.is_dropped {
         layout.key.iter().for_each(|at| layout.fields[*at].is_migrating = true);
     }
-    write_differences(follower, table, is_asked, (origin, &layout), snapshot, writer).await
+    write_differences(connector, table, is_asked, (origin, &layout), snapshot, writer).await
 }
 
 /// Reads all rows of both sides.
 async fn write_differences(
-    follower: &Follower<'_>,
+    connector: &Connector<'_>,
     table: &Table,
     is_asked: bool,
     (origin, layout): (&Origin, &Layout),
     snapshot: &mut Snapshot,
     writer: &mut Writer,
 ) -> Result<()> {
-    let Follower { client, name, options, say, .. } = *follower;
+    let Connector { client, name, options, say, .. } = *connector;
     let (prefix, below) = (table.prefix(name), writer.tree_size());
     let (lsn, estimate) = (snapshot.lsn, snapshot.rows_estimate(table.catalog.oid));
     let rows = (!table.is_dropped).then_some((&table.catalog, layout));
@@ -235,20 +235,20 @@ async fn write_differences(
         options.metrics.counts().migrated += written;
     }
     if plan.purges && !is_first {
-        advise_of_stored_secrets(follower, table, below).await;
+        advise_of_stored_secrets(connector, table, below).await;
     }
     Ok(())
 }
 
 /// Names the command that erases the versions with a value in an excluded column, if the first `below` entries have any.
-async fn advise_of_stored_secrets(follower: &Follower<'_>, table: &Table, below: u64) {
+async fn advise_of_stored_secrets(connector: &Connector<'_>, table: &Table, below: u64) {
     let excluded = table.columns.iter().filter(|column| column.is_excluded);
     let names = BTreeSet::from_iter(excluded.flat_map(|column| &column.names));
-    let prefix = table.prefix(follower.name);
+    let prefix = table.prefix(connector.name);
     let mut terms = Vec::new();
     for term in names.into_iter().map(|name| format!("{}:*", Field::Path(name.clone()))) {
         let is_stored = async {
-            let mut pages = follower.client.query(&QueryRequest::new(&prefix, &term)?);
+            let mut pages = connector.client.query(&QueryRequest::new(&prefix, &term)?);
             while pages.report().tally.results == 0 && pages.next(1).await?.is_some() {}
             Ok::<_, scribe_client::Error>(pages.report().tally.results > 0)
         };
@@ -257,13 +257,13 @@ async fn advise_of_stored_secrets(follower: &Follower<'_>, table: &Table, below:
         terms.extend(is_stored.then_some(term));
     }
     if terms.is_empty() {
-        return (follower.say)(&format!(
+        return (connector.say)(&format!(
             "no version of {} has a value under the name of an excluded column",
             table.directory
         ));
     }
     let [prefix, filter] = [prefix, terms.join(" OR ")].map(|text| text.replace('\'', "'\\''"));
-    (follower.say)(&format!(
+    (connector.say)(&format!(
         "warning: earlier versions of the rows of {} have a column that is now excluded; if it had other names, add them to the filter\n\
          hint: each row has a new version without it; this erases the versions that have a value in it: \
          scribe query '{prefix}' '{filter}' --at {below} | scribe erase --prefix '{prefix}' --indexes-from - --ground mistake --yes",

@@ -1,4 +1,4 @@
-//! What a follower counts, as Prometheus text.
+//! What a connector counts, as Prometheus text.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -37,7 +37,7 @@ impl Counts {
     }
 }
 
-/// The numbers of one follower. Clones share them.
+/// The numbers of one connector. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     counts: Arc<Mutex<Counts>>,

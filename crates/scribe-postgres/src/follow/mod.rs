@@ -1,4 +1,4 @@
-//! The follower, the only writer of rows below `NAME/`.
+//! The connector, the only writer of rows below `NAME/`.
 //!
 //! No change is lost or doubled, because:
 //!
@@ -31,7 +31,7 @@ use std::time::Duration;
 use scribe_client::Client;
 use tokio::time::Instant;
 
-use self::options::{FollowOptions, Follower};
+use self::options::{Connector, FollowOptions};
 use self::session::Session;
 use self::start::{BROKEN, start};
 use crate::database::address::Address;
@@ -39,7 +39,7 @@ use crate::error::Error;
 use crate::name::Name;
 use crate::progress::Say;
 
-/// The server needs a moment to notice that the last follower has ended.
+/// The server needs a moment to notice that the last connector has ended.
 const SLOT_PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -58,18 +58,18 @@ pub async fn follow(
     say: Say<'_>,
 ) -> Error {
     let id = format!("{:016x}", rand::random::<u64>());
-    let follower = Follower { address, client, name, options, say, id, starts: 0.into() };
+    let connector = Connector { address, client, name, options, say, id, starts: 0.into() };
     let (began, mut pause, mut said) = (Instant::now(), PAUSE_MIN, None::<(String, Instant)>);
     let (mut may_start_again, mut failure) = (options.start_again, None);
     loop {
-        let error = match start(&follower, may_start_again, failure.clone()).await {
+        let error = match start(&connector, may_start_again, failure.clone()).await {
             Ok(started) => {
-                follower.starts.set(follower.starts.get() + 1);
+                connector.starts.set(connector.starts.get() + 1);
                 may_start_again &= failure.take().is_none();
                 say(&format!("following {} from {}", name.slot(), started.writer.saved.place.lsn));
                 options.metrics.counts().is_following = true;
                 let since = Instant::now();
-                let Err(error) = Session::new(&follower, started).run().await;
+                let Err(error) = Session::new(&connector, started).run().await;
                 options.metrics.counts().is_following = false;
                 if since.elapsed() > PAUSE_MAX / 5 {
                     (pause, said) = (PAUSE_MIN, None);
@@ -88,14 +88,14 @@ pub async fn follow(
             || error.ledger_code() == Some(scribe_client::ErrorCode::ConditionFailed);
         // At the start, a wrong address must not look like patience.
         if !error.may_pass()
-            || (follower.starts.get() == 0 && !(is_race && began.elapsed() < SLOT_PATIENCE))
+            || (connector.starts.get() == 0 && !(is_race && began.elapsed() < SLOT_PATIENCE))
         {
             return error;
         }
         let is_news = said
             .as_ref()
             .is_none_or(|(message, at)| *message != error.message || at.elapsed() > REMINDER);
-        if is_news && follower.starts.get() > 0 {
+        if is_news && connector.starts.get() > 0 {
             say(&format!("warning: {error}; nothing is lost, the follower tries again"));
             said = Some((error.message, Instant::now()));
         }

@@ -1,4 +1,4 @@
-//! What a follower is told, and what it keeps from one connection to the next.
+//! What a connector is told, and what it keeps from one connection to the next.
 
 use std::cell::Cell;
 
@@ -22,7 +22,7 @@ pub struct FollowOptions {
     pub database_money: bool,
     /// In a longer row, the longest columns are replaced by their hashes.
     pub row_length_max: usize,
-    /// The follower counts here.
+    /// The connector counts here.
     pub metrics: Metrics,
 }
 
@@ -38,7 +38,7 @@ impl Default for FollowOptions {
     }
 }
 
-pub(super) struct Follower<'a> {
+pub(super) struct Connector<'a> {
     pub address: &'a Address,
     pub client: &'a Client,
     pub name: &'a Name,

@@ -12,7 +12,7 @@ use super::batch::{Entry, Metadata};
 use super::changes::{BAD_BYTES, Known, Origin, RowChange, Step, bad_bytes_warning};
 use super::erased_rows::ErasedRows;
 use super::metrics::now_us;
-use super::options::Follower;
+use super::options::Connector;
 use super::start::{Started, broken, with_slot_hint};
 use super::tables::Tables;
 use super::writer::Writer;
@@ -28,7 +28,7 @@ use crate::row::Layout;
 
 /// Commits that arrive within this time share one transaction of the ledger.
 const ROUND: Duration = Duration::from_millis(25);
-/// How often the follower looks for a `compare` that waits: while the WAL moves, and else.
+/// How often the connector looks for a `compare` that waits: while the WAL moves, and else.
 const PULSE_BUSY: Duration = Duration::from_millis(200);
 const PULSE_QUIET: Duration = Duration::from_secs(1);
 /// How often it reads the catalog, and writes the position for quiet tables.
@@ -51,7 +51,7 @@ struct Open {
 }
 
 pub(super) struct Session<'a> {
-    follower: &'a Follower<'a>,
+    connector: &'a Connector<'a>,
     stream: Stream,
     queue: VecDeque<Held>,
     writer: Writer,
@@ -79,16 +79,16 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(follower: &'a Follower<'a>, started: Started) -> Session<'a> {
+    pub(super) fn new(connector: &'a Connector<'a>, started: Started) -> Session<'a> {
         let (Started { stream, sql, writer, schema, expected, is_converted }, now) =
             (started, Instant::now());
         Session {
-            follower,
+            connector,
             stream,
             queue: VecDeque::new(),
             repeats_until: Some(writer.saved.place.lsn),
             writer,
-            tables: Tables::new(follower, sql, schema),
+            tables: Tables::new(connector, sql, schema),
             known: Known::new(),
             were_erased: HashMap::new(),
             values: Values::new(),
@@ -149,7 +149,7 @@ impl<'a> Session<'a> {
 
     /// No event is handled meanwhile, so the stream cannot pass the snapshot's LSN.
     async fn take_snapshot(&mut self) -> Result<()> {
-        let Follower { address, name, say, .. } = *self.follower;
+        let Connector { address, name, say, .. } = *self.connector;
         let patience = SNAPSHOT_PATIENCE * (1 << self.snapshots_failed.min(6));
         match Snapshot::take(address, name, "copy", &self.tables.schema.watched(), patience, say)
             .await
@@ -172,7 +172,7 @@ impl<'a> Session<'a> {
         self.snapshots_failed += 1;
         self.snapshot_due = Instant::now() + ROUND * self.snapshots_failed.min(20).pow(2);
         if self.snapshots_failed % 10 == 3 {
-            (self.follower.say)(&format!("warning: a copy must wait: {why}"));
+            (self.connector.say)(&format!("warning: a copy must wait: {why}"));
         }
     }
 
@@ -197,7 +197,7 @@ impl<'a> Session<'a> {
     }
 
     async fn pulse(&mut self) -> Result<()> {
-        let Follower { client, name, options, .. } = *self.follower;
+        let Connector { client, name, options, .. } = *self.connector;
         let (now, time_us) = (Instant::now(), now_us());
         let pulse = pulse(&mut self.tables.sql, name).await?;
         let is_minute = now >= self.minute_due;
@@ -226,7 +226,7 @@ impl<'a> Session<'a> {
         }
         let compared = ledger::read::<Compared>(client, &name.key(COMPARED)).await;
         let request = ledger::read::<Vec<String>>(client, &name.key(REPAIR)).await;
-        // Other programs write these two keys. A wrong value must not stop the follower.
+        // Other programs write these two keys. A wrong value must not stop the connector.
         let (compared, request) = (or_nothing(compared)?, or_nothing(request)?);
         // A snapshot from before the request could lack what `compare` saw.
         if self.snapshot.is_none() {
@@ -348,7 +348,7 @@ impl<'a> Session<'a> {
         let origin = Origin {
             commit: commit.lsn,
             metadata,
-            row_length_max: self.follower.options.row_length_max,
+            row_length_max: self.connector.options.row_length_max,
             is_converted: self.is_converted,
         };
         self.open = Some(Open { commit, origin, steps: 0, done });
@@ -387,7 +387,7 @@ impl<'a> Session<'a> {
         {
             self.findings_said = self.findings_said.saturating_add(1);
             if self.findings_said <= FINDINGS_SAID_MAX {
-                (self.follower.say)(&line);
+                (self.connector.say)(&line);
             }
         }
         let done = self.place().done.map(|done| done + u64::from(ends));
@@ -429,7 +429,7 @@ impl<'a> Session<'a> {
                         open.steps -= 1;
                         return Ok(false);
                     }
-                    self.follower.options.metrics.counts().changes += 1;
+                    self.connector.options.metrics.counts().changes += 1;
                     if row.lacks_old_row() {
                         self.tables.meet_unchecked(change.oid, lsn, &mut self.writer).await?;
                     }
@@ -460,7 +460,7 @@ impl<'a> Session<'a> {
     /// Lets the key of a row that has come with a partition count as erased, if it was erased before its tombstone. Asks
     /// about the changes that wait, too.
     async fn recall_erasure(&mut self, key: Vec<u8>, oid: u32, layout: &Layout) -> Result<()> {
-        let Follower { client, name, .. } = *self.follower;
+        let Connector { client, name, .. } = *self.connector;
         if !self.were_erased.contains_key(&key) {
             let waiting = self.queue.iter().filter_map(|(event, _)| match event {
                 Event::Change(change) if change.oid == oid => {
@@ -501,7 +501,7 @@ impl<'a> Session<'a> {
         self.were_erased.clear();
         while self.known.len() < needed {
             let rest = &keys[self.known.len()..];
-            let values = self.values.first(self.follower.client, rest, None).await?;
+            let values = self.values.first(self.connector.client, rest, None).await?;
             let values = values.into_iter().map(Value::into_text);
             self.known.extend(rest.iter().map(|key| key.clone().into_bytes()).zip(values));
         }
@@ -511,7 +511,7 @@ impl<'a> Session<'a> {
 
     /// Two steps: a version of the table's own key says when and by whom, and each row gets a tombstone.
     async fn truncate(&mut self, oid: u32) -> Result<()> {
-        let Follower { client, name, .. } = *self.follower;
+        let Connector { client, name, .. } = *self.connector;
         let table = self.tables.schema.table(oid).filter(|table| table.is_copied).cloned();
         if self.next_step()? {
             let origin = self.origin()?;
@@ -535,7 +535,7 @@ impl<'a> Session<'a> {
             let mut page = keys.next_page(client).await?;
             while !page.is_empty() {
                 for key in page.into_iter().filter(|key| !waiting.contains_key(key)) {
-                    // Crash here: the step is not done, and the next follower deletes the keys that are left.
+                    // Crash here: the step is not done, and the next connector deletes the keys that are left.
                     self.delete(key).await?;
                 }
                 page = keys.next_page(client).await?;

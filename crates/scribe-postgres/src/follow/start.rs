@@ -1,7 +1,7 @@
 //! Takes the slot and the position, after checking that they belong together.
 
 use super::batch::Entry;
-use super::options::Follower;
+use super::options::Connector;
 use super::writer::Writer;
 use crate::database::catalog::{self, Catalog};
 use crate::database::connection::Connection;
@@ -23,7 +23,7 @@ pub(super) struct Started {
     pub schema: Schema,
     /// The last transaction that the ledger has, if the stream must begin with it.
     pub expected: Option<Commit>,
-    /// The follower converts the texts of the stream itself.
+    /// The connector converts the texts of the stream itself.
     pub is_converted: bool,
 }
 
@@ -39,12 +39,12 @@ pub(super) fn broken(why: impl Into<String>) -> Error {
     error.hint("if this is the right database and ledger, --start-again records the gap and repairs the rows")
 }
 
-/// With PostgreSQL's own state for that, for which a follower waits a moment also at its start.
+/// With PostgreSQL's own state for that, for which a connector waits a moment also at its start.
 fn in_use(why: String) -> Error {
     Error { state: "55006".to_owned(), ..Error::passing(why) }
 }
 
-/// The follower's own values at a start.
+/// The connector's own values at a start.
 struct Own {
     position: Option<Position>,
     /// The version that the next position follows; `None` if the key has none.
@@ -56,8 +56,8 @@ struct Own {
 }
 
 impl Own {
-    async fn read(follower: &Follower<'_>) -> Result<Own> {
-        let Follower { client, name, .. } = *follower;
+    async fn read(connector: &Connector<'_>) -> Result<Own> {
+        let Connector { client, name, .. } = *connector;
         let (mut position, mut index) = ledger::position(client, name).await?.unzip();
         let mut erased = None;
         if position.is_none()
@@ -69,7 +69,8 @@ impl Own {
                 // Else `compare` would take the next findings for old ones.
                 let compared = ledger::read::<Compared>(client, &name.key(COMPARED)).await;
                 let findings = compared.ok().flatten().map_or(0, |found| found.0.findings);
-                let (place, writer) = (Place { findings, ..Place::default() }, follower.id.clone());
+                let (place, writer) =
+                    (Place { findings, ..Place::default() }, connector.id.clone());
                 position = Some(Position { place, writer, ..Position::default() });
             }
         }
@@ -87,20 +88,21 @@ impl Own {
 
 /// `failure` is why the last stream could not continue, if that showed only while it ran.
 pub(super) async fn start(
-    follower: &Follower<'_>,
+    connector: &Connector<'_>,
     may_start_again: bool,
     failure: Option<String>,
 ) -> Result<Started> {
-    let Follower { address, client, name, options, .. } = *follower;
+    let Connector { address, client, name, options, .. } = *connector;
     let mut replication = Connection::open_replication(address).await?;
     let mut sql = Connection::open(address).await?;
     let mut slot = server::slot(&mut sql, name).await?;
     expect_unused(slot.as_ref(), name)?;
-    let Own { mut position, index, schema, is_schema_stored, erased } = Own::read(follower).await?;
-    // After the position: a follower that has just ended may have passed an earlier end of the WAL.
+    let Own { mut position, index, schema, is_schema_stored, erased } =
+        Own::read(connector).await?;
+    // After the position: a connector that has just ended may have passed an earlier end of the WAL.
     let (database, end) = identify(&mut replication).await?;
-    if follower.starts.get() > 0
-        && position.as_ref().is_some_and(|position| position.writer != follower.id)
+    if connector.starts.get() > 0
+        && position.as_ref().is_some_and(|position| position.writer != connector.id)
     {
         return Err(Error::other(format!(
             "another follower has moved the position of `{name}`, or the ledger was restored"
@@ -113,9 +115,9 @@ pub(super) async fn start(
         None => None,
     };
     if let (Some(position), Some(fork), Some(_)) = (&mut position, fork, &slot) {
-        follow_new_timeline(follower, position, &database, fork);
+        follow_new_timeline(connector, position, &database, fork);
     }
-    // After these, the slot cannot be read, or the follower cannot tell what the ledger has of it.
+    // After these, the slot cannot be read, or the connector cannot tell what the ledger has of it.
     let is_slot_useless = erased.is_some() || failure.is_some();
     let mut failure =
         erased.or(failure).or_else(|| why_broken(position.as_ref(), slot.as_ref(), &database, end));
@@ -125,24 +127,24 @@ pub(super) async fn start(
         return Err(broken(why));
     }
     let is_first_start = position.is_none() && recorded.is_none();
-    let catalog = read_catalog(follower, &mut sql, &mut schema, is_first_start).await?;
+    let catalog = read_catalog(connector, &mut sql, &mut schema, is_first_start).await?;
     let resumed = match (&failure, &position, &slot) {
         (Some(_), Some(position), Some(slot)) if !is_slot_useless => {
             resumption(position, slot, fork, &schema, &catalog)
         }
         _ => None,
     };
-    warn_of_unpublished_exclusions(follower, &schema, &catalog);
+    warn_of_unpublished_exclusions(connector, &schema, &catalog);
     schema.exclude(&options.exclude, &catalog)?;
     let mut position =
-        Position { format: FORMAT, writer: follower.id.clone(), ..position.unwrap_or_default() };
+        Position { format: FORMAT, writer: connector.id.clone(), ..position.unwrap_or_default() };
     let gap = failure.as_ref().map(|why| {
         Finding::new("gap", &name.slot(), format!("started again, changes may be missing: {why}"))
             .for_operator()
     });
     if let Some(lsn) = resumed {
         failure = None;
-        prepare_repairs(follower, &mut schema, &catalog);
+        prepare_repairs(connector, &mut schema, &catalog);
         position.place = position.place.after_gap(lsn);
         (position.since, position.database) = (lsn, database.clone());
     } else if failure.is_some() {
@@ -150,11 +152,11 @@ pub(super) async fn start(
     }
     let is_new = failure.is_some() || position.place.lsn == Lsn(0);
     if is_new {
-        check_publication(follower, &catalog, &schema)?;
+        check_publication(connector, &catalog, &schema)?;
         position.place = position.place.after_gap(Lsn(0));
         position.database = database;
     }
-    gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
+    gap.iter().for_each(|gap| (connector.say)(&gap.to_string()));
     let mut writer = Writer::new(client, name, &options.metrics, position, index);
     if is_new {
         if failure.is_some() && slot.take().is_some() {
@@ -162,11 +164,11 @@ pub(super) async fn start(
             replication.query(&format!("DROP_REPLICATION_SLOT {}", name.slot())).await?;
         }
         writer.add(Entry::spelled(name, &schema), gap.as_slice(), writer.batch.place).await?;
-        // Crash here: the position has no LSN, so the next follower may take a slot that it finds. It is also known by
-        // now that the ledger accepts this follower, before a slot begins to hold WAL.
+        // Crash here: the position has no LSN, so the next connector may take a slot that it finds. It is also known by
+        // now that the ledger accepts this connector, before a slot begins to hold WAL.
         writer.flush_all().await?;
         if slot.is_none() {
-            create_slot(follower, &mut replication).await?;
+            create_slot(connector, &mut replication).await?;
             slot = server::slot(&mut sql, name).await?;
         }
     } else if gap.is_some() || Some(&schema) != recorded.as_ref() {
@@ -177,7 +179,7 @@ pub(super) async fn start(
     }
     let moved = || in_use(format!("another program uses the slot {}", name.slot()));
     let confirmed = slot.and_then(|slot| slot.confirmed).ok_or_else(moved)?;
-    advance_to_slot(follower, &mut writer, confirmed, is_new).await?;
+    advance_to_slot(connector, &mut writer, confirmed, is_new).await?;
     // The stream repeats what the slot still has, from the last transaction on. That shows a restored database.
     let expected = writer.batch.place.last.filter(|last| last.lsn >= confirmed);
     let from = expected.map_or(confirmed.max(writer.saved.since), |last| last.lsn);
@@ -188,7 +190,7 @@ pub(super) async fn start(
     if server::slot(&mut sql, name).await?.and_then(|slot| slot.confirmed) != Some(confirmed) {
         return Err(moved());
     }
-    // From here on, a late request of an earlier follower fails.
+    // From here on, a late request of an earlier connector fails.
     writer.flush_all().await?;
     Ok(Started { stream, sql, writer, schema, expected, is_converted })
 }
@@ -206,13 +208,13 @@ fn expect_unused(slot: Option<&Slot>, name: &Name) -> Result<()> {
 
 /// Moves the position to the timeline of a new primary, if that has each commit that the ledger has.
 fn follow_new_timeline(
-    follower: &Follower<'_>,
+    connector: &Connector<'_>,
     position: &mut Position,
     database: &Identity,
     fork: Lsn,
 ) {
     if position.place.last.is_none_or(|last| last.lsn < fork) && position.since <= fork {
-        (follower.say)(&format!(
+        (connector.say)(&format!(
             "the database is on timeline {} since {fork}; nothing is missing",
             database.timeline
         ));
@@ -223,12 +225,12 @@ fn follow_new_timeline(
 
 /// Also chooses the locale in which `schema` stores money.
 async fn read_catalog(
-    follower: &Follower<'_>,
+    connector: &Connector<'_>,
     sql: &mut Connection,
     schema: &mut Schema,
     is_first_start: bool,
 ) -> Result<Catalog> {
-    let Follower { name, options, .. } = *follower;
+    let Connector { name, options, .. } = *connector;
     let money = server::money_locale(sql).await?;
     if options.database_money || is_first_start {
         schema.chosen.money.clone_from(&money);
@@ -236,16 +238,16 @@ async fn read_catalog(
     let mut watched = schema.watched();
     watched.patterns.extend(options.exclude.iter().cloned());
     let catalog = catalog::read(sql, name, &watched).await?;
-    warn_of_money(follower, schema, &catalog, money);
+    warn_of_money(connector, schema, &catalog, money);
     Ok(catalog)
 }
 
-fn warn_of_unpublished_exclusions(follower: &Follower<'_>, schema: &Schema, catalog: &Catalog) {
-    let patterns = follower.options.exclude.iter();
+fn warn_of_unpublished_exclusions(connector: &Connector<'_>, schema: &Schema, catalog: &Catalog) {
+    let patterns = connector.options.exclude.iter();
     for pattern in patterns.filter(|pattern| !schema.exclude.contains(*pattern)) {
         let mut columns = catalog.named.iter().filter(|column| column.pattern == *pattern);
         if catalog.has_column(pattern) && !columns.any(|column| column.is_published) {
-            (follower.say)(&format!(
+            (connector.say)(&format!(
                 "warning: --exclude-column {pattern} fits only tables that are not published yet"
             ));
         }
@@ -253,11 +255,11 @@ fn warn_of_unpublished_exclusions(follower: &Follower<'_>, schema: &Schema, cata
 }
 
 /// Prepares the schema to continue after a gap with the same slot.
-fn prepare_repairs(follower: &Follower<'_>, schema: &mut Schema, catalog: &Catalog) {
+fn prepare_repairs(connector: &Connector<'_>, schema: &mut Schema, catalog: &Catalog) {
     // An upgrade gives the publication new stamps. The gap stands for all that they could show.
     let old = schema.clone();
-    schema.merge(catalog, follower.name);
-    schema.warnings_of_newcomers(&old).iter().for_each(|line| (follower.say)(line));
+    schema.merge(catalog, connector.name);
+    schema.warnings_of_newcomers(&old).iter().for_each(|line| (connector.say)(line));
     for table in &mut schema.tables {
         // Its LSNs may be of another history.
         table.work.gone.clear();
@@ -276,9 +278,9 @@ fn reset_schema(schema: &mut Schema, catalog: &Catalog, former: &Identity, datab
     }
 }
 
-async fn create_slot(follower: &Follower<'_>, replication: &mut Connection) -> Result<()> {
-    let name = follower.name;
-    (follower.say)(&format!("making the slot {}, which waits for open transactions", name.slot()));
+async fn create_slot(connector: &Connector<'_>, replication: &mut Connection) -> Result<()> {
+    let name = connector.name;
+    (connector.say)(&format!("making the slot {}, which waits for open transactions", name.slot()));
     let how = if replication.version >= 17 {
         "(SNAPSHOT 'nothing', FAILOVER)"
     } else {
@@ -294,20 +296,20 @@ async fn create_slot(follower: &Follower<'_>, replication: &mut Connection) -> R
 
 /// Moves the position to the slot's LSN if that is later. Unless the slot is new, this records a gap.
 async fn advance_to_slot(
-    follower: &Follower<'_>,
+    connector: &Connector<'_>,
     writer: &mut Writer,
     confirmed: Lsn,
     is_new: bool,
 ) -> Result<()> {
     let place = writer.batch.place;
     if confirmed > place.lsn {
-        // A follower confirms only what the ledger has. So another program has moved the slot.
+        // A connector confirms only what the ledger has. So another program has moved the slot.
         let message = format!(
             "the slot is at {confirmed}, the ledger at {}; the changes between are missing",
             place.lsn
         );
-        let gap = (!is_new).then(|| Finding::new("gap", &follower.name.slot(), message));
-        gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
+        let gap = (!is_new).then(|| Finding::new("gap", &connector.name.slot(), message));
+        gap.iter().for_each(|gap| (connector.say)(&gap.to_string()));
         writer.saved.since = confirmed;
         writer.add(Vec::new(), gap.as_slice(), place.after_gap(confirmed)).await?;
     }
@@ -338,7 +340,7 @@ fn resumption(
 
 /// `locale` is the database's, if its money has other decimals than `C`.
 fn warn_of_money(
-    follower: &Follower<'_>,
+    connector: &Connector<'_>,
     schema: &Schema,
     catalog: &Catalog,
     locale: Option<String>,
@@ -348,8 +350,8 @@ fn warn_of_money(
         .iter()
         .flat_map(|table| &table.columns)
         .any(|column| column.kind.contains("money"));
-    if has_money && locale != schema.chosen.money && follower.starts.get() == 0 {
-        (follower.say)(&format!(
+    if has_money && locale != schema.chosen.money && connector.starts.get() == 0 {
+        (connector.say)(&format!(
             "warning: the ledger has `money` in the locale {}, whose decimals may not be those of the database\n\
              hint: --database-money takes the database's locale, and copies those rows again",
             schema.chosen.money.as_deref().unwrap_or("C")
@@ -397,10 +399,10 @@ fn why_broken(
     })
 }
 
-fn check_publication(follower: &Follower<'_>, catalog: &Catalog, schema: &Schema) -> Result<()> {
-    let publication = follower.name.slot();
+fn check_publication(connector: &Connector<'_>, catalog: &Catalog, schema: &Schema) -> Result<()> {
+    let publication = connector.name.slot();
     let mut schema = schema.clone();
-    schema.merge(catalog, follower.name);
+    schema.merge(catalog, connector.name);
     let mut published = schema.published().peekable();
     let wrong = if catalog.publication.stamp.is_none() {
         format!("the database has no publication {publication}")

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::batch::Entry;
 use super::copy::copy_rows;
-use super::options::Follower;
+use super::options::Connector;
 use super::writer::Writer;
 use crate::database::catalog::{self, Seen};
 use crate::database::connection::Connection;
@@ -42,7 +42,7 @@ fn with_oid(oid: u32, edit: impl FnMut(&mut Table)) -> impl FnOnce(&mut Vec<Tabl
 }
 
 pub(super) struct Tables<'a> {
-    follower: &'a Follower<'a>,
+    connector: &'a Connector<'a>,
     pub sql: Connection,
     pub schema: Schema,
     /// By OID: the columns that the stream has named last, and their layout if the table's changes apply.
@@ -61,9 +61,9 @@ pub(super) struct Tables<'a> {
 }
 
 impl<'a> Tables<'a> {
-    pub(super) fn new(follower: &'a Follower<'a>, sql: Connection, schema: Schema) -> Tables<'a> {
+    pub(super) fn new(connector: &'a Connector<'a>, sql: Connection, schema: Schema) -> Tables<'a> {
         Tables {
-            follower,
+            connector,
             sql,
             schema,
             relations: HashMap::new(),
@@ -211,25 +211,25 @@ impl<'a> Tables<'a> {
     }
 
     fn key(&self, table: &Table) -> String {
-        self.follower.name.key(&table.directory)
+        self.connector.name.key(&table.directory)
     }
 
     async fn report(&self, finding: Finding, writer: &mut Writer) -> Result<()> {
-        (self.follower.say)(&finding.to_string());
+        (self.connector.say)(&finding.to_string());
         writer.add(Vec::new(), &[finding], writer.batch.place).await
     }
 
     fn bind(&self, oid: u32, sent: &Sent) -> Option<Rc<Layout>> {
         let table = self.schema.table(oid).filter(|table| table.is_copied)?;
-        table.layout_of(sent, &self.schema.exclude, self.follower.name).map(Rc::new)
+        table.layout_of(sent, &self.schema.exclude, self.connector.name).map(Rc::new)
     }
 
     /// Reads the catalog, and records what has changed.
     pub(super) async fn refresh(&mut self, writer: &mut Writer) -> Result<()> {
         let catalog =
-            catalog::read(&mut self.sql, self.follower.name, &self.schema.watched()).await?;
+            catalog::read(&mut self.sql, self.connector.name, &self.schema.watched()).await?;
         let mut schema = self.schema.clone();
-        let mut findings = schema.merge(&catalog, self.follower.name);
+        let mut findings = schema.merge(&catalog, self.connector.name);
         for at in (0..findings.len()).rev() {
             if findings[at].table_change == Some(TableChange::Dropped)
                 && self.is_gone(&findings[at].about, &schema)
@@ -278,7 +278,7 @@ impl<'a> Tables<'a> {
 
     /// Whether the ledger has a row of the table with this key. Rows that the stream still brings will be differences.
     async fn has_rows(&self, key: &str) -> Result<bool> {
-        Ok(!Keys::new(&format!("{key}/")).next_page(self.follower.client).await?.is_empty())
+        Ok(!Keys::new(&format!("{key}/")).next_page(self.connector.client).await?.is_empty())
     }
 
     /// Reports the tables that were dropped with rows. The ledger must have their last changes.
@@ -294,7 +294,7 @@ impl<'a> Tables<'a> {
 
     /// Counts the names that are expected and not followed, and says the new ones.
     pub(super) async fn look_for_strays(&mut self) -> Result<()> {
-        let Follower { name, options, say, .. } = *self.follower;
+        let Connector { name, options, say, .. } = *self.connector;
         let chosen = &self.schema.chosen;
         let strays = catalog::strays(&mut self.sql, name, &chosen.names, &chosen.schemas).await?;
         let unfollowed = self.schema.unfollowed(strays);
@@ -315,7 +315,7 @@ impl<'a> Tables<'a> {
         names.iter().for_each(|name| schema.give_up(name));
         if schema != self.schema {
             let strays =
-                catalog::strays(&mut self.sql, self.follower.name, &names, &BTreeSet::new())
+                catalog::strays(&mut self.sql, self.connector.name, &names, &BTreeSet::new())
                     .await?;
             let tables = strays.iter().filter(|stray| names.contains(&stray.name));
             schema.chosen.given_up.extend(tables.map(|stray| stray.oid));
@@ -325,9 +325,9 @@ impl<'a> Tables<'a> {
         Ok(())
     }
 
-    /// An erasure holds for a key. Says so where rows get other keys, and the follower cannot keep the erased ones out.
+    /// An erasure holds for a key. Says so where rows get other keys, and the connector cannot keep the erased ones out.
     async fn warn_of_moved_rows(&self, table: &Table) -> Result<()> {
-        let Follower { client, name, say, .. } = *self.follower;
+        let Connector { client, name, say, .. } = *self.connector;
         if !table.is_dropped && may_have_erasures(client).await? {
             say(&format!(
                 "warning: rows that were erased under their former keys may be stored again below {}\n\
@@ -345,7 +345,7 @@ impl<'a> Tables<'a> {
         writer: &mut Writer,
     ) -> Result<()> {
         let uncopied = schema.published().filter(|table| !table.is_copied);
-        self.follower.options.metrics.counts().uncopied_tables = uncopied.count() as u64;
+        self.connector.options.metrics.counts().uncopied_tables = uncopied.count() as u64;
         if schema == self.schema {
             return Ok(());
         }
@@ -359,15 +359,15 @@ impl<'a> Tables<'a> {
         schema
             .warnings_of_newcomers(&self.schema)
             .iter()
-            .for_each(|line| (self.follower.say)(line));
+            .for_each(|line| (self.connector.say)(line));
         self.schema = schema;
         let mut relations = std::mem::take(&mut self.relations);
         for (oid, (columns, layout)) in &mut relations {
             *layout = self.bind(*oid, columns);
         }
         self.relations = relations;
-        finding.iter().for_each(|finding| (self.follower.say)(&finding.to_string()));
-        let entries = Entry::spelled(self.follower.name, &self.schema);
+        finding.iter().for_each(|finding| (self.connector.say)(&finding.to_string()));
+        let entries = Entry::spelled(self.connector.name, &self.schema);
         writer.add(entries, finding.as_slice(), writer.batch.place).await
     }
 
@@ -421,7 +421,7 @@ impl<'a> Tables<'a> {
         mut snapshot: Snapshot,
         writer: &mut Writer,
     ) -> Result<bool> {
-        let name = self.follower.name;
+        let name = self.connector.name;
         self.refresh(writer).await?;
         self.give_up_names(writer).await?;
         let wanted = self.wanted();
@@ -454,7 +454,7 @@ impl<'a> Tables<'a> {
         };
         self.edit(None, writer, edit).await?;
         writer.flush_all().await?;
-        let (address, process) = (self.follower.address, snapshot.process);
+        let (address, process) = (self.connector.address, snapshot.process);
         tokio::select! {
             copied = self.copy_all(&wanted, &mut snapshot, writer) => copied?,
             error = give_way(address, process) => return Err(error),
@@ -475,7 +475,7 @@ impl<'a> Tables<'a> {
         let (mut first, mut since) = (0, Instant::now());
         for (at, table) in wanted.iter().enumerate() {
             // Crash here: the tables of this group still want their copy, or the request is still open. The next
-            // follower takes a new snapshot, and writes only the rows that differ.
+            // connector takes a new snapshot, and writes only the rows that differ.
             let key = self.key(table);
             let is_unchecked = table.is_copied
                 && !table.is_dropped
@@ -484,7 +484,7 @@ impl<'a> Tables<'a> {
             if table.moves_unchecked() || table.migrates_key() {
                 self.warn_of_moved_rows(table).await?;
             }
-            copy_rows(self.follower, table, self.is_asked(table), snapshot, writer).await?;
+            copy_rows(self.connector, table, self.is_asked(table), snapshot, writer).await?;
             if is_unchecked {
                 let message = "the primary key was changed, and its rows could not be checked against their former keys";
                 self.report(table_finding(&key, message), writer).await?;
@@ -493,7 +493,7 @@ impl<'a> Tables<'a> {
             if at + 1 < wanted.len() && since.elapsed() < GROUP {
                 continue;
             }
-            let reshaped = snapshot.reshaped(&mut self.sql, self.follower.name).await?;
+            let reshaped = snapshot.reshaped(&mut self.sql, self.connector.name).await?;
             let is_done = |table: &Table| {
                 wanted[first..=at].iter().any(|done| done.directory == table.directory)
             };

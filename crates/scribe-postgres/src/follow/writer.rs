@@ -91,7 +91,7 @@ impl Writer {
             (put.if_index, put.if_absent) = (self.index, self.index.is_none());
         }
         // Crash here: the ledger has the entries and their position, or neither. A request that arrives after the next
-        // follower's first write fails its condition.
+        // connector's first write fails its condition.
         self.index = Some(send(self.client.clone(), operations).await?);
         (self.saved, self.saved_at) = (position, Instant::now());
         let mut counts = self.metrics.counts();

@@ -1,7 +1,7 @@
 //! How the columns of a table change, and which of them a row of the stream has. Pure.
 //!
 //! A migration can change what rows show without a change in the stream. Its columns are *migrating* from when the
-//! follower sees it until the rows are read again. A difference in them is recorded as a migration, in others as ever.
+//! connector sees it until the rows are read again. A difference in them is recorded as a migration, in others as ever.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! What a table's rows need when it gets another primary key. Pure.
 //!
 //! `Table::key` names the columns in the ledger's keys, and `TableProperties::primary_key` those of the database. While
-//! they differ, the rows must move. A move is *traced* if each row still has its former key: then the follower finds
+//! they differ, the rows must move. A move is *traced* if each row still has its former key: then the connector finds
 //! each stored row, checks it, and keeps an erased one out. Else it must take the rows as they are, and that is a finding.
 
 use super::{Column, Table};
@@ -39,7 +39,7 @@ impl Table {
             && self.key.iter().all(is_there)
     }
 
-    /// Whether rows may get other keys, and the follower cannot check them.
+    /// Whether rows may get other keys, and the connector cannot check them.
     pub(crate) fn moves_unchecked(&self) -> bool {
         self.work.moves || (self.has_new_key() && !self.traces_move())
     }
@@ -83,7 +83,7 @@ impl Table {
         Table { key: self.catalog.primary_key.clone(), ..self.clone() }
     }
 
-    /// What the schema must say during a copy, so that the next follower can continue it.
+    /// What the schema must say during a copy, so that the next connector can continue it.
     pub(crate) fn begin_copy(&mut self) {
         self.work.was_rekeyed |= self.migrates_key() || self.has_new_key();
         self.was_deferrable = self.catalog.is_deferrable;

@@ -1,7 +1,7 @@
-//! A new column may have had an excluded name before the follower saw it. Pure.
+//! A new column may have had an excluded name before the connector saw it. Pure.
 //!
 //! PostgreSQL keeps no former names, and the stream has a name only with a changed row. So nothing proves that a column
-//! never had one. It waits for a person where there is a sign of that. Else the follower says what it cannot know.
+//! never had one. It waits for a person where there is a sign of that. Else the connector says what it cannot know.
 
 use std::collections::BTreeSet;
 

@@ -12,7 +12,7 @@ use crate::cli::common::erasure::covers::count;
 use crate::cli::output::{say, show_key};
 
 /// The same key or prefix in each other table that may have had this table's name, and whether the schema says so. Warns
-/// of keys that cannot be named. `None` if the key is no follower's.
+/// of keys that cannot be named. `None` if the key is no connector's.
 async fn elsewhere(client: &Client, key: &[u8]) -> Option<Vec<(String, bool)>> {
     let (name, rest) = std::str::from_utf8(key).ok()?.split_once('/')?;
     let (directory, row) = rest.split_once('/').filter(|(directory, _)| directory.contains('.'))?;
