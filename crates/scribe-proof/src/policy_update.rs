@@ -12,7 +12,7 @@
 //! A replaced key stops signing after 30 days. [`follow_rotations`] then takes the new key, so that rule 1 can be met.
 //!
 //! An included announcement shows that the ledger's members wrote it, not that the node is honest: the user must
-//! accept the changes. The text is edited in place: comments, outside witnesses, other ledgers and other groups stay.
+//! accept the changes. The text is edited in place: comments, external witnesses, other ledgers and other groups stay.
 //! Only the group `node-majority` is understood, as [`Policy::majority`](crate::Policy::majority) writes it.
 
 use alloc::borrow::ToOwned as _;

@@ -250,11 +250,11 @@ pub const PEER_JOIN_LIFETIME_MS: u64 = 60_000;
 pub const PEER_HANDSHAKES_MAX: usize = 64;
 /// How long unanswered requests may take to finish when the server stops or a connection closes in order.
 pub const PEER_DRAIN_MS: u64 = 2_000;
-/// Outside witnesses a node submits to: each costs a request per checkpoint, and a signature line in each receipt.
+/// External witnesses a node submits to: each costs a request per checkpoint, and a signature line in each receipt.
 pub const WITNESSES_MAX: usize = 16;
-/// How long an outside witness may take, from connecting to the end of its answer.
+/// How long an external witness may take, from connecting to the end of its answer.
 pub const WITNESS_TIMEOUT_MS: u64 = 10_000;
-/// First pause after an outside witness failed; each further pause is twice as long …
+/// First pause after an external witness failed; each further pause is twice as long …
 pub const WITNESS_BACKOFF_MIN_MS: u64 = 500;
 /// … up to this.
 pub const WITNESS_BACKOFF_MAX_MS: u64 = 60_000;

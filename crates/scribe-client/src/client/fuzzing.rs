@@ -150,7 +150,7 @@ fn events_of(body: &[u8], piece: usize) -> Vec<(String, String)> {
     found
 }
 
-/// The address of an outside witness.
+/// The address of an external witness.
 pub fn witness_address(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else {
         return;

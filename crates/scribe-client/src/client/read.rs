@@ -241,7 +241,7 @@ impl Client {
         self.call_json(&call, Safety::Read).await
     }
 
-    /// Lists the outside witnesses that the node asks for cosignatures.
+    /// Lists the external witnesses that the node asks for cosignatures.
     ///
     /// # Errors
     /// See [`Error`].

@@ -18,7 +18,7 @@ const WITNESSED: &str = "; witnessed";
 pub struct ProofWanted {
     /// Tree size of the checkpoint that the client remembers; 0 for none.
     pub pinned: u64,
-    /// Prefer the checkpoint with the most cosignatures of outside witnesses to the newest.
+    /// Prefer the checkpoint with the most cosignatures of external witnesses to the newest.
     pub witnessed: bool,
 }
 

@@ -330,7 +330,7 @@ async fn runs_survive_a_restart_are_made_again_after_damage_and_go_with_their_in
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn evidence_waits_for_an_outside_witness() {
+async fn evidence_waits_for_an_external_witness() {
     let mut witness = TestWitness::prepare("witness.example/w").await;
     let address = witness.address.clone();
     let ledger = TestLedger::start_with(|options| options.witnesses = vec![address.clone()]).await;

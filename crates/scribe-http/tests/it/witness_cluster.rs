@@ -1,4 +1,4 @@
-//! Clusters with outside witnesses: every node shows their cosignatures, their errors harm no checkpoint, and they
+//! Clusters with external witnesses: every node shows their cosignatures, their errors harm no checkpoint, and they
 //! refuse a second history.
 
 use std::collections::BTreeSet;
@@ -218,7 +218,7 @@ async fn restarted_node_learns_the_size_its_witness_knows() {
     let size = publish(cluster.node(1), "after").await.size;
     let node = cluster.node(1);
     wait_for_cosignature(node, size, &key).await;
-    let (_, stats) = node.outside_witnesses().next().unwrap();
+    let (_, stats) = node.external_witnesses().next().unwrap();
     // A node shows a cosignature before it counts it.
     wait_until(|| stats.cosigned_size.load(Ordering::Relaxed) >= size.get()).await;
     assert_eq!(stats.failures.load(Ordering::Relaxed), 0);
@@ -284,7 +284,7 @@ async fn witness_refuses_a_second_history_and_the_ledger_notices() {
     publish(node, "still true").await;
     let forks = || {
         let mut stats =
-            node.outside_witnesses().map(|(_, stats)| stats.forks.load(Ordering::Relaxed));
+            node.external_witnesses().map(|(_, stats)| stats.forks.load(Ordering::Relaxed));
         stats.next().unwrap()
     };
     wait_until(|| forks() > 0).await;
@@ -443,7 +443,7 @@ async fn invalid_answers_of_witnesses_change_no_checkpoint() {
     wait_for_cosignature(node, TreeSize::EMPTY, honest.verifier_key()).await;
     let stats = |name: &str| {
         let full = format!("witness.example/{name}");
-        node.outside_witnesses().find(|(found, _)| found.name() == full).unwrap().1
+        node.external_witnesses().find(|(found, _)| found.name() == full).unwrap().1
     };
     for (name, asked) in &counts {
         wait_until(|| asked.load(Ordering::SeqCst) > 0).await;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use scribe_client::metrics::Scrape;
 
 use super::health::Ability;
-use super::{Node, OutsideStats};
+use super::{ExternalWitnessStats, Node};
 use crate::cluster::peer::{PeerStats, ServerStats};
 
 /// Reads every metric of a node.
@@ -110,7 +110,7 @@ pub fn scrape(node: &Node) -> Scrape {
         node.entries_ahead_ms() / 1_000,
     );
     cluster(out, node);
-    outside_witnesses(out, node);
+    external_witnesses(out, node);
     scrape
 }
 
@@ -275,10 +275,10 @@ fn archive(out: &mut Scrape, node: &Node) {
     out.add_each("scribe_archive_requests_total Requests to the object store", "kind", requests);
 }
 
-/// Metrics of outside witnesses. Only the leader submits checkpoints, so only it has all values.
-fn outside_witnesses(out: &mut Scrape, node: &Node) {
-    let mut each = |head: &'static str, read: fn(&OutsideStats) -> u64| {
-        let witnesses = node.outside_witnesses();
+/// Metrics of external witnesses. Only the leader submits checkpoints, so only it has all values.
+fn external_witnesses(out: &mut Scrape, node: &Node) {
+    let mut each = |head: &'static str, read: fn(&ExternalWitnessStats) -> u64| {
+        let witnesses = node.external_witnesses();
         let values = witnesses.map(|(witness, stats)| (witness.name(), read(stats)));
         out.add_each(head, "witness", values);
     };

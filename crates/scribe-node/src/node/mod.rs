@@ -79,7 +79,7 @@ pub use crate::consensus::HealthStatus;
 pub use crate::ledger::archive::ArchiveRecord;
 pub use crate::ledger::level::{Feature, FormatLevel};
 pub use crate::publisher::error::PublishError;
-pub use crate::publisher::{OutsideStats, Published};
+pub use crate::publisher::{ExternalWitnessStats, Published};
 pub use crate::sequencer::error::AppendError;
 pub use crate::sequencer::{
     Appended, Condition, ImportedEntry, Operation, Transaction, TransactionAppended, Write,

@@ -48,7 +48,7 @@ pub struct NodeOptions {
     pub value_length_max: usize,
     /// Time between two checkpoints.
     pub publish_interval_ms: u64,
-    /// Outside witnesses that cosign checkpoints.
+    /// External witnesses that cosign checkpoints.
     pub witnesses: Vec<WitnessAddress>,
     /// Bytes at which a segment is sealed. Must be the same on every node, for ever.
     pub segment_bytes_max: u64,

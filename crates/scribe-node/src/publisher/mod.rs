@@ -54,7 +54,7 @@ use sorting::Sorting;
 use state_entries::Ending;
 use task::Task;
 use tokio::sync::{Notify, watch};
-use witnesses::Outside;
+use witnesses::ExternalWitness;
 
 use self::archive_rule::ArchiveRule;
 use self::error::{NotApplied, PublishError, SignError, TreeHeadError};
@@ -67,7 +67,7 @@ use crate::store::Store;
 use crate::world::World;
 use crate::world::task::spawn;
 
-pub use witnesses::OutsideStats;
+pub use witnesses::ExternalWitnessStats;
 
 /// How long a node waits to apply the entries of a tree head that it is to cosign or show.
 const APPLY_WAIT: Duration = Duration::from_secs(1);
@@ -83,7 +83,7 @@ pub struct Published {
     pub size: TreeSize,
     /// Root hash.
     pub root: Hash,
-    /// The signed note: checkpoint, ledger signature, cosignatures of nodes and outside witnesses.
+    /// The signed note: checkpoint, ledger signature, cosignatures of nodes and external witnesses.
     pub note: String,
 }
 
@@ -123,8 +123,8 @@ struct Shared {
     /// Counted apart: a voter that sorts slowly may still cosign in time.
     late_sorters: LateVoters,
     slow_records: SlowRecords,
-    /// Outside witnesses, whose cosignatures are asked for and kept.
-    outside: Vec<Outside>,
+    /// External witnesses, whose cosignatures are asked for and kept.
+    external: Vec<ExternalWitness>,
     witnessed: Witnessed,
     /// No smaller checkpoint is shown: this node may have shown this size before it was started.
     floor: TreeSize,
@@ -156,7 +156,7 @@ impl Publisher {
         key_dir: PathBuf,
         world: World,
         interval: Duration,
-        outside: Vec<WitnessAddress>,
+        external: Vec<WitnessAddress>,
         floor: TreeSize,
         archive: ArchiveRule,
         sorting: Sorting,
@@ -185,7 +185,7 @@ impl Publisher {
             slow_records: SlowRecords::default(),
             floor,
             archive,
-            outside: open_witnesses(outside),
+            external: open_witnesses(external),
             witnessed: Witnessed::default(),
             signing: tokio::sync::Mutex::default(),
             recording: Arc::default(),
@@ -219,16 +219,16 @@ impl Publisher {
         self.newest.borrow().clone()
     }
 
-    /// The checkpoint of at least `size` leaves with the most outside cosignatures, or else the newest.
+    /// The checkpoint of at least `size` leaves with the most external cosignatures, or else the newest.
     pub fn covering(&self, size: TreeSize) -> Option<Arc<Published>> {
         let newest = self.newest().filter(|newest| newest.size >= size);
         self.shared.witnessed.covering(size).or(newest)
     }
 
-    /// The outside witnesses and their counters.
-    pub fn outside(&self) -> impl Iterator<Item = (&VerifierKey, &OutsideStats)> {
-        let outside = self.shared.outside.iter();
-        outside.map(|witness| (witness.key(), witness.stats()))
+    /// The external witnesses and their counters.
+    pub fn external(&self) -> impl Iterator<Item = (&VerifierKey, &ExternalWitnessStats)> {
+        let external = self.shared.external.iter();
+        external.map(|witness| (witness.key(), witness.stats()))
     }
 
     /// Waits for a checkpoint of at least `size` leaves, and has one made if needed.
@@ -390,7 +390,7 @@ impl Shared {
             let size = sizes.entry(id).or_default();
             *size = published.size.max(*size);
         }
-        // Outside cosignatures may have come before this note, in another one.
+        // External cosignatures may have come before this note, in another one.
         let kept = self.witnessed.of_size(published.size);
         if let Some(note) = kept.and_then(|kept| shown::merged(&published.note, &kept.note)) {
             published.note = note;
@@ -416,9 +416,9 @@ impl Shared {
         self.keep_witnessed(published);
     }
 
-    /// Keeps a checkpoint with outside cosignatures for receipts, even if a newer one is shown.
+    /// Keeps a checkpoint with external cosignatures for receipts, even if a newer one is shown.
     fn keep_witnessed(&self, published: Published) {
-        if self.outside.is_empty() {
+        if self.external.is_empty() {
             return;
         }
         let Ok(signed) = SignedCheckpoint::parse(&published.note) else {
@@ -426,12 +426,12 @@ impl Shared {
         };
         let size = published.size;
         self.witnessed.keep(published, |signed| {
-            shown::count_lines(signed, self.outside.iter().map(Outside::key))
+            shown::count_lines(signed, self.external.iter().map(ExternalWitness::key))
         });
         // Last: a caller that waits for this looks for the checkpoint next.
-        for outside in &self.outside {
-            if let Ok(Some(timestamp_s)) = cosignature::find(signed.note(), outside.key()) {
-                outside.saw(size, timestamp_s);
+        for external in &self.external {
+            if let Ok(Some(timestamp_s)) = cosignature::find(signed.note(), external.key()) {
+                external.saw(size, timestamp_s);
             }
         }
     }
@@ -481,7 +481,7 @@ impl Shared {
             .signing(self.store.applied().last_timestamp_ms)
             .into_iter()
             .chain(nodes.values())
-            .chain(self.outside.iter().map(Outside::key));
+            .chain(self.external.iter().map(ExternalWitness::key));
         let signed = shown::with_known_lines(&signed, known, Some(&verified))
             .ok_or_else(|| invalid("the checkpoint has more signatures than fit"))?;
         self.record_shown(checkpoint.size, checkpoint.root).await.map_err(|error| {
@@ -572,12 +572,12 @@ fn invalid(problem: impl std::fmt::Display) -> TreeHeadError {
     TreeHeadError::Invalid(problem.to_string())
 }
 
-fn open_witnesses(addresses: Vec<WitnessAddress>) -> Vec<Outside> {
+fn open_witnesses(addresses: Vec<WitnessAddress>) -> Vec<ExternalWitness> {
     let mut opened = Vec::with_capacity(addresses.len());
     for address in addresses {
         let name = address.key.name().to_owned();
-        match Outside::new(address) {
-            Ok(outside) => opened.push(outside),
+        match ExternalWitness::new(address) {
+            Ok(external) => opened.push(external),
             Err(error) => tracing::error!(witness = name, %error, "cannot ask a witness"),
         }
     }

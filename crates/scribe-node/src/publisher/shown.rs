@@ -86,7 +86,7 @@ pub(super) fn count_lines<'a>(
     keys.into_iter().filter(|key| lines.iter().any(|line| line.is_by(key))).count()
 }
 
-/// For each number of outside cosignatures, the largest checkpoint that has as many, for receipts. A witness may
+/// For each number of external cosignatures, the largest checkpoint that has as many, for receipts. A witness may
 /// answer when the next checkpoint is shown already.
 #[derive(Debug, Default)]
 pub(super) struct Witnessed {
@@ -96,7 +96,7 @@ pub(super) struct Witnessed {
 }
 
 impl Witnessed {
-    /// Keeps a checkpoint with `count` outside cosignatures, unless a larger one with as many is kept.
+    /// Keeps a checkpoint with `count` external cosignatures, unless a larger one with as many is kept.
     pub(crate) fn keep(
         &self,
         mut published: Published,
@@ -142,7 +142,7 @@ impl Witnessed {
         kept.values().find(|kept| kept.size == size).cloned()
     }
 
-    /// The kept checkpoint with the most outside cosignatures that covers `size` leaves.
+    /// The kept checkpoint with the most external cosignatures that covers `size` leaves.
     pub(crate) fn covering(&self, size: TreeSize) -> Option<Arc<Published>> {
         let kept = self.by_count.lock();
         let mut most_first = kept.values().rev();

@@ -272,7 +272,7 @@ impl Shared {
     }
 
     fn keep_state_of(&self, id: u64, mut published: Published) {
-        if !self.outside.is_empty() {
+        if !self.external.is_empty() {
             published = self.witnessed.keep_state(published);
         }
         let mut all = self.newest_states.lock();

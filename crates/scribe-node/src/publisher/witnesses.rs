@@ -1,4 +1,4 @@
-//! Submits checkpoints to outside witnesses (<https://c2sp.org/tlog-witness>). A checkpoint is shown first, and gains
+//! Submits checkpoints to external witnesses (<https://c2sp.org/tlog-witness>). A checkpoint is shown first, and gains
 //! their cosignatures as they come.
 //!
 //! Each witness has its own task on every node, which works while the node leads. It submits the newest checkpoint,
@@ -38,9 +38,9 @@ const AWAY_AFTER: Duration = Duration::from_secs(6);
 const WITNESS_LOOK: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
-pub(super) struct Outside {
+pub(super) struct ExternalWitness {
     client: Witness,
-    stats: OutsideStats,
+    stats: ExternalWitnessStats,
     awaited: Mutex<Option<Awaited>>,
 }
 
@@ -52,9 +52,9 @@ struct Awaited {
     since: Instant,
 }
 
-/// Counters of an outside witness, for metrics.
+/// Counters of an external witness, for metrics.
 #[derive(Debug, Default)]
-pub struct OutsideStats {
+pub struct ExternalWitnessStats {
     /// Largest size with a cosignature of this witness that this node has seen.
     pub cosigned_size: AtomicU64,
     /// When the witness cosigned that size, in seconds since 1970 by its own clock; 0 before the first.
@@ -84,14 +84,14 @@ enum NotNow {
     Proof(String),
 }
 
-impl Outside {
+impl ExternalWitness {
     /// # Errors
     /// The HTTP client cannot be made.
-    pub(crate) fn new(address: WitnessAddress) -> Result<Outside, scribe_client::Error> {
+    pub(crate) fn new(address: WitnessAddress) -> Result<ExternalWitness, scribe_client::Error> {
         let timeout = Duration::from_millis(limits::WITNESS_TIMEOUT_MS);
-        Ok(Outside {
+        Ok(ExternalWitness {
             client: Witness::new(address)?.timeout(timeout),
-            stats: OutsideStats::default(),
+            stats: ExternalWitnessStats::default(),
             awaited: Mutex::default(),
         })
     }
@@ -100,7 +100,7 @@ impl Outside {
         &self.client.address().key
     }
 
-    pub(crate) fn stats(&self) -> &OutsideStats {
+    pub(crate) fn stats(&self) -> &ExternalWitnessStats {
         &self.stats
     }
 
@@ -167,14 +167,14 @@ impl Outside {
 
 impl Publisher {
     pub(crate) fn has_witnesses(&self) -> bool {
-        !self.shared.outside.is_empty()
+        !self.shared.external.is_empty()
     }
 
     /// The last checkpoint that the witness with this position has cosigned, if it verifies under the ledger's newest key.
     /// A checkpoint under a former key proves nothing: an operator may have gone back deliberately, with new keys.
     pub(crate) async fn witnessed_checkpoint(&self, position: usize) -> Option<Checkpoint> {
-        let Shared { outside, keys, .. } = &*self.shared;
-        let signed = outside.get(position)?.client.last_checkpoint(&keys.origin).await?;
+        let Shared { external, keys, .. } = &*self.shared;
+        let signed = external.get(position)?.client.last_checkpoint(&keys.origin).await?;
         let named = self.shared.ledger_keys(self.shared.key_entries().await).ok()?;
         // New keys are the newest even before the entry that announces them.
         let newest =
@@ -186,15 +186,15 @@ impl Publisher {
     /// Whether a witness that is not away may still cosign the checkpoint of this size.
     pub(crate) fn awaits_witness(&self, size: TreeSize) -> bool {
         // Not `any`: the time of each must begin now.
-        let Shared { outside, consensus, .. } = &*self.shared;
-        outside.iter().filter(|outside| outside.is_awaited(size, consensus)).count() > 0
+        let Shared { external, consensus, .. } = &*self.shared;
+        external.iter().filter(|external| external.is_awaited(size, consensus)).count() > 0
     }
 
     /// Whether a witness has gone past this checkpoint without cosigning it.
     pub(crate) fn is_passed_over(&self, published: &Published) -> bool {
-        let mut outside = self.shared.outside.iter();
-        outside.any(|outside| {
-            outside.cosigned_size() >= published.size && lacks(published, outside.key())
+        let mut external = self.shared.external.iter();
+        external.any(|external| {
+            external.cosigned_size() >= published.size && lacks(published, external.key())
         })
     }
 
@@ -217,11 +217,11 @@ impl Publisher {
 }
 
 impl Shared {
-    /// Whether the leader may have a newer checkpoint than is shown here, or more outside cosignatures.
+    /// Whether the leader may have a newer checkpoint than is shown here, or more external cosignatures.
     pub(super) fn may_have_missed(&self) -> bool {
         let shown = TreeSize::new(self.shown_size().unwrap_or(0));
         shown < self.store.applied().published.0
-            || self.outside.iter().any(|outside| outside.cosigned_size() < shown)
+            || self.external.iter().any(|external| external.cosigned_size() < shown)
     }
 }
 
@@ -233,14 +233,18 @@ fn next_state(shared: &Shared, cosigned: TreeSize) -> Option<Arc<Published>> {
 
 pub(super) fn start(shared: &Arc<Shared>, leadership: &watch::Receiver<Leadership>) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    for at in 0..shared.outside.len() {
+    for at in 0..shared.external.len() {
         let (shared, leadership) = (Arc::clone(shared), leadership.clone());
-        tasks.spawn(async move { attend(&shared, &shared.outside[at], leadership).await });
+        tasks.spawn(async move { attend(&shared, &shared.external[at], leadership).await });
     }
     tasks
 }
 
-async fn attend(shared: &Shared, outside: &Outside, mut leadership: watch::Receiver<Leadership>) {
+async fn attend(
+    shared: &Shared,
+    external: &ExternalWitness,
+    mut leadership: watch::Receiver<Leadership>,
+) {
     let mut newest = shared.newest.subscribe();
     // The size that the witness cosigned last, as far as this node knows. The witness corrects it.
     let mut remembered = TreeSize::EMPTY;
@@ -252,7 +256,7 @@ async fn attend(shared: &Shared, outside: &Outside, mut leadership: watch::Recei
             Leadership::Stopped => return,
         };
         let published = newest.borrow_and_update().clone();
-        let due = published.filter(|published| leading && lacks(published, outside.key()));
+        let due = published.filter(|published| leading && lacks(published, external.key()));
         let Some(published) = due else {
             tokio::select! {
                 changed = newest.changed() => if changed.is_err() { return },
@@ -261,27 +265,27 @@ async fn attend(shared: &Shared, outside: &Outside, mut leadership: watch::Recei
             continue;
         };
         // Not after a failure: a state that the witness refuses must not hold up all later checkpoints.
-        let state = next_state(shared, remembered.max(outside.cosigned_size()))
+        let state = next_state(shared, remembered.max(external.cosigned_size()))
             .filter(|state| !has_failed && state.size < published.size);
         let (is_newest, published) = (state.is_none(), state.unwrap_or(published));
-        match submit(shared, outside, &published, &mut remembered).await {
+        match submit(shared, external, &published, &mut remembered).await {
             Ok(cosignature) => {
                 backoff.reset();
                 has_failed = false;
-                outside.recovered();
+                external.recovered();
                 shared.add_cosignature(&published, cosignature);
             }
             Err(NotNow::Overtaken(_)) if !is_newest => {}
             // The witness did nothing wrong, and has nothing to cosign before the next checkpoint.
             Err(NotNow::Overtaken(size)) => {
-                tracing::debug!(witness = outside.key().name(), %size, "the witness has cosigned a larger checkpoint");
+                tracing::debug!(witness = external.key().name(), %size, "the witness has cosigned a larger checkpoint");
                 tokio::select! {
                     changed = newest.changed() => if changed.is_err() { return },
                     changed = leadership.changed() => if changed.is_err() { return },
                 }
             }
             Err(problem) => {
-                outside.failed(&problem);
+                external.failed(&problem);
                 has_failed = true;
                 tokio::select! {
                     () = tokio::time::sleep(backoff.next_pause()) => {}
@@ -302,7 +306,7 @@ fn lacks(published: &Published, key: &VerifierKey) -> bool {
 /// Submits a checkpoint, and once more if the witness remembers another size than expected.
 async fn submit(
     shared: &Shared,
-    outside: &Outside,
+    external: &ExternalWitness,
     published: &Published,
     remembered: &mut TreeSize,
 ) -> Result<Cosignature, NotNow> {
@@ -319,7 +323,7 @@ async fn submit(
             checkpoint: checkpoint.clone(),
         };
         let now_s = shared.world.now_ms() / 1_000;
-        match outside.client.add_checkpoint(&request, now_s).await {
+        match external.client.add_checkpoint(&request, now_s).await {
             Ok(cosignature) => {
                 *remembered = published.size;
                 return Ok(cosignature);

@@ -66,7 +66,7 @@ impl Ledger {
     }
 }
 
-/// Three nodes, two outside witnesses, a group of the user's own, another ledger and comments.
+/// Three nodes, two external witnesses, a group of the user's own, another ledger and comments.
 fn rich_policy() -> String {
     let mut text = "# whom I trust\nlog ".to_owned();
     text += &ledger_key().verifier_key().to_text();

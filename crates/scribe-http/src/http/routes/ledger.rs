@@ -82,7 +82,7 @@ pub(super) fn record_of(record: Option<&ArchiveRecord>) -> wire::ArchiveRecord {
 }
 
 pub(crate) async fn witnesses(State(app): State<App>) -> Reply {
-    let witnesses = app.node.outside_witnesses().map(|(key, stats)| {
+    let witnesses = app.node.external_witnesses().map(|(key, stats)| {
         let cosigned_at_s = stats.cosigned_at_s.load(Relaxed);
         WitnessState {
             name: key.name().to_owned(),

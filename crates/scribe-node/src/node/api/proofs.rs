@@ -10,7 +10,7 @@ use scribe_proof::rotation::{LedgerKeys, Rotation};
 use scribe_proof::tile::TilePath;
 
 use crate::node::start::beginning::is_next_key;
-use crate::node::{Node, OutsideStats, Published, ReadError, StoredTile};
+use crate::node::{ExternalWitnessStats, Node, Published, ReadError, StoredTile};
 use crate::publisher::announced;
 use crate::store::system_entries::KeyEntryList;
 
@@ -56,15 +56,17 @@ impl Node {
         self.base().publisher.newest()
     }
 
-    /// The checkpoint for the receipt of an entry below `size`: the one with the most cosignatures of outside
+    /// The checkpoint for the receipt of an entry below `size`: the one with the most cosignatures of external
     /// witnesses, else the newest. `None` if no checkpoint covers the entry.
     pub fn checkpoint_covering(&self, size: TreeSize) -> Option<Arc<Published>> {
         self.base().publisher.covering(size)
     }
 
-    /// The keys of the configured outside witnesses, with their counters.
-    pub fn outside_witnesses(&self) -> impl Iterator<Item = (&VerifierKey, &OutsideStats)> {
-        self.base().publisher.outside()
+    /// The keys of the configured external witnesses, with their counters.
+    pub fn external_witnesses(
+        &self,
+    ) -> impl Iterator<Item = (&VerifierKey, &ExternalWitnessStats)> {
+        self.base().publisher.external()
     }
 
     /// A tile or entry bundle from memory. It was published once, so it never changes.

@@ -70,7 +70,7 @@ impl Source {
         match self {
             Source::Archive => "the archive".to_owned(),
             Source::Witness(position) => {
-                let key = node.outside_witnesses().nth(position).map(|(key, _)| key.name());
+                let key = node.external_witnesses().nth(position).map(|(key, _)| key.name());
                 format!("the witness {}", key.unwrap_or_default())
             }
         }
@@ -85,7 +85,7 @@ impl Source {
                 (!archive.size().is_empty(), archive.is_taken())
             }
             Source::Witness(position) => {
-                let (_, stats) = node.outside_witnesses().nth(position)?;
+                let (_, stats) = node.external_witnesses().nth(position)?;
                 (
                     stats.cosigned_size.load(Ordering::Acquire) > 0,
                     stats.failing.load(Ordering::Relaxed),
@@ -128,7 +128,7 @@ impl Node {
     /// Holds the first new leaf, and begins the comparisons that release it.
     pub(in crate::node) fn start_first_look(&self) {
         let archive = self.inner.archiving.archive().map(|_| Source::Archive);
-        let witnesses = (0..self.outside_witnesses().count()).map(Source::Witness);
+        let witnesses = (0..self.external_witnesses().count()).map(Source::Witness);
         let members_greeted = CancellationToken::new();
         let (greeted, consensus) = (members_greeted.clone(), self.base().consensus.clone());
         let members = self.inner.members.other_members();

@@ -120,7 +120,7 @@ struct Writer {
     cursor: Cursor,
     /// As a verifier counts it. Only the first part knows it.
     reach: TreeSize,
-    /// With outside witnesses: a cosigned checkpoint for erase entries after the state.
+    /// With external witnesses: a cosigned checkpoint for erase entries after the state.
     newer: Arc<Published>,
 }
 

@@ -21,7 +21,7 @@ pub struct SignerCount {
 }
 
 impl SignerCount {
-    /// Demands a ledger key, more than half of the policy's nodes, and the policy's quorum. Outside witnesses see no
+    /// Demands a ledger key, more than half of the policy's nodes, and the policy's quorum. External witnesses see no
     /// values, so for the quorum they count if they have cosigned the checkpoint.
     pub(super) fn verify(
         policy: &Policy,

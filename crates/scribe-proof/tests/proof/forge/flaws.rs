@@ -251,7 +251,7 @@ flaws! {
         LedgerUnsigned,
         /// Signatures are counted, not nodes.
         SignaturesCounted,
-        /// An outside witness that signs a note counts as a node.
+        /// An external witness that signs a note counts as a node.
         OutsidersAsNodes,
         /// The policy's quorum is enough, without a majority of the nodes.
         QuorumAlone,

@@ -1,6 +1,6 @@
 //! Forged signed results and files of one value.
 //!
-//! The forger holds the keys of the ledger, of node 1 and of both outside witnesses, which sign anything. Nodes 2 and 3 sign each
+//! The forger holds the keys of the ledger, of node 1 and of both external witnesses, which sign anything. Nodes 2 and 3 sign each
 //! true note and checkpoint that it asks for, and it may copy their signatures. `result.json` has false notes that a majority signed.
 
 use scribe_proof::Policy;
@@ -16,7 +16,7 @@ use crate::results::*;
 const STOLEN: [usize; 4] = [LEDGER, 1, 4, 5];
 
 pub struct Results {
-    /// Two of three nodes. Then three of these nodes and two outside witnesses, which the stolen keys alone meet.
+    /// Two of three nodes. Then three of these nodes and two external witnesses, which the stolen keys alone meet.
     policies: [Policy; 2],
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::ledger::{HEAD, Head, PlainNote, Question, key_of};
 use crate::common::{ORIGIN, ledger_key, naive_consistency, naive_inclusion, naive_root, node_key};
 
-/// Signers have numbers. 1 to 3 are the nodes, and 4 and 5 are outside witnesses.
+/// Signers have numbers. 1 to 3 are the nodes, and 4 and 5 are external witnesses.
 pub const LEDGER: usize = 0;
 /// A key with the ledger's name that no policy has.
 pub const STRANGER: usize = 6;

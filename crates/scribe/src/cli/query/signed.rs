@@ -123,7 +123,7 @@ async fn fetch(
             .ok_or_else(other)?;
         draft.write(&part)?;
         if let Some((note, checkpoint)) = verifier.note().zip(verifier.checkpoint()) {
-            // The verifier has verified the checkpoint. This notes each outside witness that has not cosigned it.
+            // The verifier has verified the checkpoint. This notes each external witness that has not cosigned it.
             drop(signers.evaluate(checkpoint));
             progress.total = asked.at - asked.leaves().start;
             progress.done = progress.done.saturating_add(note.range.end - note.range.start);

@@ -16,7 +16,7 @@ const AGAIN: &str =
 pub(crate) struct Signers {
     demanded: Policy,
     is_by_node: bool,
-    /// The ledger's own policy, and its outside witnesses.
+    /// The ledger's own policy, and its external witnesses.
     nodes: Option<Policy>,
     witnesses: Vec<VerifierKey>,
     missing: Mutex<BTreeSet<String>>,
@@ -34,11 +34,11 @@ impl Signers {
                 missing,
             });
         }
-        let (ledger, outside) = tokio::try_join!(client.ledger(), client.witnesses())?;
+        let (ledger, external) = tokio::try_join!(client.ledger(), client.witnesses())?;
         let key = ledger.verifier_keys.first().and_then(|key| VerifierKey::parse(key).ok());
         let demanded = key.and_then(|key| Policy::from_key(key).ok());
         let witnesses =
-            outside.witnesses.iter().filter_map(|witness| VerifierKey::parse(&witness.key).ok());
+            external.witnesses.iter().filter_map(|witness| VerifierKey::parse(&witness.key).ok());
         Ok(Signers {
             demanded: demanded
                 .ok_or_else(|| Failure::unexpected("the node names no key of its ledger"))?,
