@@ -200,7 +200,7 @@ impl Refusal {
         })
     }
 
-    /// Whether the witness cosigned another history of this ledger: the ledger shows two, or rewrote one.
+    /// Whether the witness cosigned a divergent history of this ledger: the ledger shows two, or rewrote one.
     pub const fn is_fork(self) -> bool {
         matches!(self, Refusal::OtherRoot | Refusal::Inconsistent)
     }

@@ -472,7 +472,7 @@ async fn checkpoint_is_remembered_across_restarts() {
     assert!(is_fork(&second.client.get_verified("b").await.unwrap_err()));
 }
 
-/// Another history with so many entries, signed by the same key.
+/// A divergent history with so many entries, signed by the same key.
 fn rewritten(size: u64) -> Ledger {
     // At least 4 entries: for the smaller sizes, too, the tree must prove something about size 4.
     let mut ledger = Ledger::of((0..size.max(4)).map(|at| format!("other {at}")));

@@ -264,7 +264,7 @@ async fn witness_refuses_a_second_history_and_the_ledger_notices() {
     assert_eq!(witness.witness().sizes()[0].1, cosigned);
     witness.stop().await;
 
-    // This witness has seen the other history first.
+    // This witness has seen the divergent history first.
     std::fs::remove_dir_all(witness.state_dir()).unwrap();
     let mut options = witness.options(
         scribe_audit::observers::witness::parse_logs([node.ledger().verifier_keys[0].as_str()])
@@ -452,7 +452,7 @@ async fn invalid_answers_of_witnesses_change_no_checkpoint() {
         }
     }
     assert_eq!(stats("honest").failures.load(Ordering::Relaxed), 0);
-    // A witness that knows a larger tree has seen another history: a fork.
+    // A witness that knows a larger tree has seen a divergent history: a fork.
     wait_until(|| stats("far-ahead").forks.load(Ordering::Relaxed) > 0).await;
     assert_eq!(stats("unwilling").forks.load(Ordering::Relaxed), 0);
     let published = publish(node, "again").await;

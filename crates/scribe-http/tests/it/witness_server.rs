@@ -59,7 +59,7 @@ async fn every_answer_matches_the_specification() {
     }
     // 409 without a size: another root of the same size.
     refused(&witness.post(log.request(5, 5, 1).as_bytes()).await, 409, "was cosigned at size 5");
-    // 422: another history, a needless proof, a missing proof.
+    // 422: a divergent history, a needless proof, a missing proof.
     refused(&witness.post(log.request(5, 9, 1).as_bytes()).await, 422, "is not proved");
     let honest = log.request(5, 9, 0);
     let proof_at = honest.find('\n').unwrap() + 1;

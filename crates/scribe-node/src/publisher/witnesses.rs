@@ -6,7 +6,7 @@
 //! failure it pauses, twice as long each time. Publishing never waits for it; proofs that rest on a state do.
 //!
 //! A cosignature that verifies under the configured key is merged, and the other nodes get the new note. A witness
-//! that remembers another history of this ledger must not be missed: that is logged as an error and counted.
+//! that remembers a divergent history of this ledger must not be missed: that is logged as an error and counted.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -61,7 +61,7 @@ pub struct ExternalWitnessStats {
     pub cosigned_at_s: AtomicU64,
     /// Attempts without a cosignature.
     pub failures: AtomicU64,
-    /// Failures because the witness has another history of this ledger.
+    /// Failures because the witness has a divergent history of this ledger.
     pub forks: AtomicU64,
     /// Whether the last attempt failed.
     pub failing: AtomicBool,

@@ -261,7 +261,7 @@ fn prepare_repairs(connector: &Connector<'_>, schema: &mut Schema, catalog: &Cat
     schema.merge(catalog, connector.name);
     schema.warnings_of_newcomers(&old).iter().for_each(|line| (connector.say)(line));
     for table in &mut schema.tables {
-        // Its LSNs may be of another history.
+        // Its LSNs may be of a divergent history.
         table.work.gone.clear();
         table.work.repairs = table.is_copied;
     }

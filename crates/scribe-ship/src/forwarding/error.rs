@@ -12,7 +12,7 @@ pub enum Error {
     Ledger(#[from] scribe_client::Error),
     /// The ledger was restored or forked, or it is another ledger.
     #[error("the last event was entry {index} with the leaf hash {leaf_hash}, but {found}")]
-    OtherHistory { index: u64, leaf_hash: HexHash, found: String },
+    DivergentHistory { index: u64, leaf_hash: HexHash, found: String },
     #[error("--from is at most the ledger's size, {size}, found {from}")]
     FromBeyondEnd { from: u64, size: u64 },
     #[error("the receiver takes no events: {0}")]

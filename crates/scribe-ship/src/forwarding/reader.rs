@@ -1,7 +1,7 @@
 //! Reads the next versions, and notices when the ledger no longer has the last one.
 //!
 //! Each query begins at the last version that was read, and compares its leaf hash. A cursor would not do: after a restore, it
-//! would continue in another history.
+//! would continue in a divergent history.
 
 use std::time::{Duration, Instant};
 
@@ -180,7 +180,7 @@ impl<'a> Reader<'a> {
     async fn expect_lag(&self, last: Position, size: u64) -> Result<(), Error> {
         match self.client.entry(last.index).send().await {
             Err(error) if error.code() == Some(ErrorCode::NotFound) => {
-                Err(other_history(last, format!("the ledger has only {size} entries")))
+                Err(divergent_history(last, format!("the ledger has only {size} entries")))
             }
             Err(error) if error.code() != Some(ErrorCode::Forbidden) => Err(error.into()),
             // The ledger has such an entry now, and the next query compares it.
@@ -193,12 +193,14 @@ fn expect_same(last: Position, first: Option<&QueryEntry>) -> Result<(), Error> 
     match first.map(|found| &found.entry).filter(|entry| entry.index == last.index) {
         Some(entry) if entry.leaf_hash == last.leaf_hash => Ok(()),
         Some(entry) => {
-            Err(other_history(last, format!("in the ledger it has {}", entry.leaf_hash)))
+            Err(divergent_history(last, format!("in the ledger it has {}", entry.leaf_hash)))
         }
-        None => Err(other_history(last, "in the ledger, that entry is of another key".to_owned())),
+        None => {
+            Err(divergent_history(last, "in the ledger, that entry is of another key".to_owned()))
+        }
     }
 }
 
-fn other_history(Position { index, leaf_hash }: Position, found: String) -> Error {
-    Error::OtherHistory { index, leaf_hash, found }
+fn divergent_history(Position { index, leaf_hash }: Position, found: String) -> Error {
+    Error::DivergentHistory { index, leaf_hash, found }
 }

@@ -28,7 +28,7 @@ pub enum UploadError {
     /// The own log cannot be read. Try again after its repair.
     #[error("the log cannot be read for the archive: {0}")]
     Local(#[from] io::Error),
-    /// Another history has the next name.
+    /// A divergent history has the next name.
     #[error(
         "the archive goes on with entries of another copy of this ledger: `{name}` is not from this log"
     )]
@@ -82,7 +82,7 @@ impl<S: Source> Uploader<S> {
     /// archive is. An earlier uploader has read back all but these two, see `UNCHECKED_MAX`.
     ///
     /// # Errors
-    /// The archive is of another history, or holds more; the store does not answer.
+    /// The archive is of a divergent history, or holds more; the store does not answer.
     pub async fn find(source: S, bucket: Bucket) -> Result<Self, UploadError> {
         let own = source.sealed().len() as u32;
         let (before, last) = last_two_pieces(&bucket, own).await?;
@@ -90,7 +90,7 @@ impl<S: Source> Uploader<S> {
             return Err(UploadError::Ahead { name: last.name() });
         }
         let uploader = Self::behind(last, source.clone(), bucket.clone()).await?;
-        // Only now: no gap is filled in the archive of another history.
+        // Only now: no gap is filled in the archive of a divergent history.
         if let Some(last) = last {
             Self::fill(before, last, source, bucket).await?;
         }

@@ -40,8 +40,8 @@ pub enum Verdict {
     OtherKey,
     /// Refuse to start: the data are an older copy.
     OlderData,
-    /// Refuse to start: the data have another history.
-    OtherHistory,
+    /// Refuse to start: the data have a divergent history.
+    DivergentHistory,
 }
 
 /// The rule.
@@ -50,7 +50,7 @@ pub const fn may_sign(record: Record, key: KnownAs) -> Verdict {
         (KnownAs::Stranger, _) => Verdict::OtherKey,
         (_, Record::Missing) => Verdict::Wait,
         (_, Record::Ahead) => Verdict::OlderData,
-        (_, Record::Differs) => Verdict::OtherHistory,
+        (_, Record::Differs) => Verdict::DivergentHistory,
         (_, Record::Fits) => Verdict::Sign,
     }
 }
@@ -63,7 +63,7 @@ mod tests {
     fn only_a_known_key_with_a_fitting_record_signs() {
         use KnownAs::{First, Next, Own, Stranger};
         use Record::{Ahead, Differs, Fits, Missing};
-        use Verdict::{OlderData, OtherHistory, OtherKey, Sign, Wait};
+        use Verdict::{DivergentHistory, OlderData, OtherKey, Sign, Wait};
         for (case, record, key, expected) in [
             ("a new ledger", Fits, First, Sign),
             ("an ordinary start", Fits, Own, Sign),
@@ -78,8 +78,8 @@ mod tests {
             ("the second restore of old data", Missing, Stranger, OtherKey),
             ("the same, though asked for", Missing, Next, Wait),
             ("used keys take over old data", Ahead, Next, OlderData),
-            ("data of another ledger", Differs, Own, OtherHistory),
-            ("the same, though asked for", Differs, Next, OtherHistory),
+            ("data of another ledger", Differs, Own, DivergentHistory),
+            ("the same, though asked for", Differs, Next, DivergentHistory),
         ] {
             assert_eq!(may_sign(record, key), expected, "{case}");
         }

@@ -97,7 +97,7 @@ enum ReceiverFormat {
 }
 
 /// # Errors
-/// A wrong argument or a refusal (exit 1), an outage that outlasts `--retry-for`, or another history (exit 3).
+/// A wrong argument or a refusal (exit 1), an outage that outlasts `--retry-for`, or a divergent history (exit 3).
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let is_hec = arguments.format == ReceiverFormat::Hec;
     let headers =
@@ -177,7 +177,7 @@ impl From<Error> for Failure {
                 .hint(format!(
                     "--skip-value {index} sends this event without its value. --value-max SIZE does that for each longer value"
                 )),
-            Error::OtherHistory { .. } => Failure::verification(message)
+            Error::DivergentHistory { .. } => Failure::verification(message)
                 .hint("the ledger was restored or forked, or --server names another ledger. Keep the state file, and the receiver's copies")
                 .hint("after a restore, name a new state file, and pass the number of restored entries as --from"),
         }

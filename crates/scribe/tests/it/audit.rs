@@ -165,7 +165,7 @@ async fn audit_narrows_down_entries_that_were_not_signed() {
     let mut ledger = TestLedger::start().await;
     grow(&ledger.node, "same", 1_500).await;
     ledger.node.shutdown().await;
-    // A copy of data and keys continues with another history.
+    // A copy of data and keys continues with a divergent history.
     let other = tempfile::tempdir().unwrap();
     copy_dir(&ledger.options.data_dir, &other.path().join("data"));
     copy_dir(&ledger.options.key_dir, &other.path().join("keys"));
@@ -190,7 +190,7 @@ async fn audit_narrows_down_entries_that_were_not_signed() {
     assert!(found.reason.contains("one of 1000 to 1999"), "{found:?}");
     assert_eq!(found.index, Some(1_000));
 
-    // A checkpoint of the other history shows the fork, too.
+    // A checkpoint of the divergent history shows the fork, too.
     let kept = grow(&ledger.node, "more", 1).await;
     let options = AuditOptions { pinned: Some(kept), ..options };
     let found = finding(audit_live(lying_addr, &options).await);

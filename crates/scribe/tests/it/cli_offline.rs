@@ -300,7 +300,7 @@ fn verify_checks_the_consistency_of_two_checkpoints() {
     let unsigned = place.scribe(&["verify", "--old", "old", "--new", "new", "--proof", "lines"]);
     assert!(unsigned.stdout.contains("signatures not checked"), "{unsigned:?}");
 
-    // Another history of the same size, a wrong proof, another signer, a swapped order.
+    // A divergent history of the same size, a wrong proof, another signer, a swapped order.
     let mut fork = MemoryTree::new();
     (0..9u8).for_each(|n| fork.append(leaf_hash(&leaf(&[n, n], b""))));
     place.write("fork", checkpoint(&fork, &key(1)));

@@ -1,4 +1,4 @@
-//! The monitor with healthy nodes, and with nodes that use stolen keys to sign another history.
+//! The monitor with healthy nodes, and with nodes that use stolen keys to sign a divergent history.
 
 use std::fs;
 use std::path::Path;

@@ -76,7 +76,7 @@ async fn keys_without_last_signed_sign_nothing() {
     assert_eq!(node.base().applied_size(), size, "nothing was written at start");
     node.shutdown().await;
 
-    // Another key, another history, and a tree that is too large.
+    // Another key, a divergent history, and a tree that is too large.
     let key = ledger_key(&options.key_dir);
     let signed = |key: &SigningKey, size, root| {
         let head = Checkpoint::new(key.name(), size, root);

@@ -112,7 +112,7 @@ async fn restored_sole_voter_that_knows_a_learner_stands_aside() {
 
 #[derive(PartialEq)]
 enum Meeting {
-    /// The other history has a later term in the place of the payments.
+    /// The divergent history has a later term in the place of the payments.
     LaterTerm,
     /// Both histories have the same log ids there.
     ReusedTerm,
@@ -153,7 +153,7 @@ async fn meet_a_divergent_leader(meeting: Meeting) {
     while term(&cluster) < term_of_payments {
         begin_next_term(&cluster).await;
     }
-    // A copy whose log is shorter than its floor would stand aside, and leave the other history without a majority.
+    // A copy whose log is shorter than its floor would stand aside, and leave the divergent history without a majority.
     for _ in 0..40 {
         publish(cluster.node(copy), "second history").await;
     }

@@ -209,7 +209,7 @@ fn timestamp_that_goes_back_is_found() {
 }
 
 #[test]
-fn checkpoint_of_another_history_is_found() {
+fn checkpoint_of_a_divergent_history_is_found() {
     let key = SigningKey::from_seed("torture.example/ledger", &[1; 32]).unwrap();
     let note = |size: u64, root: Hash| {
         let checkpoint = Checkpoint::new(key.name(), TreeSize::new(size), root);

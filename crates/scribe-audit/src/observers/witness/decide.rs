@@ -97,7 +97,7 @@ impl Refused {
         }
     }
 
-    /// Whether the log signed another history than the one cosigned before.
+    /// Whether the log signed a divergent history than the one cosigned before.
     pub fn is_fork(&self) -> bool {
         matches!(self, Self::OtherRoot { .. } | Self::Inconsistent { .. })
     }

@@ -166,7 +166,7 @@ pub struct WitnessStats {
     pub cosigned: AtomicU64,
     /// Requests refused by the rules of the specification.
     pub refused: AtomicU64,
-    /// Of these, requests in which the log signed another history.
+    /// Of these, requests in which the log signed a divergent history.
     pub forks: AtomicU64,
     /// Requests without an answer: too many were waiting, or the disk failed.
     pub failed: AtomicU64,

@@ -30,8 +30,8 @@ impl Replicate {
 /// The place of the last piece that the replica has taken, and its [`head`].
 type LastPiece = (Place, Bytes);
 
-/// The bytes that tell a piece from one of another history: up to the private CRC of its first frame, which an erasure
-/// changes.
+/// The bytes that tell a piece from one of a divergent history: up to the private CRC of its first frame, which an
+/// erasure changes.
 fn head(place: Place) -> usize {
     56 + if place.offset == 0 { SEGMENT_HEADER_LENGTH } else { 0 }
 }

@@ -22,7 +22,7 @@ pub struct ArchiveStatus {
     pub behind_ms: u64,
     /// What keeps it from going on, if something does.
     pub problem: Option<String>,
-    /// Whether another history has its next name: it does not go on before an operator has decided.
+    /// Whether a divergent history has its next name: it does not go on before an operator has decided.
     pub taken: bool,
     /// Whether it lacks objects that cannot be created again now. A restore would end at the first one.
     pub incomplete: bool,

@@ -158,7 +158,7 @@ fn check_may_sign(
             ),
             older,
         ),
-        Verdict::OtherHistory => (
+        Verdict::DivergentHistory => (
             format!(
                 "the data directory is of another ledger: its root hash at tree size {signed} is {}, the one signed with \
                  these keys is {}",
@@ -248,7 +248,7 @@ impl Node {
     /// Ends an import. Returns whether the keys may sign for it. They replace the key of another ledger.
     ///
     /// # Errors
-    /// The keys signed more than was imported, or another history.
+    /// The keys signed more than was imported, or a divergent history.
     pub fn finish_import(&self) -> Result<bool, StartError> {
         let inner = &self.inner;
         take_over(&inner.base.options, &inner.base.store, &inner.base.keys)

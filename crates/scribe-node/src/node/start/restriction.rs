@@ -27,7 +27,7 @@ const NEW_KEYS_ONLY: &str = "with new keys only";
 pub(crate) enum Restriction {
     /// They may have signed more than was restored.
     Untrusted,
-    /// The ledger had more entries than were restored. Its next entry begins another history.
+    /// The ledger had more entries than were restored. Its next entry begins a divergent history.
     Cut,
 }
 

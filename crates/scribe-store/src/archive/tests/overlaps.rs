@@ -72,7 +72,7 @@ async fn each_reader_gets_each_byte_once() {
 }
 
 #[tokio::test]
-async fn overlapping_object_of_another_history_is_damage() {
+async fn overlapping_object_of_a_divergent_history_is_damage() {
     let bucket = Bucket::in_store(Arc::new(InMemory::new()));
     let (log, pieces) = archived(&bucket).await;
     let whole = log.read(0, 0, log.sealed()[0].file_length).unwrap();

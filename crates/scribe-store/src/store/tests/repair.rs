@@ -263,7 +263,7 @@ fn frames_of_several_damaged_copies_make_a_whole_one() {
 }
 
 #[test]
-fn bytes_of_another_segment_or_another_history_are_not_believed() {
+fn bytes_of_another_segment_or_a_divergent_history_are_not_believed() {
     let whole = whole();
     let (path, good) = &whole.files[NUMBER];
     // Another ledger's segment of the same number: every frame is good by itself.

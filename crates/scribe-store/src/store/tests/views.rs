@@ -411,7 +411,7 @@ fn index_ahead_of_the_log_returns_no_later_versions() {
 }
 
 #[test]
-fn an_index_of_another_history_is_rebuilt() {
+fn an_index_of_a_divergent_history_is_rebuilt() {
     let model = Model::of(&some_ops(100));
     let mut other = model.prefix(30);
     other.salt = 99;

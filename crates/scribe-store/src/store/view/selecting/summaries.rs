@@ -268,7 +268,7 @@ impl Store {
         written.inspect_err(|_| drop(disk.remove(&new)))
     }
 
-    /// `None` if the file is damaged, or of another history of the ledger.
+    /// `None` if the file is damaged, or of a divergent history of the ledger.
     fn read_checked(&self) -> Option<TreeSize> {
         let mut bytes = [0; CHECKED_LENGTH];
         let file = self.log().disk().open(&self.summaries_path(CHECKED_NAME), Open::READ).ok()?;
