@@ -117,8 +117,8 @@ impl Error {
 }
 
 impl VerificationError {
-    /// The unmet quorum, if the ledger has signed and only cosignatures are missing. A witness may be away, or it
-    /// may refuse a fork.
+    /// The unmet quorum, if the ledger has signed and only cosignatures are missing. A witness may be unreachable, or
+    /// it may refuse a fork.
     #[must_use]
     pub fn missing_cosignature(&self) -> Option<&PolicyError> {
         match self {

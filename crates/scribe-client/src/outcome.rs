@@ -26,7 +26,7 @@ impl Problem {
 }
 
 impl Error {
-    /// What became of the put, delete, transaction or append that returned this error. It is the node's word.
+    /// What became of the put, delete, transaction or append that returned this error. It is unverified.
     ///
     /// Each line of an upload has [its own](Problem::outcome).
     ///

@@ -2,7 +2,7 @@
 
 use crate::wire::Principal;
 
-/// Whether a name covers one key. A name that ends in `/` covers all keys below it, any other name only itself.
+/// Whether a name covers one key. A name that ends in `/` covers all keys under it, any other name only itself.
 pub fn covers_key(name: &str, key: &[u8]) -> bool {
     match name.ends_with('/') {
         true => key.starts_with(name.as_bytes()),

@@ -16,7 +16,7 @@
 //! | an entry erased a value ([`Error::Erased`]) | each call that would return the value, `erasure_of`, `erasure_verified` |
 //!
 //! The first checkpoint has nothing to be consistent with: it is trusted as far as the policy goes. So a client without
-//! a [`FilePin`] takes an old answer after each start. `clients/SPEC.md` has the rules, and what stays the node's word.
+//! a [`FilePin`] takes an old answer after each start. `clients/SPEC.md` has the rules, and what stays unverified.
 
 mod answers;
 mod complete;

@@ -54,7 +54,7 @@ struct Block {
     served: u16,
 }
 
-/// The proved values below one prefix. The maps are by the number of a block.
+/// The proved values under one prefix. The maps are by the number of a block.
 pub(crate) struct Digests {
     prefix: String,
     secret: Secret,

@@ -12,7 +12,7 @@ pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 pub enum ErrorKind {
     /// An argument, a permission or a setting is wrong. A retry fails again.
     Input,
-    /// The database is away or busy. A retry may succeed.
+    /// The database is unreachable or busy. A retry may succeed.
     Passing,
     /// A proof failed.
     Verification,

@@ -317,7 +317,7 @@ impl Values {
     }
 }
 
-/// The keys with a value below a prefix, page by page, as they were at the first page.
+/// The keys with a value under a prefix, page by page, as they were at the first page.
 pub(crate) struct Keys {
     prefix: String,
     cursor: Option<String>,

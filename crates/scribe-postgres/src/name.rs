@@ -8,7 +8,7 @@ use crate::error::Error;
 /// With its additions, a name must fit into the 63 bytes of a slot's name.
 const LENGTH_MAX: usize = 32;
 
-/// What `--name` says. Keys are below `NAME/`; slot and publication are called `scribe_NAME`.
+/// What `--name` says. Keys are under `NAME/`; slot and publication are called `scribe_NAME`.
 #[derive(Clone, Debug)]
 pub struct Name(String);
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::lsn::Lsn;
 use crate::progress::{counted, grouped};
 
-/// A key below `NAME/`. Like `POSITION` and `SCHEMA`, and unlike the keys of tables, it has no dot.
+/// A key under `NAME/`. Like `POSITION` and `SCHEMA`, and unlike the keys of tables, it has no dot.
 pub(crate) const FINDINGS: &str = "findings";
 pub(crate) const COMPARED: &str = "compared";
 /// Its value lists the tables that the connector is asked to repair.

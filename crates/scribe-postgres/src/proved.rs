@@ -119,7 +119,7 @@ impl<'a> Cut<'a> {
         let verifying = asker.verifying;
         let (key, client) = (name.key(POSITION), verifying.client());
         let missing = || wrong("the node has no position where it had one");
-        // The search takes the node's word. Its result is proved below.
+        // The search takes the node's unverified statement. Its result is proved below.
         while low + 1 < high {
             let size = low + 1 + (high - low) / 2;
             let found = client.get(&key).at(At::Size(size)).send().await?;
@@ -315,10 +315,10 @@ impl<'a> Cut<'a> {
     }
 }
 
-/// The rows below one prefix, in the order of their keys. The client's own lists would hold all keys in memory.
+/// The rows under one prefix, in the order of their keys. The client's own lists would hold all keys in memory.
 pub(crate) struct ProvedRows<'a> {
     cut: &'a Cut<'a>,
-    /// The node's word. If it is false, an erased row counts as a difference.
+    /// The node's unverified statement. If it is false, an erased row counts as a difference.
     may_have_erasures: bool,
     /// The keys that are not yet listed.
     question: Option<Question>,

@@ -147,7 +147,7 @@ pub(crate) struct Work {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Table {
-    /// Its rows are below `NAME/DIRECTORY/`: the table's name when it was first seen.
+    /// Its rows are under `NAME/DIRECTORY/`: the table's name when it was first seen.
     #[serde(rename = "folder")]
     pub directory: String,
     /// The ledger has its rows, so its changes apply.

@@ -25,7 +25,7 @@ const PIECES_MAX: usize = 1_000;
 
 /// One of the connector's own values.
 pub(crate) trait Spelled: Serialize + DeserializeOwned {
-    /// Its key below `NAME/`.
+    /// Its key under `NAME/`.
     const KEY: &str;
     type Short: Serialize + DeserializeOwned;
 

@@ -1,4 +1,4 @@
-//! A field index: sorted runs over one field of the values below a prefix. `docs/format-search.md` has the byte maps.
+//! A field index: sorted runs over one field of the values under a prefix. `docs/format-search.md` has the byte maps.
 //!
 //! A [`Declaration`] adds a [`Rule`]. Each put that the rule covers has one [`FieldRecord`]. An [`IndexState`] lists the
 //! root hashes of the sorted records. A reader of the values can compute it again.
@@ -63,7 +63,7 @@ pub enum IndexError {
 pub struct Rule {
     /// Random. It identifies the index, and keeps its tags from being those of another one.
     pub salt: [u8; SALT_LENGTH],
-    /// All keys below it if it ends in `/`, else one key.
+    /// All keys under it if it ends in `/`, else one key.
     pub prefix: String,
     /// The field that is searched.
     pub field: FieldPath,

@@ -147,7 +147,7 @@ impl ReceiptError {
     }
 
     /// The unmet quorum, if the ledger has signed and only cosignatures are missing. That alone shows no change: a
-    /// cosigner may have been away. But a witness also refuses to cosign a fork.
+    /// cosigner may have been unreachable. But a witness also refuses to cosign a fork.
     #[must_use]
     pub const fn missing_cosignature(&self) -> Option<&PolicyError> {
         match self {

@@ -26,7 +26,7 @@ pub struct Summary {
     pub time_field: Option<String>,
     /// Results whose time field has no readable time. The ledger's time counted for them.
     pub untimed: u64,
-    /// Up to this time a proof covers the ledger. `None` if the counts are only the node's word.
+    /// Up to this time a proof covers the ledger. `None` if the counts are unverified.
     pub covered_until_ms: Option<u64>,
     /// The number of versions in the whole index, if a proof shows it.
     pub indexed: Option<u64>,
@@ -36,7 +36,7 @@ pub struct Summary {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Open {
-    /// That no result is missing is only the node's word.
+    /// That no result is missing is unverified.
     Unproved,
     /// The index has no version at all. Its prefix may be mistyped.
     Empty,

@@ -26,7 +26,7 @@ pub async fn set_rule(node: &Node, action: Action, prefix: &str) -> LeafIndex {
     order(node, Order::Rule(action, Keys::prefix(prefix.as_bytes()))).await.unwrap().entries[0]
 }
 
-/// Erases all below a prefix, and returns the entry.
+/// Erases all under a prefix, and returns the entry.
 pub async fn erase(node: &Node, prefix: &str) -> LeafIndex {
     order(node, erasure_of(Keys::prefix(prefix.as_bytes()))).await.unwrap().entries[0]
 }

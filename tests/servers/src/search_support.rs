@@ -44,7 +44,7 @@ pub async fn evidence(nodes: &[&Node], asked: Asked, policy: &Policy) -> (Proved
     unreachable!()
 }
 
-/// Erases these versions below a prefix. Returns the last erase entry.
+/// Erases these versions under a prefix. Returns the last erase entry.
 pub async fn erase(node: &Node, prefix: &str, indexes: &[u64]) -> LeafIndex {
     let what = Order::Erase {
         keys: Keys::prefix(prefix.as_bytes()),

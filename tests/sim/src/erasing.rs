@@ -233,7 +233,7 @@ impl Erasing {
         Ok(())
     }
 
-    /// The erasure that is not done yet, unless a member that may stay away holds it up.
+    /// The erasure that is not done yet, unless a member that may stay unreachable holds it up.
     pub fn waiting_for(&self, cluster: &Cluster) -> Option<String> {
         let nodes =
             || cluster.machines.iter().filter(|one| one.is_healthy()).filter_map(|one| one.node());
@@ -317,7 +317,7 @@ impl Erasing {
         self.known().counts.clone()
     }
 
-    /// One key, some of its versions, or the keys below a prefix; often only what is older than some entry.
+    /// One key, some of its versions, or the keys under a prefix; often only what is older than some entry.
     /// Also returns the body of the order.
     fn draw(&self, chance: &mut Chance, clients: &Clients, key: &[u8]) -> (Wish, Value) {
         let reached = clients.court.reached();

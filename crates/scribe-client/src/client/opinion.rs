@@ -1,4 +1,4 @@
-//! When one node's word is not enough: a node may lag, or be cut off from the others.
+//! When one node's unverified statement is not enough: a node may lag, or be cut off from the others.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;

@@ -19,7 +19,7 @@ const LIMIT_MAX: u64 = 1_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueryRequest {
-    /// One key, all keys below a name that ends in `/`, or all keys if it is empty.
+    /// One key, all keys under a name that ends in `/`, or all keys if it is empty.
     pub prefix: String,
     /// The filter and the period.
     pub query: Query,
@@ -183,8 +183,8 @@ impl Client {
         Ok(EvidenceParts::of(self, call))
     }
 
-    /// The versions below a prefix that match a filter, by one node's word. It needs no index, and only the permission
-    /// to read the prefix.
+    /// The versions under a prefix that match a filter, by one node's unverified statement. It needs no index, and only
+    /// the permission to read the prefix.
     ///
     /// ```no_run
     /// # async fn run(client: scribe_client::Client) -> Result<(), scribe_client::Error> {
@@ -259,7 +259,7 @@ impl QueryPages {
         Ok(Some(page))
     }
 
-    /// The counts of the pages so far, and [what they leave open](Report::open). All of it is the node's word. After
+    /// The counts of the pages so far, and [what they leave open](Report::open). All of it is unverified. After
     /// the first page, its query has the descriptions of a described request.
     pub fn report(&self) -> &Report {
         &self.report

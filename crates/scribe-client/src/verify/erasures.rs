@@ -1,4 +1,4 @@
-//! Erased versions. "Erased" is the node's word until the receipt of an entry that covers the version is verified:
+//! Erased versions. "Erased" is unverified until the receipt of an entry that covers the version is verified:
 //! else a node could pass a loss off as an erasure, or hide a value.
 
 use std::sync::PoisonError;
@@ -53,7 +53,7 @@ impl VerifyingClient {
         Err(VerificationError::Receipt(ReceiptError::Redacted).into())
     }
 
-    /// The node's word for the value of a put that a proof names, or [`Error::Erased`].
+    /// The node's unverified statement of the value of a put that a proof names, or [`Error::Erased`].
     pub(super) async fn value_of(&self, entry: &Included<Entry>) -> Result<Bytes, Error> {
         let index = entry.index().get();
         let mut get = self.client.get(&entry.key).index(index);

@@ -162,7 +162,7 @@ impl Part {
         Part { writes, lines, known, uploaded }
     }
 
-    /// The size up to its newest entry, by the node's word. `None` unless each line was appended.
+    /// The size up to its newest entry, as the node states it, unverified. `None` unless each line was appended.
     fn end(&self) -> Option<u64> {
         self.uploaded.as_ref().ok()?;
         self.lines.iter().try_fold(0_u64, |end, line| {

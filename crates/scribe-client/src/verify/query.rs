@@ -62,8 +62,8 @@ impl QueryVersion {
 }
 
 impl VerifyingClient {
-    /// The versions below a prefix that match a filter. Each result is verified, and so is that it matches. That none
-    /// is missing, and all counts, are the node's word.
+    /// The versions under a prefix that match a filter. Each result is verified, and so is that it matches. That none
+    /// is missing, and all counts, are unverified.
     pub fn query(&self, request: &QueryRequest) -> VerifiedQuery {
         VerifiedQuery { verifying: self.clone(), pages: self.client.query(request) }
     }
@@ -146,7 +146,7 @@ impl VerifiedQuery {
         self.pages.progress()
     }
 
-    /// The pages underneath, for the groups and the tree size. They are the node's word.
+    /// The pages underneath, for the groups and the tree size. They are unverified.
     pub fn pages(&self) -> &QueryPages {
         &self.pages
     }

@@ -95,7 +95,7 @@ impl VerifyingClient {
     }
 
     /// The versions of `key`, newest first, without their values. Each is proved to be in the ledger. That none is
-    /// missing is the node's word: [`VerifyingClient::complete_history`] proves it. The stream ends after an error.
+    /// missing is unverified: [`VerifyingClient::complete_history`] proves it. The stream ends after an error.
     /// [`VerifyingClient::erasure_of`] proves which of them are erased.
     pub fn history_verified(
         &self,

@@ -40,7 +40,7 @@ pub struct Matches {
 
 impl Matches {
     /// What was found, what was not searched, and [what is open](Summary::open). Without a
-    /// [complete](FindRequest::complete) search, the counts are the node's word.
+    /// [complete](FindRequest::complete) search, the counts are unverified.
     pub fn summary(&self) -> &Summary {
         &self.summary
     }
@@ -75,7 +75,7 @@ pub struct FindRequest<'a> {
 
 impl VerifyingClient {
     /// The current versions whose field has a text. Each result is verified. That none is missing or replaced, and which
-    /// field has the time, is the node's word unless the search is [complete](FindRequest::complete).
+    /// field has the time, is unverified unless the search is [complete](FindRequest::complete).
     pub fn find(&self, search: Search) -> FindRequest<'_> {
         FindRequest { verifying: self, search, all: false, complete: false }
     }

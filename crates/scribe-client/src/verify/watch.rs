@@ -62,7 +62,7 @@ impl VerifiedWatch<'_> {
         self
     }
 
-    /// Only entries whose key begins with this. That none of them is missing is then the node's word.
+    /// Only entries whose key begins with this. That none of them is missing is then unverified.
     pub fn prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
         self.keys = WatchedKeys::prefix(prefix.as_ref());
         self
@@ -105,7 +105,7 @@ impl VerifiedWatch<'_> {
     }
 
     /// As [`open`](Self::open), with the erased puts, and with each erasure of the watched keys. That no erasure is
-    /// missing is the node's word.
+    /// missing is unverified.
     ///
     /// # Errors
     /// See [`Error`].
@@ -177,7 +177,7 @@ impl VerifiedWatch<'_> {
     }
 }
 
-/// An entry by the node's word. An event leaves a large value out.
+/// An entry as the node states it, unverified. An event leaves a large value out.
 struct Told {
     key: Vec<u8>,
     index: u64,
@@ -244,7 +244,7 @@ impl Following {
             }
             if self.seen >= self.end {
                 if self.keys == WatchedKeys::All && self.accounted < self.end {
-                    // Beyond all that is signed or known, even the size was the node's word.
+                    // Beyond all that is signed or known, even the size was unverified.
                     let signed = self.verifying.checkpoint_verified().await?.size.get();
                     self.account(self.end.min(signed.max(self.known))).await?;
                 }

@@ -84,7 +84,7 @@ impl VerifyingClient {
 
     /// Sends a transaction (made by [`Client::transaction`](crate::Client::transaction)). Verifies each put and delete as
     /// [`VerifyingClient::put_verified`] does, and that their entries are one transaction. A check leaves no entry, so it
-    /// stays the node's word.
+    /// stays unverified.
     ///
     /// # Errors
     /// As [`VerifyingClient::put_verified`].
@@ -126,7 +126,7 @@ impl VerifyingClient {
         Ok(written)
     }
 
-    /// The index of the last write that this client or a clone has begun to verify. It is the node's word.
+    /// The index of the last write that this client or a clone has begun to verify. It is unverified.
     ///
     /// [`Error::Verification`] can come before a put, delete or transaction is sent, or after it is appended. Only then
     /// does this index name it.
@@ -162,7 +162,7 @@ impl VerifyingClient {
         }
         let wanted = writes.iter().map(|(sent, told)| (&sent.key[..], told.index)).collect();
         let proved = self.prove_with(wanted, proof, known).await.map_err(|error| match &error {
-            // A witness is away. The write stands, and its repetition fetches the proof.
+            // A witness is unreachable. The write stands, and its repetition fetches the proof.
             Error::Verification(why)
                 if why.missing_cosignature().is_some() && self.client.wants_witnesses() =>
             {

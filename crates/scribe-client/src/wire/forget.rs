@@ -55,7 +55,7 @@ impl ForgetRequest {
         self
     }
 
-    /// Adds all keys below a name that ends in `/`.
+    /// Adds all keys under a name that ends in `/`.
     #[must_use]
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefixes.push(prefix.into());

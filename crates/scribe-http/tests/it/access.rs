@@ -179,7 +179,7 @@ async fn every_client_may_do_exactly_what_its_permissions_say() {
                     _ => format!("/v1/keys/{}", URL_SAFE_NO_PAD.encode(key)),
                 };
                 let query = if place % 2 == 0 { "" } else { "?key_encoding=base64url" };
-                // All keys that begin with a key below `orders/` are below it, too.
+                // All keys that begin with a key under `orders/` are below it, too.
                 let lists = client.may.read_all || (reads && key.starts_with("orders/"));
                 let encoded = key.replace('%', "%25").replace('/', "%2F");
                 let one = json!({ "keys": [key] }).to_string();

@@ -1,4 +1,4 @@
-//! The Rust client across an erasure: it proves "erased", and does not take a node's word for it.
+//! The Rust client across an erasure: it proves "erased", and does not rely on a node's unverified statement.
 
 use std::net::SocketAddr;
 

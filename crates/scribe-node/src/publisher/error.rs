@@ -65,7 +65,7 @@ impl SignError {
     pub(super) fn may_pass(&self) -> bool {
         match self {
             Self::Record(_) => true,
-            // Unreachable: an earlier release has evicted system entries, and the archive is away.
+            // Unreachable: an earlier release has evicted system entries, and the archive is unreachable.
             Self::Read(error) => is_damage(error) || error.kind() == io::ErrorKind::HostUnreachable,
             _ => false,
         }

@@ -33,7 +33,7 @@ const BACKOFF: Backoff = Backoff::new(
     Duration::from_millis(limits::WITNESS_BACKOFF_MIN_MS),
     Duration::from_millis(limits::WITNESS_BACKOFF_MAX_MS),
 );
-/// A witness that has kept proofs waiting for so long is away. No proof waits for it until it cosigns again.
+/// A witness that has kept proofs waiting for so long is unreachable. No proof waits for it until it cosigns again.
 const AWAY_AFTER: Duration = Duration::from_secs(6);
 const WITNESS_LOOK: Duration = Duration::from_millis(5);
 
@@ -183,7 +183,7 @@ impl Publisher {
         Some(signed.checkpoint().clone()).filter(|checkpoint| checkpoint.origin == keys.origin)
     }
 
-    /// Whether a witness that is not away may still cosign the checkpoint of this size.
+    /// Whether a witness that is reachable may still cosign the checkpoint of this size.
     pub(crate) fn awaits_witness(&self, size: TreeSize) -> bool {
         // Not `any`: the time of each must begin now.
         let Shared { external, consensus, .. } = &*self.shared;
@@ -198,7 +198,7 @@ impl Publisher {
         })
     }
 
-    /// Waits until each witness that is not away has cosigned this size or a larger one.
+    /// Waits until each witness that is reachable has cosigned this size or a larger one.
     pub(crate) async fn wait_for_witnesses(&self, size: TreeSize, deadline: Instant) {
         while self.awaits_witness(size) && Instant::now() < deadline {
             tokio::time::sleep(WITNESS_LOOK).await;

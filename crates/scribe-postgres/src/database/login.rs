@@ -49,7 +49,7 @@ pub(super) async fn log_in(address: &Address, host: &Host, replication: bool) ->
         match attempt.await {
             Ok(Some(wire)) => return Ok(wire),
             Ok(None) => {}
-            // The server is away, or the password is wrong: the other way would fail, too.
+            // The server is unreachable, or the password is wrong: the other way would fail, too.
             Err(error) if error.may_pass() || error.state == "28P01" => return Err(error),
             Err(error) => failure = failure.or(Some(error)),
         }

@@ -1,4 +1,4 @@
-//! The connector, the only writer of rows below `NAME/`.
+//! The connector, the only writer of rows under `NAME/`.
 //!
 //! No change is lost or doubled, because:
 //!
@@ -47,7 +47,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 const REMINDER: Duration = Duration::from_secs(60);
 
 /// Appends each committed change of the published tables to the ledger, exactly once and in commit order. Once it has
-/// started, it waits for a database or a ledger that is away. It is safe to drop at any time.
+/// started, it waits for a database or a ledger that is unreachable. It is safe to drop at any time.
 ///
 /// Returns the failure that does not pass.
 pub async fn follow(

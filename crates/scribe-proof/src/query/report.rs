@@ -29,11 +29,11 @@ const MONTHS: [&str; 12] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Open {
-    /// That no result is missing is only the node's word.
+    /// That no result is missing is unverified.
     Unproved,
     /// The query has stopped before its last page.
     Partial,
-    /// Nothing was written below the prefix. It may be mistyped.
+    /// Nothing was written under the prefix. It may be mistyped.
     Empty,
     /// No event of the period has one of the fields. It may be mistyped.
     MissingField,
@@ -84,13 +84,13 @@ impl Gap {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
-    /// One key, all keys below a name that ends in `/`, or all keys if it is empty.
+    /// One key, all keys under a name that ends in `/`, or all keys if it is empty.
     pub prefix: String,
     /// The question.
     pub query: Query,
     /// The counts.
     pub tally: Tally,
-    /// Whether nothing was written below the prefix.
+    /// Whether nothing was written under the prefix.
     pub is_empty: bool,
     /// Whether the query has stopped before its last page.
     pub is_partial: bool,

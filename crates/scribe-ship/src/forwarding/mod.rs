@@ -1,4 +1,4 @@
-//! Sends the versions below a prefix to an HTTP receiver, such as a SIEM: in order, and each at least once.
+//! Sends the versions under a prefix to an HTTP receiver, such as a SIEM: in order, and each at least once.
 //!
 //! One loop queries a page, posts it in batches, and saves the position. The position moves only after the receiver has
 //! accepted a batch. So a crash repeats at most one batch, and loses nothing.
@@ -45,7 +45,7 @@ pub struct Forwarder<'a> {
     progress: Arc<Mutex<Progress>>,
     stop: CancellationToken,
     batch_size: BatchSize,
-    /// While the receiver is away.
+    /// While the receiver is unreachable.
     outage: Option<Outage<'a>>,
     began: Instant,
     /// How many events the last report has named, and when.

@@ -1,4 +1,4 @@
-//! Waits while the ledger or the receiver is away, and tells the user.
+//! Waits while the ledger or the receiver is unreachable, and tells the user.
 
 use std::time::{Duration, Instant};
 

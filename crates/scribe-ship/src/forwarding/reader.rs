@@ -125,7 +125,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Repeats the request while the ledger is away.
+    /// Repeats the request while the ledger is unreachable.
     async fn patiently<T, F>(&self, request: impl Fn() -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,

@@ -13,7 +13,7 @@ use super::position::{Batch, Header, Position, Span};
 
 pub(super) const PENDING_LENGTH_MAX: usize = 8 * MIB;
 
-/// One version of a key below `sources/`.
+/// One version of a key under `sources/`.
 #[derive(Debug, Clone)]
 pub struct Version {
     pub(super) index: u64,

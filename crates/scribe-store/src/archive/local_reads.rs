@@ -16,7 +16,7 @@ impl Drop for LocalRead {
     }
 }
 
-/// Runs a read on this thread as if the archive were away. Returns `None` if the read has asked for it.
+/// Runs a read on this thread as if the archive were unreachable. Returns `None` if the read has asked for it.
 pub fn without_archive<T>(read: impl FnOnce() -> T) -> Option<T> {
     let _local = LocalRead;
     HAS_ASKED.set(Some(false));

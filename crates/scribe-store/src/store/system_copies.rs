@@ -1,5 +1,5 @@
 //! Keeps the system entries of evicted segments on the local disk. A node needs them to start, to sign and to admit a
-//! request, also while the archive is away.
+//! request, also while the archive is unreachable.
 //!
 //! `system/<segment number>` has `u64 leaf index ‖ u32 length ‖ leaf` for each entry. The files are derived data: a reader
 //! compares each leaf with the tree, and rebuilds a missing or damaged file from the segment.

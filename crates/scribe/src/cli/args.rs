@@ -222,7 +222,7 @@ impl TrustArgs {
         self.client_of_several(url, &[], None)
     }
 
-    /// A client that asks the nodes at `others` while the one at `url` is away.
+    /// A client that asks the nodes at `others` while the one at `url` is unreachable.
     pub(crate) fn client_of_several(
         &self,
         url: &str,

@@ -283,7 +283,7 @@ fn tell(line: &str) {
 }
 
 /// # Errors
-/// The database or the ledger refuses or is away; a comparison finds a difference (exit 3).
+/// The database or the ledger refuses or is unreachable; a comparison finds a difference (exit 3).
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Setup(Setup { database, tables, schemas, exclude_tables, exclude_columns, who }) => {

@@ -193,7 +193,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The next item. An endless watch outlasts a node that is away, and says so once.
+/// The next item. An endless watch outlasts a node that is unreachable, and says so once.
 async fn next<T>(
     items: &mut BoxStream<'static, Result<T, Error>>,
     arguments: &Arguments,

@@ -23,7 +23,7 @@ use crate::test_ledger::{TestLedger, append_all, put, start_again, wait_until};
 
 pub const SECRET: &str = "the-secret-marker";
 
-/// Appends `count` puts. Every tenth is below `gone/`, and has the secret. All have an idempotency key.
+/// Appends `count` puts. Every tenth is under `gone/`, and has the secret. All have an idempotency key.
 pub async fn fill(node: &Node, count: u64) {
     let start = node.base().applied_size().get();
     let writes = (0..count).map(|n| {

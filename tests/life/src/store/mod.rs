@@ -108,7 +108,7 @@ impl Store {
         self.proxy.as_ref().map(|proxy| format!("http://{}", proxy.address))
     }
 
-    /// Moves on to an empty place. The store must not be away.
+    /// Moves on to an empty place. The store must be reachable.
     pub fn new_place(&mut self) -> io::Result<()> {
         self.next_url()?;
         (self.places, self.damage) = (self.places + 1, None);

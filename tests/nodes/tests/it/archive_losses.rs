@@ -1,4 +1,4 @@
-//! A store that is away, has lost objects, or is another one; and members whose archive settings differ.
+//! A store that is unreachable, has lost objects, or is another one; and members whose archive settings differ.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! One run of one seed: a phase with faults, a phase without faults in which everything must work again, one lasting fault,
-//! and the comparison with what clients were told. With an archive, the store is away for a while before the comparison, and the
-//! ledger is restored after it. Some seeds start machines from older copies before that restore.
+//! and the comparison with what clients were told. With an archive, the store is unreachable for a while before the
+//! comparison, and the ledger is restored after it. Some seeds start machines from older copies before that restore.
 
 mod history;
 mod older_copies;
@@ -379,7 +379,7 @@ impl World {
         self.recover_with(sim, probes)
     }
 
-    /// While the store is away, nodes must start, take writes and publish them.
+    /// While the store is unreachable, nodes must start, take writes and publish them.
     fn lose_store(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
         let Some(archive) = self.archive.as_mut().filter(|_| self.court.violation().is_none())
         else {

@@ -84,7 +84,7 @@ pub(crate) async fn read(
     }
     match later::ask(client, frontier, &[new]).await {
         Some(later) if later.is_signed => Err((Kind::NewerVersion, later.to_string()).into()),
-        // One node's word must not end the checks of the others.
+        // One node's unverified statement must not end the checks of the others.
         Some(later) => Err((Kind::Unproved, later.after(&refused.message).to_string()).into()),
         None => Err(refused),
     }

@@ -446,7 +446,7 @@ impl Caller {
         }
     }
 
-    /// Checks that the caller may read all that a name covers: one key, or the keys below a name that ends in `/`.
+    /// Checks that the caller may read all that a name covers: one key, or the keys under a name that ends in `/`.
     ///
     /// # Errors
     /// 401 or 403.

@@ -190,7 +190,7 @@ impl Access {
     }
 
     /// Whether this member was restarted, has heard no leader since, and has no access entry in its log. The first access
-    /// entry needs an answer of every member, so the ledger was not closed while this one was away.
+    /// entry needs an answer of every member, so the ledger was not closed while this one was unreachable.
     async fn never_had_rules(&self) -> bool {
         let Base { consensus, store, .. } = &*self.base;
         let is_member = self

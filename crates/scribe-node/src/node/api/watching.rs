@@ -59,7 +59,7 @@ impl WatchPages {
     }
 }
 
-/// The puts and deletes below a prefix, each once and in the order of the ledger. [`Node::watch`] makes one.
+/// The puts and deletes under a prefix, each once and in the order of the ledger. [`Node::watch`] makes one.
 #[derive(Debug)]
 pub struct Watch {
     node: Node,

@@ -209,7 +209,7 @@ impl Evictor {
             return due;
         }
         let archived = self.archive.size();
-        // A snapshot purges the newest ones, too. A start and a new leader read them, also while the store is away.
+        // A snapshot purges the newest ones, too. A start and a new leader read them, also while the store is unreachable.
         let newest = log.sealed_records().len().saturating_sub(limits::SEGMENTS_KEPT_AS_LOG);
         for segment in log.evictable() {
             if bytes <= keep_bytes {
@@ -319,7 +319,7 @@ impl Evictor {
     /// Fetches from other members what the archive has lost, so that this leader can upload it again.
     async fn fetch_lacking(&mut self) {
         let mut lacking = std::mem::take(&mut *self.archive.lacking.lock());
-        // A member may have been away, or this disk full. The next list of the archive comes much later.
+        // A member may have been unreachable, or this disk full. The next list of the archive comes much later.
         let due = self.unfetched.take_if(|(_, at)| !lacking.is_empty() || Instant::now() >= *at);
         let leads = matches!(*self.consensus.leadership().borrow(), Leadership::Leading { .. });
         let again = due.filter(|_| lacking.is_empty() && leads && self.archive.has_gap());

@@ -22,7 +22,8 @@ use crate::limits;
 pub(super) type Told = Mutex<(u64, BTreeMap<NodeId, Settings>)>;
 
 /// Whether a leader must leave leadership to a voter with an archive and these settings, which `alike` of all `voters`
-/// have. A leader without an archive does not wait for a majority: it cannot tell a member that is away from one like itself.
+/// have. A leader without an archive does not wait for a majority: it cannot tell a member that is unreachable from one
+/// like itself.
 fn must_hand_over(own: Settings, theirs: Settings, alike: usize, voters: usize) -> bool {
     own == Settings::NONE || theirs != own && alike > voters / 2
 }

@@ -39,7 +39,7 @@ pub(super) async fn keep(store: &Store, bucket: &Bucket) {
     }
     let mut backoff = BACKOFF;
     loop {
-        // It asks the store only if a list has raced an upload or an erasure. The upload reports a store that is away.
+        // It asks the store only if a list has raced an upload or an erasure. The upload reports a store that is unreachable.
         if bucket.complete_table().await.is_ok() && bucket.known_bytes().is_some() {
             backoff.reset();
         }

@@ -325,8 +325,8 @@ impl Erasing {
         &self,
         entries: Vec<Erasure>,
     ) -> Result<Vec<Planned>, ReadError> {
-        // Only holds with an age and retention ask for it, and the leaf may be in an archive that is away. A hold that
-        // comes meanwhile then finds the youngest age.
+        // Only holds with an age and retention ask for it, and the leaf may be in an archive that is unreachable. A
+        // hold that comes meanwhile then finds the youngest age.
         let mut planned = Vec::with_capacity(entries.len());
         for erasure in entries {
             let has_ages = self.base.with_erasures(|all| {

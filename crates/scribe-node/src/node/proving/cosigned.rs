@@ -1,5 +1,5 @@
 //! A proof leaves only under a checkpoint with all that a policy may demand: a majority of today's voters, and each
-//! external witness that is not away. If that takes too long, it leaves without: a witness's outage is not the ledger's.
+//! external witness that is reachable. If that takes too long, it leaves without: a witness's outage is not the ledger's.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,11 +83,11 @@ impl Proofs {
         Ok(Arc::clone(&self.cosigned(state, deadline).await.published))
     }
 
-    /// A checkpoint of at least `size` leaves, cosigned by each external witness that is not away. `None` if the ledger
-    /// has no witness, or if none comes in time.
+    /// A checkpoint of at least `size` leaves, cosigned by each external witness that is reachable. `None` if the
+    /// ledger has no witness, or if none comes in time.
     ///
     /// # Errors
-    /// A cosignature is missing, and this node cannot tell whether the witness is away.
+    /// A cosignature is missing, and this node cannot tell whether the witness is unreachable.
     pub async fn witnessed_covering(
         &self,
         size: TreeSize,

@@ -80,7 +80,7 @@ impl Default for Paging {
     }
 }
 
-/// One page of results. That none is missing is this node's word.
+/// One page of results. That none is missing is unverified.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Found {

@@ -104,7 +104,7 @@ pub(crate) async fn run(proofs: WeakProofs) -> Option<()> {
             let Some(index) = subject.field.as_ref().filter(|_| subject.id() > newest) else {
                 continue;
             };
-            // A build from the archive is left to `keep_up`, which tries again while the store is away.
+            // A build from the archive is left to `keep_up`, which tries again while the store is unreachable.
             if index.read_size().is_empty() && store.log().evicted_segments() == 0 {
                 sorting.begin(&subject);
             }

@@ -51,7 +51,7 @@ pub enum ListedVersions {
 /// What one page asks for.
 #[derive(Debug, Clone)]
 pub struct PageWanted {
-    /// One key, all keys below a name that ends in `/`, or all keys if it is empty.
+    /// One key, all keys under a name that ends in `/`, or all keys if it is empty.
     pub prefix: String,
     /// Filter and period.
     pub query: Query,

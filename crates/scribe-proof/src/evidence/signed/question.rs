@@ -21,7 +21,7 @@ pub(super) const VERSION: u64 = 2;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SignedQuery {
-    /// One key, all keys below a name that ends in `/`, or all keys if it is empty.
+    /// One key, all keys under a name that ends in `/`, or all keys if it is empty.
     pub prefix: String,
     /// The filter and the period. `count_by` is not signed.
     pub query: Query,

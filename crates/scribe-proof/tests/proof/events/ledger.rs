@@ -26,7 +26,7 @@ pub const USERS: [&str; 4] = ["ann", "bob", "17", "\u{e9}\n\""];
 pub const KEYS: [&[u8]; 9] =
     [b"log", b"log/1", b"log/1", b"log/1/a", b"log/2", b"log/3", b"log/\xff", b"log0", b"\xff\xff"];
 
-/// The index of the field `user` below a prefix.
+/// The index of the field `user` under a prefix.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct PlainRule {
     pub salt: u8,

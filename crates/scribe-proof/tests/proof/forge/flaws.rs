@@ -155,7 +155,7 @@ flaws! {
         LatestOfAnyKey,
         /// An entry need not be the one that the page names.
         AnyEntry,
-        /// A match need not be a put below the prefix.
+        /// A match need not be a put under the prefix.
         AnyKey,
         /// A result may be redacted.
         ValueOptional,

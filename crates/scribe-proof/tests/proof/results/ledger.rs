@@ -208,7 +208,7 @@ pub struct PlainNote {
     /// Leaf indexes and codes.
     pub listed: Vec<(u64, u8)>,
     pub counts: [u64; 10],
-    /// By retention, which has erased the keys below `old/`, and by order.
+    /// By retention, which has erased the keys under `old/`, and by order.
     pub erased: [u64; 2],
     pub is_empty: bool,
     /// Events, objects and name.

@@ -114,7 +114,7 @@ impl View {
         if found.first.get() < self.expired.load(Ordering::Relaxed) {
             return Ok(true);
         }
-        // A refusal records no time. The search below would read a day back, perhaps from an archive that is away.
+        // A refusal records no time. The search below would read a day back, perhaps from an archive that is unreachable.
         let is_recent = |time_ms| newest_ms.saturating_sub(time_ms) <= IDEMPOTENCY_WINDOW_MS;
         if found.count == 0 && store.time_of(found.first.get()).is_ok_and(is_recent) {
             return Ok(false);

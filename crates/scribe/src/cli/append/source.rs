@@ -43,7 +43,8 @@ struct Job {
 }
 
 /// # Errors
-/// Exit 1 for a file that is held back or a refusal, 2 for a pending line or a ledger that stays away, 3 for a gap or a failed check.
+/// Exit 1 for a file that is held back or a refusal, 2 for a pending line or a ledger that stays unreachable, 3 for a
+/// gap or a failed check.
 pub(super) async fn run(
     arguments: Arguments,
     name: &str,
@@ -299,7 +300,7 @@ impl Job {
     }
 }
 
-/// Finds a retention rule that covers the keys below `prefix`. Returns `None` if a permanent hold protects them.
+/// Finds a retention rule that covers the keys under `prefix`. Returns `None` if a permanent hold protects them.
 async fn retention_over(
     client: &Client,
     prefix: &str,

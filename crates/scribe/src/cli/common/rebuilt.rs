@@ -1,4 +1,4 @@
-//! A table of PostgreSQL that was rebuilt has its rows below several prefixes. A command that names one must tell of the others.
+//! A table of PostgreSQL that was rebuilt has its rows under several prefixes. A command that names one must tell of the others.
 
 use std::collections::BTreeSet;
 

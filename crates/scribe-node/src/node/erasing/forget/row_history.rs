@@ -80,7 +80,7 @@ impl RowReader<'_> {
         Ok(self.store.entry(LeafIndex::new(index))?.is_some_and(|entry| entry.erased_by.is_some()))
     }
 
-    /// The stay at the other half of a DELETE and an INSERT that follow each other in one commit, at two keys below `prefix`.
+    /// The stay at the other half of a DELETE and an INSERT that follow each other in one commit, at two keys under `prefix`.
     /// PostgreSQL sends a row's move to another partition so. An erased version may have been either half.
     pub(super) fn partition_move(
         &self,
@@ -138,7 +138,7 @@ impl RowReader<'_> {
             || self.pair(stay.end_with(NEXT_KEY), OPERATION)?.as_deref() == Some("detach"))
     }
 
-    /// The stays of this one's row, the oldest first. All are below `prefix`.
+    /// The stays of this one's row, the oldest first. All are under `prefix`.
     pub(super) fn row(&self, stay: Stay, prefix: &str) -> io::Result<VecDeque<Stay>> {
         let mut row = VecDeque::from([stay]);
         let is_new = |row: &VecDeque<Stay>, other: &Stay| {

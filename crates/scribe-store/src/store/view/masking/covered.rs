@@ -105,7 +105,7 @@ impl Store {
             if is_whole {
                 return Ok(sum);
             }
-            // The leaves may be damaged, or in an archive that is away.
+            // The leaves may be damaged, or in an archive that is unreachable.
             let Ok(puts) = self.puts_among(keys, leaves.clone()) else {
                 patience = u64::MAX;
                 continue;

@@ -300,7 +300,7 @@ impl Store {
         }
         if let Err(error) = self.summarize(segment) {
             tracing::warn!(segment = segment.number, %error, "a segment has no summary, so queries read all of it");
-            // An archive that is away fails the query, too, and comes back.
+            // An archive that is unreachable fails the query, too, and comes back.
             if error.kind() != io::ErrorKind::HostUnreachable {
                 self.0.summaries.state.lock().refused.insert(segment.number);
             }

@@ -126,7 +126,7 @@ pub(crate) async fn tell_held(client: &Client, outcome: &ErasureOutcome) {
     }
 }
 
-/// Warns of a name that covers nothing, or leaves out the keys below it. `probe` makes a request that counts a range.
+/// Warns of a name that covers nothing, or leaves out the keys under it. `probe` makes a request that counts a range.
 pub(crate) async fn check_name(
     client: &Client,
     keys: &Keys,

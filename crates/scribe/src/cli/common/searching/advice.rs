@@ -1,4 +1,4 @@
-//! Tells the user what to do about each thing that a search leaves open. All of it is the node's word.
+//! Tells the user what to do about each thing that a search leaves open. All of it is unverified.
 
 use scribe_client::Client;
 use scribe_client::wire::FoundEntry;

@@ -163,7 +163,7 @@ impl ScanBar {
     }
 }
 
-/// An entry of a page, decoded. It is the node's word.
+/// An entry of a page, decoded. It is unverified.
 pub(crate) struct Decoded<'a> {
     told: &'a QueryEntry,
     key: Vec<u8>,

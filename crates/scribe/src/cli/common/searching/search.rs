@@ -68,7 +68,7 @@ pub(in crate::cli::common) fn query_command(search: &Search) -> String {
     format!("scribe query {} {}", shell_word(&search.prefix), shell_word(filter))
 }
 
-/// The node's word on an index, and the ledger's size.
+/// The node's unverified statement on an index, and the ledger's size.
 async fn index_of(
     client: &Client,
     prefix: &str,
