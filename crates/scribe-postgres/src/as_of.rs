@@ -15,7 +15,7 @@ use serde::Serialize;
 use crate::error::{Error, Result};
 use crate::ledger::{self, Keys, Value, parse};
 use crate::name::Name;
-use crate::pairs::Source;
+use crate::pairs::LedgerRows;
 use crate::position::{POSITION, Position, SCHEMA};
 use crate::progress::{Say, counted};
 use crate::schema::{Schema, Table};
@@ -318,7 +318,7 @@ pub async fn rows(
     doubts::warn_of_differences(client, name, table, time, repaired, say).await?;
     let prefix = table.prefix(name);
     newer.retain(|key, _| key.starts_with(prefix.as_bytes()));
-    let mut source = Source::plain(client, Keys::at(&prefix, size));
+    let mut source = LedgerRows::plain(client, Keys::at(&prefix, size));
     let (mut count, is_whole) = (0, newer.is_empty());
     for (key, value) in doubts::deleted_by_erasures(client, &prefix, size, tail.end).await? {
         newer.entry(key).or_insert(value);

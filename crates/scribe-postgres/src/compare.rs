@@ -17,7 +17,7 @@ use crate::database::{catalog, server};
 use crate::error::{Error, ErrorKind, Result};
 use crate::ledger::{self, Erased, Value, Values, parse, unless_erased};
 use crate::name::Name;
-use crate::pairs::{Pair, Pairs, Source};
+use crate::pairs::{LedgerRows, Pair, Pairs};
 use crate::position::{
     COMPARED, Compared, FINDINGS, Finding, GIVE_UP, POSITION, Position, REPAIR, SCHEMA,
 };
@@ -486,7 +486,7 @@ impl<'a> Comparison<'a> {
         );
         let may_have_erasures = ledger::may_have_erasures(self.verifying.client()).await?;
         let source =
-            Source::Proved(Box::new(cut.rows(&table.prefix(self.name), may_have_erasures)));
+            LedgerRows::Proved(Box::new(cut.rows(&table.prefix(self.name), may_have_erasures)));
         let mut pairs =
             Pairs::new(snapshot, (!table.is_dropped).then_some((&table.catalog, &layout)), source)
                 .await?;

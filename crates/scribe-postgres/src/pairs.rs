@@ -12,20 +12,25 @@ use crate::proved::{ProvedRows, Stored, Unread};
 use crate::row::{Cell, Layout};
 
 /// Where the ledger's rows come from.
-pub(crate) enum Source<'a> {
+pub(crate) enum LedgerRows<'a> {
     Proved(Box<ProvedRows<'a>>),
     Plain { client: Client, keys: Keys, listed: Vec<Vec<u8>>, values: Values },
 }
 
-impl Source<'_> {
-    pub(crate) fn plain(client: &Client, keys: Keys) -> Source<'static> {
-        Source::Plain { client: client.clone(), keys, listed: Vec::new(), values: Values::new() }
+impl LedgerRows<'_> {
+    pub(crate) fn plain(client: &Client, keys: Keys) -> LedgerRows<'static> {
+        LedgerRows::Plain {
+            client: client.clone(),
+            keys,
+            listed: Vec::new(),
+            values: Values::new(),
+        }
     }
 
     pub(crate) async fn next_page(&mut self) -> Result<Vec<Stored>> {
         match self {
-            Source::Proved(rows) => rows.next_page().await,
-            Source::Plain { client, keys, listed, values } => {
+            LedgerRows::Proved(rows) => rows.next_page().await,
+            LedgerRows::Plain { client, keys, listed, values } => {
                 if listed.is_empty() {
                     *listed = keys.next_page(client).await?;
                 }
@@ -45,7 +50,7 @@ pub(crate) struct Pair {
     pub key: Vec<u8>,
     pub row: Option<Vec<Cell>>,
     pub value: Value<String>,
-    /// Only from [`Source::Proved`]. With this, `value` is empty, and so equals no row.
+    /// Only from [`LedgerRows::Proved`]. With this, `value` is empty, and so equals no row.
     pub unread: Option<Unread>,
 }
 
@@ -55,7 +60,7 @@ pub(crate) struct Pairs<'a> {
     row: Option<(String, Vec<Cell>)>,
     previous: String,
     /// `None` after the ledger's last page.
-    source: Option<Source<'a>>,
+    source: Option<LedgerRows<'a>>,
     page: VecDeque<Stored>,
     /// The ledger has no row, so the order does not matter, and PostgreSQL need not sort.
     pub is_first_copy: bool,
@@ -66,7 +71,7 @@ impl<'a> Pairs<'a> {
     pub(crate) async fn new(
         snapshot: &'a mut Snapshot,
         table: Option<(&TableProperties, &'a Layout)>,
-        mut source: Source<'a>,
+        mut source: LedgerRows<'a>,
     ) -> Result<Pairs<'a>> {
         let page = VecDeque::from(source.next_page().await?);
         let is_first_copy = page.is_empty();

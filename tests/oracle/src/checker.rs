@@ -6,7 +6,7 @@ use scribe_proof::{Hash, LeafIndex, LeafKind, SignedCheckpoint, TreeSize};
 
 use crate::book::{Action, Book, KeyId, WriteId};
 use crate::checked::Checked;
-use crate::entries::{Entries, Known, Source};
+use crate::entries::{Entries, Known, Sighting};
 use crate::event::{
     Answer, Appended, ClientId, Consistency, Entry, Filter, Moment, NodeId, NodeState, OperationId,
     Outcome, Proved, Request, Version, WatchId,
@@ -173,7 +173,7 @@ impl Checker {
                 key: content.key,
                 value: content.value,
                 leaf_hash: entry.leaf_hash,
-                source: Source::Acknowledged(id),
+                source: Sighting::Acknowledged(id),
                 at,
             };
             self.told(at, entry.index, known, entry.timestamp_ms)?;
@@ -200,7 +200,7 @@ impl Checker {
                 Version::Tombstone => (LeafKind::Delete, None),
             };
             let known =
-                Known { kind, key: *key, value, leaf_hash: None, source: Source::Read(id), at };
+                Known { kind, key: *key, value, leaf_hash: None, source: Sighting::Read(id), at };
             self.told(at, seen.index, known, None)?;
         }
         self.order.answered(at, &self.book, id)?;
@@ -246,10 +246,10 @@ impl Checker {
     pub fn entry_seen(&mut self, at: Moment, node: NodeId, entry: &Entry) -> Check {
         self.move_to(at);
         self.checked.entries_seen += 1;
-        self.entry(at, Source::Seen(node), entry)
+        self.entry(at, Sighting::Seen(node), entry)
     }
 
-    fn entry(&mut self, at: Moment, source: Source, entry: &Entry) -> Check {
+    fn entry(&mut self, at: Moment, source: Sighting, entry: &Entry) -> Check {
         let known = Known {
             kind: entry.kind,
             key: self.book.keys.id(&entry.key),
@@ -387,7 +387,7 @@ impl Checker {
         self.move_to(at);
         self.checked.watch_events += 1;
         self.watches.event(at, (&self.book, &self.entries), watch, entry)?;
-        self.entry(at, Source::Watch(watch), entry)
+        self.entry(at, Sighting::Watch(watch), entry)
     }
 
     /// A watch has passed everything up to and including `index`.
@@ -426,7 +426,7 @@ impl Checker {
                 "an entry of a whole ledger has its leaf hash: {entry:?}"
             );
             order::next_of_ledger(at, node, size, entry.index)?;
-            self.entry(at, Source::Ledger(node), &entry)?;
+            self.entry(at, Sighting::Ledger(node), &entry)?;
             size += 1;
         }
         self.checked.ledgers += 1;

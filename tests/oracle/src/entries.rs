@@ -8,7 +8,7 @@ use crate::book::{Book, Content, KeyId, short};
 use crate::event::{Moment, NodeId, OperationId, WatchId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum Sighting {
     Acknowledged(OperationId),
     Read(OperationId),
     Seen(NodeId),
@@ -16,16 +16,16 @@ pub(crate) enum Source {
     Ledger(NodeId),
 }
 
-impl Source {
+impl Sighting {
     pub(crate) fn text(self, book: &Book) -> String {
         match self {
-            Source::Acknowledged(operation) => {
+            Sighting::Acknowledged(operation) => {
                 format!("the acknowledgement of {}", book.text(operation))
             }
-            Source::Read(operation) => book.text(operation),
-            Source::Seen(node) => format!("an entry seen on {node}"),
-            Source::Watch(watch) => format!("an event of {watch}"),
-            Source::Ledger(node) => format!("the whole ledger of {node}"),
+            Sighting::Read(operation) => book.text(operation),
+            Sighting::Seen(node) => format!("an entry seen on {node}"),
+            Sighting::Watch(watch) => format!("an event of {watch}"),
+            Sighting::Ledger(node) => format!("the whole ledger of {node}"),
         }
     }
 }
@@ -37,7 +37,7 @@ pub(crate) struct Known {
     pub(crate) key: KeyId,
     pub(crate) value: Option<Hash>,
     pub(crate) leaf_hash: Option<Hash>,
-    pub(crate) source: Source,
+    pub(crate) source: Sighting,
     pub(crate) at: Moment,
 }
 

@@ -18,7 +18,7 @@ use super::writer::Writer;
 use crate::database::snapshot::Snapshot;
 use crate::error::Result;
 use crate::ledger::{self, Keys, Value};
-use crate::pairs::{Pair, Pairs, Source};
+use crate::pairs::{LedgerRows, Pair, Pairs};
 use crate::progress::{Progress, counted};
 use crate::row::{Cell, Layout};
 use crate::schema::Table;
@@ -165,7 +165,8 @@ async fn write_differences(
     let (prefix, below) = (table.prefix(name), writer.tree_size());
     let (lsn, estimate) = (snapshot.lsn, snapshot.rows_estimate(table.catalog.oid));
     let rows = (!table.is_dropped).then_some((&table.catalog, layout));
-    let mut pairs = Pairs::new(snapshot, rows, Source::plain(client, Keys::new(&prefix))).await?;
+    let mut pairs =
+        Pairs::new(snapshot, rows, LedgerRows::plain(client, Keys::new(&prefix))).await?;
     let is_whole = is_asked || table.wants_all_rows();
     let has_new_keys = !table.is_copied || table.moves_unchecked();
     // A repair that was asked for is marked as one, also in a ledger without rows.

@@ -13,7 +13,7 @@ use super::writer::Writer;
 use crate::database::snapshot::Snapshot;
 use crate::error::Result;
 use crate::ledger::{Keys, Value, Values};
-use crate::pairs::Source;
+use crate::pairs::LedgerRows;
 use crate::progress::Progress;
 use crate::row::{Cell, FORMER_KEY, Layout, NEXT_KEY};
 use crate::schema::Table;
@@ -130,7 +130,7 @@ impl Mover<'_> {
             field.aliases.push(field.name.clone());
             field.name = field.aliases.remove(0);
         }
-        let mut source = Source::plain(self.client, Keys::new(&self.layout.prefix));
+        let mut source = LedgerRows::plain(self.client, Keys::new(&self.layout.prefix));
         let mut values = Values::new();
         let mut moved = 0;
         loop {

@@ -20,7 +20,7 @@ use super::ahead::SegmentPieces;
 use super::bucket::{Bucket, BucketError};
 use super::cursor::{Cursor, Place, Unit};
 use super::fetch::FetchError;
-use super::source::Source;
+use super::source::ArchivableLog;
 use crate::bulk_hash::BulkHasher;
 use crate::limits;
 use crate::not_ready::{self, Cause};
@@ -289,7 +289,7 @@ impl Remote {
     pub async fn confirm_own(
         &self,
         segment: &SealedSegment,
-        own: impl Source,
+        own: impl ArchivableLog,
     ) -> Result<(), FetchError> {
         self.expect_owner(segment).await?;
         let cursor = Cursor::behind(segment.before(&own.sealed()), segment.cluster_id);

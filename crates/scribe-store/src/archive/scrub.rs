@@ -11,7 +11,7 @@ use super::bucket::Bucket;
 use super::cursor::{Cursor, Place};
 use super::fetch::{FetchError, Pieces};
 use super::objects::{SegmentObjects, for_each_value};
-use super::source::Source;
+use super::source::ArchivableLog;
 use crate::store::damage::{CheckError, Damage, corrupt};
 use crate::store::paths::ARCHIVE_SCRUB_NAME;
 use crate::store::progress;
@@ -118,7 +118,7 @@ fn check_object(store: &Store, from: Cursor, bytes: &Bytes, done: TreeSize) -> i
     // A read replica's footer may differ from the archive's, and a follower may not have the object's last frames yet.
     let sealed = store.log().sealed_record(segment);
     let end = sealed.map_or_else(|| store.committed(segment).length, |it| it.body_length);
-    let own = Source::read(
+    let own = ArchivableLog::read(
         store,
         segment,
         offset.min(end),

@@ -22,7 +22,7 @@ pub struct Committed {
 }
 
 /// A log that can be archived. Its methods wait for the disk.
-pub trait Source: Clone + Send + Sync + 'static {
+pub trait ArchivableLog: Clone + Send + Sync + 'static {
     /// Id of the ledger, in each segment.
     fn cluster_id(&self) -> [u8; 16];
 
@@ -56,7 +56,7 @@ pub trait Source: Clone + Send + Sync + 'static {
     }
 }
 
-impl Source for Store {
+impl ArchivableLog for Store {
     fn cluster_id(&self) -> [u8; 16] {
         self.log().identity().cluster_id
     }

@@ -32,7 +32,7 @@ use scribe_scale::scaled;
 
 use super::bucket::{Bucket, CHECKPOINT, PublicFile};
 use super::cursor::{Cursor, LOG_PREFIX, Place};
-use super::source::{Committed, Source};
+use super::source::{ArchivableLog, Committed};
 use super::upload::{UploadError, Uploader};
 use crate::ledger::batch::BatchBuilder;
 use crate::ledger::level::FormatLevel;
@@ -297,7 +297,7 @@ impl History {
 #[derive(Debug, Clone)]
 struct Copy(Arc<Mutex<History>>);
 
-impl Source for Copy {
+impl ArchivableLog for Copy {
     fn cluster_id(&self) -> [u8; 16] {
         CLUSTER
     }

@@ -12,7 +12,7 @@ use futures::future::join;
 
 use super::bucket::{Bucket, BucketError};
 use super::cursor::{Cursor, LOG_PREFIX, Misfit, Place};
-use super::source::Source;
+use super::source::ArchivableLog;
 use crate::limits;
 use crate::world::blocking;
 
@@ -77,7 +77,7 @@ pub struct Uploader<S> {
     spare: BytesMut,
 }
 
-impl<S: Source> Uploader<S> {
+impl<S: ArchivableLog> Uploader<S> {
     /// Finds the end of the archive, and compares its last two pieces with the log. The last one tells whose history the
     /// archive is. An earlier uploader has read back all but these two, see `UNCHECKED_MAX`.
     ///
@@ -337,7 +337,7 @@ impl<S: Source> Uploader<S> {
 /// Whole committed units from a place on: at most `length_max` bytes, but at least one unit. The committed part of the
 /// file ends at byte `end`.
 fn read_piece(
-    source: &impl Source,
+    source: &impl ArchivableLog,
     from: Cursor,
     end: u64,
     length_max: u64,

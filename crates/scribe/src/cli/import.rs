@@ -191,7 +191,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
-    let Source { input, bar, reader, mut checker, .. } = Source::open(arguments)?;
+    let ImportFile { input, bar, reader, mut checker, .. } = ImportFile::open(arguments)?;
     let mut copy =
         checker.as_ref().map(|_| tempfile::tempfile()).transpose().map_err(copy_failed)?;
     let mut preview = match &copy {
@@ -242,13 +242,13 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
         }
         false => error,
     })?;
-    let mut source = Source::open(arguments)?;
+    let mut source = ImportFile::open(arguments)?;
     let terminal = open_terminal(arguments);
     if source.checker.is_none() && terminal.is_none() {
         source = source.checked(arguments)?;
         return online::run(&uploader, source.input, source.reader, arguments, source.bar).await;
     }
-    let Source { input, bar, reader, mut checker, .. } = source;
+    let ImportFile { input, bar, reader, mut checker, .. } = source;
 
     // The upload reads a copy: a pipe cannot be read twice, and a file may change after it was shown.
     bar.set_message("checking; nothing is written yet");
@@ -295,7 +295,7 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// The file of an import into a running node.
-struct Source {
+struct ImportFile {
     input: Input,
     bar: ProgressBar,
     reader: LineReader,
@@ -305,8 +305,8 @@ struct Source {
     compressed: bool,
 }
 
-impl Source {
-    fn open(arguments: &Arguments) -> Result<Source, Failure> {
+impl ImportFile {
+    fn open(arguments: &Arguments) -> Result<ImportFile, Failure> {
         const START_LENGTH: u64 = 128;
         let (mut input, bar, compressed) = open_as(&arguments.file, arguments.encoding)?;
         let mut start = Vec::new();
@@ -323,7 +323,7 @@ impl Source {
         {
             return Err(ImportFileError::Incomplete("an empty file".to_owned()).into());
         }
-        Ok(Source {
+        Ok(ImportFile {
             input: Box::new(Cursor::new(start).chain(input)),
             bar,
             reader,
@@ -333,7 +333,7 @@ impl Source {
     }
 
     /// The source from its start again, after it was checked as a whole. Plain lines from a pipe may never end.
-    fn checked(mut self, arguments: &Arguments) -> Result<Source, Failure> {
+    fn checked(mut self, arguments: &Arguments) -> Result<ImportFile, Failure> {
         let is_file = is_file(&arguments.file);
         let is_redirected = arguments.file.as_os_str() == "-" && Path::new("/dev/stdin").is_file();
         if !is_file
@@ -351,7 +351,7 @@ impl Source {
         if is_file {
             whole::check(self.input, &self.reader, &mut |_| Ok(()))?;
             self.bar.finish_and_clear();
-            return Ok(Source { reader: self.reader, ..Source::open(arguments)? });
+            return Ok(ImportFile { reader: self.reader, ..ImportFile::open(arguments)? });
         }
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(copy_failed)?);
         whole::check(self.input, &self.reader, &mut |line| copy_line(line, &mut copy))?;
@@ -359,7 +359,7 @@ impl Source {
         let mut copy = copy.into_inner().map_err(|error| copy_failed(error.into_error()))?;
         let bar = progress(copy.stream_position().ok(), ProgressUnit::Bytes);
         copy.rewind().map_err(copy_failed)?;
-        Ok(Source { input: Box::new(BufReader::new(bar.wrap_read(copy))), bar, ..self })
+        Ok(ImportFile { input: Box::new(BufReader::new(bar.wrap_read(copy))), bar, ..self })
     }
 }
 

@@ -169,27 +169,27 @@ impl Arguments {
 }
 
 /// The pages of a query.
-enum Source {
+enum ResultPages {
     Unverified(QueryPages),
     Verified(VerifiedQuery),
 }
 
-impl Source {
+impl ResultPages {
     fn new(
         client: &Client,
         arguments: &Arguments,
         request: &QueryRequest,
-    ) -> Result<Source, Failure> {
+    ) -> Result<ResultPages, Failure> {
         Ok(match arguments.proof.verifying(client)? {
-            Some(verifying) => Source::Verified(verifying.query(request)),
-            None => Source::Unverified(client.query(request)),
+            Some(verifying) => ResultPages::Verified(verifying.query(request)),
+            None => ResultPages::Unverified(client.query(request)),
         })
     }
 
     fn pages(&self) -> &QueryPages {
         match self {
-            Source::Unverified(pages) => pages,
-            Source::Verified(query) => query.pages(),
+            ResultPages::Unverified(pages) => pages,
+            ResultPages::Verified(query) => query.pages(),
         }
     }
 
@@ -199,14 +199,14 @@ impl Source {
         while self.pages().report().is_partial && (most == 0 || rows.written() < most) {
             let limit = most.saturating_sub(rows.written());
             match self {
-                Source::Unverified(pages) => {
+                ResultPages::Unverified(pages) => {
                     let page = pages.next(limit).await?.unwrap_or_default();
                     let query = &pages.report().query;
                     bar.suspend(|| {
                         page.entries.iter().try_for_each(|told| rows.told(told, query))
                     })?;
                 }
-                Source::Verified(query) => {
+                ResultPages::Verified(query) => {
                     let results = query.next(limit).await?.unwrap_or_default();
                     let query = &query.report().query;
                     bar.suspend(|| {
@@ -234,7 +234,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     }
     let mut rows = arguments.rows()?;
     let client = arguments.client.connect()?;
-    let mut source = Source::new(&client, &arguments, &request)?;
+    let mut source = ResultPages::new(&client, &arguments, &request)?;
     let most = if arguments.count_by.is_some() { 0 } else { arguments.limit.unwrap_or(u64::MAX) };
     let stop = stop_or_exit()?;
     let read = tokio::select! {
@@ -242,7 +242,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         () = stop => None,
         read = source.read(most, &mut rows) => Some(read),
     };
-    let (pages, is_verified) = (source.pages(), matches!(source, Source::Verified(_)));
+    let (pages, is_verified) = (source.pages(), matches!(source, ResultPages::Verified(_)));
     if read.is_none() && pages.tree_size().is_some() {
         pages.report().sentences("--undecided").into_iter().for_each(say);
     }

@@ -8,7 +8,7 @@ use scribe_proof::LeafKind;
 use scribe_proof::evidence::{Asked, Proved};
 use serde::Serialize;
 
-pub use super::values::Source;
+pub use super::values::LedgerLocation;
 use super::values::{Entry, Values};
 use super::{AuditError, Finding, Progress, directory, live, tiles};
 use crate::ledger::batch::Opening;
@@ -35,7 +35,7 @@ pub struct Compared {
 /// # Errors
 /// The first difference; a search, if the source has no values.
 pub fn compare(
-    source: Source<'_>,
+    source: LedgerLocation<'_>,
     policy: Option<&scribe_proof::Policy>,
     proved: &Proved,
     mut results: Vec<u64>,
@@ -81,13 +81,13 @@ pub fn compare(
 
 /// Visits the entries of a file's checkpoint. Returns the time of the entry after them, if a directory has one.
 pub(super) fn visit_entries(
-    source: Source<'_>,
+    source: LedgerLocation<'_>,
     policy: Option<&scribe_proof::Policy>,
     checkpoint: &scribe_proof::Checkpoint,
     progress: Progress<'_>,
     visit: impl FnMut(&Entry<'_>) -> Result<(), AuditError>,
 ) -> Result<Option<u64>, AuditError> {
-    if let Source::Live(client, runtime) = source {
+    if let LedgerLocation::Live(client, runtime) = source {
         let has = runtime.block_on(client.checkpoint())?.checkpoint().size;
         if has < checkpoint.size {
             return Err(AuditError::User {
@@ -99,9 +99,9 @@ pub(super) fn visit_entries(
     let mut next_ms = None;
     let read = |values: &mut Values<'_>| {
         match source {
-            Source::Live(client, runtime) => live::values(client, runtime, policy, values)?,
-            Source::Directory(path) => directory::values(path, values)?,
-            Source::Tiles(path) => tiles::values(path, policy, values)?,
+            LedgerLocation::Live(client, runtime) => live::values(client, runtime, policy, values)?,
+            LedgerLocation::Directory(path) => directory::values(path, values)?,
+            LedgerLocation::Tiles(path) => tiles::values(path, policy, values)?,
         }
         next_ms = values.next_ms;
         Ok(())

@@ -11,7 +11,7 @@ use scribe_proof::query::{Evaluator, Outcome, Tally};
 use scribe_proof::{LeafIndex, LeafKind, Metadata, Policy};
 
 use super::evidence::{Compared, left_out, lie, visit_entries};
-use super::values::{Entry, Source};
+use super::values::{Entry, LedgerLocation};
 use super::{AuditError, Progress};
 
 /// A signed result that is verified.
@@ -31,7 +31,7 @@ pub struct SignedFile {
 /// # Errors
 /// The first difference; a source without values.
 pub fn compare_signed(
-    source: Source<'_>,
+    source: LedgerLocation<'_>,
     policy: Option<&Policy>,
     mut file: SignedFile,
     progress: Progress<'_>,
@@ -75,7 +75,7 @@ pub fn compare_signed(
         Ok(())
     })?;
     scan.end_notes_before(u64::MAX)?;
-    if let (None, Source::Live(client, runtime)) = (next_ms, source) {
+    if let (None, LedgerLocation::Live(client, runtime)) = (next_ms, source) {
         let page = runtime.block_on(client.entries(asked.at).limit(1).send())?;
         next_ms = page.entries.first().map(|next| next.timestamp_ms);
     }

@@ -19,7 +19,7 @@ use crate::observers::later::{self, NeedsNewerVersion};
 /// Where a ledger is.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub enum Source<'a> {
+pub enum LedgerLocation<'a> {
     /// A running node, and the runtime that its client uses.
     Live(&'a Client, &'a Handle),
     /// The data directory of a stopped node.

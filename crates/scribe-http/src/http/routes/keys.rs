@@ -52,7 +52,7 @@ pub(crate) async fn answer(
     let rest = parts.uri.path().strip_prefix(key_path::KEYS_PREFIX).unwrap_or_default();
     let (segment, resource) = key_path::split(rest)?;
     let query = Query::parse(parts.uri.query(), parameters);
-    let (fields, source) = (&mut parts.headers, Source { caller, watch, body: &mut body });
+    let (fields, source) = (&mut parts.headers, IncomingWrite { caller, watch, body: &mut body });
     match (resource, &parts.method) {
         (KeyResource::Value, &Method::GET | &Method::HEAD) => {
             let proof = prove::wanted(fields).filter(|_| parts.method == Method::GET);
@@ -75,7 +75,7 @@ pub(crate) async fn answer(
 }
 
 /// Where a write comes from.
-struct Source<'a> {
+struct IncomingWrite<'a> {
     caller: &'a Caller,
     watch: &'a Watch,
     body: &'a mut Incoming,
@@ -201,7 +201,7 @@ async fn read_put(
 
 async fn delete(
     app: &App,
-    Source { caller, watch, body }: Source<'_>,
+    IncomingWrite { caller, watch, body }: IncomingWrite<'_>,
     segment: &str,
     query: Query<'_>,
     fields: &mut HeaderMap,

@@ -21,13 +21,13 @@ const ROUNDS_MAX: usize = 8;
 
 /// A source of a segment's bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Source {
+enum SegmentHolder {
     Peer(NodeId),
     /// The damaged file.
     Own,
 }
 
-impl std::fmt::Display for Source {
+impl std::fmt::Display for SegmentHolder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Peer(id) => write!(f, "node {id}"),
@@ -67,7 +67,7 @@ impl ConsensusNode {
                     Ok(Finished::Repaired(bytes)) => return Ok(bytes),
                     Ok(Finished::Wrong(reason)) => {
                         reasons.push(format!("{source} has other bytes: {reason}"));
-                        if let Source::Peer(id) = *source {
+                        if let SegmentHolder::Peer(id) = *source {
                             self.report_damaged(id, repair.segment().number).await;
                         }
                     }
@@ -83,24 +83,24 @@ impl ConsensusNode {
 
     /// The sources in order: members, the leader last because it has the most to do, then the damaged file. Each node
     /// begins with another member.
-    fn sources(&self) -> Vec<Source> {
+    fn sources(&self) -> Vec<SegmentHolder> {
         let leader = self.core_metrics().current_leader;
         let mut peers = self.other_members();
         peers.sort_unstable_by_key(|id| (Some(*id) == leader, *id < self.node_id, *id));
-        let peers = peers.into_iter().map(Source::Peer);
-        peers.chain([Source::Own]).collect()
+        let peers = peers.into_iter().map(SegmentHolder::Peer);
+        peers.chain([SegmentHolder::Own]).collect()
     }
 
     /// Fetches the rest of the segment from one source, and checks all of it.
     async fn repair_from(
         &self,
-        source: Source,
+        source: SegmentHolder,
         repair: &Repair,
         fetched: &mut (impl FnMut(u64) + Send),
     ) -> Result<Finished, AnswerError> {
         let address = match source {
-            Source::Own => String::new(),
-            Source::Peer(id) => {
+            SegmentHolder::Own => String::new(),
+            SegmentHolder::Peer(id) => {
                 self.peer_address(id).ok_or_else(|| failed("its address is not known"))?.raft_addr
             }
         };
@@ -117,7 +117,7 @@ impl ConsensusNode {
             blocking(move || writing.append(offset, &bytes)).await?;
             done += length;
             fetched(repair.have());
-            if source != Source::Own {
+            if source != SegmentHolder::Own {
                 self.pace(started, done).await;
             }
         }
@@ -128,17 +128,17 @@ impl ConsensusNode {
 
     async fn piece_of(
         &self,
-        source: Source,
+        source: SegmentHolder,
         address: &str,
         repair: &Repair,
         offset: u64,
     ) -> Result<(u64, Bytes), AnswerError> {
         match source {
-            Source::Peer(id) => {
+            SegmentHolder::Peer(id) => {
                 let number = repair.segment().number;
                 self.fetch_piece(id, address, number, offset, true).await
             }
-            Source::Own => {
+            SegmentHolder::Own => {
                 let (store, number) = (self.store.clone(), repair.segment().number);
                 let read =
                     move || store.damaged_bytes(number, offset, limits::SEGMENT_PIECE_LENGTH);

@@ -45,14 +45,14 @@ pub(super) struct IssuerKeys {
     world: World,
     file: PathBuf,
     /// By [`source_of`] an issuer.
-    sources: Mutex<BTreeMap<String, Source>>,
+    sources: Mutex<BTreeMap<String, IssuerState>>,
     loaded: OnceCell<()>,
     /// Held while the file is written, so that an older content never replaces a newer one.
     saving: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
-struct Source {
+struct IssuerState {
     fetched: Option<FetchedMetadata>,
     /// Why the last fetch failed.
     problem: Option<String>,
@@ -175,7 +175,7 @@ impl IssuerKeys {
     /// Crash in here: the older file stays, and the next start fetches newer keys.
     async fn save(&self) {
         let _saving = self.saving.lock().await;
-        let kept = |(name, source): (&String, &Source)| {
+        let kept = |(name, source): (&String, &IssuerState)| {
             Some((name.clone(), source.fetched.clone().filter(|it| self.age_ms(it) < KEEP_MS)?))
         };
         let sources = self.sources.lock().iter().filter_map(kept).collect();

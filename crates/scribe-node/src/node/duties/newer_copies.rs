@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Source {
+enum HistoryHolder {
     Archive,
     /// By its position in the settings.
     Witness(usize),
@@ -65,11 +65,11 @@ impl SourceEnd {
     }
 }
 
-impl Source {
+impl HistoryHolder {
     fn name(self, node: &Node) -> String {
         match self {
-            Source::Archive => "the archive".to_owned(),
-            Source::Witness(position) => {
+            HistoryHolder::Archive => "the archive".to_owned(),
+            HistoryHolder::Witness(position) => {
                 let key = node.external_witnesses().nth(position).map(|(key, _)| key.name());
                 format!("the witness {}", key.unwrap_or_default())
             }
@@ -80,11 +80,11 @@ impl Source {
     /// and `Some(false)` while they fail in a way that a newer copy would cause.
     fn has_agreed(self, node: &Node) -> Option<bool> {
         let (agrees, disagrees) = match self {
-            Source::Archive => {
+            HistoryHolder::Archive => {
                 let archive = node.inner.archiving.archive()?;
                 (!archive.size().is_empty(), archive.is_taken())
             }
-            Source::Witness(position) => {
+            HistoryHolder::Witness(position) => {
                 let (_, stats) = node.external_witnesses().nth(position)?;
                 (
                     stats.cosigned_size.load(Ordering::Acquire) > 0,
@@ -99,14 +99,14 @@ impl Source {
     async fn read(self, node: &Node) -> Option<SourceEnd> {
         let (base, log) = (node.base(), node.base().store.log());
         match self {
-            Source::Archive => {
+            HistoryHolder::Archive => {
                 let bucket = &node.inner.archiving.archive()?.options.bucket;
                 let cluster_id = log.identity().cluster_id;
                 let owner = Owner { origin: base.keys.origin.clone(), cluster_id };
                 let open_segment = log.sealed_records().len() as u32;
                 bucket.archive_end(&owner, open_segment).await.ok()?.map(SourceEnd::Frame)
             }
-            Source::Witness(position) => {
+            HistoryHolder::Witness(position) => {
                 let checkpoint = base.publisher.witnessed_checkpoint(position).await?;
                 Some(SourceEnd::TreeHead(checkpoint.size, checkpoint.root))
             }
@@ -116,7 +116,7 @@ impl Source {
 
 pub(crate) struct CompareWithSources {
     /// The sources that have not agreed yet.
-    sources: Vec<Source>,
+    sources: Vec<HistoryHolder>,
     /// Cancelled when the first attempt at each member has ended.
     members_greeted: CancellationToken,
     pauses: Backoff,
@@ -127,8 +127,8 @@ pub(crate) struct CompareWithSources {
 impl Node {
     /// Holds the first new leaf, and begins the comparisons that release it.
     pub(in crate::node) fn start_first_look(&self) {
-        let archive = self.inner.archiving.archive().map(|_| Source::Archive);
-        let witnesses = (0..self.external_witnesses().count()).map(Source::Witness);
+        let archive = self.inner.archiving.archive().map(|_| HistoryHolder::Archive);
+        let witnesses = (0..self.external_witnesses().count()).map(HistoryHolder::Witness);
         let members_greeted = CancellationToken::new();
         let (greeted, consensus) = (members_greeted.clone(), self.base().consensus.clone());
         let members = self.inner.members.other_members();
@@ -162,7 +162,7 @@ impl Node {
     /// As the leader of `term`, compares the log with one source. Returns whether that source agrees.
     async fn compare_with(
         &self,
-        source: Source,
+        source: HistoryHolder,
         term: u64,
         signed_at_start: &OnceLock<TreeSize>,
     ) -> bool {
@@ -215,7 +215,7 @@ impl Duty<Node> for CompareWithSources {
 
     async fn step(&mut self, node: &Node) -> Step {
         let (base, standing) = (node.base(), node.base().consensus.standing());
-        let keeps = |source: &Source, agrees: bool| {
+        let keeps = |source: &HistoryHolder, agrees: bool| {
             if agrees {
                 standing.note_agreement(&source.name(node));
             }
@@ -228,7 +228,7 @@ impl Duty<Node> for CompareWithSources {
             return Ok(Wake::never());
         }
         let new_leadership = base.new_leadership();
-        let is_due = |source: &Source| {
+        let is_due = |source: &HistoryHolder| {
             is_first || base.consensus.may_append().is_err() || source.has_agreed(node).is_some()
         };
         let due = Vec::from_iter(self.sources.iter().copied().filter(is_due));
@@ -261,7 +261,7 @@ impl Duty<Node> for CompareWithSources {
         };
         note_signed();
         node.end_first_look();
-        let has_agreed = |source: &Source| {
+        let has_agreed = |source: &HistoryHolder| {
             due.iter().zip(&agreements).any(|(asked, agrees)| asked == source && *agrees)
         };
         self.sources.retain(|source| keeps(source, has_agreed(source)));

@@ -26,7 +26,7 @@ use crate::archive::erase::{Eraser, erase_segment};
 use crate::archive::fetch::FetchError;
 use crate::archive::note_text::ErasedNote;
 use crate::archive::progress::Archive;
-use crate::archive::source::Source as _;
+use crate::archive::source::ArchivableLog as _;
 use crate::backoff::Backoff;
 use crate::node::base::duty::{Duty, Step, Wake};
 use crate::progress_log::ProgressLog;

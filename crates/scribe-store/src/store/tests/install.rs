@@ -8,7 +8,7 @@ use scribe_proof::index::LeafIndex;
 use scribe_scale::{scaled, variants};
 
 use super::model::*;
-use crate::archive::source::{Committed, Source as _};
+use crate::archive::source::{ArchivableLog as _, Committed};
 use crate::store::log::Flushed;
 use crate::store::paths::file_name;
 use crate::store::segment::format::SealedSegment;

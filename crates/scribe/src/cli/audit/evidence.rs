@@ -13,7 +13,7 @@ use crate::cli::common::searching::search::{as_of, counted, grouped};
 use crate::cli::common::searching::summary::statement;
 use crate::cli::common::verifying::evidence::EvidenceFile;
 use crate::cli::output::Failure;
-use crate::observers::audit::evidence::{Compared, Source, compare};
+use crate::observers::audit::evidence::{Compared, LedgerLocation, compare};
 use crate::observers::audit::signed::{SignedFile, compare_signed};
 use crate::observers::audit::{AuditError, Progress};
 
@@ -75,9 +75,9 @@ pub(super) fn scan(
 ) -> Result<Compared, AuditError> {
     let runtime = Handle::current();
     let source = match audited {
-        Audited::Live(client) => Source::Live(client, &runtime),
-        Audited::Directory(path) => Source::Directory(path),
-        Audited::Tiles(path) => Source::Tiles(path),
+        Audited::Live(client) => LedgerLocation::Live(client, &runtime),
+        Audited::Directory(path) => LedgerLocation::Directory(path),
+        Audited::Tiles(path) => LedgerLocation::Tiles(path),
     };
     match claim {
         Claim::Signed(file) => compare_signed(source, policy, *file, progress),

@@ -22,7 +22,7 @@ use scribe_store::ledger::level::FormatLevel;
 pub(crate) use self::all::{Config, SETTINGS};
 pub(crate) use self::error::ConfigError;
 pub(crate) use self::setting::{Kind, Setting};
-pub(crate) use self::values::{Resolved, Source};
+pub(crate) use self::values::{Resolved, ValueOrigin};
 
 /// Settings file that is read from the working directory without `--config`.
 pub(crate) const FILE_NAME: &str = "scribe.toml";
@@ -94,13 +94,13 @@ pub(crate) fn resolve(
     let mut resolved = Vec::with_capacity(SETTINGS.len());
     for setting in SETTINGS {
         let (value, source) = if let Some(value) = flags.get(setting.name) {
-            (value.clone(), Source::Flag)
+            (value.clone(), ValueOrigin::Flag)
         } else if let Some(value) = variables.get(&setting.variable()) {
-            (value.clone(), Source::Environment)
+            (value.clone(), ValueOrigin::Environment)
         } else if let (Some(value), Some((path, _))) = (from_file.get(setting.name), file) {
-            (value.clone(), Source::File(path.to_path_buf()))
+            (value.clone(), ValueOrigin::File(path.to_path_buf()))
         } else {
-            (setting.default.to_owned(), Source::Default)
+            (setting.default.to_owned(), ValueOrigin::Default)
         };
         resolved.push(Resolved { name: setting.name, value, source });
     }

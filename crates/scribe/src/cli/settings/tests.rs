@@ -57,7 +57,7 @@ fn defaults_are_the_limits() {
 #[test]
 fn sample_file_shows_every_default() {
     let untouched = resolve_file(SAMPLE).unwrap();
-    assert!(untouched.resolved.iter().all(|value| value.source == Source::Default));
+    assert!(untouched.resolved.iter().all(|value| value.source == ValueOrigin::Default));
 
     let mut uncommented = String::new();
     for line in SAMPLE.lines() {
@@ -69,7 +69,7 @@ fn sample_file_shows_every_default() {
     }
     let config = resolve_file(&uncommented).unwrap();
     for (set, default) in config.resolved.iter().zip(defaults().resolved) {
-        assert!(matches!(set.source, Source::File(_)), "`{}` is not in the sample", set.name);
+        assert!(matches!(set.source, ValueOrigin::File(_)), "`{}` is not in the sample", set.name);
         assert_eq!(set.value, default.value, "`{}` in the sample", set.name);
         let variable = find(set.name).unwrap().variable();
         assert!(SAMPLE.contains(&variable), "the sample does not name {variable}");

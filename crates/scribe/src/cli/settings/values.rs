@@ -20,7 +20,7 @@ const AUTO: &str = "auto";
 
 /// Where a value came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum ValueOrigin {
     /// A command line flag.
     Flag,
     /// An environment variable.
@@ -39,17 +39,17 @@ pub(crate) struct Resolved {
     /// The value as a user would write it.
     pub value: String,
     /// Where the value came from.
-    pub source: Source,
+    pub source: ValueOrigin,
 }
 
 impl Resolved {
     /// The source in words: `flag --data-dir`, `SCRIBE_DATA_DIR`, `scribe.toml`, `default`.
     pub(crate) fn source_text(&self) -> String {
         match &self.source {
-            Source::Flag => format!("flag {}", flag_of(self.name)),
-            Source::Environment => variable_of(self.name),
-            Source::File(path) => path.display().to_string(),
-            Source::Default => "default".to_owned(),
+            ValueOrigin::Flag => format!("flag {}", flag_of(self.name)),
+            ValueOrigin::Environment => variable_of(self.name),
+            ValueOrigin::File(path) => path.display().to_string(),
+            ValueOrigin::Default => "default".to_owned(),
         }
     }
 }

@@ -6,7 +6,8 @@ use scribe_proof::query::each_token;
 
 use super::format::stored_length;
 use super::table::{
-    COLUMNS_MAX, Column, Dictionary, NAME_LENGTH_MAX, Source, Status, TOKENS_MAX, Table, Values,
+    COLUMNS_MAX, Column, ColumnOrigin, Dictionary, NAME_LENGTH_MAX, Status, TOKENS_MAX, Table,
+    Values,
 };
 
 /// A column that needs more bytes for each row of the segment is thinned.
@@ -47,16 +48,16 @@ impl TableBuilder {
     }
 
     pub(crate) fn add(&mut self, version: &Version<'_>) {
-        let mut fits = self.push(Source::Key, version.key);
-        fits &= version.author.is_empty() || self.push(Source::Author, version.author);
+        let mut fits = self.push(ColumnOrigin::Key, version.key);
+        fits &= version.author.is_empty() || self.push(ColumnOrigin::Author, version.author);
         let status = match version.content {
             Content::Value(value, metadata) => {
                 for (name, text) in &metadata.pairs {
-                    fits &= self.push(Source::Metadata(name.as_bytes()), text.as_bytes());
+                    fits &= self.push(ColumnOrigin::Metadata(name.as_bytes()), text.as_bytes());
                 }
                 let is_json = metadata.get("piece").is_none()
                     && each_token(value, &mut |name, token| {
-                        fits &= self.push(Source::Value(name), token.as_bytes())
+                        fits &= self.push(ColumnOrigin::Value(name), token.as_bytes())
                     });
                 self.values += 1;
                 self.objects += u64::from(is_json && value.trim_ascii_start().starts_with(b"{"));
@@ -69,7 +70,7 @@ impl TableBuilder {
     }
 
     /// Adds a token to the next row. Returns `false` if it does not fit.
-    fn push(&mut self, source: Source<'_>, token: &[u8]) -> bool {
+    fn push(&mut self, source: ColumnOrigin<'_>, token: &[u8]) -> bool {
         let TableBuilder { table, columns, positions, hasher, tokens, name, .. } = self;
         name.clear();
         source.write(name);
@@ -153,7 +154,7 @@ pub(crate) fn is_whole_field(field: &Field, whole_fields: &[Field]) -> bool {
     })
 }
 
-fn holds_times(source: Source<'_>, dictionary: &Dictionary) -> bool {
+fn holds_times(source: ColumnOrigin<'_>, dictionary: &Dictionary) -> bool {
     let read = source.token_reader();
     let sample = dictionary.iter().step_by(dictionary.len().div_ceil(TIME_SAMPLE).max(1));
     let is_time = |written: &[u8]| {

@@ -7,7 +7,7 @@ use scribe_proof::filter::{DAY_MS, EventTime, Field};
 use scribe_proof::query::TokenKind;
 
 use super::super::summary::{About, LeafSet, PathDays, PathTag, encode, widen};
-use super::table::{Column, Source, Status, Table, Values};
+use super::table::{Column, ColumnOrigin, Status, Table, Values};
 
 /// What a token says about the time of its row.
 #[derive(Clone, Copy)]
@@ -46,7 +46,7 @@ pub(crate) fn days_of(table: &Table, about: &About) -> Vec<u8> {
     let mut by_path = BTreeMap::<(bool, String), Vec<&Column>>::new();
     for column in &table.columns {
         let path = match (column.source(), column.source().field()) {
-            (Source::Value(steps), Some(Field::Path(path))) if steps.strings() == 0 => {
+            (ColumnOrigin::Value(steps), Some(Field::Path(path))) if steps.strings() == 0 => {
                 (false, path)
             }
             (_, Some(Field::Metadata(name))) => (true, name),

@@ -14,7 +14,7 @@ use scribe_proof::query::{Clues, ColumnEvaluator, Reach, RowShape, RowTimes, Tok
 use scribe_proof::query::{EvaluatedVersion, Outcome, Query, Tally};
 
 use super::format::{ColumnEntry, ColumnReader};
-use super::table::{Column, Dictionary, Source, Status, Values, hash_of};
+use super::table::{Column, ColumnOrigin, Dictionary, Status, Values, hash_of};
 
 /// The classes of rows that the query does not cover, that are erased, and that must be read. No column changes them.
 const SKIPPED: u32 = 0;
@@ -262,7 +262,8 @@ impl<'a> Evaluation<'a> {
             noted_rows: Vec::new(),
             own_rows: 0,
         };
-        if let Some(entry) = file.entries.iter().find(|entry| matches!(entry.source(), Source::Key))
+        if let Some(entry) =
+            file.entries.iter().find(|entry| matches!(entry.source(), ColumnOrigin::Key))
         {
             all.select_rows(file.column(entry)?, &statuses)?;
         }
@@ -357,7 +358,7 @@ impl<'a> Evaluation<'a> {
 
     fn apply_entry(&mut self, file: &ColumnReader<'_>, entry: &ColumnEntry) -> Option<()> {
         let reaches = match entry.source() {
-            Source::Value(name) => {
+            ColumnOrigin::Value(name) => {
                 self.reaches(|evaluator, stream| evaluator.reach_of_value(stream, name))
             }
             source => {

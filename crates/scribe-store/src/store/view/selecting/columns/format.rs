@@ -7,8 +7,8 @@ use scribe_proof::filter::Field;
 use scribe_proof::query::{ByteSet, TokenKind};
 
 use super::table::{
-    COLUMNS_MAX, Column, Dictionary, Mark, NAME_LENGTH_MAX, Source, Status, TOKENS_MAX, Table,
-    Values,
+    COLUMNS_MAX, Column, ColumnOrigin, Dictionary, Mark, NAME_LENGTH_MAX, Status, TOKENS_MAX,
+    Table, Values,
 };
 use crate::limits::{MIB, SEGMENT_LEAVES_MAX};
 
@@ -176,9 +176,9 @@ pub(crate) struct ColumnEntry {
 }
 
 impl ColumnEntry {
-    pub(super) fn source(&self) -> Source<'_> {
+    pub(super) fn source(&self) -> ColumnOrigin<'_> {
         // The decoder admits only valid names.
-        Source::of(&self.name).unwrap_or(Source::Metadata(&[]))
+        ColumnOrigin::of(&self.name).unwrap_or(ColumnOrigin::Metadata(&[]))
     }
 }
 
@@ -230,13 +230,13 @@ impl<'a> ColumnReader<'a> {
             let name = rest.split_off(..usize::from(name_length))?.to_vec();
             let bytes = match rest.split_off_first()? {
                 0 => None,
-                1 if !Source::of(&name)?.is_of_leaf() => {
+                1 if !ColumnOrigin::of(&name)?.is_of_leaf() => {
                     Some(ByteSet(*rest.split_off(..32)?.first_chunk()?))
                 }
                 _ => return None,
             };
-            let is_valid = match Source::of(&name)? {
-                Source::Value(steps) => name.len() <= NAME_LENGTH_MAX && steps.strings() <= 3,
+            let is_valid = match ColumnOrigin::of(&name)? {
+                ColumnOrigin::Value(steps) => name.len() <= NAME_LENGTH_MAX && steps.strings() <= 3,
                 _ => true,
             };
             (is_valid && entries.last().is_none_or(|last| last.name < name)).then_some(())?;

@@ -3,12 +3,12 @@
 //! An erased row keeps only what its leaf has. Its metadata and hashes go, and so do the tokens and columns that no other row
 //! uses. What remains of it is which columns were thinned, and their sets of bytes.
 
-use super::table::{Column, Dictionary, Source, Status, Table, Values};
+use super::table::{Column, ColumnOrigin, Dictionary, Status, Table, Values};
 
 impl Table {
     /// Erases each row with a value for which `is_erased` holds, given its key and number. Returns whether there was one.
     pub(crate) fn erase(&mut self, mut is_erased: impl FnMut(&[u8], u32) -> bool) -> bool {
-        let keys = self.columns.iter().find(|column| matches!(column.source(), Source::Key));
+        let keys = self.columns.iter().find(|column| matches!(column.source(), ColumnOrigin::Key));
         let Some(Column { rows, values: Values::Whole { dictionary, codes }, .. }) = keys else {
             return false;
         };

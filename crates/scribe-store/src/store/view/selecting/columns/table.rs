@@ -38,30 +38,30 @@ impl Status {
 
 /// Where the tokens of a column come from. It is stored as one byte before the rest of the name.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Source<'a> {
+pub(super) enum ColumnOrigin<'a> {
     Key,
     Author,
     Metadata(&'a [u8]),
     Value(ColumnName<'a>),
 }
 
-impl<'a> Source<'a> {
-    pub(super) fn of(name: &'a [u8]) -> Option<Source<'a>> {
+impl<'a> ColumnOrigin<'a> {
+    pub(super) fn of(name: &'a [u8]) -> Option<ColumnOrigin<'a>> {
         Some(match name {
-            b"k" => Source::Key,
-            b"a" => Source::Author,
-            [b'm', name @ ..] => Source::Metadata(name),
-            [b'v', steps @ ..] => Source::Value(ColumnName(steps)),
+            b"k" => ColumnOrigin::Key,
+            b"a" => ColumnOrigin::Author,
+            [b'm', name @ ..] => ColumnOrigin::Metadata(name),
+            [b'v', steps @ ..] => ColumnOrigin::Value(ColumnName(steps)),
             _ => return None,
         })
     }
 
     pub(super) fn write(self, name: &mut Vec<u8>) {
         let (first, rest) = match self {
-            Source::Key => (b'k', &[][..]),
-            Source::Author => (b'a', &[][..]),
-            Source::Metadata(rest) => (b'm', rest),
-            Source::Value(steps) => (b'v', steps.0),
+            ColumnOrigin::Key => (b'k', &[][..]),
+            ColumnOrigin::Author => (b'a', &[][..]),
+            ColumnOrigin::Metadata(rest) => (b'm', rest),
+            ColumnOrigin::Value(steps) => (b'v', steps.0),
         };
         name.push(first);
         name.extend_from_slice(rest);
@@ -69,22 +69,25 @@ impl<'a> Source<'a> {
 
     /// Whether it is part of the leaf, which an erasure keeps.
     pub(super) fn is_of_leaf(self) -> bool {
-        matches!(self, Source::Key | Source::Author)
+        matches!(self, ColumnOrigin::Key | ColumnOrigin::Author)
     }
 
     /// The field that names it in a filter, without array positions.
     pub(super) fn field(self) -> Option<Field> {
         Some(match self {
-            Source::Key => Field::Key,
-            Source::Author => Field::Author,
-            Source::Metadata(name) => Field::Metadata(String::from_utf8_lossy(name).into_owned()),
-            Source::Value(steps) => Field::Path(steps.path()?),
+            ColumnOrigin::Key => Field::Key,
+            ColumnOrigin::Author => Field::Author,
+            ColumnOrigin::Metadata(name) => {
+                Field::Metadata(String::from_utf8_lossy(name).into_owned())
+            }
+            ColumnOrigin::Value(steps) => Field::Path(steps.path()?),
         })
     }
 
     /// Returns a function that decodes an entry of the column's dictionary.
     pub(super) fn token_reader(self) -> impl for<'b> Fn(&'b [u8]) -> Token<'b> + use<> {
-        let strings = if let Source::Value(steps) = self { Some(steps.strings()) } else { None };
+        let strings =
+            if let ColumnOrigin::Value(steps) = self { Some(steps.strings()) } else { None };
         move |written| {
             strings.map_or_else(
                 || Token::of_entry(written),
@@ -150,7 +153,7 @@ pub(super) enum Values {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Column {
-    /// See [`Source`].
+    /// See [`ColumnOrigin`].
     pub(super) name: Vec<u8>,
     /// Ascending. A row occurs once for each of its tokens.
     pub(super) rows: Vec<u32>,
@@ -158,9 +161,9 @@ pub(super) struct Column {
 }
 
 impl Column {
-    pub(super) fn source(&self) -> Source<'_> {
+    pub(super) fn source(&self) -> ColumnOrigin<'_> {
         // Both the builder and the decoder admit only valid names.
-        Source::of(&self.name).unwrap_or(Source::Metadata(&[]))
+        ColumnOrigin::of(&self.name).unwrap_or(ColumnOrigin::Metadata(&[]))
     }
 
     /// Replaces the tokens by their marks.
