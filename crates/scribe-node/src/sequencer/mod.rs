@@ -231,7 +231,7 @@ struct InFlight {
     waiting: Vec<Unconfirmed>,
 }
 
-enum Verdict {
+enum WriteDecision {
     Accept(Prevs),
     /// An earlier request has this outcome already.
     Replay(Recorded),
@@ -444,14 +444,14 @@ impl Task {
         now_ms: u64,
         overlay: &Overlay,
         placed: &[Placed],
-    ) -> std::io::Result<Verdict> {
+    ) -> std::io::Result<WriteDecision> {
         if unit.overtakes() {
             let error = order::stopped();
-            return Ok(Verdict::Refuse { error, saw: None });
+            return Ok(WriteDecision::Refuse { error, saw: None });
         }
         // First: without the permission, a client may not even learn the outcome of an earlier request.
         if let Err(error) = check_writer(unit, rules, &self.store, now_ms) {
-            return Ok(Verdict::Refuse { error, saw: None });
+            return Ok(WriteDecision::Refuse { error, saw: None });
         }
         if let Some(idempotency) = &unit.idempotency
             && let Some(verdict) = self.check_idempotency(unit, idempotency, overlay)?
@@ -459,21 +459,21 @@ impl Task {
             return Ok(verdict);
         }
         if unit.may_repeat_erased(&self.store)? {
-            return Ok(Verdict::Refuse { error: AppendError::UnknownOutcome, saw: None });
+            return Ok(WriteDecision::Refuse { error: AppendError::UnknownOutcome, saw: None });
         }
         if !unit.erasures.is_empty()
             && let Err(error) = validate_erasures(unit, &self.store, overlay.next_index, now_ms)?
         {
-            return Ok(Verdict::Refuse { error, saw: None });
+            return Ok(WriteDecision::Refuse { error, saw: None });
         }
         if let Some(prepared) = unit.unless_repeated() {
             return self.check_repeated(unit, prepared, overlay, placed);
         }
         let evaluated = evaluate_conditions(unit, |at| self.current_version(unit, at, overlay))?;
         Ok(match evaluated {
-            Ok(prevs) => Verdict::Accept(prevs),
-            Err((error, _)) if unit.idempotency.is_some() => Verdict::RefuseForGood(error),
-            Err((error, saw)) => Verdict::Refuse { error, saw },
+            Ok(prevs) => WriteDecision::Accept(prevs),
+            Err((error, _)) if unit.idempotency.is_some() => WriteDecision::RefuseForGood(error),
+            Err((error, saw)) => WriteDecision::Refuse { error, saw },
         })
     }
 
@@ -484,17 +484,19 @@ impl Task {
         prepared: &Prepared,
         overlay: &Overlay,
         placed: &[Placed],
-    ) -> std::io::Result<Verdict> {
-        let accept = Verdict::Accept(SmallVec::from([Prev::NotAsserted]));
+    ) -> std::io::Result<WriteDecision> {
+        let accept = WriteDecision::Accept(SmallVec::from([Prev::NotAsserted]));
         let Some(version) = overlay.keys.get(&prepared.key) else {
             let repeated = unit.repeats(prepared, &self.store)?.map(Finding::Repeats);
-            return Ok(repeated.map_or(accept, |finding| Verdict::Repeat { finding, saw: None }));
+            return Ok(
+                repeated.map_or(accept, |finding| WriteDecision::Repeat { finding, saw: None })
+            );
         };
         let frame = overlay.frames.iter().find(|f| f.number == version.frame);
         let units = frame.map_or(placed, |frame| &frame.units);
         let newest = units.get(version.unit);
         Ok(match newest {
-            Some(newest) if newest.unit.is_repeated_by(unit, prepared) => Verdict::Repeat {
+            Some(newest) if newest.unit.is_repeated_by(unit, prepared) => WriteDecision::Repeat {
                 finding: Finding::RepeatsUnit(version.unit),
                 saw: Some(version.frame),
             },
@@ -507,15 +509,15 @@ impl Task {
         unit: &Unit,
         wanted: &Idempotency,
         overlay: &Overlay,
-    ) -> std::io::Result<Option<Verdict>> {
+    ) -> std::io::Result<Option<WriteDecision>> {
         let own = self.check_idempotency_key(unit, wanted, overlay)?;
         let (None, Some(before)) = (&own, wanted.before()) else {
             return Ok(own);
         };
         let before = self.check_idempotency_key(unit, &before, overlay)?;
         // Another request under the key of another client says nothing.
-        let mismatch = |verdict: &Verdict| {
-            matches!(verdict, Verdict::Refuse { error: AppendError::IdempotencyMismatch, .. })
+        let mismatch = |verdict: &WriteDecision| {
+            matches!(verdict, WriteDecision::Refuse { error: AppendError::IdempotencyMismatch, .. })
         };
         Ok(before.filter(|verdict| !mismatch(verdict)))
     }
@@ -525,22 +527,24 @@ impl Task {
         unit: &Unit,
         wanted: &Idempotency,
         overlay: &Overlay,
-    ) -> std::io::Result<Option<Verdict>> {
+    ) -> std::io::Result<Option<WriteDecision>> {
         if let Some(write) = overlay.idempotency.get(&wanted.key_hash) {
             if !derived::is_same_request(&write.fingerprint, &wanted.fingerprint) {
                 let error = AppendError::IdempotencyMismatch;
-                return Ok(Some(Verdict::Refuse { error, saw: Some(write.frame) }));
+                return Ok(Some(WriteDecision::Refuse { error, saw: Some(write.frame) }));
             }
             return Ok(Some(match &write.state {
-                InFlightState::Placed { unit } => Verdict::Join { frame: write.frame, unit: *unit },
+                InFlightState::Placed { unit } => {
+                    WriteDecision::Join { frame: write.frame, unit: *unit }
+                }
                 InFlightState::Refused(error) => {
-                    Verdict::Refuse { error: error.clone(), saw: Some(write.frame) }
+                    WriteDecision::Refuse { error: error.clone(), saw: Some(write.frame) }
                 }
             }));
         }
         Ok(Recorded::find(unit, wanted, &self.store)?.map(|earlier| match earlier {
-            Ok(recorded) => Verdict::Replay(recorded),
-            Err(error) => Verdict::Refuse { error, saw: None },
+            Ok(recorded) => WriteDecision::Replay(recorded),
+            Err(error) => WriteDecision::Refuse { error, saw: None },
         }))
     }
 

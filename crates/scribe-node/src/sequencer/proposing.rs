@@ -14,7 +14,7 @@ use super::error::AppendError;
 use super::overlay::Overlay;
 use super::response::{self, Finding, Placed, Unconfirmed, decline};
 use super::submission::{Idempotency, Unit};
-use super::{InFlight, Task, Verdict};
+use super::{InFlight, Task, WriteDecision};
 use crate::access::rules::Rules;
 use crate::consensus::Proposal;
 use crate::ledger::EntriesFrame;
@@ -190,36 +190,37 @@ impl Task {
                 return ControlFlow::Continue(());
             }
         };
-        if let Verdict::Refuse { error, .. } | Verdict::RefuseForGood(error) = &verdict {
+        if let WriteDecision::Refuse { error, .. } | WriteDecision::RefuseForGood(error) = &verdict
+        {
             unit.note_refusal(error);
         }
         match verdict {
-            Verdict::Replay(outcome) => {
+            WriteDecision::Replay(outcome) => {
                 self.stats.replays.fetch_add(1, Ordering::Relaxed);
                 outcome.replay(unit);
             }
-            Verdict::Repeat { finding, saw } => {
+            WriteDecision::Repeat { finding, saw } => {
                 self.stats.replays.fetch_add(1, Ordering::Relaxed);
                 frame.unconfirmed.push((saw, Unconfirmed { unit, finding }));
             }
-            Verdict::Join { frame: number, unit: position } => {
+            WriteDecision::Join { frame: number, unit: position } => {
                 frame.join(unit, number, position, overlay);
             }
-            Verdict::Refuse { error, saw } => {
+            WriteDecision::Refuse { error, saw } => {
                 self.stats.refusals.fetch_add(1, Ordering::Relaxed);
                 frame
                     .unconfirmed
                     .push((saw, Unconfirmed { unit, finding: Finding::Refused(error) }));
             }
-            Verdict::Accept(_) | Verdict::RefuseForGood(_)
+            WriteDecision::Accept(_) | WriteDecision::RefuseForGood(_)
                 if let Some(refusal) = self.disk_space.refusal_of(&unit, &self.store) =>
             {
                 decline(unit, refusal);
             }
-            Verdict::Accept(_) if let Some(reason) = unsure => {
+            WriteDecision::Accept(_) if let Some(reason) = unsure => {
                 decline(unit, AppendError::Unavailable(reason.to_owned()));
             }
-            Verdict::RefuseForGood(error) => {
+            WriteDecision::RefuseForGood(error) => {
                 if let Err(error) = self.written.count_refusal(&mut unit, rules, now_ms) {
                     decline(unit, error);
                 } else {
@@ -227,7 +228,7 @@ impl Task {
                     frame.use_up_key(unit, error, overlay);
                 }
             }
-            Verdict::Accept(prevs) => {
+            WriteDecision::Accept(prevs) => {
                 if !unit.deletes_erased(&self.store)
                     && let Err(error) = self.written.count(&mut unit, rules, now_ms)
                 {

@@ -61,6 +61,7 @@ pub mod remote;
 pub mod row_keys;
 mod samples;
 pub mod sender;
+mod skipped_files;
 mod snapshot;
 pub mod source;
 mod spellings;
@@ -69,5 +70,4 @@ mod survey;
 #[cfg(test)]
 mod tests;
 mod transfer;
-mod verdicts;
 mod walk;

@@ -10,9 +10,9 @@ use super::position::Gap;
 use super::reading::is_document;
 use super::rehearsal::Rehearsal;
 use super::sender::Sender;
+use super::skipped_files::Reason;
 use super::source::Source;
 use super::status::count_of;
-use super::verdicts::Reason;
 
 #[derive(Debug, Default, Serialize)]
 pub struct FilePreview {
@@ -89,7 +89,7 @@ impl Source<'_> {
         let mut preview = Preview::default();
         let mut problems = listing.problems.clone();
         for file in sorted.with_position.into_iter().map(|(_, file)| file).chain(sorted.others) {
-            match sender.verdicts.get(file) {
+            match sender.skipped_files.get(file) {
                 Some(Reason::Problem(problem)) => {
                     problems.push((file.path.clone(), problem.clone()))
                 }
@@ -127,7 +127,7 @@ impl Sender<'_> {
         let read = catalog.of_file(file).map(|number| catalog.get(number).position.cursor.events);
         let report =
             self.reports.remove(&file.path).or_else(|| read.map(|_| Default::default()))?;
-        let verdict = self.verdicts.get(file);
+        let verdict = self.skipped_files.get(file);
         let contents = report.contents.warnings().into_iter().map(|warning| warning.to_string());
         Some(FilePreview {
             events: read.unwrap_or(report.events),

@@ -19,12 +19,12 @@ use super::listing::{FileId, FileListing, ListedFile, shown};
 use super::matching::RowMatches;
 use super::position::{Gap, GapKind, Number, Position, Stamp, State};
 use super::reading::{Progress, is_document};
+use super::skipped_files::{Reason, SkippedFiles};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
 use super::survey::{Depth, SurveyedFile};
 use super::transfer::{FileEnd, Report, Transfer};
-use super::verdicts::{Reason, Verdicts};
 use super::walk::Overlap;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ const RESTART_PAUSE: Duration = Duration::from_millis(10);
 pub struct Sender<'a> {
     pub(super) source: Source<'a>,
     committer: Committer,
-    pub(super) verdicts: Verdicts,
+    pub(super) skipped_files: SkippedFiles,
     restarts: HashMap<PathBuf, u32>,
     /// The files that have had new events since the last whole pass.
     sent: HashSet<FileId>,
@@ -74,7 +74,7 @@ impl<'a> Sender<'a> {
         Ok(Sender {
             source,
             committer: Committer::new(daily_limit),
-            verdicts: Verdicts::default(),
+            skipped_files: SkippedFiles::default(),
             restarts: HashMap::new(),
             sent: HashSet::new(),
             held: Vec::new(),
@@ -185,7 +185,7 @@ impl<'a> Sender<'a> {
     }
 
     pub(super) fn reload(&mut self) -> Result<(), Error> {
-        self.verdicts = Verdicts::default();
+        self.skipped_files = SkippedFiles::default();
         self.committer.reload(&mut self.source)?;
         self.source.is_from_end &= self.source.begins_at_end();
         Ok(())
@@ -213,7 +213,7 @@ impl<'a> Sender<'a> {
             self.repeat_newest_position()?;
             self.source.record_keys(&rows)?;
         }
-        self.verdicts.refresh(&self.source, listing);
+        self.skipped_files.refresh(&self.source, listing);
         let files = self.source.sort(listing);
         // Newest first, and before the known files: then an older file has all that was written before a newer one began.
         let mut others = Vec::new();
@@ -260,7 +260,7 @@ impl<'a> Sender<'a> {
 
     fn finish(&mut self, listing: &FileListing) -> Result<(), Error> {
         let (mut problems, mut unfinished_lines) = (listing.problems.clone(), 0);
-        for (path, reason) in self.verdicts.all() {
+        for (path, reason) in self.skipped_files.all() {
             match reason {
                 Reason::Problem(problem) => problems.push((path.to_owned(), problem.clone())),
                 Reason::NothingNew { has_unfinished_line } => {
@@ -326,7 +326,7 @@ impl<'a> Sender<'a> {
             };
             !self.sent.contains(&file.id())
                 && self
-                    .verdicts
+                    .skipped_files
                     .get(file)
                     .map_or_else(has_position, |reason| matches!(reason, Reason::Copy { .. }))
         };
@@ -384,7 +384,7 @@ impl<'a> Sender<'a> {
                 .inspect_err(|_| self.held.push(held))?;
         }
         let is_held = |file: &&ListedFile| {
-            let has_unsent_events = matches!(self.verdicts.get(file), Some(Reason::Problem(problem))
+            let has_unsent_events = matches!(self.skipped_files.get(file), Some(Reason::Problem(problem))
                 if !matches!(problem.kind, ProblemKind::Incomplete | ProblemKind::Derived));
             has_unsent_events && self.source.catalog.of_file(file).is_none()
         };
@@ -440,7 +440,7 @@ impl<'a> Sender<'a> {
         file: &ListedFile,
         work: impl FnOnce(&mut Self) -> Result<T, Error>,
     ) -> Result<Option<T>, Error> {
-        if self.verdicts.get(file).is_some() {
+        if self.skipped_files.get(file).is_some() {
             return Ok(None);
         }
         let events = self.source.status.counts().events;
@@ -474,7 +474,7 @@ impl<'a> Sender<'a> {
             ProblemKind::Unreadable => Some(Duration::ZERO),
             ProblemKind::Unfit | ProblemKind::OtherSplitting | ProblemKind::Derived => None,
         };
-        self.verdicts.set(file, Reason::Problem(problem), wait);
+        self.skipped_files.set(file, Reason::Problem(problem), wait);
         Ok(None)
     }
 
@@ -531,7 +531,7 @@ impl<'a> Sender<'a> {
             Action::Wait if has_unfinished_line && self.source.leaves_pending_lines() => {}
             Action::Wait => {
                 let wait = (!file.is_final || has_unfinished_line).then_some(POLL_INTERVAL);
-                self.verdicts.set(listed, Reason::NothingNew { has_unfinished_line }, wait);
+                self.skipped_files.set(listed, Reason::NothingNew { has_unfinished_line }, wait);
                 return Ok(());
             }
             Action::Copy(of) => {
@@ -542,7 +542,7 @@ impl<'a> Sender<'a> {
                 // Its unfinished line may turn out to be new.
                 let wait = has_unfinished_line.then(|| file.snapshot.time_until_quiet());
                 let is_beside_original = self.source.catalog.has_its_file(of, listing);
-                self.verdicts.set(listed, Reason::Copy { of, is_beside_original }, wait);
+                self.skipped_files.set(listed, Reason::Copy { of, is_beside_original }, wait);
                 return Ok(());
             }
         }
@@ -639,7 +639,7 @@ impl<'a> Sender<'a> {
             FileEnd::UnfinishedLine => (true, file.snapshot.time_until_quiet()),
             FileEnd::Zeros { after_text } => (after_text, Duration::ZERO),
         };
-        self.verdicts.set(
+        self.skipped_files.set(
             &file.snapshot.file,
             Reason::NothingNew { has_unfinished_line },
             Some(wait),

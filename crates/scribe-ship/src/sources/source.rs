@@ -64,7 +64,7 @@ impl Identity {
 }
 
 #[derive(PartialEq, Eq)]
-enum Verdict {
+enum FileMatch {
     Same,
     /// Only the lengths fit.
     Undecidable,
@@ -517,19 +517,21 @@ impl<'a> Source<'a> {
                 let reach =
                     |found: &Comparison| (found.equal + found.uncompared(), !found.is_shorter);
                 match self.evaluate(number, file, &found, listing) {
-                    Verdict::Same
+                    FileMatch::Same
                         if reach(&found) >= (events, true) && found.end.cursor().bytes >= bytes =>
                     {
                         return Ok(Identity::Known(number, found));
                     }
-                    Verdict::Same if same.is_none_or(|(_, best)| reach(&best) < reach(&found)) => {
+                    FileMatch::Same
+                        if same.is_none_or(|(_, best)| reach(&best) < reach(&found)) =>
+                    {
                         same = Some((number, found))
                     }
-                    Verdict::Undecidable => is_undecidable = true,
-                    Verdict::Other if found.equal > similar.map_or(0, |(_, best)| best.equal) => {
+                    FileMatch::Undecidable => is_undecidable = true,
+                    FileMatch::Other if found.equal > similar.map_or(0, |(_, best)| best.equal) => {
                         similar = Some((number, found))
                     }
-                    Verdict::Same | Verdict::Other => {}
+                    FileMatch::Same | FileMatch::Other => {}
                 }
             }
         }
@@ -613,7 +615,7 @@ impl<'a> Source<'a> {
         file: &SurveyedFile,
         found: &Comparison,
         listing: &FileListing,
-    ) -> Verdict {
+    ) -> FileMatch {
         let (listed, position) = (&file.snapshot.file, &self.catalog.get(number).position);
         if !found.agrees() || found.equal == 0 && found.is_shorter {
             // Lines were perhaps removed from it. An export, in contrast, is expected to be replaced by a shorter one.
@@ -624,7 +626,7 @@ impl<'a> Source<'a> {
                 && file.length().events < position.cursor.events
                 && (self.catalog.of_file(listed) == Some(number)
                     || !self.catalog.has_its_file(number, listing));
-            return if may_be_edited { Verdict::Undecidable } else { Verdict::Other };
+            return if may_be_edited { FileMatch::Undecidable } else { FileMatch::Other };
         }
         let is_all = file.length().bytes == position.cursor.bytes;
         let has_moved = !self.catalog.has_its_file(number, listing);
@@ -634,7 +636,7 @@ impl<'a> Source<'a> {
             && position.file.starts_with(&*listed.name())
             && listed.stamp.born_ns > position.stamp.born_ns;
         if is_successor {
-            return Verdict::Other;
+            return FileMatch::Other;
         }
         let is_same = found.equal > 0
             || self.may_be_compressed_form(number, file, listing)
@@ -643,11 +645,11 @@ impl<'a> Source<'a> {
             || has_moved && is_all && self.catalog.of_same_name(listed) == Some(number)
             || has_moved && self.catalog.of_earlier_names(listed).contains(&number);
         if is_same {
-            Verdict::Same
+            FileMatch::Same
         } else if is_all && position.cursor.events > SHARED_EVENTS_MAX {
-            Verdict::Undecidable
+            FileMatch::Undecidable
         } else {
-            Verdict::Other
+            FileMatch::Other
         }
     }
 }

@@ -31,7 +31,7 @@ pub enum KnownAs {
 
 /// What a key may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SigningDecision {
     /// Sign what extends the record.
     Sign,
     /// Nothing, until an operator passes the largest checkpoint that any client has.
@@ -45,13 +45,13 @@ pub enum Verdict {
 }
 
 /// The rule.
-pub const fn may_sign(record: Record, key: KnownAs) -> Verdict {
+pub const fn may_sign(record: Record, key: KnownAs) -> SigningDecision {
     match (key, record) {
-        (KnownAs::Stranger, _) => Verdict::OtherKey,
-        (_, Record::Missing) => Verdict::Wait,
-        (_, Record::Ahead) => Verdict::OlderData,
-        (_, Record::Differs) => Verdict::DivergentHistory,
-        (_, Record::Fits) => Verdict::Sign,
+        (KnownAs::Stranger, _) => SigningDecision::OtherKey,
+        (_, Record::Missing) => SigningDecision::Wait,
+        (_, Record::Ahead) => SigningDecision::OlderData,
+        (_, Record::Differs) => SigningDecision::DivergentHistory,
+        (_, Record::Fits) => SigningDecision::Sign,
     }
 }
 
@@ -63,7 +63,7 @@ mod tests {
     fn only_a_known_key_with_a_fitting_record_signs() {
         use KnownAs::{First, Next, Own, Stranger};
         use Record::{Ahead, Differs, Fits, Missing};
-        use Verdict::{DivergentHistory, OlderData, OtherKey, Sign, Wait};
+        use SigningDecision::{DivergentHistory, OlderData, OtherKey, Sign, Wait};
         for (case, record, key, expected) in [
             ("a new ledger", Fits, First, Sign),
             ("an ordinary start", Fits, Own, Sign),

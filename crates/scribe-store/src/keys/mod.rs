@@ -48,7 +48,7 @@ pub use self::names::LAST_SIGNED_FILE;
 pub use error::KeyError;
 pub use files::{create_dir, parent_of, put_private, read_private, remove_leftovers};
 pub use ledger::LedgerKeyring;
-pub use may_sign::{KnownAs, Record, Verdict, may_sign};
+pub use may_sign::{KnownAs, Record, SigningDecision, may_sign};
 
 /// The keys of one node.
 #[derive(Debug)]

@@ -55,7 +55,7 @@ mod tests;
 pub use self::check::CheckReport;
 pub use self::damage::{CheckError, Damage};
 pub use self::incoming::fetch::{Missing, Staging};
-pub use self::incoming::replace::{Finished, Repair, Verdict};
+pub use self::incoming::replace::{Finished, Repair, SegmentCondition};
 pub use self::log::lost_end::{KnownMembership, RestoreRule};
 pub use self::view::Store;
 pub use self::view::index::ScanRange;

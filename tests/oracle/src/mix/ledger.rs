@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use scribe_proof::{Hash, LeafKind};
 
 use super::request::{Change, Step, Write};
-use super::{PREFIX, Verdict};
+use super::{CheckResult, PREFIX};
 use crate::event::Condition;
 
 /// One entry.
@@ -82,7 +82,7 @@ impl Ledger {
         self.rows.len() as u64
     }
 
-    pub(super) fn row(&self, index: u64) -> Verdict<&Row> {
+    pub(super) fn row(&self, index: u64) -> CheckResult<&Row> {
         let lost = || format!("entry {index} is lost: the ledger has {} entries", self.size());
         self.rows.get(index as usize).ok_or_else(lost)
     }
@@ -107,7 +107,7 @@ impl Ledger {
         key: &str,
         version: Option<u64>,
         sizes: RangeInclusive<u64>,
-    ) -> Verdict<u64> {
+    ) -> CheckResult<u64> {
         let size = version.map_or(0, |index| index + 1).clamp(*sizes.start(), *sizes.end());
         match self.newest(key, size) {
             newest if newest == version => Ok(size),

@@ -36,7 +36,7 @@ pub fn owns(key: &[u8]) -> bool {
 }
 
 /// The error says what is wrong.
-type Verdict<T = ()> = Result<T, String>;
+type CheckResult<T = ()> = Result<T, String>;
 
 /// Returns the message as an error unless the condition is true.
 macro_rules! require {

@@ -11,34 +11,34 @@ use serde_json::Value;
 
 use super::response::{is_fault, items};
 use super::view::{View, same};
-use super::{FIELD, PREFIX, Verdict, require};
+use super::{CheckResult, FIELD, PREFIX, require};
 
 pub(super) fn invalid(error: impl Display) -> String {
     format!("the proof is not valid: {error}")
 }
 
 impl View<'_> {
-    pub(super) fn included(&self, entry: &Included<Entry>) -> Verdict<u64> {
+    pub(super) fn included(&self, entry: &Included<Entry>) -> CheckResult<u64> {
         let index = entry.index().get();
         same("the proved leaf", entry.leaf_hash, self.ledger.row(index)?.leaf_hash).map(|()| index)
     }
 
     /// Returns the index that a receipt proves.
-    pub(super) fn receipt(&self, text: &str) -> Verdict<u64> {
+    pub(super) fn receipt(&self, text: &str) -> CheckResult<u64> {
         self.included(
             &Receipt::parse(text).and_then(|receipt| receipt.verify(self.key)).map_err(invalid)?,
         )
     }
 
     /// Checks the receipts that `Scribe-Prove` asked for.
-    pub(super) fn attached_proof(&self, proof: &Value, entries: Range<u64>) -> Verdict {
+    pub(super) fn attached_proof(&self, proof: &Value, entries: Range<u64>) -> CheckResult {
         let receipts = items(&proof["receipts"]).iter();
-        let proved: Verdict<Vec<u64>> =
+        let proved: CheckResult<Vec<u64>> =
             receipts.map(|text| self.receipt(text.as_str().unwrap_or_default())).collect();
         same("the entries with a receipt", proved?, entries.collect())
     }
 
-    pub(super) fn receipts(&self) -> Verdict<u64> {
+    pub(super) fn receipts(&self) -> CheckResult<u64> {
         let results = items(&self.response.json["receipts"]);
         same("the number of receipts", results.len(), self.request.wanted.len())?;
         let mut size = 0;
@@ -56,7 +56,7 @@ impl View<'_> {
     }
 
     /// A proof may leave out the ledger's own entries at the end: they change no key.
-    fn proved_size(&self, size: TreeSize) -> Verdict<u64> {
+    fn proved_size(&self, size: TreeSize) -> CheckResult<u64> {
         let (mut least, most) = self.sizes().into_inner();
         while least > 0 && self.ledger.is(least - 1, LeafKind::System) {
             least -= 1;
@@ -77,7 +77,7 @@ impl View<'_> {
         versions
     }
 
-    pub(super) fn answer(&self) -> Verdict<u64> {
+    pub(super) fn answer(&self) -> CheckResult<u64> {
         let request = self.request;
         let bytes = |name| request.text(name).map(str::as_bytes);
         let key = request.key().as_bytes();
@@ -101,7 +101,7 @@ impl View<'_> {
         same("the proved versions", found, self.claimed(size)).map(|()| size)
     }
 
-    fn search_answer(&self) -> Verdict<u64> {
+    fn search_answer(&self) -> CheckResult<u64> {
         let [value, from, until] =
             ["?value", "?from", "?until"].map(|name| self.request.number(name));
         let search =
@@ -116,7 +116,7 @@ impl View<'_> {
         same("the proved matches", self.unerased(found), self.matches(size, true)).map(|()| size)
     }
 
-    pub(super) fn evidence(&self) -> Verdict<u64> {
+    pub(super) fn evidence(&self) -> CheckResult<u64> {
         let request = self.request;
         let (mut verifier, mut found) = (Verifier::new(self.key), Vec::new());
         for line in request.earlier.text.lines().chain(self.response.text().lines()) {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::proofs::invalid;
 use super::response::{items, number};
 use super::view::{View, same};
-use super::{FIELD, Row, Verdict, require};
+use super::{CheckResult, FIELD, Row, require};
 
 impl View<'_> {
     fn uses_event_time(&self) -> bool {
@@ -56,7 +56,7 @@ impl View<'_> {
         all
     }
 
-    pub(super) fn signed_result(&self) -> Verdict<u64> {
+    pub(super) fn signed_result(&self) -> CheckResult<u64> {
         let request = self.request;
         let mut verifier = Verifier::new(Policy::from_key(self.key.clone()).map_err(invalid)?);
         let mut found = Vec::new();
@@ -93,7 +93,7 @@ impl View<'_> {
         same("the versions of the signed result", found, expected).map(|()| size)
     }
 
-    pub(super) fn query(&self) -> Verdict<u64> {
+    pub(super) fn query(&self) -> CheckResult<u64> {
         let (size, request, json) = (self.size()?, self.request, &self.response.json);
         let mut found = [request.earlier.indexes.clone(), self.whole_entries(size)?].concat();
         found.retain(|index| self.ledger.row(*index).is_ok_and(|row| row.erased_by.is_none()));

@@ -7,11 +7,11 @@ use serde_json::Value;
 use super::request::Argument;
 use super::response::{indexes, is_fault, items, number};
 use super::view::{View, same};
-use super::{FIELD, PREFIX, Verdict, require};
+use super::{CheckResult, FIELD, PREFIX, require};
 
 impl View<'_> {
     /// `None` if the response states nothing about the ledger.
-    pub(super) fn check_read(&self) -> Verdict<Option<u64>> {
+    pub(super) fn check_read(&self) -> CheckResult<Option<u64>> {
         let (request, response) = (self.request, self.response);
         if response.has_failed() || (response.is_cut && !request.is_watch()) {
             return Ok(None);
@@ -71,7 +71,7 @@ impl View<'_> {
     }
 
     /// A point that clients knew of has come.
-    fn future(&self) -> Verdict {
+    fn future(&self) -> CheckResult {
         let request = self.request;
         let index = request.number("?index").or(request.number("Last-Event-ID"));
         let needed = match (request.earlier.tree_size, self.at(), request.get("?from")) {
@@ -90,11 +90,11 @@ impl View<'_> {
     }
 
     /// The entry is the one that the path names.
-    fn named(&self, index: u64) -> Verdict<u64> {
+    fn named(&self, index: u64) -> CheckResult<u64> {
         same("the index", Some(index), self.request.number("{index}")).map(|()| index + 1)
     }
 
-    fn no_entry(&self) -> Verdict<u64> {
+    fn no_entry(&self) -> CheckResult<u64> {
         let index = self.request.number("{index}").unwrap_or_default();
         let is_other =
             self.request.route.contains("erasures") && !self.ledger.erasures.contains(&index);
@@ -102,7 +102,7 @@ impl View<'_> {
         Ok(0)
     }
 
-    fn value(&self) -> Verdict<u64> {
+    fn value(&self) -> CheckResult<u64> {
         let (request, response, json) = (self.request, self.response, &self.response.json);
         let index = match response.code() {
             None => Some(response.number("scribe-index").ok_or("the index is missing")?),
@@ -149,7 +149,7 @@ impl View<'_> {
     }
 
     /// The part of `all` that a page of `length` items must be. Only the last page has no `next`.
-    fn page<'a, T>(&self, all: &'a [T], length: usize) -> Verdict<&'a [T]> {
+    fn page<'a, T>(&self, all: &'a [T], length: usize) -> CheckResult<&'a [T]> {
         let earlier = &self.request.earlier;
         let rest = all.get(earlier.indexes.len() + earlier.directories..).unwrap_or_default();
         let limit = self.request.number("?limit").unwrap_or(100);
@@ -161,15 +161,15 @@ impl View<'_> {
         })
     }
 
-    fn summaries(&self, field: &str) -> Verdict<Vec<u64>> {
+    fn summaries(&self, field: &str) -> CheckResult<Vec<u64>> {
         items(&self.response.json[field]).iter().map(|item| self.summary(item)).collect()
     }
 
-    pub(super) fn whole_entries(&self, size: u64) -> Verdict<Vec<u64>> {
+    pub(super) fn whole_entries(&self, size: u64) -> CheckResult<Vec<u64>> {
         items(&self.response.json["entries"]).iter().map(|item| self.entry(item, size)).collect()
     }
 
-    fn history(&self) -> Verdict<u64> {
+    fn history(&self) -> CheckResult<u64> {
         let size = self.request.earlier.tree_size.map_or_else(|| self.size(), Ok)?;
         let all: Vec<u64> =
             self.ledger.versions(self.request.key(), size).iter().rev().copied().collect();
@@ -189,7 +189,7 @@ impl View<'_> {
         keys.filter_map(move |key| Some((key, self.ledger.newest(key, size)?)))
     }
 
-    fn list(&self) -> Verdict<u64> {
+    fn list(&self) -> CheckResult<u64> {
         let (size, json) = (self.size()?, &self.response.json);
         let below = self.request.text("?prefix").map_or(0, str::len);
         let mut all = Vec::new();
@@ -217,7 +217,7 @@ impl View<'_> {
         same("the page of the list", &found[..], self.page(&all, found.len())?).map(|()| size)
     }
 
-    fn many(&self) -> Verdict<u64> {
+    fn many(&self) -> CheckResult<u64> {
         let (size, found) = (self.size()?, items(&self.response.json["entries"]));
         same("the number of keys", found.len(), self.request.wanted.len())?;
         for (found, (key, _)) in found.iter().zip(&self.request.wanted) {
@@ -228,7 +228,7 @@ impl View<'_> {
         Ok(size)
     }
 
-    fn entries(&self) -> Verdict<u64> {
+    fn entries(&self) -> CheckResult<u64> {
         let size = self.size()?;
         let from = match self.request.number("?from_time") {
             Some(ms) => self.ledger.size_at(ms.saturating_sub(1)),
@@ -241,7 +241,7 @@ impl View<'_> {
             .map(|()| size)
     }
 
-    fn watch(&self) -> Verdict<u64> {
+    fn watch(&self) -> CheckResult<u64> {
         let request = self.request;
         let is_watched = |index: &u64| {
             self.ledger.row(*index).is_ok_and(|row| {
@@ -308,7 +308,7 @@ impl View<'_> {
         found
     }
 
-    fn find(&self) -> Verdict<u64> {
+    fn find(&self) -> CheckResult<u64> {
         let (size, json) = (self.size()?, &self.response.json);
         let found = [self.request.earlier.indexes.clone(), self.whole_entries(size)?].concat();
         let time = |index: &u64| self.ledger.row(*index).ok().map(|row| row.timestamp_ms);
@@ -336,14 +336,14 @@ impl View<'_> {
         Ok(size)
     }
 
-    fn field_indexes(&self) -> Verdict<u64> {
+    fn field_indexes(&self) -> CheckResult<u64> {
         for index in indexes(&self.response.json["indexes"]) {
             require!(self.ledger.is(index, LeafKind::System), "entry {index} declares no index");
         }
         self.size()
     }
 
-    fn erasures(&self) -> Verdict<u64> {
+    fn erasures(&self) -> CheckResult<u64> {
         let (size, found) = (self.size()?, self.summaries("erasures")?);
         let mut all = self.ledger.erasures.clone();
         all.retain(|index| {
@@ -354,7 +354,7 @@ impl View<'_> {
         same("the erasure entries", &found[..], self.page(&all, found.len())?).map(|()| size)
     }
 
-    fn bundle(&self) -> Verdict<u64> {
+    fn bundle(&self) -> CheckResult<u64> {
         let place = self.request.text("{place}").unwrap_or_default().split(".p/");
         let place: Vec<u64> = place.filter_map(|part| part.parse().ok()).collect();
         let (mut index, mut rest) = (place[0] * 256, &self.response.body[..]);

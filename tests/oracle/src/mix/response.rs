@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::Verdict;
+use super::CheckResult;
 
 /// Codes of refusals that a fault can cause. They say nothing about the ledger.
 const FAULTS: [&str; 10] = [
@@ -125,7 +125,7 @@ pub(super) fn items(json: &Value) -> &[Value] {
     json.as_array().map_or(&[], Vec::as_slice)
 }
 
-pub(super) fn number(json: &Value, field: &str) -> Verdict<u64> {
+pub(super) fn number(json: &Value, field: &str) -> CheckResult<u64> {
     json[field].as_u64().ok_or_else(|| format!("the field `{field}` is missing"))
 }
 

@@ -35,7 +35,7 @@ fn read(route: &'static str, arguments: &[(&'static str, Argument)]) -> Request 
 }
 
 /// The key gets `on` at 10 ms and `off` at 20 ms, both acknowledged. The exchanges follow, and add the `later` values.
-fn check(later: &[&str], exchanges: &[Exchange]) -> Verdict {
+fn check(later: &[&str], exchanges: &[Exchange]) -> CheckResult {
     let (mut mix, mut ledger) = (Mix::default(), Ledger::default());
     for value in ["on", "off"].iter().chain(later) {
         ledger.push(Row {
@@ -61,7 +61,7 @@ fn check(later: &[&str], exchanges: &[Exchange]) -> Verdict {
 }
 
 #[track_caller]
-fn fails(verdict: Verdict, words: &str) {
+fn fails(verdict: CheckResult, words: &str) {
     let found = verdict.unwrap_err();
     assert!(found.contains(words), "{found}");
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::request::Argument;
 use super::response::number;
-use super::{Ledger, Request, Response, Row, Verdict, require};
+use super::{CheckResult, Ledger, Request, Response, Row, require};
 
 pub(super) struct View<'a> {
     pub(super) ledger: &'a Ledger,
@@ -21,7 +21,7 @@ pub(super) struct View<'a> {
     pub(super) floor: u64,
 }
 
-pub(super) fn same<T: PartialEq + Debug>(what: &str, found: T, expected: T) -> Verdict {
+pub(super) fn same<T: PartialEq + Debug>(what: &str, found: T, expected: T) -> CheckResult {
     require!(found == expected, "{what}: found {found:?}, the ledger gives {expected:?}");
     Ok(())
 }
@@ -52,7 +52,7 @@ impl View<'_> {
         size..=size
     }
 
-    pub(super) fn check_size(&self, size: u64, allowed: RangeInclusive<u64>) -> Verdict<u64> {
+    pub(super) fn check_size(&self, size: u64, allowed: RangeInclusive<u64>) -> CheckResult<u64> {
         let read = if matches!(self.at(), Some(Argument::Time(_))) {
             "a read at a time"
         } else {
@@ -67,12 +67,17 @@ impl View<'_> {
     }
 
     /// The tree size that the response names, if the read may see it.
-    pub(super) fn size(&self) -> Verdict<u64> {
+    pub(super) fn size(&self) -> CheckResult<u64> {
         self.check_size(self.response.tree_size().ok_or("the tree size is missing")?, self.sizes())
     }
 
     /// Checks the version that the node found for a key, perhaps by its index. Returns the tree size that this shows.
-    pub(super) fn found(&self, key: &str, asked: Option<u64>, found: Option<u64>) -> Verdict<u64> {
+    pub(super) fn found(
+        &self,
+        key: &str,
+        asked: Option<u64>,
+        found: Option<u64>,
+    ) -> CheckResult<u64> {
         let Some(asked) = asked else { return self.ledger.when_newest(key, found, self.sizes()) };
         same(
             "the version",
@@ -83,12 +88,12 @@ impl View<'_> {
     }
 
     /// Checks what a node with `size` entries says about the erasure of an entry.
-    pub(super) fn check_erased(row: &Row, by: Option<u64>, size: u64) -> Verdict {
+    pub(super) fn check_erased(row: &Row, by: Option<u64>, size: u64) -> CheckResult {
         same("erased by", by, row.erased_by.filter(|index| by.is_some() || *index < size))
     }
 
     /// Checks those fields of an entry that the JSON has, and returns its index.
-    pub(super) fn summary(&self, json: &Value) -> Verdict<u64> {
+    pub(super) fn summary(&self, json: &Value) -> CheckResult<u64> {
         let index = number(json, "index")?;
         let row = self.ledger.row(index)?;
         let kind = match row.kind {
@@ -115,7 +120,7 @@ impl View<'_> {
     }
 
     /// Checks a whole entry from a node with `size` entries, and returns its index.
-    pub(super) fn entry(&self, json: &Value, size: u64) -> Verdict<u64> {
+    pub(super) fn entry(&self, json: &Value, size: u64) -> CheckResult<u64> {
         let index = self.summary(json)?;
         let row = self.ledger.row(index)?;
         require!(json["leaf_hash"].is_string(), "entry {index} has no leaf hash");

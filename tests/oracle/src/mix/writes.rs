@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::request::{Repeat, Write};
 use super::response::{is_fault, items, number};
 use super::view::{View, same};
-use super::{Ledger, Verdict, require};
+use super::{CheckResult, Ledger, require};
 use crate::event::Condition;
 
 /// What the attempts of one write were told.
@@ -60,7 +60,7 @@ pub(super) struct Writes {
 
 impl View<'_> {
     /// Reads the result of one write: a body, or a line of an upload's results.
-    fn outcome(&self, write: &Write, json: &Value) -> Verdict<Outcome> {
+    fn outcome(&self, write: &Write, json: &Value) -> CheckResult<Outcome> {
         let length = write.entries().count() as u64;
         let current = json["current_index"].as_u64();
         Ok(match (json["code"].as_str(), current) {
@@ -91,13 +91,13 @@ impl View<'_> {
     }
 
     /// Checks the acknowledgement of `length` entries.
-    fn first_index(&self, json: &Value, length: u64) -> Verdict<u64> {
+    fn first_index(&self, json: &Value, length: u64) -> CheckResult<u64> {
         let found: Vec<u64> = if let Some(events) = json["events"].as_u64() {
             same("the number of events", events, length)?;
             (number(json, "first_index")?..=number(json, "last_index")?).collect()
         } else {
             let entries = json.get("entries").map_or(std::slice::from_ref(json), items);
-            entries.iter().map(|entry| self.summary(entry)).collect::<Verdict<_>>()?
+            entries.iter().map(|entry| self.summary(entry)).collect::<CheckResult<_>>()?
         };
         let first = found.first().copied().unwrap_or(0);
         same("the acknowledged indexes", found, (first..first + length).collect())?;
@@ -108,7 +108,7 @@ impl View<'_> {
     }
 
     /// One outcome for each write of the request.
-    fn outcomes(&self) -> Verdict<Vec<Outcome>> {
+    fn outcomes(&self) -> CheckResult<Vec<Outcome>> {
         let (writes, json) = (self.request.writes.iter(), &self.response.json);
         if self.request.route != "POST /v1/entries" || json["code"].is_string() {
             require!(
@@ -133,7 +133,7 @@ impl View<'_> {
 
 impl Writes {
     /// Returns the tree size that the response shows; `None` if it states nothing about the ledger.
-    pub(super) fn check(&mut self, view: &View<'_>) -> Verdict<Option<u64>> {
+    pub(super) fn check(&mut self, view: &View<'_>) -> CheckResult<Option<u64>> {
         let (ledger, floor) = (view.ledger, view.floor);
         require!(floor <= ledger.size(), "the ledger has only {} entries", ledger.size());
         let (mut shown, mut last_new) = (None, None);
@@ -213,7 +213,7 @@ impl Writes {
     }
 
     /// The same plain write again is the same version, unless that version is erased or evicted.
-    fn check_changes(&self, ledger: &Ledger, write: &Write, index: u64) -> Verdict {
+    fn check_changes(&self, ledger: &Ledger, write: &Write, index: u64) -> CheckResult {
         let Some(before) = ledger.newest(&write.steps[0].key, index) else { return Ok(()) };
         let earlier = self.owners.get(&before).map(|id| self.by_id[id].write.repeat);
         let is_repeated = (write.repeat, earlier) == (Repeat::IfChanged, Some(Repeat::IfChanged))
@@ -231,7 +231,7 @@ impl Writes {
     }
 
     /// Finds a write of unknown outcome for each entry that no response has named.
-    pub(super) fn explain(&self, ledger: &Ledger) -> Verdict {
+    pub(super) fn explain(&self, ledger: &Ledger) -> CheckResult {
         let open = self.by_id.values().flat_map(|one| (0..one.unseen(ledger)).map(move |_| one));
         let mut open: Vec<&Attempts> = open.collect();
         // Of equal deletes, an entry takes the one that fits the fewest other entries.

@@ -17,7 +17,7 @@ use crate::consensus::ConsensusNode;
 use crate::node::base::duty::{Duty, Step, Wake};
 use crate::node::stats::RepairStats;
 use crate::node::{Inner, Node};
-use crate::store::{Store, Verdict};
+use crate::store::{SegmentCondition, Store};
 use crate::world::blocking;
 
 pub(crate) async fn resync(inner: Weak<Inner>) {
@@ -140,19 +140,19 @@ impl Repairer {
     async fn check(&self, number: u32, damaged: &mut BTreeSet<u32>, trees: &mut BTreeSet<u32>) {
         let store = self.store.clone();
         match blocking::io(move || store.check_segment(number)).await {
-            Ok(Verdict::Sound) => {
+            Ok(SegmentCondition::Sound) => {
                 if damaged.remove(&number) {
                     tracing::info!(segment = number, "segment is good again");
                 }
             }
-            Ok(Verdict::Tree(reason)) => {
+            Ok(SegmentCondition::Tree(reason)) => {
                 damaged.remove(&number);
                 tracing::error!(segment = number, reason, "tree hashes damaged");
                 if !self.rebuild_tree(number).await {
                     trees.insert(number);
                 }
             }
-            Ok(Verdict::Segment(reason)) => {
+            Ok(SegmentCondition::Segment(reason)) => {
                 if damaged.insert(number) {
                     self.stats.segments_damaged.fetch_add(1, Ordering::Relaxed);
                     tracing::error!(segment = number, reason, "sealed segment damaged");

@@ -13,7 +13,7 @@ use crate::cluster::files::ClusterFiles;
 use crate::codec::Hex;
 use crate::consensus::NodeId;
 use crate::keys::names::LEDGER_KEY_FILE;
-use crate::keys::{self, KeyDir, Keys, KnownAs, LastSigned, Record, Verdict, may_sign};
+use crate::keys::{self, KeyDir, Keys, KnownAs, LastSigned, Record, SigningDecision, may_sign};
 use crate::ledger::system::key_body;
 use crate::limits;
 use crate::node::Node;
@@ -149,16 +149,16 @@ fn check_may_sign(
                  or export (scribe import, with these keys); if all are older, the ledger can continue under new keys: scribe \
                  repair --new-keys, with an empty --key-dir";
     let (rule, hint) = match may_sign(record, known_as) {
-        Verdict::Sign => return Ok(true),
-        Verdict::Wait => return Ok(false),
-        Verdict::OtherKey => return Err(other_key(options)),
-        Verdict::OlderData => (
+        SigningDecision::Sign => return Ok(true),
+        SigningDecision::Wait => return Ok(false),
+        SigningDecision::OtherKey => return Err(other_key(options)),
+        SigningDecision::OlderData => (
             format!(
                 "the data directory holds {size} leaves, but a checkpoint of {signed} was signed with these keys"
             ),
             older,
         ),
-        Verdict::DivergentHistory => (
+        SigningDecision::DivergentHistory => (
             format!(
                 "the data directory is of another ledger: its root hash at tree size {signed} is {}, the one signed with \
                  these keys is {}",

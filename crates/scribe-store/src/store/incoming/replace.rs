@@ -41,7 +41,7 @@ use crate::world::disk::Open;
 
 /// The result of a check of one sealed segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SegmentCondition {
     /// The segment and its tree hashes are good, or there is no such segment.
     Sound,
     /// The segment is good, its hashes in the tree files are damaged: [`Store::rebuild_tree`].
@@ -113,7 +113,7 @@ impl Store {
     ///
     /// # Errors
     /// When the disk refuses a read for another reason than damage: the segment may be good or damaged.
-    pub fn check_segment(&self, number: u32) -> io::Result<Verdict> {
+    pub fn check_segment(&self, number: u32) -> io::Result<SegmentCondition> {
         let inner = &*self.0;
         let damage_of = |error: CheckError| match error {
             CheckError::Damage(damage) => Ok(damage.to_string()),
@@ -122,16 +122,16 @@ impl Store {
         };
         let verdict = match inner.check_file(number) {
             Ok(()) => match inner.scrub_segment(number) {
-                Ok(_) => Verdict::Sound,
-                Err(error) => Verdict::Tree(damage_of(error)?),
+                Ok(_) => SegmentCondition::Sound,
+                Err(error) => SegmentCondition::Tree(damage_of(error)?),
             },
-            Err(error) => Verdict::Segment(damage_of(error)?),
+            Err(error) => SegmentCondition::Segment(damage_of(error)?),
         };
         let suspects = inner.log.suspects();
         let mut damaged = suspects.damaged.lock();
         match &verdict {
-            Verdict::Segment(reason) => drop(damaged.insert(number, reason.clone())),
-            Verdict::Sound | Verdict::Tree(_) => drop(damaged.remove(&number)),
+            SegmentCondition::Segment(reason) => drop(damaged.insert(number, reason.clone())),
+            SegmentCondition::Sound | SegmentCondition::Tree(_) => drop(damaged.remove(&number)),
         }
         drop(damaged);
         // Readers may have queued it again during the check.

@@ -11,7 +11,7 @@ use crate::compress::format::{decompress, is_compressed};
 use crate::ledger::level::FormatLevel;
 use crate::store::segment::frame::FrameKind;
 use crate::store::view::Store;
-use crate::store::{Finished, Verdict};
+use crate::store::{Finished, SegmentCondition};
 use crate::world::disk::simulated::SimDisk;
 use crate::world::disk::{Disk as _, Open};
 
@@ -91,7 +91,10 @@ fn changed_bit_in_an_open_compressed_file_is_found_and_repaired() {
         store.scrub_segment(0).unwrap();
         disk.flip(&path, offset, 0x10);
         assert!(store.scrub_segment(0).is_err(), "byte {offset}");
-        assert!(matches!(store.check_segment(0).unwrap(), Verdict::Segment(_)), "byte {offset}");
+        assert!(
+            matches!(store.check_segment(0).unwrap(), SegmentCondition::Segment(_)),
+            "byte {offset}"
+        );
         let repair = store.repair(0).unwrap();
         repair.append(0, &plain).unwrap();
         assert!(matches!(repair.finish().unwrap(), Finished::Repaired(_)));

@@ -19,7 +19,7 @@ use crate::store::segment::frame::{Frame, FrameKind, LogId};
 use crate::store::segment::reader::PlacedFrame;
 use crate::store::view::Store;
 use crate::store::view::index::IndexKind;
-use crate::store::{Finished, Verdict};
+use crate::store::{Finished, SegmentCondition};
 use crate::world::disk::simulated::SimDisk;
 use crate::world::disk::{Disk as _, DiskFile, Open};
 
@@ -263,7 +263,7 @@ fn repair_filters_an_old_copy_and_refuses_a_changed_one() {
         );
         assert!(matches!(repair_from(&copy), Finished::Wrong(_)));
     }
-    assert_eq!(store.check_segment(0).unwrap(), Verdict::Sound);
+    assert_eq!(store.check_segment(0).unwrap(), SegmentCondition::Sound);
     compare(&store, &model, &erasures);
 }
 

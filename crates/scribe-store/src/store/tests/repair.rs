@@ -9,7 +9,7 @@ use scribe_proof::index::LeafIndex;
 use scribe_scale::{scaled, variants};
 
 use super::model::*;
-use crate::store::incoming::replace::{Finished, Verdict};
+use crate::store::incoming::replace::{Finished, SegmentCondition};
 use crate::store::segment::format::SEGMENT_HEADER_LENGTH;
 use crate::store::segment::frame::HEADER_LENGTH;
 use crate::store::view::Store;
@@ -84,15 +84,15 @@ fn give(store: &Store, number: usize, source: &[u8]) -> io::Result<Finished> {
     repair.finish()
 }
 
-fn is_segment(verdict: io::Result<Verdict>) -> bool {
-    matches!(verdict, Ok(Verdict::Segment(_)))
+fn is_segment(verdict: io::Result<SegmentCondition>) -> bool {
+    matches!(verdict, Ok(SegmentCondition::Segment(_)))
 }
 
 /// Everything is what it was, also for readers that had the damaged file open.
 fn compare(whole: &Whole, store: &Store, disk: &SimDisk) {
     for (number, (path, bytes)) in whole.files.iter().enumerate() {
         assert!(disk.bytes(path).as_ref() == Some(bytes), "segment {number}");
-        assert_eq!(store.check_segment(number as u32).unwrap(), Verdict::Sound);
+        assert_eq!(store.check_segment(number as u32).unwrap(), SegmentCondition::Sound);
         let served = store.segment_bytes(number as u32, 0, usize::MAX).unwrap();
         assert!(served == bytes[..], "segment {number} as it is served");
     }
@@ -159,7 +159,7 @@ fn whatever_happened_to_a_segment_while_running_it_is_put_back() {
         let done = give(&store, NUMBER, good).unwrap();
         assert_eq!(done, Finished::Repaired(good.len() as u64), "{what:?}");
         assert!(disk.bytes(path).as_ref() == Some(good), "{what:?}");
-        assert_eq!(store.check_segment(NUMBER as u32).unwrap(), Verdict::Sound);
+        assert_eq!(store.check_segment(NUMBER as u32).unwrap(), SegmentCondition::Sound);
     }
     compare(&whole, &store, &disk);
     store.shutdown();
@@ -348,12 +348,12 @@ fn a_power_cut_at_any_operation_leaves_the_damaged_file_or_the_good_one() {
             let verdict = store.check_segment(NUMBER as u32).unwrap();
             if found == *good {
                 seen[1] += 1;
-                assert_eq!(verdict, Verdict::Sound);
+                assert_eq!(verdict, SegmentCondition::Sound);
             } else {
                 seen[0] += 1;
                 seen[2] += usize::from(half == Some(NUMBER as u32));
                 // The damage is in the middle: no open notices it, but what was left half repaired says where to look.
-                assert!(matches!(verdict, Verdict::Segment(_)));
+                assert!(matches!(verdict, SegmentCondition::Segment(_)));
                 give(&store, NUMBER, good).unwrap();
             }
             compare(&whole, &store, &image);
@@ -389,12 +389,12 @@ fn damaged_tree_hashes_are_derived_again_while_running() {
             // As the scrubber does: every segment is looked at, in order.
             for segment in sealed.iter() {
                 match store.check_segment(segment.number).unwrap() {
-                    Verdict::Sound => {}
-                    Verdict::Tree(_) => {
+                    SegmentCondition::Sound => {}
+                    SegmentCondition::Tree(_) => {
                         store.rebuild_tree(segment.number).unwrap();
                         repaired += 1;
                     }
-                    Verdict::Segment(reason) => panic!("{reason}"),
+                    SegmentCondition::Segment(reason) => panic!("{reason}"),
                 }
             }
             assert!(disk.bytes(&path).unwrap() == good, "L{level} at {offset}");

@@ -8,7 +8,7 @@ use scribe_proof::tree::HashReader;
 
 use super::model::*;
 use crate::store::error::StoreError;
-use crate::store::incoming::replace::Verdict;
+use crate::store::incoming::replace::SegmentCondition;
 use crate::store::log::lost_end::RestoreRule;
 use crate::store::view::Store;
 use crate::store::view::index::IndexKind;
@@ -68,7 +68,10 @@ fn member_starts_with_any_page_unreadable() {
         assert_eq!(report.log.lost.is_some(), shorter, "{what}");
         cut += usize::from(shorter);
         for number in 0..store.log().sealed().len() as u32 {
-            sealed += usize::from(matches!(store.check_segment(number), Ok(Verdict::Segment(_))));
+            sealed += usize::from(matches!(
+                store.check_segment(number),
+                Ok(SegmentCondition::Segment(_))
+            ));
         }
         let next = store.log().last().map_or(0, |id| id.index.0 as usize + 1);
         apply_rest(&store, &model.frames[..next]).unwrap_or_else(|e| panic!("{what}: {e}"));
@@ -143,7 +146,7 @@ fn unreadable_tree_hashes_are_rebuilt() {
         for number in 0..store.log().sealed().len() as u32 {
             if store.scrub_segment(number).is_err() {
                 let verdict = store.check_segment(number).unwrap();
-                assert!(matches!(verdict, Verdict::Tree(_)), "{verdict:?}");
+                assert!(matches!(verdict, SegmentCondition::Tree(_)), "{verdict:?}");
                 store.rebuild_tree(number).unwrap();
             }
         }

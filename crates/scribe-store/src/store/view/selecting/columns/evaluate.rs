@@ -164,7 +164,7 @@ struct TokenResult {
 
 /// How the rows of one class and one time class are counted.
 #[derive(Clone, Copy)]
-struct Verdict {
+struct ClassOutcome {
     /// Those of any such row.
     times: RowTimes,
     /// `None` if they must be read.
@@ -219,9 +219,9 @@ pub(crate) struct Decision<'a> {
 /// The rows that the columns can count, each with its verdict. The other fields are those of [`Evaluation`].
 pub(crate) struct CountableRows<'a> {
     /// By class and time class.
-    verdicts: Vec<Option<Verdict>>,
-    /// For each row, a position in `verdicts`, or [`NOT_COUNTED`].
-    verdict_of: Vec<u32>,
+    class_outcomes: Vec<Option<ClassOutcome>>,
+    /// For each row, a position in `class_outcomes`, or [`NOT_COUNTED`].
+    class_outcome_of: Vec<u32>,
     question: &'a Question<'a>,
     evaluator: &'a mut ColumnEvaluator,
     classes: Classes,
@@ -491,11 +491,11 @@ impl<'a> Evaluation<'a> {
     /// Decides each class, and with it each row.
     pub(crate) fn decide(mut self) -> Decision<'a> {
         let class_count = FIRST_CLASS as usize + self.classes.classes.all.len();
-        let mut verdicts = vec![None; class_count * ColumnEvaluator::TIME_CLASSES];
+        let mut class_outcomes = vec![None; class_count * ColumnEvaluator::TIME_CLASSES];
         let mut uncounted = Vec::new();
         // `collect` reuses the memory of the classes.
         let classes = std::mem::take(&mut self.class_of).into_iter().enumerate();
-        let verdict_of = classes.map(|(row, class)| {
+        let class_outcome_of = classes.map(|(row, class)| {
             let index = LeafIndex::new(self.question.first_leaf + row as u64);
             let (erased_by, outcome) = match class {
                 SKIPPED => return NOT_COUNTED,
@@ -505,8 +505,8 @@ impl<'a> Evaluation<'a> {
                     let times = self.times.of(row);
                     let at = class as usize * ColumnEvaluator::TIME_CLASSES
                         + self.evaluator.time_class(times);
-                    let Verdict { evaluated, is_counted, .. } =
-                        verdicts[at].get_or_insert_with(|| self.conclude(class, times));
+                    let ClassOutcome { evaluated, is_counted, .. } =
+                        class_outcomes[at].get_or_insert_with(|| self.conclude(class, times));
                     let outcome = evaluated.map(|evaluated| evaluated.outcome);
                     if *is_counted
                         && !(self.group_of.get(row) == Some(&UNKNOWN_GROUP)
@@ -522,8 +522,8 @@ impl<'a> Evaluation<'a> {
             NOT_COUNTED
         });
         let countable = CountableRows {
-            verdict_of: verdict_of.collect(),
-            verdicts,
+            class_outcome_of: class_outcome_of.collect(),
+            class_outcomes,
             question: self.question,
             evaluator: self.evaluator,
             classes: self.classes,
@@ -538,10 +538,10 @@ impl<'a> Evaluation<'a> {
     }
 
     #[cold]
-    fn conclude(&mut self, class: u32, times: RowTimes) -> Verdict {
+    fn conclude(&mut self, class: u32, times: RowTimes) -> ClassOutcome {
         let Class { stream, shape, clues } = self.classes.get(class);
         let evaluated = self.evaluator.conclude(*stream, *shape, clues, times, 0);
-        Verdict {
+        ClassOutcome {
             times,
             evaluated,
             is_counted: evaluated
@@ -555,11 +555,11 @@ impl CountableRows<'_> {
     pub(crate) fn count(mut self, leaves: Range<u64>) -> ColumnCounts {
         let rows = (leaves.start - self.question.first_leaf) as usize
             ..(leaves.end - self.question.first_leaf) as usize;
-        let mut counts = vec![0; self.verdicts.len()];
-        self.verdict_of[rows.clone()].iter().for_each(|at| counts[*at as usize] += 1);
+        let mut counts = vec![0; self.class_outcomes.len()];
+        self.class_outcome_of[rows.clone()].iter().for_each(|at| counts[*at as usize] += 1);
         let (mut counted, mut needs_rows) = (ColumnCounts::default(), vec![false; counts.len()]);
-        for (at, (verdict, count)) in self.verdicts.iter().zip(counts).enumerate() {
-            let Some(Verdict { times, evaluated: Some(evaluated), .. }) =
+        for (at, (verdict, count)) in self.class_outcomes.iter().zip(counts).enumerate() {
+            let Some(ClassOutcome { times, evaluated: Some(evaluated), .. }) =
                 verdict.filter(|_| count > 0)
             else {
                 continue;
@@ -579,7 +579,7 @@ impl CountableRows<'_> {
             .noted_rows
             .iter()
             .map(|row| *row as usize)
-            .filter(|row| rows.contains(row) && self.verdict_of[*row] != NOT_COUNTED);
+            .filter(|row| rows.contains(row) && self.class_outcome_of[*row] != NOT_COUNTED);
         let mut codes = Vec::from_iter(noted.map(|row| self.key_of[row]));
         codes.dedup();
         counted.keys_with_metadata =
@@ -597,9 +597,9 @@ impl CountableRows<'_> {
         let mut by_group = vec![0; self.groups.len()];
         let mut gaps = hashbrown::HashSet::<_, ahash::RandomState>::default();
         for row in rows {
-            let at = self.verdict_of[row] as usize;
-            let Some(Verdict { evaluated: Some(evaluated), .. }) =
-                self.verdicts[at].as_ref().filter(|_| needs_rows[at])
+            let at = self.class_outcome_of[row] as usize;
+            let Some(ClassOutcome { evaluated: Some(evaluated), .. }) =
+                self.class_outcomes[at].as_ref().filter(|_| needs_rows[at])
             else {
                 continue;
             };

@@ -23,44 +23,44 @@ pub(super) enum Reason {
 }
 
 /// It applies while the file's stamp stays the same.
-struct Verdict {
+struct SkippedFile {
     stamp: Stamp,
     reason: Reason,
     until: Option<Instant>,
 }
 
 #[derive(Default)]
-pub(super) struct Verdicts(HashMap<PathBuf, Verdict>);
+pub(super) struct SkippedFiles(HashMap<PathBuf, SkippedFile>);
 
-impl Verdicts {
+impl SkippedFiles {
     pub(super) fn get(&self, file: &ListedFile) -> Option<&Reason> {
-        self.0.get(&file.path).map(|verdict| &verdict.reason)
+        self.0.get(&file.path).map(|skipped| &skipped.reason)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = (&Path, &Reason)> {
-        self.0.iter().map(|(path, verdict)| (&**path, &verdict.reason))
+        self.0.iter().map(|(path, skipped)| (&**path, &skipped.reason))
     }
 
     /// Without `wait`, only a change of the file ends the verdict.
     pub(super) fn set(&mut self, file: &ListedFile, reason: Reason, wait: Option<Duration>) {
         let until = wait.map(|wait| Instant::now() + wait);
-        self.0.insert(file.path.clone(), Verdict { stamp: file.stamp, reason, until });
+        self.0.insert(file.path.clone(), SkippedFile { stamp: file.stamp, reason, until });
     }
 
     /// Forgets those that no longer apply.
     pub(super) fn refresh(&mut self, source: &Source<'_>, listing: &FileListing) {
         let mut earlier = std::mem::take(&mut self.0);
         for file in &listing.files {
-            let applies = |(_, verdict): &(PathBuf, Verdict)| {
-                let has_same_original = match verdict.reason {
+            let applies = |(_, skipped): &(PathBuf, SkippedFile)| {
+                let has_same_original = match skipped.reason {
                     Reason::Copy { of, is_beside_original } => {
                         source.catalog.has_its_file(of, listing) == is_beside_original
                     }
                     _ => true,
                 };
                 has_same_original
-                    && verdict.stamp == file.stamp
-                    && verdict.until.is_none_or(|until| Instant::now() < until)
+                    && skipped.stamp == file.stamp
+                    && skipped.until.is_none_or(|until| Instant::now() < until)
             };
             self.0.extend(earlier.remove_entry(&file.path).filter(applies));
         }
