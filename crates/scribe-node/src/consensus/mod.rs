@@ -41,7 +41,7 @@ use openraft::type_config::alias::WriteResponderOf;
 use openraft::{ChangeMembers, Config, Raft, RaftMetrics, ReadPolicy, ServerState, SnapshotPolicy};
 use tokio::sync::{Mutex, oneshot, watch};
 
-use self::peers::floors::HelloFloors;
+use self::peers::hello_floors::HelloFloors;
 use self::raft::acknowledged::Acknowledged;
 
 pub use self::peers::fetch::CatchUp;

@@ -25,7 +25,7 @@ use crate::consensus::raft::state_machine::applied_voters;
 use crate::keys::{KeyDir, KeyError, Keys, LastSigned, begin_record};
 use crate::publisher::announced;
 use crate::store::error::{IoContext as _, StoreError};
-use crate::store::floors::has_floors;
+use crate::store::floors_file::has_floors;
 use crate::store::lock::DirLock;
 use crate::store::log::files::vote::read_identity;
 use crate::store::log::recovery::repair_accept_loss;

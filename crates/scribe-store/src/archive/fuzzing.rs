@@ -42,7 +42,7 @@ pub fn archive_keys(data: &[u8]) {
     // The other small files of an archive and of a pass.
     let _ = (super::note_text::ErasedNote::parse(data), super::note_text::parse_moved(data));
     let _ = crate::store::pass::Pass::parse(data);
-    let _ = crate::store::floors::parse(data);
+    let _ = crate::store::floors_file::parse(data);
     super::table::Table::default().load(&[data, &crc32c::crc32c(data).to_be_bytes()].concat());
     let note = [b"SCRCOPY1", data].concat();
     let _ = super::copy_note::CopyNote::parse(

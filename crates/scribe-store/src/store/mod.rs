@@ -29,7 +29,7 @@ pub(crate) mod directory;
 pub(crate) mod erasing;
 pub mod error;
 pub mod fields;
-pub mod floors;
+pub mod floors_file;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;

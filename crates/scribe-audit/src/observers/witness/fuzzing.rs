@@ -5,9 +5,9 @@ use std::sync::OnceLock;
 use scribe_proof::cosignature;
 use scribe_proof::key::{SigningKey, VerifierKey};
 
-use super::floors;
 use super::logs::{FollowedLog, parse_logs};
 use super::state::{self, State};
+use super::witnessed_sizes;
 use crate::limits;
 
 /// Keys of a log and of its witness.
@@ -52,7 +52,7 @@ pub fn witness_state(data: &[u8]) {
 /// The file `witnessed`.
 pub fn witness_floors(data: &[u8]) {
     if let Ok(text) = std::str::from_utf8(data)
-        && let Some(floors) = floors::parse(text)
+        && let Some(floors) = witnessed_sizes::parse(text)
     {
         assert_eq!(floors.to_text(), text, "a second form");
     }
@@ -96,7 +96,7 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let note = note.to_text();
     let origin = log.name();
     let id = scribe_proof::hash::sha256(origin.as_bytes()).to_hex();
-    let floors = |lines: &str| format!("{}\n{lines}", floors::MAGIC).into_bytes();
+    let floors = |lines: &str| format!("{}\n{lines}", witnessed_sizes::MAGIC).into_bytes();
     let key = log.verifier_key().to_text();
     let other = SigningKey::from_seed("example.com/other", &[4; 32]).expect("a key");
     let other = other.verifier_key().to_text();

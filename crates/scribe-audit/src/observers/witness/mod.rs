@@ -12,12 +12,12 @@
 //! ```
 
 mod decide;
-mod floors;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
 mod logs;
 mod state;
+mod witnessed_sizes;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,8 +35,8 @@ use tokio::sync::{Semaphore, watch};
 pub use self::decide::{Cosign, Refused, Remembered};
 pub use self::logs::{FollowedLog, parse_logs};
 
-use self::floors::{Floors, WITNESSED_FILE};
 use self::state::{State, StateDir};
+use self::witnessed_sizes::{Floors, WITNESSED_FILE};
 use crate::keys::{self, KeyError, cosigner_key, create_dir, parent_of, remove_leftovers};
 use crate::limits;
 use crate::store::error::StoreError;

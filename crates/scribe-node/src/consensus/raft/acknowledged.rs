@@ -19,7 +19,7 @@ use super::log_store::to_store_id;
 use super::type_config::TypeConfig;
 use crate::consensus::peers::messages::{AppendRange, AppendResponse};
 use crate::ledger::system::NodeId;
-use crate::store::floors::Floors;
+use crate::store::floors_file::Floors;
 use crate::store::segment::frame::LogId;
 
 /// What this node knows of the log of each peer.

@@ -420,7 +420,7 @@ impl Node {
             self.start_in(|node| &node.inner.rotation, rotation::FetchKeys::default());
             self.start_duty(leading::StepDown::default());
             self.start_duty(leading::Elect);
-            self.start_duty(super::duties::floors::KeepFloors::default());
+            self.start_duty(super::duties::keep_floors::KeepFloors::default());
             self.start_duty(background::WatchReplication::new());
             self.start_duty(background::WatchVotersSpace);
             self.start_in(

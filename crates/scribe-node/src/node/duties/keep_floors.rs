@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::archive::local_reads::without_archive;
 use crate::node::Node;
 use crate::node::base::duty::{Duty, Step, Wake};
-use crate::store::floors::Floors;
+use crate::store::floors_file::Floors;
 use crate::world::blocking;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
