@@ -52,7 +52,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
             .filter(|_| removed || app.node.components().members.is_in_touch()),
         node,
         failures_tolerated: if removed { 0 } else { failures_tolerated },
-        warning: match app.node.consensus().may_join_raft() {
+        warning: match app.node.components().members.may_join_raft() {
             // The other warnings assume that this node's membership is current.
             Err(restriction) => Some(restriction.to_string()),
             Ok(()) if removed => Some(REMOVED.to_owned()),

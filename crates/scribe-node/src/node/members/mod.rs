@@ -19,7 +19,7 @@ use crate::cluster::files::{ClusterFiles, FilesError};
 use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin, kind, parts};
 use crate::cluster::peer::{CallError, Lane, TlsIdentity, TokenError, Wait};
 use crate::consensus::raft::acknowledged::lost_entry;
-use crate::consensus::{ConsensusError, Leadership, Member, NodeId};
+use crate::consensus::{ConsensusError, Leadership, Member, NodeId, Restriction};
 use crate::world::task::spawn;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -140,6 +140,11 @@ impl Members {
     /// Why this node is no longer a member, if so.
     pub fn removed(&self) -> Option<String> {
         self.base.consensus.removed()
+    }
+
+    /// Whether this node takes part in its cluster. If not, its view of the members is out of date.
+    pub fn may_join_raft(&self) -> Result<(), Restriction> {
+        self.base.consensus.may_join_raft()
     }
 
     /// The address at which a member accepts clients.
