@@ -1,5 +1,18 @@
-//! Erasures: `ordering.rs` writes their entries, `erase.rs` and `finish.rs` carry them out, and `retain.rs` orders those
-//! of retention.
+//! Erasures, from the order to the last rewritten file. `retain.rs` orders those of retention.
+//!
+//! 1. An order specifies keys, entries or searches. `forget/` runs the searches, `matching.rs` selects versions from the
+//!    results, and `plan.rs` builds the *erase entries*, which `ordering.rs` writes. The leader validates each against
+//!    permissions, legal holds and the guard. The node then deletes the keys whose current values were erased.
+//! 2. Each node that applies the entry *masks* the values, so that the store no longer returns them. The erasure is now in
+//!    effect.
+//! 3. Only sealed segments are rewritten, so the leader proposes a *roll*, which seals the segment that contains the entry.
+//! 4. Each node runs a *pass* (`erase.rs`) that copies segments through the erasure filter (`ledger/filter.rs`), verifies each
+//!    copy, and renames it over the original. It then rewrites field indexes and idempotency keys, and removes the segments'
+//!    summaries. The leader does the same for the archive. Old and new files are both valid, so a pass resumes after a crash.
+//! 5. When the pass has finished on every member and in the archive, the leader appends a *done entry* (`finish.rs`).
+//! 6. Since format level 6, a *sweep* one day later removes the idempotency keys that were kept for retries (decision 38).
+//!
+//! Repairs and uploads also apply the erasure filter, so an old copy cannot bring an erased value back (decision 34).
 
 mod borders;
 pub(super) mod erase;

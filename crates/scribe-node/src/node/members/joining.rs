@@ -1,4 +1,9 @@
 //! Join tokens, and what a member gives to a new node.
+//!
+//! The new node contacts the member that issued its single-use token (decision 10), on the only lane that requires no
+//! certificate. That member checks that it can reach a majority, consumes the token, and has the node admitted as a learner.
+//! It returns a certificate, the CA and the ledger's keys. The node writes its key directory, finishing with `cluster.toml`,
+//! and starts with an empty log. Once it has caught up, the leader promotes it, provided that a majority remains reachable.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! Reads the schemas of the tables that `scribe postgres` follows, and turns their defects into the notes of a query's page.
+//!
+//! A filter on a column can miss versions that were written before the column was renamed or added. Queries and signed results
+//! both pass here, so no caller can skip the check. A signed result has no field for such a note, so its request is rejected,
+//! unless it asks for the undecided versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
