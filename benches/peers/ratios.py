@@ -57,10 +57,11 @@ ROWS = [
     Row("node", "release", "one node, PUT, 256 clients", "{release}", PUT, Step("release", "put", 256)),
     Row("turns", "release-turns", "one node, PUT, 256 clients, in short turns", "{release}", PUT, Step("release", "put", 256)),
     *(
-        Row("etcd", f"etcd-{operation[:3]}-{count}", f"three nodes, {words}, {clients(count)}", "etcd",
-            Step("cluster", operation, count), Step("etcd", operation, count))
+        Row("etcd", f"{other}-{operation[:3]}-{count}", f"three nodes, {words}, {clients(count)}", name,
+            Step("cluster", operation, count), Step(other, operation, count))
         for operation, words in (("put", "PUT"), ("get-linear", "linearizable GET"))
         for count in (64, 256)
+        for other, name in (("etcd", "etcd"), ("release-cluster", "{release}"))
     ),
     *(
         Row("postgres", f"insert-{count}", f"one node, PUT, {clients(count)}", "INSERT",
@@ -131,7 +132,7 @@ class Benchmark:
         self.rows: list[Row] = [row._replace(other=row.other.format(release=release)) for row in arguments.rows]
         needed = {step.system for step in steps_of(self.rows)}
         self.postgres = find_postgres(arguments.postgres) if "postgres" in needed else ""
-        self.release = find_release(arguments.release) if "release" in needed else ""
+        self.release = find_release(arguments.release) if needed & {"release", "release-cluster"} else ""
         self.python = python_with_clients(CACHE) if any(row.group == "python" for row in self.rows) else ""
         self.systems: dict[str, Any] = {}
         self.names: dict[str, str] = {}
@@ -144,7 +145,8 @@ class Benchmark:
         elif name == "postgres":
             system = Postgres(self.postgres, place)
         else:
-            system = Scribe(self.release if name == "release" else self.scribe, place, 1 + 2 * (name == "cluster"), self.scribe)
+            program = self.release if name.startswith("release") else self.scribe
+            system = Scribe(program, place, 3 if name.endswith("cluster") else 1, self.scribe)
         say(f"starting {name}: {system.name}")
         self.started.append(system)
         self.systems[name], self.names[name] = system, system.name
