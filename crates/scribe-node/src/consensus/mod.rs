@@ -468,9 +468,11 @@ impl ConsensusNode {
             acknowledged,
             own_server: Arc::default(),
         };
-        // The only voter need not wait for another leader's lease.
+        // The only voter need not wait for another leader's lease. If its last vote is its own, openraft has already begun
+        // the election.
+        let has_followed = node.store.log().vote().is_some_and(|vote| vote.node_id != node_id);
         let voters: Vec<NodeId> = node.core_metrics().membership_config.voter_ids().collect();
-        if voters == [node_id] && !restoring {
+        if voters == [node_id] && has_followed && !restoring {
             node.raft.trigger().elect(false).await.map_err(stopped)?;
         }
         Ok(node)

@@ -510,6 +510,21 @@ async fn pre_vote_outlasts_a_refusal_that_names_the_last_leader() {
     store.shutdown();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sole_voter_leads_after_one_election_whoever_led_before() {
+    for last_leader in [1, 2] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open(directory.path());
+        commit_voters(&store, &[]).await;
+        let vote = Vote::new_committed(4, last_leader);
+        LogStore::new(store.log().clone()).save_vote(&vote).await.unwrap();
+        let node = start(&store, Transport::default()).await;
+        assert_eq!(node.wait_leading(TIMEOUT).await, Ok(5), "after node {last_leader}");
+        node.shutdown().await.unwrap();
+        store.shutdown();
+    }
+}
+
 #[tokio::test]
 async fn call_after_a_dropped_shutdown_fails_without_a_panic() {
     let directory = tempfile::tempdir().unwrap();
