@@ -179,6 +179,10 @@ pub fn odd_setting(life: &mut Life<'_>) -> Done {
     };
     life.stop(&[n])?;
     life.nodes[n].settings.retain(|name, _| !names.contains(name));
+    if names.contains(&"archive") {
+        // Without the setting, the member would stop itself as soon as it has caught up.
+        life.nodes[n].settings.insert("archive", "none".to_owned());
+    }
     life.spawn(n)?;
     if let Some(refusal) = life.outcome_of_start(n)? {
         if !refusal.split_once("hint:").is_some_and(|(_, hint)| hint.contains("`archive")) {

@@ -101,7 +101,8 @@ pub fn audit(life: &mut Life<'_>) -> Done {
 pub fn write(life: &mut Life<'_>) -> Done {
     for _ in 0..=life.below(3) {
         let n = life.any_running();
-        let archives = life.nodes[n].settings.contains_key("archive") && life.store.is_whole();
+        let place = life.nodes[n].settings.get("archive");
+        let archives = place.is_some_and(|place| place != "none") && life.store.is_whole();
         let wait = match life.below(3) {
             0 if archives => "archived",
             1 if !life.cannot_sign() => "published",
