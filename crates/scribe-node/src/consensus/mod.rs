@@ -468,12 +468,16 @@ impl ConsensusNode {
             acknowledged,
             own_server: Arc::default(),
         };
-        // The only voter need not wait for another leader's lease. If its last vote is its own, openraft has already begun
-        // the election.
-        let has_followed = node.store.log().vote().is_some_and(|vote| vote.node_id != node_id);
-        let voters: Vec<NodeId> = node.core_metrics().membership_config.voter_ids().collect();
-        if voters == [node_id] && has_followed && !restoring {
-            node.raft.trigger().elect(false).await.map_err(stopped)?;
+        // If the last vote of a sole voter is its own, openraft has already begun the election.
+        if !restoring && node.store.log().vote().is_some_and(|vote| vote.node_id != node_id) {
+            // The core may not have published its first metrics yet.
+            let is_sole_voter = node.raft.with_raft_state(move |state| {
+                state.membership_state.effective().voter_ids().eq([node_id])
+            });
+            // It need not wait for the lease of the last leader.
+            if is_sole_voter.await.map_err(stopped)? {
+                node.raft.trigger().elect(false).await.map_err(stopped)?;
+            }
         }
         Ok(node)
     }
