@@ -11,3 +11,4 @@ pub(crate) mod state_machine;
 pub(crate) mod type_config;
 
 pub use alone::only_member;
+mod voter_logs;

@@ -35,6 +35,7 @@ use super::chain::find_chain;
 use super::pipeline::{Outcome, Pipeline, Reply};
 use super::state_machine::SnapshotManifest;
 use super::type_config::TypeConfig;
+use super::voter_logs::VoterLogEnds;
 use crate::cluster::address::PeerAddress;
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{CallError, ConnectionPool, Lane, PeerTimeouts, RefusalCode, Wait};
@@ -156,6 +157,7 @@ pub struct NetworkFactory {
     addresses: Addresses,
     log: Log,
     acknowledged: Acknowledged,
+    voter_log_ends: VoterLogEnds,
 }
 
 /// The connection to one peer for one purpose.
@@ -174,7 +176,14 @@ impl NetworkFactory {
         addresses: Addresses,
         log: Log,
     ) -> Self {
-        Self { node_id, transport, addresses, log, acknowledged: Acknowledged::default() }
+        Self {
+            node_id,
+            transport,
+            addresses,
+            log,
+            acknowledged: Acknowledged::default(),
+            voter_log_ends: VoterLogEnds::default(),
+        }
     }
 
     pub(crate) fn acknowledged(&self) -> Acknowledged {
@@ -204,6 +213,22 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 
 /// A first append up to this length is sent as it is: to leave entries out could cost a round trip, and would save little.
 const PROBE_BYTES_MAX: usize = 4_096;
+
+/// A new leader searches for the end of a follower's log with appends of megabytes, which the follower mostly has. A follower
+/// that has the last entry of the earlier terms has them all.
+fn without_earlier_terms(
+    request: &AppendEntriesRequest<TypeConfig>,
+    bytes: usize,
+) -> Option<AppendEntriesRequest<TypeConfig>> {
+    if bytes <= PROBE_BYTES_MAX {
+        return None;
+    }
+    let term = request.vote.leader_id.term;
+    let count = request.entries.partition_point(|entry| entry.log_id.leader_id.term < term);
+    let (earlier, own) = request.entries.split_at(count);
+    let prev_log_id = Some(earlier.last()?.log_id);
+    Some(AppendEntriesRequest { prev_log_id, entries: own.to_vec(), ..*request })
+}
 
 enum Failure {
     Call(CallError),
@@ -336,7 +361,13 @@ impl RaftNetworkV2<TypeConfig> for Network {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.call_vote(kind::VOTE, &request, option.hard_ttl()).await
+        let response = self.call_vote(kind::VOTE, &request, option.hard_ttl()).await?;
+        if response.vote_granted
+            && let Some(last) = &response.last_log_id
+        {
+            self.factory.voter_log_ends.note(self.target, super::log_store::to_store_id(last));
+        }
+        Ok(response)
     }
 
     async fn pre_vote(
@@ -400,27 +431,19 @@ impl RaftNetworkV2<TypeConfig> for Network {
 impl Network {
     /// Sends the first append of a stream, which has so many `bytes`.
     ///
-    /// A new leader searches for the end of a follower's log with appends of megabytes, which the follower mostly has. So
-    /// this first leaves out the entries of earlier terms. A follower that has the last of them has them all.
+    /// It first tries a request with the same end, but with a beginning that probably suits the follower better.
     async fn probe(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
         bytes: usize,
         timeout: Duration,
     ) -> Result<Reply, RPCError<TypeConfig>> {
-        let term = request.vote.leader_id.term;
-        let earlier = request
-            .entries
-            .partition_point(|entry| super::log_store::to_store_id(&entry.log_id).term < term);
-        if let Some(last) = request.entries[..earlier].last().filter(|_| bytes > PROBE_BYTES_MAX) {
-            let short = AppendEntriesRequest {
-                prev_log_id: Some(last.log_id),
-                entries: request.entries[earlier..].to_vec(),
-                ..request
-            };
-            let parts = self.encode_first(&short).await;
+        let NetworkFactory { voter_log_ends, log, .. } = &self.factory;
+        let extended = voter_log_ends.extend(self.target, log, &request, bytes);
+        if let Some(attempt) = extended.or_else(|| without_earlier_terms(&request, bytes)) {
+            let parts = self.encode_first(&attempt).await;
             // As if it overlapped, so that a conflict is an error, and says nothing about the follower's log.
-            match self.append(short, parts, timeout, true).await {
+            match self.append(attempt, parts, timeout, true).await {
                 Err(RPCError::Network(_) | RPCError::Unreachable(_)) => {}
                 result => return result,
             }

@@ -468,6 +468,40 @@ async fn older_response_confirms_no_read_in_the_name_of_a_later_append() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_append_has_the_entries_that_a_voter_is_missing() {
+    // The last entry of the second voter is not in the leader's log.
+    for (voter_has, previous, count) in [(id(1, 1), id(1, 1), 3), (id(0, 1), id(1, 3), 1)] {
+        let (sender, mut appends) = mpsc::unbounded_channel();
+        let respond = move |message: Request| {
+            if message.kind == kind::VOTE {
+                let vote = messages::decode_vote_request(&message.body).unwrap().request.vote;
+                let response = VoteResponse::<TypeConfig>::new(vote, voter_has, true);
+                return Some(messages::encode_vote_response(&response));
+            }
+            if message.lane == Lane::Replication {
+                drop(sender.send(messages::decode_append(message.body).unwrap().0));
+            }
+            Some(success())
+        };
+        let (_server, address) = serve(2, MockPeer { delay: Duration::ZERO, respond }).await;
+        let directory = tempfile::tempdir().unwrap();
+        let store = open(directory.path());
+        commit_voters(&store, &[(2, &address)]).await;
+        let mut log = LogStore::new(store.log().clone());
+        log.save_vote(&Vote::new_committed(1, 2)).await.unwrap();
+        append(&mut log, (1..=3).map(|index| entry(1, index, EntryPayload::Blank)).collect()).await;
+        let node = start(&store, transport()).await;
+        node.raft.trigger().elect(false).await.unwrap();
+
+        let first = timeout(TIMEOUT, appends.recv()).await.unwrap().unwrap();
+        assert_eq!((first.prev_log_id, first.entries.len()), (previous, count));
+        wait_applied(&store, id(2, 4)).await;
+        node.shutdown().await.unwrap();
+        store.shutdown();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_vote_that_promises_more_waits_for_its_sync() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
