@@ -273,6 +273,8 @@ async fn lost_segments_are_all_fetched_again() {
     let full = wanted.is_ok();
     let wanted: u64 = wanted.map_or(2 << 20, |text| text.parse().unwrap());
     let mut cluster = TestCluster::with(3, |options| {
+        // The test compares files, and a node compresses a segment some time after it is sealed.
+        options.pack_files = Some(false);
         if full {
             options.segment_bytes_max = scribe_store::limits::SEGMENT_BYTES_MAX;
             options.segment_leaves_max = scribe_store::limits::SEGMENT_LEAVES_MAX;
