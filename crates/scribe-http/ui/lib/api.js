@@ -58,7 +58,8 @@ export async function send(path, { query = {}, headers, ...options } = {}) {
   mark("away", false);
   if (response.ok) return response;
   const principals = response.headers.get("scribe-principal")?.split(", ");
-  throw Object.assign(new Problem(response.status, await response.json().catch(() => ({}))), { principals });
+  const retryAfterMs = 1000 * Number(response.headers.get("retry-after"));
+  throw Object.assign(new Problem(response.status, await response.json().catch(() => ({}))), { principals, retryAfterMs });
 }
 
 export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));

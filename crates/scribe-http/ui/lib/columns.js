@@ -1,13 +1,13 @@
 // The table of a search: which columns it has, and its rows.
 import { author, authorOf, count, given, html, keyLink, nothing, shown, size, visible, when } from "./common.js";
 import { allNamesOf, namesOf, OFFERED, ROLE_LABELS } from "./events.js";
-import { termOf } from "./terms.js";
+import { ADDRESS, termOf } from "./terms.js";
 
 /**
  * @typedef {import("./events.js").Row} Row
  * @typedef {{show: string[], column: string[]}} Choice facts of the entry, and fields
  * @typedef {{add(term: string, event: MouseEvent): void, count(name: string): void, counted: string, unfolded: Set<number>,
- *   around(row: Row): string, mark: number | null, refresh(): void}} Actions what a click does
+ *   around(row: Row): string, isLine(row: Row): boolean, mark: number | null, refresh(): void}} Actions what a click does
  */
 
 /** The label of each fact, its name in a filter, and its text there. @type {Record<string, [string, string, (row: Row) => unknown]>} */
@@ -19,6 +19,7 @@ const FACTS = {
 /** @type {Record<string, string>} */
 const REASONS = { lost: "lost", erased: "erased", unreadable: "unreadable", untimed: "no readable time" };
 const CELL = 200;
+const LINE_MAX = 8192;
 const TEXTS = 8;
 /** A cell with more characters may be shortened, so that the table fits the page. */
 const WHOLE_MAX = 24;
@@ -71,6 +72,13 @@ export function chooser(rows, choice, choose) {
 const glance = (/** @type {Row} */ row) => (row.kind === "delete" ? "deleted" : row.lost || row.undecided === "lost" ? "lost"
   : row.erased_by ? "erased" : row.value ? cut(row.value.slice(0, 2 * CELL).replace(/\s+/g, " ")) : size(row.value_length));
 
+/**
+ * A line of text has no fields to click, but its addresses can be searched as whole words.
+ * @param {Actions} actions @param {string} text @param {number} tab
+ */
+const withAddresses = (actions, text, tab) =>
+  html`<bdi>${text.split(ADDRESS).map((piece, at) => (at % 2 ? termButton(actions, "~", piece, piece, tab) : piece))}</bdi>`;
+
 /** Tab stops once or twice in a row. The arrow keys reach the rest. */
 function arrows(/** @type {KeyboardEvent} */ event) {
   const [right, down] = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }[event.key] ?? [];
@@ -102,7 +110,10 @@ export function resultTable(rows, { show, column: chosen }, timeField, actions) 
   /** @type {(row: Row, fact: string) => unknown} */
   const factOf = (row, fact) => termButton(actions, FACTS[fact][1], FACTS[fact][2](row),
     fact === "key" ? shown(given(row)) : fact === "author" ? author(authorOf(row)) : when(row.timestamp_ms), -1);
+  /** @type {(row: Row, name: string) => unknown} */
+  const cell = (row, name) => html`<td class=${widthClass(String(row.fields.get(name)))}>${terms(name, row.fields.get(name))}</td>`;
   const line = (/** @type {Row} */ row) => {
+    const text = actions.isLine(row) && row.fields.get("@what")?.[0];
     const address = keyLink(given(row), { index: row.index }), isUnfolded = actions.unfolded.has(row.index);
     const unfold = () => {
       if (!actions.unfolded.delete(row.index)) actions.unfolded.add(row.index);
@@ -112,13 +123,15 @@ export function resultTable(rows, { show, column: chosen }, timeField, actions) 
     return html`<tr aria-current=${actions.mark === row.index || nothing}><td><button class="bare unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button></td>
       ${hasReasons ? html`<td class="unsearched">${REASONS[row.undecided ?? ""]}</td>` : nothing}
       ${isTimeline ? html`<td class="source">${factOf(row, "key")}</td>` : nothing}
-      ${column.some((name) => row.fields.has(name)) ? column.map((name) => html`<td class=${widthClass(String(row.fields.get(name)))}>${terms(name, row.fields.get(name))}</td>`)
+      ${text ? html`${cell(row, "@who")}<td class="text-line" colspan=${column.length - 1}><div>${withAddresses(actions, cut(text), -1)}</div></td>`
+        : column.some((name) => row.fields.has(name)) ? column.map((name) => cell(row, name))
         : html`<td class="peek" colspan=${column.length || 1}><bdi>${glance(row)}</bdi></td>`}
       ${facts.map((fact) => html`<td>${factOf(row, fact)}</td>`)}
       <td class="right"><a href=${address} title="Open and verify">${count(row.index)}</a></td></tr>
       ${!isUnfolded ? nothing : html`<tr class="unfolded"><td colspan=${(column.length || 1) + facts.length + 2 + Number(hasReasons) + Number(isTimeline)}>
         <p class="row">${row.event_ms !== undefined ? html`<a href=${actions.around(row)}>5 minutes around this event</a>` : nothing}
-          <a href=${address}>Open entry ${count(row.index)}, and verify it</a></p><dl>
+          <a href=${address}>Open entry ${count(row.index)}, and verify it</a></p>
+        ${text ? html`<p class="text-line">${withAddresses(actions, visible(text.slice(0, LINE_MAX)), 0)}${text.length > LINE_MAX ? "…" : ""}</p>` : nothing}<dl>
         ${["key", "author"].map((fact) => html`<div><dt>${FACTS[fact][1]}</dt><dd>${factOf(row, fact)}</dd></div>`)}
         ${namesOf([row]).map((name) => html`<div><dt><bdi>${visible(name)}</bdi></dt><dd>${terms(name, row.fields.get(name), 0)}</dd></div>`)}</dl>
         ${omittedNames([row])}</td></tr>`}`;

@@ -1,5 +1,6 @@
 // Reads the pages of one query, and adds up their counts.
 import { get, json, link, sleep } from "./api.js";
+import { Coverage } from "./coverage.js";
 import { ROLE_LABELS, withFields } from "./events.js";
 import { written } from "./format.js";
 import { toBytes } from "./keys.js";
@@ -9,12 +10,15 @@ import { pace } from "./who.js";
 /**
  * @typedef {{name: string, events: number, objects: number}} FieldCount
  * @typedef {{results: number, events: number, erased: number, lost: number, unreadable: number, untimed: number, zoneless: number,
- *   early: number, ahead: number, in_names: number}} Counts
+ *   early: number, ahead: number, in_names: number, erased_results: number, gaps: number}} Counts
+ * @typedef {{tree_size: number, as_of_ms: number, from_ms?: number, until_ms?: number, empty: boolean, zone?: {name: string},
+ *   streams?: import("./timeline.js").Description[], sessions?: {name: string, index: number}[]}} FirstPage
+ * @typedef {{code: string, key?: string, text: string}} Note
  */
 
 const ROWS = 50;
 const PAGE_ROWS_MAX = 1000;
-const ATTEMPTS = 4;
+const ATTEMPTS = 5;
 const VALUES = 10000;
 const VALUE_BYTES = 4 * 1024 * 1024;
 /** The steps of the node's charts. Each divides the next. */
@@ -22,36 +26,46 @@ const STEPS = [1000, 10000, 60000, 600000, 3600000, 86400000];
 const BARS = 5000;
 
 /**
- * @param {object} query
+ * Repeats a request that failed with one of these statuses. There is no limit while the node is overloaded: it says so
+ * for as long as it collects a name's sessions, and each request continues that work.
+ * @template T
+ * @param {(number | undefined)[]} statuses
  * @param {AbortSignal} signal
+ * @param {(lastStatus?: number) => Promise<T>} request
  */
-async function pageOf(query, signal) {
-  // Not `json` at first: it takes a slow page for a lost majority.
-  for (let attempt = 1, status = 0; ; attempt += 1) {
+export async function withRetries(statuses, signal, request) {
+  for (let failures = 0, status; ;) {
     try {
-      const page = await (link.stale || status === 503 ? json : get)("v1/query", { signal, query });
+      const response = await request(status);
       signal.throwIfAborted();
-      return page;
+      return response;
     } catch (/** @type {any} */ error) {
       status = error.status;
-      if (attempt === ATTEMPTS || ![429, 503].includes(status)) throw error;
-      await sleep(500 * attempt);
+      if (error.code !== "overloaded") failures += 1;
+      if (signal.aborted || failures === ATTEMPTS || !statuses.includes(status)) throw error;
+      await sleep(Math.max(error.retryAfterMs || 500, 1000 * failures));
     }
   }
 }
 
+/**
+ * Does not use `json` at first, because that takes a slow page for a lost majority.
+ * @type {(query: object, signal: AbortSignal) => Promise<any>}
+ */
+const pageOf = (query, signal) => withRetries([429, 503], signal, (status) => (link.stale || status === 503 ? json : get)("v1/query", { signal, query }));
+
 export class Scan extends Task {
-  /**
-   * The first page, without its entries.
-   * @type {{tree_size: number, from_ms?: number, until_ms?: number, empty: boolean, streams?: import("./timeline.js").Description[]} | null}
-   */
+  /** The first page, without its entries. @type {FirstPage | null} */
   first = null;
-  /** @type {Set<string>} */
-  notes = new Set();
+  /** The notes of all pages, by their text. @type {Map<string, Note>} */
+  notes = new Map();
+  /** Why a signed result would be inconclusive, as the last page says. @type {string[]} */
+  reasons = [];
+  coverage = new Coverage();
   /** @type {import("./events.js").Row[]} */
   rows = [];
   /** @type {Counts} */
-  counts = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0, in_names: 0 };
+  counts = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0, in_names: 0, erased_results: 0, gaps: 0 };
   /** @type {FieldCount[]} */
   fields = [];
   /** The results with each text of `count_by`, and those without one. @type {Map<string, number>} */
@@ -101,9 +115,9 @@ export class Scan extends Task {
   }
   /** The question as its first page has fixed it: an age is a time, and later entries stay out. */
   get fixed() {
-    const { prefix, filter, time, described, undecided } = this.query;
+    const { prefix, filter, time, zone, described, undecided } = this.query;
     const { tree_size: at, from_ms: from = null, until_ms: until = null } = this.first ?? {};
-    return { prefix, filter, time, described, undecided, at, from: written(from), until: written(until) };
+    return { prefix, filter, time, zone, described, undecided, at, from: written(from), until: written(until) };
   }
   /**
    * Reads the results again, from the first page to the last.
@@ -163,8 +177,9 @@ export class Scan extends Task {
   /** @param {any} page */
   add({ entries: _, counts, groups, chart, ...page }) {
     if (groups) this.addGroups(groups);
-    for (const text of page.notes ?? []) this.notes.add(text);
-    Object.assign(this, { first: this.first ?? page, next: page.next, progress: page.progress });
+    for (const note of page.coded_notes ?? []) this.notes.set(note.text, note);
+    this.coverage.add(page);
+    Object.assign(this, { first: this.first ?? page, next: page.next, progress: page.progress, reasons: page.reasons ?? [] });
     for (const name of /** @type {(keyof Counts)[]} */ (Object.keys(this.counts))) this.counts[name] += counts[name] ?? 0;
     this.fields = (counts.fields ?? []).map((/** @type {FieldCount} */ { name, events, objects }, /** @type {number} */ at) =>
       ({ name, events: events + (this.fields[at]?.events ?? 0), objects: objects + (this.fields[at]?.objects ?? 0) }));

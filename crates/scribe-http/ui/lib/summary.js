@@ -1,12 +1,12 @@
 // What a query found and what it leaves open, in words. And the counts of one field.
 import { button, count, html, many, note, nothing, problem, toBytes, typed, visible } from "./common.js";
 import { termButton } from "./columns.js";
-import { termOf } from "./terms.js";
+import { bareWords, termOf } from "./terms.js";
 import { isAboutDescribing } from "./timeline.js";
 
 /**
  * @typedef {import("./scan.js").Scan} Scan
- * @typedef {{prefix: string, filter: string, time: string, described: string, from: string, until: string, undecided: string}} Asked
+ * @typedef {{prefix: string, filter: string, time: string, zone: string, described: string, from: string, until: string, undecided: string}} Asked
  */
 
 const VALUES = 100;
@@ -55,7 +55,7 @@ export function leftOpen({ counts, fields, undecided, bars, isWhole, notes, hasO
   const none = `No event ${isWhole ? "of this period" : "read so far"} has`;
   const rare = fields.filter(({ name, events }) => events && events < counts.events && !(asked.described && name.startsWith("@")));
   const untimed = [...bars.values()].reduce((rest, number) => rest - number, counts.results);
-  return html`${[...notes].filter((text) => !isAboutDescribing(text)).map((text) => note("wait", text))}${missing.fields.map(({ name, objects }) => (objects
+  return html`${[...notes.values()].filter((it) => !isAboutDescribing(it)).map(({ text }) => note("wait", visible(text)))}${missing.fields.map(({ name, objects }) => (objects
     ? note("wait", html`${none} a scalar value for ${named(name)}.`, `In ${many(objects, "event")} it is an object; specify one of its fields.`)
     : note("wait", html`${none} ${named(name)}.`, "Field names are case-sensitive.")))}
     ${!undecided && !asked.undecided ? nothing : html`<p class="undecided ${hasOnlyEarly ? "soft" : "unsearched"}">${asked.undecided
@@ -63,8 +63,25 @@ export function leftOpen({ counts, fields, undecided, bars, isWhole, notes, hasO
       : html`${couldMatch} <a href=${address({ undecided: "true" })}>List ${undecided === 1 ? "it" : "them"}</a>`}</p>`}
     <p class="soft facts">${rare.map(({ name, events }) =>
       html`${named(name)} is in ${count(events)} of ${isWhole ? `the period’s ${many(counts.events, "event")}` : `the ${count(counts.events)} events read so far`}. `)}
-      ${counts.zoneless ? "Times without a zone count as UTC." : ""}
+      ${counts.zoneless ? "Some times have no zone. They are shown as written, and are undecided near either end of a period; to place them, enter a zone." : ""}
       ${untimed && !asked.undecided ? `The chart lacks ${many(untimed, "result")} without a readable time.` : ""}</p>`;
+}
+
+/**
+ * A bare word also matches inside longer ones. Only the loaded rows are examined, so this is a hint.
+ * @param {Scan} scan
+ * @param {(changes: Partial<Asked>) => string} address
+ */
+export function insideLongerWords({ query, rows }, address) {
+  return query.undecided ? nothing : bareWords(query.filter).map(({ word: written, whole }) => {
+    const word = written.toLowerCase(), around = new RegExp(`[a-z\\d]*${word.replaceAll(".", "\\.")}[a-z\\d]*`, "g");
+    const matches = rows.map(({ fields, value = "" }) => [...(fields.size ? [...fields.values()].join("\n") : value).toLowerCase().match(around) ?? []]);
+    const longer = matches.filter((found) => found.length && !found.includes(word));
+    // Whoever types the beginning of a word means the longer ones.
+    if (!longer.length || !matches.some((found) => found.includes(word))) return nothing;
+    return note("wait", `${count(longer.length)} of the loaded events ${longer.length > 1 ? "have" : "has"} “${word}” only inside a longer word,`,
+      `such as “${longer[0][0].slice(0, 80)}”.`, html` <a href=${address({ filter: whole })}>Search for the whole word</a>`);
+  });
 }
 
 /**

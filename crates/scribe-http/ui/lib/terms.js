@@ -3,15 +3,18 @@ import { parsePath } from "../field.js";
 import { toBytes } from "./keys.js";
 
 const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
-const TOKENS = new RegExp(String.raw`(?:${QUOTED}|[^ \t\n\r()"])+|[()]`, "g");
-const NAME = new RegExp(String.raw`^(?:${QUOTED}|[^=])+`);
+/** A word, a term with its list of values, or a parenthesis. */
+const TOKENS = new RegExp(String.raw`(?:${QUOTED}|[^ \t\n\r()"])+(?:(?<=[:=~])\((?:${QUOTED}|[^()"])*\))?|[()]`, "g");
+const NAME = new RegExp(String.raw`^(?:${QUOTED}|[^=~])*`);
+const NAME_TERM = /^@(?:who|object):(?:\((.*)\)|(.*))$/s;
+export const ADDRESS = /\b(\d{1,3}(?:\.\d{1,3}){3})\b/;
 const WORDS = new RegExp(String.raw`${QUOTED}|".*|[\p{L}\p{N}_][\p{L}\p{M}\p{N}_.@-]*`, "gu");
 const RESERVED = /^(and|or|not|null)$/i;
 const OF_ENTRY = /^@(key|author|kind|meta)(\.|$)/;
 /** Any other value is quoted, because it may look like a network, a range or a pattern, which makes a signed result inconclusive. */
 const PLAIN = /^\w[\w@-]*(\.\w[\w@-]*)*$/;
-/** The filter of the first page, which leaves out what sources and connectors record about themselves. */
-const OF_BOOKKEEPING = /^-@key:\(?(sources\/\*|scribe\/descriptions|"[\w-]+\/~"\*)/;
+/** The filter of the first page, which leaves out what connectors record about themselves. */
+const OF_BOOKKEEPING = /^-@key:\("[\w-]+\/~"\*/;
 /** Half of what a filter may have. */
 const TERM_BYTES = 2048;
 
@@ -34,12 +37,12 @@ export const nameOfIndexed = (path = "") => nameOfPath(parsePath(path)?.join("."
 
 /**
  * The term for exactly this text. Null if it is too long.
- * @param {string} name as a filter has it
+ * @param {string} name as a filter has it, or `~` for a whole word anywhere in the event
  * @param {string} text
  */
 export function termOf(name, text) {
   if (text.length > TERM_BYTES) return null;
-  const term = `${name}=${PLAIN.test(text) && !RESERVED.test(text) ? text : inQuotes(text).replaceAll("*", "\\u002a")}`;
+  const term = `${name === "~" ? name : `${name}=`}${PLAIN.test(text) && !RESERVED.test(text) ? text : inQuotes(text).replaceAll("*", "\\u002a")}`;
   return toBytes(term).length > TERM_BYTES ? null : term;
 }
 
@@ -52,8 +55,8 @@ function partsOf(filter) {
   const parts = [];
   let [depth, start, end] = [0, 0, -1];
   for (const { 0: token, index } of filter.matchAll(TOKENS)) {
-    // `-(` and `name:(` continue the part before them.
-    if (!depth && token === "(" && index === end && /[-:=]/.test(filter[end - 1])) parts.pop();
+    // `-(` is one part.
+    if (!depth && token === "(" && index === end && filter[end - 1] === "-") parts.pop();
     else if (!depth) start = index;
     depth += token === "(" ? 1 : token === ")" ? -1 : 0;
     end = index + token.length;
@@ -76,8 +79,58 @@ export function withTerm(filter, term) {
   const opposite = term.startsWith("-") ? term.slice(1) : `-${term}`, isReplaced = (part = "", at = 0) => part === opposite && !isNot(parts[at - 1]);
   if (parts.some(isReplaced)) return parts.map((part, at) => (isReplaced(part, at) ? term : part)).join(" ");
   // Two values of one field with only a space between them are taken for a list that lacks its OR.
-  const name = term.slice(0, NAME.exec(term)?.[0].length), isRepeated = parts.some((part) => [`${name}=`, `${name}:`].some((start) => part.startsWith(start)));
+  const name = term.slice(0, NAME.exec(term)?.[0].length), isRepeated = name && parts.some((part) => [..."=:~"].some((sign) => part.startsWith(name + sign)));
   return `${filter.trim()}${isRepeated && !term.startsWith("-") ? " AND " : " "}${term}`.trim();
+}
+
+/**
+ * The filter with each of its terms and words replaced, at any depth.
+ * @param {string} filter
+ * @param {(term: string, isNegated: boolean) => string} change gets a term without its minus sign
+ */
+function rewritten(filter, change) {
+  const groups = [false];
+  let followsNot = false;
+  return filter.replace(TOKENS, (token) => {
+    const term = token.replace(/^-+/, ""), isNegated = followsNot || term !== token || groups[groups.length - 1];
+    followsNot = !term || isNot(term);
+    if (token === "(") groups.push(isNegated);
+    else if (token === ")") groups.pop();
+    else if (term && !RESERVED.test(term)) return token.slice(0, -term.length) + change(term, isNegated);
+    return token;
+  });
+}
+
+/** Someone who types the address 203.0.113.7 does not mean 203.0.113.70. In quotes, it remains a part of any text. */
+export const withWholeAddresses = (/** @type {string} */ filter) => rewritten(filter, (term) => (ADDRESS.exec(term)?.[0] === term ? `~${term}` : term));
+
+/**
+ * The plain words that a filter looks for, each with the filter that finds it only as a whole word.
+ * @param {string} filter
+ */
+export function bareWords(filter) {
+  /** @type {{word: string, whole: string}[]} */
+  const found = [];
+  rewritten(filter, (term, isNegated) => {
+    const [, bare, quoted] = /^(?:(\w[\w.@-]*)|"(\w[\w.@:-]*)")$/.exec(term) ?? [], word = bare ?? quoted;
+    if (word && !isNegated) found.push({ word, whole: rewritten(filter, (other) => (other === term ? `~${term}` : other)) });
+    return term;
+  });
+  return found;
+}
+
+/**
+ * The filter that lists the events which have this filter's names but are not among its results.
+ * @param {string} filter
+ * @param {string} field where the names are; anywhere if empty
+ */
+export function otherEvents(filter, field) {
+  const widened = rewritten(filter, (term, isNegated) => {
+    const [, list, value = ""] = NAME_TERM.exec(term) ?? [];
+    const names = ((list ?? value).match(TOKENS) ?? []).filter((name) => !isOr(name) && name !== '""' && !name.replace(new RegExp(QUOTED, "g"), "").includes("*"));
+    return isNegated || !names.length ? term : `${field}~${names.length > 1 ? `(${names.join(" OR ")})` : names[0]}`;
+  });
+  return withTerm(widened, partsOf(filter).length > 1 ? `-(${filter.trim()})` : `-${filter.trim()}`);
 }
 
 /** The filter without the term that the first page has added. With it, a signed result that finds nothing is inconclusive. */

@@ -1,21 +1,27 @@
 // Puts several logs on one timeline: chooses the time of a search from their descriptions, and says which logs have none.
-import { command, html, isStaff, json, note, nothing, quoted, visible } from "./common.js";
+import { command, count, html, isStaff, json, note, nothing, quoted, visible } from "./common.js";
 import { Scan } from "./scan.js";
 import { nameOfIndexed } from "./terms.js";
 
 /**
- * @typedef {{keys: string, ignore?: boolean}} Description
+ * @typedef {{keys: string, ignore?: boolean, text?: boolean, zone?: {name: string}}} Description
  * @typedef {{time: string, described: string}} TimeChoice
  * @typedef {{choice: TimeChoice | null, streams: Description[], keys: string[], undescribed: string[]}} Survey
  *   what the newest events of a prefix say: their `keys`, and those of them that no description covers
  */
 
 const NAMED_MAX = 8;
-const UNDESCRIBED = /^(.*) has no description\.$/s;
 
 const covers = (/** @type {string} */ name, key = "") => name === key || (name.endsWith("/") && key.startsWith(name));
 /** The node's notes that `undescribedNote` replaces. */
-export const isAboutDescribing = (/** @type {string} */ text) => UNDESCRIBED.test(text) || text.startsWith("To describe a stream");
+export const isAboutDescribing = (/** @type {import("./scan.js").Note} */ { code }) => ["undescribed", "how_to_describe"].includes(code);
+
+/** Whether the description with the longest match says that this key has lines of text. @param {Description[]} streams */
+export const isTextLog = (streams, key = "") =>
+  Boolean(streams.filter(({ keys }) => covers(keys, key)).sort((a, b) => b.keys.length - a.keys.length)[0]?.text);
+
+const inList = (/** @type {string[]} */ keys) => html`${keys.slice(0, NAMED_MAX).map((key, at) =>
+  html`${at ? ", " : ""}<bdi class="code">${visible(key)}</bdi>`)}${keys.length > NAMED_MAX ? ` and ${count(keys.length - NAMED_MAX)} more` : ""}`;
 
 /**
  * Descriptions decide if they cover all of the newest events, and otherwise an index that covers them. `choice` is null if neither does.
@@ -26,7 +32,7 @@ export const isAboutDescribing = (/** @type {string} */ text) => UNDESCRIBED.tes
  */
 export async function survey(app, prefix, filter) {
   const newest = async (/** @type {string} */ described) => {
-    const scan = new Scan(app, { prefix, filter, described, time: "", from: "", until: "", undecided: "" });
+    const scan = new Scan(app, { prefix, filter, described, time: "", zone: "", from: "", until: "", undecided: "" });
     await scan.read(() => scan.rows.length);
     return scan;
   };
@@ -53,14 +59,17 @@ export const describing = (/** @type {string} */ key) => (isStaff()
  */
 export function undescribedNote({ query, first, rows, notes }, found, address) {
   const lacks = (/** @type {string} */ key) => !first?.streams?.some((stream) => covers(stream.keys, key));
-  const named = [...notes].flatMap((text) => UNDESCRIBED.exec(text)?.[1] ?? []);
+  const named = [...notes.values()].flatMap(({ code, key }) => (code === "undescribed" && key) || []);
   // A plain search mentions descriptions only if they nearly serve it.
   const keys = query.described ? [...new Set([...rows.map(({ key = "" }) => key).filter(lacks), ...named])]
     : found?.streams.some((stream) => !stream.ignore) && !query.time ? found.undescribed : [];
   if (!keys.length) return nothing;
-  const names = keys.slice(0, NAMED_MAX).map((key, at) => html`${at ? ", " : ""}<bdi class="code">${visible(key)}</bdi>`);
   const [has, its] = keys.length > 1 ? ["have", "Their"] : ["has", "Its"];
-  return note("wait", html`${names}${keys.length > NAMED_MAX ? " and others" : ""} ${has} no description.`,
+  return note("wait", html`${inList(keys)} ${has} no description.`,
     query.described ? `${its} events have no time and no actor here, so they are not on the timeline.`
       : html`The times below are therefore those of appending. <a href=${address}>Use each log’s own time anyway</a>`, describing(keys[0]));
 }
+
+/** A log that sent nothing cannot have results, whatever happened. @param {string[]} keys @param {boolean} hasPeriod */
+export const noEventsNote = (keys, hasPeriod) => (!keys.length ? nothing
+  : note("wait", html`${inList(keys)} ${keys.length > 1 ? "have" : "has"} no events${hasPeriod ? " in this period" : ""}.`));

@@ -1,7 +1,7 @@
 // What is signed, by whom, and whether it continues what this browser saw before.
 import { age, askKey, block, button, command, copy, count, date, download, entries, fileName, forget, get, html, isStaff, moment, NO_CRYPTOGRAPHY,
   note, nothing, Page, problem, quoted, remember, sentence, table, Task, trust, useKey, verdict } from "../lib/common.js";
-import { verifierOffer } from "../lib/conclusive.js";
+import { verifierOffer } from "../lib/signed.js";
 import { Proof } from "../lib/proof.js";
 
 const save = (name, text, label = "Download") => button(label, () => download(`${fileName(trust.origin)}.${name}`, text));

@@ -1,18 +1,19 @@
 // The newest events, and those that match a filter in a period. The address holds the whole question.
-import { appendLink, BASE, button, copy, count, html, json, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem,
+import { appendLink, BASE, button, copy, count, html, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem,
   readTime, submitted, token, visible, written } from "../lib/common.js";
 import { barsOf, Chart } from "../lib/chart.js";
 import { chooser, closeOnEscape, resultTable } from "../lib/columns.js";
-import { inconclusiveNote, insideLongerWords } from "../lib/conclusive.js";
+import { CoveragePanels } from "../lib/coverage.js";
 import { csvTable } from "../lib/csv.js";
 import { firstColumns, timesOf } from "../lib/events.js";
+import { inconclusiveNote } from "../lib/reasons.js";
 import { FileDownload } from "../lib/saving.js";
 import { Scan } from "../lib/scan.js";
 import { signedResult } from "../lib/signed.js";
 import { TimeOrder } from "../lib/sorting.js";
-import { headline, leftOpen, mistake, valueCounts, where } from "../lib/summary.js";
-import { escaped, withoutOpening, withQuotedWords, withTerm } from "../lib/terms.js";
-import { describing, survey, undescribedNote } from "../lib/timeline.js";
+import { headline, insideLongerWords, leftOpen, mistake, valueCounts, where } from "../lib/summary.js";
+import { escaped, withoutOpening, withQuotedWords, withTerm, withWholeAddresses } from "../lib/terms.js";
+import { describing, isTextLog, noEventsNote, survey, undescribedNote } from "../lib/timeline.js";
 
 /**
  * @typedef {import("../lib/summary.js").Asked} Asked
@@ -35,9 +36,10 @@ const SORTED_MAX = 1000;
 const AROUND_MS = 5 * 60000;
 /** Without a filter or a period nobody has asked for counts, so they end after this many events, or this time. */
 const GLANCE = { events: 100000, ms: 3000 };
-const EXAMPLES = [["user:ann", "equal; A to Z in any case"], ["user=Ann", "exactly equal"], ["action:team.*", "* is any text"],
+const EXAMPLES = [["user:ann", "equal, ignoring case"], ["user=Ann", "exactly equal"], ["action:team.*", "* is any text"],
   ["error:*", "has this field"], ["rows>10000", "numbers: > >= < <="], ["verb:(get OR list)", "one of them"], ["-country:DE", "not"],
-  ['"access denied"', "anywhere in the event"], ["@author:p3", "also @key, @kind, @meta.NAME"],
+  ['"access denied"', "anywhere in the event"], ["~203.0.113.7", "a whole word, anywhere"], ["message~ann", "a whole word in this field"],
+  ["@author:p3", "also @key, @kind, @meta.NAME"],
   ["@who:ann", "with each log’s own time; also @what, @object"]];
 
 /**
@@ -46,8 +48,7 @@ const EXAMPLES = [["user:ann", "equal; A to Z in any case"], ["user=Ann", "exact
  */
 let kept = null;
 
-const DESCRIPTIONS = "scribe/descriptions";
-const hasDescriptions = () => json("v1/keys", { query: { prefix: DESCRIPTIONS, limit: 1 } }).then(({ keys }) => keys.length > 0, () => false);
+const ZONES = ["UTC", ...Intl.supportedValuesOf("timeZone")];
 const mayQuery = (/** @type {string} */ prefix) => (prefix ? mayRead(prefix, prefix.endsWith("/")) : me.rights.read_all);
 /** A time as the API takes it. The node reads ages, and says what is wrong with other text. */
 function forNode(/** @type {string} */ text) {
@@ -66,7 +67,7 @@ export class Search extends Page {
   signed = new FileDownload(this.app);
   csv = new FileDownload(this.app);
   /** @type {Asked} */
-  asked = { prefix: "", filter: "", time: "", described: "", from: "", until: "", undecided: "" };
+  asked = { prefix: "", filter: "", time: "", zone: "", described: "", from: "", until: "", undecided: "" };
   /** Whether the user has chosen the time of appending, which the address then says with an empty `time`. */
   wantsAppended = false;
   /** What the newest events under the last prefix say. @type {{prefix: string, pending: ReturnType<typeof survey>} | null} */
@@ -98,6 +99,7 @@ export class Search extends Page {
   isOwnPeriod = false;
   /** The filter that the first page has chosen. */
   openingFilter = "";
+  basis = new CoveragePanels();
   chart = new Chart(this.app, (from, until) => this.app.go(this.address({ from, until })));
 
   /** @param {{query: URLSearchParams}} route */
@@ -107,6 +109,7 @@ export class Search extends Page {
     if (!me.rights.read_all) asked.prefix ||= me.rights.read?.[0] ?? "";
     if (asked.undecided !== "true") asked.undecided = "";
     if (asked.described !== "true" || asked.time) asked.described = "";
+    if (!asked.time) asked.zone = "";
     const [show, column] = [query.getAll("show"), query.getAll("column")], counted = query.get("count_by") ?? "";
     const isSame = this.scan && !this.scan.error && JSON.stringify(asked) === JSON.stringify(this.asked);
     if (counted !== this.counted) {
@@ -174,16 +177,13 @@ export class Search extends Page {
     if (surveyed === this.surveyed) this.set({ found });
     return found;
   }
-  /** The filter that leaves out what sources and connectors record about themselves. It is empty if they have recorded nothing. */
+  /** The filter that leaves out what connectors record about themselves. It is empty if the newest events have no such record. */
   async withoutBookkeeping() {
     const newest = new Scan(this.app, this.asked);
-    const asksForSources = !this.asked.prefix && json("v1/keys", { query: { prefix: "sources/", limit: 1 } }).catch(() => null);
-    const [sources] = await Promise.all([asksForSources, newest.read(() => true)]);
+    await newest.read(() => true);
     const connectors = new Set(newest.rows.flatMap(({ key = "" }) => /^([\w-]+)\/~position\//.exec(key)?.[1] ?? []));
     const keys = [...connectors].flatMap((name) => [`"${name}/~"*`, `${name}/position`, `${name}/schema`, `${name}/compared`]);
-    if (sources?.keys?.length) keys.unshift("sources/*");
-    if (!this.asked.prefix && await hasDescriptions()) keys.push(DESCRIPTIONS);
-    return keys.length > 1 ? `-@key:(${keys.join(" OR ")})` : keys.map((key) => `-@key:${key}`).join("");
+    return keys.length ? `-@key:(${keys.join(" OR ")})` : "";
   }
   begin() {
     this.end();
@@ -239,7 +239,7 @@ export class Search extends Page {
     const { prefix, wantsAppended, mark, ...rest } =
       { ...this.asked, count_by: this.counted, sort: this.sort, mark: keepsMark ? this.mark : null, wantsAppended: this.wantsAppended, ...changes };
     const time = rest.time || (wantsAppended && !rest.described ? [""] : "");
-    return pageLink("search", { prefix: [prefix], ...rest, time, mark: mark === null ? "" : String(mark), ...prefix === this.asked.prefix && this.choice });
+    return pageLink("search", { prefix: [prefix], ...rest, time, zone: rest.time && rest.zone, mark: mark === null ? "" : String(mark), ...prefix === this.asked.prefix && this.choice });
   }
   /** The address with absolute times, so that it means the same period later. */
   link(/** @type {Scan} */ { fixed: { from, until }, began }) {
@@ -247,11 +247,11 @@ export class Search extends Page {
     return new URL(`ui/${this.address({ from, until: until || (isAge ? written(began) : ""), mark: this.mark, wantsAppended: true })}`, BASE).href;
   }
   /** @param {Record<string, string>} fields of the form */
-  async ask({ prefix, filter, time, from = this.asked.from, until = this.asked.until }) {
+  async ask({ prefix, filter, time, zone = "", from = this.asked.from, until = this.asked.until }) {
     const { asked } = this, isDescribed = time === DESCRIBED;
     // A prefix can have characters that its box cannot hold.
-    const changes = { prefix: prefix === visible(asked.prefix) ? asked.prefix : prefix, filter: withQuotedWords(filter.trim()), time: isDescribed ? "" : time,
-      described: isDescribed ? "true" : "", from: forNode(from), until: forNode(until), undecided: "" };
+    const changes = { prefix: prefix === visible(asked.prefix) ? asked.prefix : prefix, filter: withWholeAddresses(withQuotedWords(filter.trim())),
+      time: isDescribed ? "" : time, zone: zone.trim(), described: isDescribed ? "true" : "", from: forNode(from), until: forNode(until), undecided: "" };
     if (JSON.stringify(changes) === JSON.stringify(asked) && mayQuery(asked.prefix)) return this.begin();
     const isSameTime = changes.time === asked.time && changes.described === asked.described;
     if (changes.prefix === asked.prefix) return this.app.go(this.address({ ...changes, wantsAppended: !isSameTime || this.wantsAppended }));
@@ -259,12 +259,14 @@ export class Search extends Page {
     const visit = this.visits += 1, choice = isSameTime && mayQuery(changes.prefix) && (await this.survey(changes.prefix)).choice;
     if (visit !== this.visits) return;
     this.openingFilter = "";
-    this.app.go(this.address({ ...changes, ...choice, filter: withoutOpening(changes.filter), count_by: "", wantsAppended: !isSameTime }));
+    this.app.go(this.address({ ...changes, ...choice, filter: withoutOpening(changes.filter), zone: changes.zone === asked.zone ? "" : changes.zone,
+      count_by: "", wantsAppended: !isSameTime }));
   }
   /** @returns {import("../lib/columns.js").Actions} */
   get actions() {
     return {
       counted: this.counted, unfolded: this.unfolded, mark: this.mark, refresh: this.app.refresh,
+      isLine: ({ key }) => isTextLog(this.scan?.first?.streams ?? [], key),
       around: ({ event_ms: ms = 0, index }) => this.address({ filter: "", from: written(Math.max(0, ms - AROUND_MS)), until: written(ms + AROUND_MS),
         undecided: "", count_by: "", sort: "oldest", mark: index }),
       add: (term, { detail }) => {
@@ -310,6 +312,9 @@ export class Search extends Page {
         <label>Time <select name="time" @change=${send}>${[...new Set(["", DESCRIBED, ...seen.times, asked.time])].map((name) =>
           html`<option value=${name} ?selected=${name === time} .selected=${name === time}>${
             name === DESCRIBED ? "Each log’s own time" : visible(name) || "When appended"}</option>`)}</select></label>
+        ${asked.time ? html`<label title="The zone of times that are written without one">Zone <input name="zone" list="zones" autocomplete="off"
+            value=${visible(asked.zone)} placeholder="as written" @change=${send}></label>
+          <datalist id="zones">${ZONES.map((zone) => html`<option value=${zone}></option>`)}</datalist>` : nothing}
         <div class="tabs" role="group" aria-label="Period">${periods().map(([label, from, until]) => html`<button type="button"
             aria-pressed=${!isOwnPeriod && from === asked.from && until === asked.until} @click=${(/** @type {Event} */ event) => {
               this.set({ isOwnPeriod: false });
@@ -336,17 +341,21 @@ export class Search extends Page {
     if (first.empty) return this.nothingWritten();
     const bars = !asked.undecided && barsOf(scan.bars, scan.step, first.from_ms, first.until_ms ?? (first.from_ms && scan.began));
     const suggested = !asked.time && !asked.described && seen.times[0];
+    const address = (/** @type {Partial<Asked>} */ changes) => this.address(changes), hasPeriod = Boolean(asked.from || asked.until);
+    this.basis.update(scan, address);
     return html`<div class="title found"><div role="status" aria-live=${busy ? "off" : "polite"}>${headline(scan, asked)}</div>
         <div class="row">${isWhole ? nothing : html`<span class="soft">${busy ? "Searched" : "The counts cover the newest"}
           ${Math.floor(100 * progress.done / (progress.total || 1))} % of the ledger</span>`}${control}
           ${copy("Copy link", this.link(scan))}
-          ${button("Download signed result", () => this.signed.start(scan, signedResult), "sign")}</div></div>
-      ${problem(error)}${inconclusiveNote(scan, (changes) => this.address(changes))}
-      ${undescribedNote(scan, this.found, this.address({ described: "true" }))}${insideLongerWords(scan)}${leftOpen(scan, asked, (changes) => this.address(changes))}
+          ${asked.undecided ? nothing : button("Download signed counts", () => this.signed.start(scan, signedResult(0)))}
+          ${button("Download signed result", () => this.signed.start(scan, signedResult(null)), "sign")}</div></div>
+      ${problem(error)}${inconclusiveNote(scan, address)}${noEventsNote(this.basis.empty, hasPeriod)}
+      ${undescribedNote(scan, this.found, this.address({ described: "true" }))}${insideLongerWords(scan, address)}${leftOpen(scan, asked, address)}
       ${suggested ? html`<p class="soft facts">Times are those of appending.
         <a href=${this.address({ time: suggested })} @click=${() => focus("[name=time]")}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
       ${this.signed.view()}
       <div class="panels">${bars ? this.chart.view(bars, first.from_ms, first.until_ms, !isWhole) : nothing}${tally ? valueCounts(tally, this.actions) : nothing}</div>
+      ${this.basis.view((hasPeriod || Boolean(asked.filter)) && this.mark === null && matchMedia("(width > 48rem)").matches)}
       ${rows.length ? this.table(scan) : this.noRows(scan)}`;
   }
   /** @param {Scan} scan */
