@@ -87,6 +87,9 @@ pub mod schema;
 pub mod token;
 #[doc(hidden)]
 pub mod witness;
+#[cfg(feature = "zones")]
+#[doc(hidden)]
+pub mod zones;
 
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]

@@ -1,9 +1,7 @@
 //! Stored names that sources and the PostgreSQL connector write, and that a node reads to plan `scribe forget`.
 
-/// The prefix of the keys that hold the positions and gaps of sources.
-pub const SOURCES: &str = "sources/";
-/// The key of a source's gaps, below that source's prefix.
-pub const GAPS: &str = "gaps";
+pub use scribe_proof::query::records::{GAPS, SOURCES};
+
 /// The key of a connector's position, below `NAME/`.
 pub const POSITION: &str = "position";
 /// The key of a connector's table definitions, below `NAME/`.

@@ -11,6 +11,7 @@ pub mod bulk;
 pub mod bytes;
 mod capped;
 pub mod cluster;
+mod coverage;
 mod description;
 mod erasure;
 mod forget;
@@ -44,6 +45,9 @@ pub use cluster::{
     Abilities, CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis,
     Health, KeyRotated, Leader, LeaderRequest, Member, MemberLink, Members, ReplaceRequest,
 };
+pub use coverage::{
+    LackingRoles, LogCoverage, NameMention, QueryCoverage, QueryNames, QuerySession,
+};
 pub use description::{EventRoles, StreamDescription, StreamZone};
 pub use erasure::{
     ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, ErasureList, ErasureOutcome,
@@ -61,7 +65,7 @@ pub(crate) use proof::WithProof;
 pub use proof::{HEADER_PROOF_LENGTH, HEADER_PROVE, Proof, ProofConsistency, ProofWanted};
 pub use query::{
     HEADER_NOTE, QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroup, QueryGroups,
-    QueryPage, QueryProgress,
+    QueryNote, QueryPage, QueryProgress,
 };
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 pub use search::{

@@ -16,13 +16,14 @@
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 
-mod error;
+pub(crate) mod error;
 mod format;
 mod list;
 mod stream;
-mod zone;
+pub(crate) mod zone;
 
 pub use error::DescriptionError;
 pub use format::TimeFormat;
 pub use list::{Descriptions, LIST_KEY, LIST_LENGTH_MAX};
-pub use stream::{Description, Roles};
+pub use stream::{Description, ROLE_FIELDS_MAX, Roles, TIMES_MAX};
+pub use zone::Zone;

@@ -227,22 +227,26 @@ pub fn parse_time_or_day(text: &str) -> Option<u64> {
 
 /// A time in RFC 3339 and UTC, with milliseconds if it has any.
 pub fn show_time(ms: u64) -> String {
-    // Years begin with March here, so the leap day is the last one. 400 years have 146,097 days.
-    let days = ms / 86_400_000 + 719_468;
-    let day_of_era = days % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let since_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * since_march + 2) / 5 + 1;
-    let (year, month) =
-        (days / 146_097 * 400 + year_of_era + since_march / 10, (since_march + 2) % 12 + 1);
+    let (year, month, day) = date_of(ms / 86_400_000);
     let (hour, minute, second) = (ms / 3_600_000 % 24, ms / 60_000 % 60, ms / 1_000 % 60);
     let fraction = match ms % 1_000 {
         0 => String::new(),
         part => alloc::format!(".{part:03}"),
     };
     alloc::format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z")
+}
+
+/// The year, month and day that lie so many days after 1 January 1970.
+pub(crate) fn date_of(days: u64) -> (u64, u64, u64) {
+    // Years begin with March here, so the leap day is the last one. 400 years have 146,097 days.
+    let days = days + 719_468;
+    let day_of_era = days % 146_097;
+    let year_of_era =
+        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    let since_march = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * since_march + 2) / 5 + 1;
+    (days / 146_097 * 400 + year_of_era + since_march / 10, (since_march + 2) % 12 + 1, day)
 }
 
 pub(crate) fn number(digits: &[u8]) -> Option<u64> {

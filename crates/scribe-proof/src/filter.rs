@@ -1,34 +1,32 @@
 //! The filter of a [query](crate::query), such as `action:team.* -country:(DE OR US)`. `docs/queries.md` has the rules,
 //! and `testdata/vectors/filter.json` has examples.
 //!
-//! It uses no library, floats or Unicode tables, so a filter means the same in every build.
+//! It uses no floats, and only pinned Unicode tables, so a filter means the same in every build.
 
 mod doubts;
 mod error;
+pub(crate) mod fold;
 pub(crate) mod number;
 pub(crate) mod paths;
-mod pattern;
+pub(crate) mod pattern;
 mod syntax;
 pub(crate) mod term;
 mod time;
-pub(crate) mod unmatchable;
-mod version;
+mod unmatchable;
+pub(crate) mod version;
+pub(crate) mod words;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 pub use error::FilterError;
+pub use fold::fold;
+pub use pattern::Rules;
 pub use syntax::{FILTER_LENGTH_MAX, LEVELS_MAX, TERMS_MAX};
 use term::{Logic, Term, Test};
 pub use time::{DAY_MS, EventTime, MomentError, parse_moment};
 pub use version::{Content, Field, Role, Version, quoted};
-
-/// The number of the rules by which a plain query decides and counts. A [signed result](crate::evidence::signed) names it.
-/// Each change of an outcome or a count raises it.
-pub const RULES: u64 = 1;
-/// As [`RULES`], for a query that uses [descriptions](crate::description).
-pub const DESCRIBED_RULES: u64 = 2;
 
 const NOTES_MAX: usize = 3;
 
@@ -37,6 +35,7 @@ const NOTES_MAX: usize = 3;
 #[non_exhaustive]
 pub struct Filter {
     text: String,
+    rules: Rules,
     is_described: bool,
     pub(crate) logic: Logic,
     pub(crate) terms: Vec<Term>,
@@ -52,7 +51,7 @@ impl Filter {
     /// # Errors
     /// The first mistake.
     pub fn parse(text: &str) -> Result<Filter, FilterError> {
-        Filter::read(text, false)
+        Filter::parse_by(text, Rules::V3, false)
     }
 
     /// Reads the filter of a described query, which may name [roles](Role).
@@ -60,13 +59,18 @@ impl Filter {
     /// # Errors
     /// The first mistake.
     pub fn parse_described(text: &str) -> Result<Filter, FilterError> {
-        Filter::read(text, true)
+        Filter::parse_by(text, Rules::V3, true)
     }
 
-    fn read(text: &str, is_described: bool) -> Result<Filter, FilterError> {
-        let (logic, parsed) = syntax::Parser::parse(text, is_described)?;
+    /// Reads a filter by the rules that a signed result names.
+    ///
+    /// # Errors
+    /// The first mistake.
+    pub fn parse_by(text: &str, rules: Rules, is_described: bool) -> Result<Filter, FilterError> {
+        let (logic, parsed) = syntax::Parser::parse(text, rules, is_described)?;
         Ok(Filter {
             text: text.trim_ascii().into(),
+            rules,
             is_described,
             logic,
             terms: parsed.terms,
@@ -77,9 +81,33 @@ impl Filter {
         })
     }
 
+    /// The described filter that also requires one of the names `who` as the actor, and one of `objects` as the object. Each
+    /// list may be empty. Every client builds the same text, so that a verifier can compare it.
+    ///
+    /// # Errors
+    /// A name is empty or has a star, or the filter becomes too long.
+    pub fn with_names(
+        &self,
+        who: &[impl AsRef<str>],
+        objects: &[impl AsRef<str>],
+    ) -> Result<Filter, FilterError> {
+        let mut terms = Vec::from_iter(syntax::names_term(Role::Who, who)?);
+        terms.extend(syntax::names_term(Role::Object, objects)?);
+        if terms.is_empty() {
+            return Filter::parse_described(&self.text);
+        }
+        terms.extend((!self.is_empty()).then(|| alloc::format!("({self})")));
+        Filter::parse_described(&terms.join(" "))
+    }
+
     /// The filter as it was written.
     pub fn as_str(&self) -> &str {
         &self.text
+    }
+
+    /// The rules by which it was read.
+    pub fn rules(&self) -> Rules {
+        self.rules
     }
 
     /// Whether it was read by [`Self::parse_described`].
@@ -111,6 +139,11 @@ impl Filter {
     /// erases nothing, and proves no "No others".
     pub fn doubts(&self) -> &[String] {
         &self.doubts
+    }
+
+    /// Why it may be unable to find anything. That is a doubt if it has found nothing.
+    pub fn doubt_of_no_result(&self) -> Option<&'static str> {
+        unmatchable::of_no_result(&self.fields, &self.terms)
     }
 
     /// Whether it has a doubt, or a word without quotes behind a term. That may be the rest of a text with a space.
@@ -211,7 +244,8 @@ impl Filter {
             if let Test::Equal(text) = test
                 && number::Number::parse(text).is_none()
             {
-                *test = Test::Like(pattern::Pattern::new(alloc::vec![core::mem::take(text)], true));
+                let parts = alloc::vec![core::mem::take(text)];
+                *test = Test::Like(pattern::Pattern::new(parts, self.rules.into()));
             }
         }
         filter
@@ -222,7 +256,7 @@ impl Filter {
     pub fn respecting_case(&self) -> Filter {
         let mut filter = self.clone();
         for test in filter.terms.iter_mut().flat_map(|term| &mut term.tests) {
-            if let Test::Like(pattern) = test {
+            if let Test::Like(pattern) | Test::Word(pattern) = test {
                 *pattern = pattern.respecting_case();
             }
         }
@@ -234,6 +268,7 @@ impl Default for Filter {
     fn default() -> Filter {
         Filter {
             text: String::new(),
+            rules: Rules::V3,
             is_described: false,
             logic: Logic::All(Vec::new()),
             terms: Vec::new(),

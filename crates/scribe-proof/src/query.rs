@@ -18,17 +18,28 @@
 //! ```
 
 pub(crate) mod column_name;
+mod coverage;
 pub(crate) mod evaluator;
 mod layout;
+mod logs;
+pub(crate) mod names;
 mod question;
+#[doc(hidden)]
+pub mod records;
 mod report;
+mod scalars;
+mod sessions;
 mod table;
 mod tally;
 mod timeline;
 
+pub use coverage::{CALENDAR_CELLS_MAX, CalendarUnit, Coverage, LogCounts};
 pub use evaluator::{EvaluatedVersion, Evaluator, Outcome};
+pub use logs::LogSummary;
+pub use names::{FirstCounts, NameCounts, SHOWN_NAMES_MAX};
 pub use question::{Query, field_of_index};
-pub use report::{Gap, Open, Report, counted, grouped, moment, period};
+pub use report::{Gap, Open, Report, Summary, counted, grouped, moment, period};
+pub use sessions::{Opener, SESSION_LEAD_MS, SESSION_LENGTH_MAX, SESSIONS_MAX, Session, Sessions};
 pub use table::{ENTRY_COLUMNS, csv_row, value_cell};
 pub use tally::{FieldCount, GROUP_BYTES_MAX, GROUPS_MAX, Groups, Tally, TooManyValues, Undecided};
 pub use timeline::Timeline;
@@ -37,5 +48,7 @@ pub use timeline::Timeline;
 #[doc(hidden)]
 pub use {
     column_name::{ColumnName, TokenKind, each_token},
-    evaluator::columns::{ByteSet, Clues, ColumnEvaluator, Reach, RowShape, RowTimes, Token},
+    evaluator::columns::{
+        ByteSet, Clues, ColumnEvaluator, Reach, RowShape, RowTimes, Token, hashed_forms,
+    },
 };

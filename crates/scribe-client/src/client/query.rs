@@ -3,14 +3,14 @@
 use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::field::{parse_time, show_time};
 use scribe_proof::filter::{Field, Filter, FilterError};
-use scribe_proof::query::{Groups, Query, Report, TooManyValues};
+use scribe_proof::query::{Groups, Query, Report, Tally, TooManyValues};
 
 use super::search::{EvidenceParts, add_notes};
 use super::{Call, Client, not_understood};
 use crate::code::ErrorCode;
 use crate::error::Error;
 use crate::retry::Safety;
-use crate::wire::{At, Problem, QueryPage, QueryProgress, StreamDescription};
+use crate::wire::{At, Problem, QueryPage, QueryProgress, QuerySession, StreamDescription};
 
 /// Most entries of one page.
 const LIMIT_MAX: u64 = 1_000;
@@ -23,6 +23,8 @@ pub struct QueryRequest {
     pub prefix: String,
     /// The filter and the period.
     pub query: Query,
+    /// With a time field: the zone of times that do not have their own, such as `Europe/Berlin`, `UTC` or `+05:30`.
+    pub zone: Option<String>,
     /// Only entries from this leaf index on.
     pub since: Option<u64>,
     /// Only entries that the ledger took from this millisecond on.
@@ -52,6 +54,23 @@ impl QueryRequest {
     /// [`Error::InvalidArgument`] for a wrong filter.
     pub fn described(prefix: impl Into<String>, filter: &str) -> Result<QueryRequest, Error> {
         let filter = Filter::parse_described(filter).map_err(|error| wrong("filter", &error))?;
+        Ok(QueryRequest::of(prefix, Query::new(filter)))
+    }
+
+    /// The events of a person in all described logs: those under one of these names, and in the sessions that these opened.
+    /// [`Filter::with_names`] also takes objects and further conditions.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] without a name, or for one that is empty or has a star.
+    pub fn who(
+        prefix: impl Into<String>,
+        names: &[impl AsRef<str>],
+    ) -> Result<QueryRequest, Error> {
+        if names.is_empty() {
+            return Err(Error::InvalidArgument("the list of names is empty".to_owned()));
+        }
+        let filter =
+            Filter::default().with_names(names, &[""; 0]).map_err(|error| wrong("name", &error))?;
         Ok(QueryRequest::of(prefix, Query::new(filter)))
     }
 
@@ -105,7 +124,8 @@ impl QueryRequest {
     }
 
     /// Whether a signed result answers this question, with this limit. Also look at its `as_of_ms`: an old file is true, too.
-    /// The descriptions of a described file are compared only if this request has some in `query.streams`.
+    /// The descriptions of a described file are compared only if this request has some in `query.streams`. Of a zone, only the name
+    /// is compared. A file with older rules answers no request.
     pub fn is_answered_by(&self, found: &SignedQuery, limit: Option<u64>) -> bool {
         let has_point = match &self.at {
             None => true,
@@ -117,10 +137,18 @@ impl QueryRequest {
         if query.streams.is_empty() {
             query.streams = found.query.streams.clone();
         }
+        (query.sessions, query.zone) = (found.query.sessions.clone(), found.query.zone.clone());
+        query.set_prefix(&self.prefix);
         has_point
+            && self.has_zone_of(&found.query)
             && (&found.prefix, &found.query, found.limit) == (&self.prefix, &query, limit)
             && (found.since, found.appended_since_ms) == (self.since, self.appended_since_ms)
             && (found.oldest_first, found.undecided) == (self.oldest_first, self.undecided)
+    }
+
+    fn has_zone_of(&self, query: &Query) -> bool {
+        let found = query.zone.as_ref().map(|zone| zone.name().to_ascii_lowercase());
+        found == self.zone.as_deref().map(str::to_ascii_lowercase)
     }
 
     fn call(&self, path: &str) -> Result<Call, Error> {
@@ -136,6 +164,7 @@ impl QueryRequest {
             ("prefix", Some(self.prefix.clone())),
             ("filter", Some(filter.to_string())),
             ("time", time.as_ref().filter(|time| **time != Field::Time).map(Field::to_string)),
+            ("zone", self.zone.clone()),
             ("described", set(self.query.is_described())),
             ("from", from_ms.map(show_time)),
             ("until", until_ms.map(show_time)),
@@ -161,7 +190,7 @@ fn wrong(what: &str, error: &FilterError) -> Error {
 
 impl Client {
     /// Fetches the result of a query as a file that a majority of the voters has signed, part by part. With `limit`, it
-    /// has at most so many versions. [`scribe_proof::evidence::signed::Verifier`] verifies it.
+    /// has at most so many versions, and with 0 only the counts. [`scribe_proof::evidence::signed::Verifier`] verifies it.
     ///
     /// # Errors
     /// [`Error::InvalidArgument`] for an empty period, and for `count_by`, which is not signed.
@@ -201,6 +230,7 @@ impl Client {
     pub fn query(&self, request: &QueryRequest) -> QueryPages {
         let mut report = Report::new(request.prefix.clone(), request.query.clone());
         report.is_partial = true;
+        report.query.set_prefix(&request.prefix);
         (report.since, report.appended_since_ms) = (request.since, request.appended_since_ms);
         QueryPages {
             client: self.clone(),
@@ -211,6 +241,7 @@ impl Client {
             progress: QueryProgress::default(),
             report,
             groups: Groups::default(),
+            reasons: None,
         }
     }
 }
@@ -229,6 +260,7 @@ pub struct QueryPages {
     progress: QueryProgress,
     report: Report,
     groups: Groups,
+    reasons: Option<Vec<String>>,
 }
 
 impl QueryPages {
@@ -263,6 +295,11 @@ impl QueryPages {
     /// the first page, its query has the descriptions of a described request.
     pub fn report(&self) -> &Report {
         &self.report
+    }
+
+    /// After the last page: why a signed result of this query would be inconclusive, as [`QueryPage::reasons`] says it.
+    pub fn reasons(&self) -> Option<&[String]> {
+        self.reasons.as_deref()
     }
 
     /// With `count_by`: the results so far, by their values.
@@ -304,11 +341,7 @@ impl QueryPages {
         // A node rounds a size down to the end of a transaction.
         let has_size = self.tree_size.is_none_or(|size| size == page.tree_size)
             && !matches!(at, Some(At::Size(size)) if *size < page.tree_size);
-        let streams = page.streams.as_deref().map(StreamDescription::validate);
-        let has_streams = match streams {
-            Some(Ok(streams)) => self.tree_size.is_none() || streams == self.report.query.streams,
-            _ => false,
-        };
+        let told = self.query_of(page).filter(|told| self.request.has_zone_of(told));
         let names = self.report.tally.fields.iter().map(|field| &field.name);
         let rules = [
             (listed <= limit, "it has more entries than were asked for"),
@@ -324,8 +357,17 @@ impl QueryPages {
                 "it counts other fields than the first page",
             ),
             (
-                has_streams || !query.is_described(),
-                "its descriptions are missing, are invalid, or have changed",
+                page.as_of_ms > 0,
+                "it has no as_of_ms, so the node uses older rules; upgrade the node",
+            ),
+            (
+                told.as_ref()
+                    .is_some_and(|told| self.tree_size.is_none() || *told == self.report.query),
+                "its descriptions, sessions or zone are missing, are invalid, or have changed",
+            ),
+            (
+                told.is_some_and(|told| tally_of(page, &told).is_some()),
+                "its coverage is missing or invalid",
             ),
             (
                 page.streams.is_none() || query.is_described(),
@@ -343,29 +385,35 @@ impl QueryPages {
         rules.into_iter().find_map(|(holds, rule)| (!holds).then_some(rule))
     }
 
-    /// The query with the descriptions of a fetched page.
-    pub(crate) fn query_of(&self, page: &QueryPage) -> Query {
+    /// The query with the descriptions, sessions and zone of a page, unless they are invalid.
+    pub(crate) fn query_of(&self, page: &QueryPage) -> Option<Query> {
         let mut query = self.report.query.clone();
-        if let Some(streams) =
-            page.streams.as_ref().filter(|_| query.is_described() && self.tree_size.is_none())
-        {
-            // `fetch` has rejected an invalid list.
-            query.streams = StreamDescription::validate(streams).unwrap_or_default();
+        query.zone = page.zone.as_ref().map(|zone| zone.validate()).transpose().ok()?;
+        if query.is_described() {
+            query.streams = StreamDescription::validate(page.streams.as_ref()?).ok()?;
+            query.sessions = QuerySession::validate(&page.sessions)?;
         }
-        query
+        Some(query)
     }
 
     /// Counts a page, and moves on to the next.
     pub(crate) fn add(&mut self, page: &QueryPage) -> Result<(), Error> {
+        // `fetch` has rejected a page without a valid query and tally.
+        let query = self.query_of(page).unwrap_or_default();
+        let counts = tally_of(page, &query).unwrap_or_default();
         if let Some(groups) = &page.groups {
             // A node refuses in the same way if one page has so many.
             groups.add_to(&mut self.groups).map_err(|error| {
                 refusal(ErrorCode::InvalidArgument, error.to_string(), TooManyValues::HINT)
             })?;
         }
-        self.report.query = self.query_of(page);
+        self.report.query = query;
+        if self.cursor.is_none() {
+            self.report.as_of_ms = Some(page.as_of_ms);
+        }
+        self.reasons.clone_from(&page.reasons);
         let Report { tally, is_empty, is_partial, .. } = &mut self.report;
-        tally.add(&page.counts.tally());
+        tally.add(&counts);
         *is_empty = page.empty && tally.results == 0 && tally.undecided() == 0;
         *is_partial = page.next.is_some();
         self.report.at = self.request.at.as_ref().map(|_| page.tree_size);
@@ -375,6 +423,16 @@ impl QueryPages {
         (self.tree_size, self.progress) = (Some(page.tree_size), page.progress);
         Ok(())
     }
+}
+
+/// All counts of a page, unless they are invalid.
+fn tally_of(page: &QueryPage, query: &Query) -> Option<Tally> {
+    let mut tally = page.counts.tally();
+    if query.is_described() {
+        tally.coverage = page.coverage.as_ref()?.coverage(&query.streams)?;
+        tally.names = page.names.clone().unwrap_or_default().counts(&query.streams)?;
+    }
+    Some(tally)
 }
 
 fn refusal(code: ErrorCode, detail: String, hint: &str) -> Error {

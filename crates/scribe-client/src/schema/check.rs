@@ -98,7 +98,7 @@ fn spelling_defects<'a>(
     for field in filter.fields() {
         let paths = match (field, description) {
             (Field::Role(role), Some(description)) => description.fields(*role),
-            (Field::Time, Some(description)) => description.time().map_or(&[][..], slice::from_ref),
+            (Field::Time, Some(description)) => description.times(),
             _ => slice::from_ref(field),
         };
         for column in table.columns.iter().filter(|column| !column.is_excluded) {

@@ -100,7 +100,8 @@ impl VerifiedQuery {
         let keys: Vec<_> = keys.collect::<Result<_, _>>()?;
         let wanted = keys.iter().zip(&page.entries).map(|(key, told)| (&key[..], told.entry.index));
         let proved = self.verifying.prove(wanted.collect()).await?;
-        let (request, query) = (&self.pages.request, self.pages.query_of(&page));
+        let (request, query) =
+            (&self.pages.request, self.pages.query_of(&page).unwrap_or_default());
         let (mut evaluator, mut last, mut results) =
             (Evaluator::new(&query), self.pages.last, Vec::new());
         for (proved, told) in proved.into_iter().zip(&page.entries) {

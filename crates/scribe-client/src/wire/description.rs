@@ -1,6 +1,6 @@
 //! Descriptions of streams, and the roles of an event, as described queries return them.
 
-use scribe_proof::description::{DescriptionError, Descriptions, Roles};
+use scribe_proof::description::{Description, DescriptionError, Descriptions, Roles, Zone};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -22,15 +22,37 @@ pub struct StreamDescription {
     /// The zone of times that do not have their own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<StreamZone>,
-    /// Up to four fields that say who acted.
+    /// Up to eight fields that say who acted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub who: Vec<String>,
-    /// Up to four fields that say what was done.
+    /// Up to eight fields that say what was done.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub what: Vec<String>,
-    /// Up to four fields that say to which object.
+    /// Up to eight fields that say to which object.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub object: Vec<String>,
+    /// Up to seven further fields with the event's time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_times: Vec<String>,
+    /// Up to seven further formats.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_formats: Vec<String>,
+    /// The events are lines of text. The description then has only formats and a zone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub text: bool,
+    /// Pairs of a field and a filter. The field says who acted, unless the filter is false for the event.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<Vec<String>>)]
+    pub who_if: Vec<(String, String)>,
+    /// A filter for the events that have no actor by their nature. The empty one stands for all events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_actor: Option<String>,
+    /// Up to eight fields that say in which session the event happened.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub session: Vec<String>,
+    /// Up to eight fields that name the session which the event opened.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub opens_session: Vec<String>,
 }
 
 /// A time zone as a table of offsets.
@@ -47,9 +69,7 @@ pub struct StreamZone {
 impl StreamDescription {
     /// The members of a validated list.
     pub fn list_of(descriptions: &Descriptions) -> Vec<StreamDescription> {
-        let list = serde_json::from_str(&descriptions.to_json());
-        debug_assert!(list.is_ok(), "both types have the same JSON");
-        list.unwrap_or_default()
+        descriptions.iter().map(|it| from_own_json(&it.to_json())).collect()
     }
 
     /// Validates a list, so that a query can be evaluated with it.
@@ -57,8 +77,31 @@ impl StreamDescription {
     /// # Errors
     /// The first mistake.
     pub fn validate(list: &[StreamDescription]) -> Result<Descriptions, DescriptionError> {
-        Descriptions::parse(&serde_json::to_vec(list).unwrap_or_default())
+        let parse = |it| Description::parse(&serde_json::to_string(it).unwrap_or_default());
+        Descriptions::new(list.iter().map(parse).collect::<Result<_, _>>()?)
     }
+}
+
+impl From<&Zone> for StreamZone {
+    fn from(zone: &Zone) -> Self {
+        from_own_json(&zone.to_json())
+    }
+}
+
+impl StreamZone {
+    /// Validates the table, so that a query can be evaluated with it.
+    ///
+    /// # Errors
+    /// The first mistake.
+    pub fn validate(&self) -> Result<Zone, DescriptionError> {
+        Zone::parse(&serde_json::to_string(self).unwrap_or_default())
+    }
+}
+
+fn from_own_json<T: Default + serde::de::DeserializeOwned>(json: &str) -> T {
+    let parsed = serde_json::from_str(json);
+    debug_assert!(parsed.is_ok(), "both types have the same JSON");
+    parsed.unwrap_or_default()
 }
 
 /// The scalars that an event has in the fields of each role. A list is empty if the role is missing or unknown.

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::EntryView;
-use super::description::{EventRoles, StreamDescription};
+use super::coverage::{QueryCoverage, QueryNames, QuerySession};
+use super::description::{EventRoles, StreamDescription, StreamZone};
 
 /// The header with the notes on one part of a signed result: percent-encoded UTF-8, with a line feed between two notes.
 pub const HEADER_NOTE: &str = "scribe-note";
@@ -45,6 +46,49 @@ pub struct QueryPage {
     /// With `described`: the descriptions that the query uses. All pages have the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub streams: Option<Vec<StreamDescription>>,
+    /// The ledger's time up to which the query covers it. All pages have the same.
+    #[serde(default)]
+    pub as_of_ms: u64,
+    /// With `zone`: its table of offsets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<StreamZone>,
+    /// With `described`: the sessions that the query follows. All pages have the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sessions: Vec<QuerySession>,
+    /// With `described`: what each log holds on this page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<QueryCoverage>,
+    /// If a described filter has a name: how the events of this page have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub names: Option<QueryNames>,
+    /// The same notes as `notes`, each with a code.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coded_notes: Vec<QueryNote>,
+    /// Only on the last page: why a signed result of the whole query would be inconclusive. The codes are `partial`, `empty`,
+    /// `missing_field`, `undecided`, `later`, `erased_result`, `doubt`, `recorded_gap` and `unlisted_session`; more may be added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reasons: Option<Vec<String>>,
+}
+
+/// A note that a program can recognize.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryNote {
+    /// `filter`, `in_names`, `undescribed`, `more_undescribed`, `how_to_describe`, `lacks_role`, `unreadable`, `untimed`,
+    /// `more_streams`, `table` or `read_replica`; more may be added.
+    pub code: String,
+    /// The key, directory or description that it concerns, as `scribe list` shows a key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The sentence for the user.
+    pub text: String,
+}
+
+impl QueryNote {
+    /// A note that concerns no key.
+    pub fn new(code: &str, text: impl Into<String>) -> Self {
+        Self { code: code.to_owned(), key: None, text: text.into() }
+    }
 }
 
 /// One result of a query, or one undecided version.
@@ -98,7 +142,7 @@ pub struct QueryCounts {
     pub unreadable: u64,
     /// Undecided: they match, but have no readable time.
     pub untimed: u64,
-    /// Those of `events` whose time has no zone, and counts as UTC.
+    /// Those of `events` whose time has no known zone.
     pub zoneless: u64,
     /// Those of `events` that would match if a word also looked at their metadata, and at the names and the punctuation of their JSON.
     #[serde(default)]
@@ -109,6 +153,12 @@ pub struct QueryCounts {
     /// Those of `events` whose time is over a day after their appending.
     #[serde(default)]
     pub ahead: u64,
+    /// Results whose value is erased or lost.
+    #[serde(default)]
+    pub erased_results: u64,
+    /// Gaps that sources have recorded for the query's keys. Only the first page counts them.
+    #[serde(default)]
+    pub gaps: u64,
     /// Each field that the query names, except `@key` and `@kind`; in the same order on each page.
     pub fields: Vec<QueryField>,
 }
@@ -145,6 +195,8 @@ impl From<&Tally> for QueryCounts {
             in_names: tally.in_names,
             early: tally.early,
             ahead: tally.ahead,
+            erased_results: tally.erased_results,
+            gaps: tally.gaps,
             fields,
         }
     }
@@ -160,6 +212,7 @@ impl QueryCounts {
         tally.in_names = self.in_names;
         tally.early = self.early;
         tally.ahead = self.ahead;
+        (tally.erased_results, tally.gaps) = (self.erased_results, self.gaps);
         let count = |it: &QueryField| FieldCount::new(it.name.clone(), it.events, it.objects);
         tally.fields = self.fields.iter().map(count).collect();
         tally

@@ -1,8 +1,9 @@
 //! A mistake in a description, and the JSON reading that finds such mistakes.
 
 use alloc::borrow::Cow;
+use alloc::string::String;
 
-use crate::json::{Name, Scanner, Token, decode};
+use crate::json::{Name, Scanner, Token, decode, push_string};
 
 /// Why a text is not a valid list of descriptions, or not a valid time format. The message never quotes the text, because a
 /// list may name keys that the reader of the message is not allowed to see.
@@ -11,9 +12,9 @@ use crate::json::{Name, Scanner, Token, decode};
 #[non_exhaustive]
 pub struct DescriptionError(pub(super) &'static str);
 
-pub(super) type Parsed<T> = Result<T, DescriptionError>;
+pub(crate) type Parsed<T> = Result<T, DescriptionError>;
 
-pub(super) fn require(holds: bool, otherwise: &'static str) -> Parsed<()> {
+pub(crate) fn require(holds: bool, otherwise: &'static str) -> Parsed<()> {
     holds.then_some(()).ok_or(DescriptionError(otherwise))
 }
 
@@ -33,12 +34,29 @@ fn each_part<'a>(
     outcome.and(require(token.is_some() && scanner.is_at_end(), otherwise))
 }
 
-pub(super) fn each_element<'a>(
+pub(crate) fn each_element<'a>(
     json: &'a str,
     otherwise: &'static str,
     mut read: impl FnMut(&'a str) -> Parsed<()>,
 ) -> Parsed<()> {
     each_part(json, '[', otherwise, |_, element| read(element))
+}
+
+/// The elements of a list that has exactly two.
+pub(crate) fn pair<'a>(json: &'a str, otherwise: &'static str) -> Parsed<[&'a str; 2]> {
+    let (mut found, mut count) = ([""; 2], 0);
+    each_element(json, otherwise, |element| {
+        *found.get_mut(count).ok_or(DescriptionError(otherwise))? = element;
+        count += 1;
+        Ok(())
+    })?;
+    require(count == 2, otherwise).map(|()| found)
+}
+
+pub(crate) fn json_string(text: &str) -> String {
+    let mut out = String::new();
+    push_string(&mut out, text);
+    out
 }
 
 /// The members of an object, in the order of `names`. Unknown and repeated members are errors.
@@ -56,6 +74,6 @@ pub(super) fn members<'a, const N: usize>(
     Ok(found)
 }
 
-pub(super) fn string(json: &str) -> Option<Cow<'_, str>> {
+pub(crate) fn string(json: &str) -> Option<Cow<'_, str>> {
     if let Token::Text(raw) = Scanner::of_text(json).skip()? { Some(decode(raw)) } else { None }
 }

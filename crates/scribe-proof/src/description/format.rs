@@ -101,7 +101,13 @@ impl TimeFormat {
 
     /// Reads a time, which must match the whole trimmed text. Without `%z`, it counts as UTC and is marked as zoneless.
     pub fn read(&self, text: &str) -> Option<EventTime> {
-        let (mut rest, mut parts) = (text.trim_ascii().as_bytes(), Parts::default());
+        let text = text.trim_ascii().as_bytes();
+        self.read_front(text).filter(|(_, length)| *length == text.len()).map(|(time, _)| time)
+    }
+
+    /// Reads the time that a text begins with. Also returns its length in bytes.
+    pub(super) fn read_front(&self, text: &[u8]) -> Option<(EventTime, usize)> {
+        let (mut rest, mut parts) = (text, Parts::default());
         let mut length_ms = DAY_MS;
         for (at, item) in self.items.iter().enumerate() {
             let next = self.items.get(at + 1);
@@ -130,12 +136,10 @@ impl TimeFormat {
         let local_ms =
             days_since_1970(parts.year, parts.month, parts.day)? * DAY_MS + parts.clock_ms;
         let first_ms = local_ms.checked_add_signed(-parts.offset_ms.unwrap_or(0))?;
+        let last_ms = first_ms + length_ms - 1;
+        let time = EventTime { first_ms, last_ms, is_zoneless: parts.offset_ms.is_none() };
         // Programs write the beginning of 1970 when they have no time.
-        (rest.is_empty() && first_ms > 0).then(|| EventTime {
-            first_ms,
-            last_ms: first_ms + length_ms - 1,
-            is_zoneless: parts.offset_ms.is_none(),
-        })
+        (first_ms > 0).then_some((time, text.len() - rest.len()))
     }
 }
 

@@ -7,6 +7,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::error::{DescriptionError, Parsed, each_element, members, require, string};
@@ -33,16 +34,22 @@ struct Row {
     offset: OffsetRange,
 }
 
+/// A named table of offsets. A clone shares the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Zone {
+#[non_exhaustive]
+pub struct Zone {
     /// Only a label.
     name: String,
     /// Ascending. The first stands for the time before the table, and is not written.
-    rows: Vec<Row>,
+    rows: Arc<[Row]>,
 }
 
 impl Zone {
-    pub(super) fn parse(json: &str) -> Parsed<Zone> {
+    /// Reads a zone's JSON.
+    ///
+    /// # Errors
+    /// The first mistake.
+    pub fn parse(json: &str) -> Parsed<Zone> {
         const RULE: &str = "a zone is an object with the members name and offsets";
         let [Some(name), Some(offsets)] = members(json, ["name", "offsets"], RULE)? else {
             return Err(DescriptionError(RULE));
@@ -63,10 +70,16 @@ impl Zone {
             Ok(())
         })?;
         require(rows.len() > 1, ROW_RULE)?;
-        Ok(Zone { name: name.into(), rows })
+        Ok(Zone { name: name.into(), rows: rows.into() })
     }
 
-    pub(super) fn to_json(&self) -> String {
+    /// Its label, such as `Europe/Berlin`.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The JSON that [`Self::parse`] reads.
+    pub fn to_json(&self) -> String {
         let rows = self.rows[1..].iter().map(|row| match row.offset {
             ANY_OFFSET => format!("[{},null]", row.start_ms / 1_000),
             offset => format!("[{},{}]", row.start_ms / 1_000, offset.least_ms / 1_000),
@@ -102,7 +115,7 @@ impl Zone {
     }
 
     /// The name, and the offsets that can decide whether an event lies inside a period.
-    pub(super) fn in_words(&self, from_ms: Option<u64>, until_ms: Option<u64>) -> String {
+    pub(crate) fn in_words(&self, from_ms: Option<u64>, until_ms: Option<u64>) -> String {
         let signed = |ms: u64| ms.min(1_000 * START_MAX_S) as i64;
         let margin_ms = 2 * DAY_MS as i64;
         let rows = self.rows_during(
@@ -144,7 +157,7 @@ impl Row {
 }
 
 /// Converts a local time, which was read as if it were UTC. It remains marked as zoneless if no offset is known for it.
-pub(super) fn to_utc(local: EventTime, zone: Option<&Zone>) -> EventTime {
+pub(crate) fn to_utc(local: EventTime, zone: Option<&Zone>) -> EventTime {
     let offsets_at = |ms: u64| zone.map_or(ANY_OFFSET, |zone| zone.offsets_at(ms as i64));
     let first = offsets_at(local.first_ms);
     let last = if local.last_ms == local.first_ms { first } else { offsets_at(local.last_ms) };

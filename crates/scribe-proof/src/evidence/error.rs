@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::answer::AnswerError;
-use crate::filter::DESCRIBED_RULES;
+use crate::filter::Rules;
 use crate::index::TreeSize;
 use crate::policy::PolicyError;
 use crate::receipt::ReceiptError;
@@ -38,9 +38,10 @@ pub enum Reason {
     /// Its proof is not valid.
     #[error(transparent)]
     Proof(#[from] AnswerError),
-    /// A signed result was made by later [rules](DESCRIBED_RULES).
+    /// A signed result was made by later [rules](Rules).
     #[error(
-        "the file's filter has rules {0}, this software knows rules up to {DESCRIBED_RULES}; it needs a newer version of scribe"
+        "the file's filter has rules {0}, this software knows rules up to {known}; it needs a newer version of scribe",
+        known = Rules::V3 as u64
     )]
     Rules(u64),
     /// Too few of the policy's nodes have signed a result. That is no sign of a forgery. It has the names of the others.

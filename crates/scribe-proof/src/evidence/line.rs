@@ -20,7 +20,7 @@ pub const LINE_LENGTH_MAX: usize = 48 << 20;
 const VERSION: u64 = 1;
 pub(super) const VERSION_FIELD: &str = "scribe_evidence";
 /// The first line of a signed result has the most fields.
-const FIELDS_MAX: usize = 16;
+const FIELDS_MAX: usize = 17;
 
 /// The question of an evidence file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -21,8 +21,10 @@
 //! # }
 //! ```
 
+mod details;
 mod note;
 mod question;
+mod reasons;
 mod row;
 mod signers;
 mod verdict;
@@ -30,6 +32,7 @@ mod verifier;
 
 pub use self::note::{ErasedCounts, ListHasher, ResultNote};
 pub use self::question::{SignedQuery, begins_signed_file};
+pub use self::reasons::{Lack, gaps_of};
 pub use self::row::{Row, code_of, file_of_value, write_note, write_row};
 pub use self::signers::SignerCount;
 pub use self::verdict::SignedResult;

@@ -246,11 +246,13 @@ impl<V: FnMut(PathSet, Text<'_>)> Pass<'_, V> {
 pub(crate) fn each_text(
     value: &[u8],
     path: &mut String,
+    enters_strings: bool,
     visit: &mut dyn FnMut(&str, &str),
 ) -> Option<()> {
     fn walk(
         scanner: &mut Scanner<'_>,
         path: &mut String,
+        strings: usize,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Option<()> {
         let length = path.len();
@@ -259,12 +261,20 @@ pub(crate) fn each_text(
                 path.push('.');
                 path.push_str(&decode(raw));
             }
-            walk(scanner, path, visit)?;
+            walk(scanner, path, strings, visit)?;
             path.truncate(length);
             Some(())
         })?;
         match (token, path.get(1..)) {
-            (Token::Text(raw), Some(path)) => visit(path, &decode(raw)),
+            (Token::Text(raw), name) => match decode(raw) {
+                text if strings < STRINGS_MAX
+                    && begins_like_json(&text)
+                    && can_enter(&text, strings) =>
+                {
+                    walk(&mut Scanner::of_text(&text), path, strings + 1, visit)?
+                }
+                text => name.into_iter().for_each(|name| visit(name, &text)),
+            },
             (Token::Word(word), Some(path)) => visit(path, word),
             _ => {}
         }
@@ -272,5 +282,6 @@ pub(crate) fn each_text(
     }
     let mut scanner = Scanner::new(value)?;
     path.clear();
-    walk(&mut scanner, path, visit).filter(|()| scanner.is_at_end())
+    let strings = if enters_strings { 0 } else { STRINGS_MAX };
+    walk(&mut scanner, path, strings, visit).filter(|()| scanner.is_at_end())
 }

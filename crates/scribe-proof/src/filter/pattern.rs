@@ -1,7 +1,43 @@
 //! Texts with stars. The time of a match grows only with the length of the text, whatever the pattern is.
 
+use alloc::borrow::Cow;
 use alloc::vec;
 use alloc::vec::Vec;
+
+use super::fold::{ends_with_name, folded, fully_folded, trimmed};
+use super::words::{is_inside_word, unescaped};
+
+/// How often an event may have been put into a JSON string on its way.
+pub(crate) const WRAPPINGS_MAX: usize = 3;
+
+/// The version of the rules by which a query decides and counts. A [signed result](crate::evidence::signed) names it, and each
+/// change of an outcome or a count adds one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Rules {
+    /// Those of a plain query up to 0.1.5.
+    V1 = 1,
+    /// Those of a described query up to 0.1.5.
+    V2 = 2,
+    /// Those of every new query.
+    V3 = 3,
+}
+
+/// Which differences between two texts a pattern ignores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Folding {
+    None,
+    /// The case of A to Z.
+    Ascii,
+    /// Those that [folding and trimming](super::fold) remove.
+    Unicode,
+}
+
+impl From<Rules> for Folding {
+    fn from(rules: Rules) -> Folding {
+        if rules < Rules::V3 { Folding::Ascii } else { Folding::Unicode }
+    }
+}
 
 /// Parts in a fixed order, with any bytes between them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -10,31 +46,48 @@ pub(crate) struct Pattern {
     parts: Vec<Vec<u8>>,
     /// For each part, the table of Knuth, Morris and Pratt.
     fallbacks: Vec<Vec<u16>>,
-    ignores_case: bool,
+    folding: Folding,
     /// The parts as they were written.
     written: Vec<Vec<u8>>,
     /// Of a word: whether it must not be a part of a longer one.
     pub(crate) is_whole_word: bool,
+    /// Of a name: whether it also matches the last part of a text.
+    pub(crate) matches_last_part: bool,
 }
 
 impl Pattern {
-    pub(crate) fn new(written: Vec<Vec<u8>>, ignores_case: bool) -> Pattern {
-        let fold = |part: &Vec<u8>| match ignores_case {
-            true => part.to_ascii_lowercase(),
-            false => part.clone(),
+    pub(crate) fn new(written: Vec<Vec<u8>>, folding: Folding) -> Pattern {
+        let fold = |part: &Vec<u8>| match folding {
+            Folding::None => part.clone(),
+            Folding::Ascii => part.to_ascii_lowercase(),
+            Folding::Unicode if written.len() == 1 => trimmed(&fully_folded(part)).into(),
+            Folding::Unicode => fully_folded(part),
         };
         let parts: Vec<_> = written.iter().map(fold).collect();
         let fallbacks = parts.iter().map(|part| fallbacks(part)).collect();
-        Pattern { parts, fallbacks, ignores_case, written, is_whole_word: false }
+        Pattern {
+            parts,
+            fallbacks,
+            folding,
+            written,
+            is_whole_word: false,
+            matches_last_part: false,
+        }
     }
 
     pub(crate) fn respecting_case(&self) -> Pattern {
-        Pattern::new(self.written.clone(), false)
+        Pattern::new(self.written.clone(), Folding::None)
+    }
+
+    /// The same pattern with a star at each end.
+    pub(crate) fn anywhere(&self) -> Pattern {
+        let edge = [Vec::new()];
+        Pattern::new([&edge, &self.written[..], &edge].concat(), self.folding)
     }
 
     /// Whether it ignores case, and has characters for which that does not work.
     pub(crate) fn has_other_letters(&self) -> bool {
-        self.ignores_case && !self.parts.iter().all(|part| part.is_ascii())
+        self.folding == Folding::Ascii && !self.parts.iter().all(|part| part.is_ascii())
     }
 
     /// The texts between its stars.
@@ -55,8 +108,65 @@ impl Pattern {
         self.literal().and(self.written.first()).map(Vec::as_slice)
     }
 
+    fn ignores_case(&self) -> bool {
+        self.folding != Folding::None
+    }
+
+    #[inline]
+    fn prepared<'a>(&self, text: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.folding == Folding::Unicode { folded(text) } else { text.into() }
+    }
+
     pub(crate) fn fits(&self, text: &[u8]) -> bool {
-        let equal = |part: &[u8], found: &[u8]| match self.ignores_case {
+        if self.folding != Folding::Unicode {
+            return self.fits_folded(text);
+        }
+        let text = folded(text);
+        let short = trimmed(&text);
+        match self.literal() {
+            Some(name) => {
+                name.eq_ignore_ascii_case(short)
+                    || self.matches_last_part && ends_with_name(short, name)
+            }
+            None => self.fits_folded(&text) || short.len() < text.len() && self.fits_folded(short),
+        }
+    }
+
+    /// Whether its first part occurs anywhere in a text that is folded already.
+    pub(crate) fn begins_within(&self, text: &[u8]) -> bool {
+        self.after(&self.parts[0], &self.fallbacks[0], text).is_some()
+    }
+
+    /// Whether a text has its first part as a [whole word](super::words), as it is or with its escapes decoded.
+    pub(crate) fn is_word_of(&self, text: &[u8]) -> bool {
+        let decodings =
+            core::iter::successors(Some(Cow::from(text)), |text| unescaped(text).map(Cow::Owned));
+        decodings.take(1 + WRAPPINGS_MAX).any(|text| self.is_word_of_folded(&self.prepared(&text)))
+    }
+
+    fn is_word_of_folded(&self, text: &[u8]) -> bool {
+        let (word, fallbacks) = (&self.parts[0], &self.fallbacks[0]);
+        let Some(rest) = self.after(word, fallbacks, text).filter(|_| !word.is_empty()) else {
+            return false;
+        };
+        // Occurrences may overlap, so the search continues in its own state.
+        let (first_end, mut matched) = (text.len() - rest.len(), word.len());
+        (first_end..=text.len()).any(|end| {
+            if end > first_end {
+                let byte = text[end - 1];
+                let byte = if self.ignores_case() { byte.to_ascii_lowercase() } else { byte };
+                let before =
+                    if matched == word.len() { fallbacks[matched - 1].into() } else { matched };
+                matched = step(word, fallbacks, before, byte);
+            }
+            matched == word.len()
+                && !is_inside_word(text, end - word.len())
+                && !is_inside_word(text, end)
+        })
+    }
+
+    fn fits_folded(&self, text: &[u8]) -> bool {
+        let equal = |part: &[u8], found: &[u8]| match self.ignores_case() {
             true => part.eq_ignore_ascii_case(found),
             false => part == found,
         };
@@ -93,11 +203,11 @@ impl Pattern {
         if part.is_empty() || part.len() > text.len() {
             return part.is_empty().then_some(text);
         }
-        let fold = |byte: u8| if self.ignores_case { byte.to_ascii_lowercase() } else { byte };
+        let fold = |byte: u8| if self.ignores_case() { byte.to_ascii_lowercase() } else { byte };
         let (mut at, mut matched) = (0, 0);
         while matched < part.len() {
             if matched == 0 {
-                at += find_start(&text[at..], part, self.ignores_case)?;
+                at += find_start(&text[at..], part, self.ignores_case())?;
             }
             matched = step(part, fallbacks, matched, fold(*text.get(at)?));
             at += 1;
@@ -165,7 +275,7 @@ fn step(part: &[u8], fallbacks: &[u16], mut matched: usize, byte: u8) -> usize {
 fn fallbacks(part: &[u8]) -> Vec<u16> {
     let mut table = vec![0; part.len()];
     for at in 1..part.len() {
-        // A part is no longer than a filter.
+        // A part is no longer than a filter, and folding makes it at most 11 times as long.
         table[at] = step(part, &table, table[at - 1].into(), part[at]) as u16;
     }
     table

@@ -10,11 +10,12 @@ use core::ops::Range;
 
 use super::doubts::{self, shown};
 use super::error::FilterError;
+use super::fold::fold;
 use super::number::Number;
-use super::pattern::Pattern;
+use super::pattern::{Pattern, Rules};
 use super::term::{Logic, Term, Test};
 use super::unmatchable::of_leaf_part;
-use super::version::{Field, is_plain};
+use super::version::{Field, Role, is_plain, listed};
 use crate::json::{Scanner, decode};
 use crate::readable;
 
@@ -26,7 +27,7 @@ pub const TERMS_MAX: usize = 64;
 pub const LEVELS_MAX: usize = 16;
 
 const QUOTE_IT: &str = "put a value with special characters in double quotes, as in a:\"x y\"; a star stays outside, as in a:\"x y\"*";
-const OPERATORS: [&str; 6] = [">=", "<=", ":", "=", ">", "<"];
+const OPERATORS: [&str; 7] = [">=", "<=", ":", "=", ">", "<", "~"];
 
 type Parsed<T> = Result<T, FilterError>;
 
@@ -46,6 +47,7 @@ impl Atom<'_> {
 pub(crate) struct Parser<'a> {
     text: &'a str,
     at: usize,
+    rules: Rules,
     is_described: bool,
     pub(crate) terms: Vec<Term>,
     pub(crate) fields: Vec<Field>,
@@ -57,7 +59,11 @@ pub(crate) struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    pub(crate) fn parse(text: &'a str, is_described: bool) -> Parsed<(Logic, Parser<'a>)> {
+    pub(crate) fn parse(
+        text: &'a str,
+        rules: Rules,
+        is_described: bool,
+    ) -> Parsed<(Logic, Parser<'a>)> {
         if text.len() > FILTER_LENGTH_MAX {
             let start = (0..=FILTER_LENGTH_MAX).rfind(|at| text.is_char_boundary(*at));
             let rule = format!(
@@ -70,6 +76,7 @@ impl<'a> Parser<'a> {
         let mut parser = Parser {
             text,
             at: 0,
+            rules,
             is_described,
             terms: Vec::new(),
             fields: Vec::new(),
@@ -142,7 +149,7 @@ impl<'a> Parser<'a> {
                 && before.single_term().is_some_and(|before| self.terms[before].field.is_some())
                 && self.terms[*term].field.is_none()
                 && is_bare
-                && !typed.starts_with('"')
+                && !typed.starts_with(['"', '~'])
             {
                 let notes = if is_now_or { &mut self.doubts } else { &mut self.remarks };
                 notes.push(doubts::of_word(typed, is_now_or));
@@ -207,8 +214,31 @@ impl<'a> Parser<'a> {
     }
 
     fn term(&mut self) -> Parsed<Logic> {
+        let start = self.at;
+        let term = match self.eat_operator("~") {
+            true => Term { field: None, tests: self.tests("~")? },
+            false => self.field_term_or_word()?,
+        };
+        if self.terms.len() == TERMS_MAX {
+            let rule = format!("the filter is too large; at most {TERMS_MAX} terms are allowed");
+            let hint = "a list such as a:(x OR y OR z) is one term";
+            return Err(FilterError::new(start..self.at, rule, hint));
+        }
+        self.terms.push(term);
+        Ok(Logic::Term(self.terms.len() - 1))
+    }
+
+    fn eat_operator(&mut self, operator: &str) -> bool {
+        (operator != "~" || self.rules >= Rules::V3) && self.eat(operator)
+    }
+
+    fn pattern(&self, parts: Vec<Vec<u8>>) -> Pattern {
+        Pattern::new(parts, self.rules.into())
+    }
+
+    fn field_term_or_word(&mut self) -> Parsed<Term> {
         let first = self.atom(b"", "a term must stand here")?;
-        let term = match OPERATORS.into_iter().find(|operator| self.eat(operator)) {
+        Ok(match OPERATORS.into_iter().find(|operator| self.eat_operator(operator)) {
             Some(operator) => {
                 let field = match Field::of_description(&first.text) {
                     Some(field) if self.is_described && !first.is_quoted => field,
@@ -217,8 +247,14 @@ impl<'a> Parser<'a> {
                 let known = self.fields.iter().position(|known| *known == field);
                 self.fields.extend(known.is_none().then_some(field));
                 let at = known.unwrap_or(self.fields.len() - 1);
-                let tests = self.tests(operator)?;
+                let mut tests = self.tests(operator)?;
                 let field = &self.fields[at];
+                let has_names = matches!(field, Field::Role(Role::Who | Role::Object));
+                for test in tests.iter_mut().filter(|_| has_names && self.rules >= Rules::V3) {
+                    if let Test::Like(pattern) = test {
+                        pattern.matches_last_part = pattern.literal().is_some();
+                    }
+                }
                 self.doubts.extend(tests.iter().find_map(|test| of_leaf_part(field, test)));
                 Term { field: Some(at), tests }
             }
@@ -227,22 +263,27 @@ impl<'a> Parser<'a> {
                 if let Some(path) = first.text.strip_prefix('.').filter(|_| !first.is_quoted) {
                     self.other_meaning = Some(doubts::of_path(path));
                 }
-                Term { field: None, tests: vec![word(&first)?] }
+                Term { field: None, tests: vec![self.word(&first)?] }
             }
-        };
-        if self.terms.len() == TERMS_MAX {
-            let rule = format!("the filter is too large; at most {TERMS_MAX} terms are allowed");
-            let hint = "a list such as a:(x OR y OR z) is one term";
-            return Err(FilterError::new(first.at.start..self.at, rule, hint));
+        })
+    }
+
+    fn word(&self, atom: &Atom<'_>) -> Parsed<Test> {
+        check_null(atom)?;
+        let pattern = self.pattern(vec![Vec::new(), atom.text.as_bytes().into(), Vec::new()]);
+        check_word(&pattern, atom)?;
+        if atom.is("AND") || atom.is("OR") {
+            let rule = format!("a term must stand before {}, found none", shown(&atom.text));
+            let hint = "to search for this word, put it in double quotes";
+            return Err(FilterError::new(atom.at.clone(), rule, hint));
         }
-        self.terms.push(term);
-        Ok(Logic::Term(self.terms.len() - 1))
+        Ok(Test::Like(pattern))
     }
 
     /// What follows an operator.
     fn tests(&mut self, operator: &str) -> Parsed<Vec<Test>> {
         let open = self.at..self.at + 1;
-        if !matches!(operator, ":" | "=") || !self.eat("(") {
+        if !matches!(operator, ":" | "=" | "~") || !self.eat("(") {
             return Ok(vec![self.test(operator)?]);
         }
         let mut tests = Vec::new();
@@ -279,11 +320,15 @@ impl<'a> Parser<'a> {
                 "to search for this word, put it in double quotes",
             ));
         }
-        self.doubt(&atom, false);
+        self.doubt(&atom, operator == "~");
         let bytes = atom.text.as_bytes();
         Ok(match operator {
             ":" if atom.is("*") => Test::Exists,
-            ":" => Test::Like(Pattern::new(atom.text.split('*').map(Vec::from).collect(), true)),
+            ":" => Test::Like(self.pattern(atom.text.split('*').map(Vec::from).collect())),
+            "~" => {
+                let word = self.pattern(vec![bytes.into()]);
+                check_word(&word, &atom).map(|()| Test::Word(word))?
+            }
             "=" => Test::Equal(bytes.into()),
             _ if Number::parse(bytes).is_none() => {
                 let rule = format!("`{operator}` compares numbers, found {}", shown(&atom.text));
@@ -311,10 +356,11 @@ impl<'a> Parser<'a> {
                 false => Vec::new(),
             });
             if !self.eat("*") {
-                if parts.len() > 1 && parts.iter().all(Vec::is_empty) {
+                let pattern = self.pattern(parts);
+                if pattern.literal().is_none() && pattern.parts().iter().all(Vec::is_empty) {
                     self.doubts.push(doubts::EMPTY_PATTERN.into());
                 }
-                return Ok(Test::Like(Pattern::new(parts, true)));
+                return Ok(Test::Like(pattern));
             }
         }
     }
@@ -396,18 +442,34 @@ impl<'a> Parser<'a> {
     }
 }
 
-fn word(atom: &Atom<'_>) -> Parsed<Test> {
-    check_null(atom)?;
-    let at = atom.at.clone();
-    if atom.text.is_empty() {
-        let rule = "the search word is empty; it needs at least one character";
-        return Err(FilterError::new(at, rule, "a=\"\" finds an empty text in the field a"));
+/// The term that asks for any of these names in a role, if there are names.
+pub(crate) fn names_term(role: Role, names: &[impl AsRef<str>]) -> Parsed<Option<String>> {
+    for name in names.iter().map(AsRef::as_ref) {
+        let (rule, hint) = match name {
+            _ if fold(name).is_empty() => {
+                ("the name is empty".into(), "is a variable unset?".into())
+            }
+            _ if name.contains('*') => (
+                format!("a name cannot contain a wildcard, found “{}”", shown(name)),
+                format!(
+                    "a name also matches the last part of a longer one, such as …/NAME. For a wildcard, write a described filter, as in @{}:svc-*",
+                    role.name()
+                ),
+            ),
+            _ => continue,
+        };
+        return Err(FilterError::new(0..0, rule, hint));
     }
-    if atom.is("AND") || atom.is("OR") {
-        let rule = format!("a term must stand before {}, found none", shown(&atom.text));
-        return Err(FilterError::new(at, rule, "to search for this word, put it in double quotes"));
+    Ok(listed(names).map(|list| format!("@{}:{list}", role.name())))
+}
+
+/// Folding removes invisible characters, so it can leave nothing of a word.
+fn check_word(word: &Pattern, atom: &Atom<'_>) -> Parsed<()> {
+    if word.parts().iter().any(|part| !part.is_empty()) {
+        return Ok(());
     }
-    Ok(Test::Like(Pattern::new(vec![Vec::new(), atom.text.as_bytes().into(), Vec::new()], true)))
+    let rule = "the search word is empty; it needs at least one character";
+    Err(FilterError::new(atom.at.clone(), rule, "a=\"\" finds an empty text in the field a"))
 }
 
 fn check_null(atom: &Atom<'_>) -> Parsed<()> {

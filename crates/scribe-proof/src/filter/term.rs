@@ -6,11 +6,8 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use super::number::Number;
-use super::pattern::Pattern;
+use super::pattern::{Folding, Pattern, WRAPPINGS_MAX};
 use crate::json::decode;
-
-/// How often an event may have been put into a JSON string on its way.
-pub(crate) const WRAPPINGS_MAX: usize = 3;
 
 /// A set of terms, by their numbers.
 pub(crate) type TermSet = u64;
@@ -27,6 +24,8 @@ pub(crate) struct Term {
 pub(crate) enum Test {
     /// `a:x`, and a word.
     Like(Pattern),
+    /// `a~x` and `~x`. The pattern has one part.
+    Word(Pattern),
     /// `a=x`
     Equal(Vec<u8>),
     /// `a:*`
@@ -52,6 +51,7 @@ impl Term {
                 Some(pattern.literal().and_then(compare) == Some(Ordering::Equal))
             }
             Test::Like(pattern) => (!may_be_escaped(pattern, text)).then_some(false),
+            Test::Word(word) => Some(word.is_word_of(text)),
             Test::Equal(wanted) => Some(wanted == text),
             Test::Exists => Some(true),
             Test::Compare { side, or_equal, number } => {
@@ -60,29 +60,26 @@ impl Term {
         }))
     }
 
-    /// Whether a whole string that it asks for is a part of a longer text, with no letter or digit beside it. So `ann` is a
-    /// part of `role/Ann` and of `ann@example.com`, but not of `joann`.
-    pub(crate) fn names_part_of(&self, text: &[u8]) -> bool {
-        let names = self.tests.iter().filter_map(|test| match test {
-            Test::Like(pattern) => pattern.literal(),
-            Test::Equal(name) => Some(name),
-            _ => None,
+    /// The term that stands for it in a line of text, which has no fields.
+    pub(crate) fn for_lines(&self) -> Term {
+        let tests = self.tests.iter().map(|test| match test {
+            Test::Like(name) if name.literal().is_some() => Test::Word(name.clone()),
+            Test::Like(pattern) => Test::Like(pattern.anywhere()),
+            Test::Equal(name) => {
+                Test::Word(Pattern::new(alloc::vec![name.clone()], Folding::Unicode))
+            }
+            other => other.clone(),
         });
-        let is_edge = |byte: Option<&u8>| {
-            byte.is_none_or(|byte| byte.is_ascii() && !byte.is_ascii_alphanumeric())
-        };
-        names.filter(|name| (1..text.len()).contains(&name.len())).any(|name| {
-            text.windows(name.len()).enumerate().any(|(at, part)| {
-                part.eq_ignore_ascii_case(name)
-                    && is_edge(text[..at].last())
-                    && is_edge(text.get(at + name.len()))
-            })
-        })
+        Term { field: self.field, tests: tests.collect() }
     }
 
     /// Whether a bare word can match a scalar of this JSON, which has no escapes.
     pub(crate) fn may_be_within(&self, json: &[u8]) -> bool {
-        self.tests.iter().any(|test| !matches!(test, Test::Like(pattern) if !pattern.is_whole_word && !pattern.fits(json)))
+        self.tests.iter().any(|test| match test {
+            Test::Like(pattern) => pattern.is_whole_word || pattern.fits(json),
+            Test::Word(word) => word.is_word_of(json),
+            _ => true,
+        })
     }
 
     /// Whether it is `a:x`, `a=x` or a list of these, without a star.

@@ -2,8 +2,7 @@
 
 use alloc::string::String;
 
-use super::Filter;
-use super::term::Test;
+use super::term::{Term, Test};
 use super::version::Field;
 
 /// Of a test that asks `@kind`, `@author` or `@key` for a text which that part of an entry does not have.
@@ -38,7 +37,7 @@ pub(crate) fn of_leaf_part(field: &Field, test: &Test) -> Option<String> {
 }
 
 /// Why a filter that has found nothing may be unable to find anything.
-pub(crate) fn of_no_result(filter: &Filter) -> Option<&'static str> {
+pub(crate) fn of_no_result(fields: &[Field], terms: &[Term]) -> Option<&'static str> {
     let is_time = |test: &Test| match test {
         Test::Like(pattern) => pattern.literal().is_some_and(|text| {
             let is_digits =
@@ -50,11 +49,11 @@ pub(crate) fn of_no_result(filter: &Filter) -> Option<&'static str> {
         }),
         _ => false,
     };
-    if filter.fields().contains(&Field::Key) {
+    if fields.contains(&Field::Key) {
         Some(
             "Perhaps no key fits the term with @key. Name the keys as the prefix, which is checked.",
         )
-    } else if filter.terms.iter().flat_map(|term| &term.tests).any(is_time) {
+    } else if terms.iter().flat_map(|term| &term.tests).any(is_time) {
         Some(
             "A date in a term is compared as a whole text. Name the time field and give a period, or write = for that text.",
         )

@@ -24,6 +24,8 @@ pub struct Version<'a> {
     pub timestamp_ms: u64,
     /// What it holds.
     pub content: Content<'a>,
+    /// Its leaf index, if known. Only a version with one can confirm a session.
+    pub index: Option<u64>,
 }
 
 /// What a version holds.
@@ -43,7 +45,13 @@ pub enum Content<'a> {
 impl<'a> Version<'a> {
     /// A version from its parts.
     pub fn new(key: &'a [u8], author: &'a [u8], timestamp_ms: u64, content: Content<'a>) -> Self {
-        Version { key, author, timestamp_ms, content }
+        Version { key, author, timestamp_ms, content, index: None }
+    }
+
+    /// The same version with its leaf index.
+    #[must_use]
+    pub fn at(self, index: u64) -> Self {
+        Version { index: Some(index), ..self }
     }
 
     /// The version of a leaf.
@@ -62,10 +70,22 @@ impl<'a> Version<'a> {
     /// Calls `visit` with each text of the metadata and of the value, and says whether it is of the metadata. A path has
     /// no positions. If this returns `false`, the value is not readable, and the calls for it mean nothing.
     pub fn each_text(&self, scratch: &mut String, visit: &mut dyn FnMut(bool, &str, &str)) -> bool {
+        self.each_text_within(scratch, false, visit)
+    }
+
+    /// As [`Self::each_text`]. With `enters_strings`, a string that contains JSON is replaced by its parts.
+    pub(crate) fn each_text_within(
+        &self,
+        scratch: &mut String,
+        enters_strings: bool,
+        visit: &mut dyn FnMut(bool, &str, &str),
+    ) -> bool {
         if let Content::Value(_, metadata) = self.content {
             metadata.pairs.iter().for_each(|(name, text)| visit(true, name, text));
         }
-        let read = |value| each_text(value, scratch, &mut |path, text| visit(false, path, text));
+        let read = |value| {
+            each_text(value, scratch, enters_strings, &mut |path, text| visit(false, path, text))
+        };
         self.whole_value().and_then(read).is_some()
     }
 }
@@ -238,6 +258,15 @@ pub fn quoted(text: &str) -> String {
     push_string(&mut out, text);
     // `\n` would be a doubt.
     Vec::from_iter(out.split("\\\\").map(|part| part.replace("\\n", "\\u000a"))).join("\\\\")
+}
+
+/// One text as [`quoted`] writes it, or several as a list.
+pub(crate) fn listed(texts: &[impl AsRef<str>]) -> Option<String> {
+    match &Vec::from_iter(texts.iter().map(|it| quoted(it.as_ref())))[..] {
+        [] => None,
+        [only] => Some(only.clone()),
+        several => Some(alloc::format!("({})", several.join(" OR "))),
+    }
 }
 
 /// As a filter has it.

@@ -6,8 +6,27 @@ use crate::description::Description;
 use crate::filter::Field;
 use crate::filter::paths::{PathSet, Paths};
 
-/// A query's fields, with each role and `@time` replaced by the fields of one description. All sets are of the query's
-/// fields, by their positions.
+/// What a query reads in each version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Subject {
+    /// A field that the query names.
+    Field(Field),
+    /// The fields that hold the actor only under a condition.
+    ConditionalActor,
+    /// The session in which the event happened.
+    Session,
+    /// The sessions that it opens.
+    OpenedSession,
+}
+
+impl Subject {
+    /// Whether its scalars are those of a role: never blank, and the parts of a string that contains JSON.
+    pub(super) fn is_like_role(&self) -> bool {
+        !matches!(self, Subject::Field(field) if !matches!(field, Field::Role(_)))
+    }
+}
+
+/// A query's subjects, each replaced by the fields of one description. All sets are of those subjects, by their positions.
 #[derive(Clone, Debug)]
 pub(super) struct Layout {
     pub(super) paths: Paths,
@@ -23,24 +42,31 @@ pub(super) struct Layout {
 
 impl Layout {
     pub(super) fn new<'a>(
-        fields: impl Iterator<Item = &'a Field>,
+        subjects: impl Iterator<Item = &'a Subject>,
         description: Option<&'a Description>,
         is_described: bool,
     ) -> Layout {
         let (mut all, mut undescribed, mut needing_value, mut roles) = (Vec::new(), 0, 0, 0);
-        for (at, field) in fields.enumerate() {
-            match (field, description) {
-                (Field::Role(role), Some(it)) => {
-                    all.extend(it.fields(*role).iter().map(|field| (at, field)))
+        for (at, subject) in subjects.enumerate() {
+            let fields: Vec<&Field> = match (subject, description) {
+                (Subject::Field(Field::Role(role)), Some(it)) => it.fields(*role).iter().collect(),
+                (Subject::Field(Field::Time), Some(it)) => it.times().iter().collect(),
+                (Subject::ConditionalActor, Some(it)) => {
+                    it.conditional_actors().iter().map(|(field, _)| field).collect()
                 }
-                (Field::Time, Some(it)) => all.extend(it.time().map(|field| (at, field))),
-                (Field::Role(_) | Field::Time, None) => undescribed |= 1 << at,
-                _ => all.push((at, field)),
-            }
-            if matches!(field, Field::Role(_)) {
-                roles |= 1 << at;
-            }
-            if !matches!(field, Field::Key | Field::Author | Field::Kind) {
+                (Subject::Session, Some(it)) => it.session_fields().iter().collect(),
+                (Subject::OpenedSession, Some(it)) => it.opening_fields().iter().collect(),
+                (Subject::Field(field), _) if !matches!(field, Field::Role(_) | Field::Time) => {
+                    Vec::from([field])
+                }
+                (_, _) => {
+                    undescribed |= 1 << at;
+                    Vec::new()
+                }
+            };
+            all.extend(fields.into_iter().map(|field| (at, field)));
+            roles |= PathSet::from(subject.is_like_role()) << at;
+            if !matches!(subject, Subject::Field(Field::Key | Field::Author | Field::Kind)) {
                 needing_value |= 1 << at;
             }
         }

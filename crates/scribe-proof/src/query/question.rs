@@ -4,9 +4,12 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use super::names::{AskedName, AskedNames};
+use super::records::record_fields;
+use super::sessions::{SESSION_LEAD_MS, Sessions};
 use super::tally::{FieldCount, Tally};
-use crate::description::{Descriptions, Roles};
-use crate::filter::{DAY_MS, Field, Filter, FilterError, Role, Version};
+use crate::description::{Description, Descriptions, LIST_KEY, Zone};
+use crate::filter::{DAY_MS, Field, Filter, FilterError, Role, Rules};
 
 /// A filter and a period.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,6 +27,14 @@ pub struct Query {
     pub count_by: Option<Field>,
     /// The descriptions of a [described](Self::is_described) query. The node chooses them, so a request has none.
     pub streams: Descriptions,
+    /// The sessions that a described query follows. The node collects them, so a request has none.
+    pub sessions: Sessions,
+    /// In a plain query: the zone of times that do not have their own. Without it, such a time could be in any zone.
+    pub zone: Option<Zone>,
+    /// Whether it leaves out the ledger's list of descriptions and the records of sources, as a query of all keys does.
+    pub omits_records: bool,
+    /// See [`Self::for_openers`].
+    pub(crate) seeks_only_openers: bool,
 }
 
 impl Query {
@@ -55,37 +66,41 @@ impl Query {
         }
     }
 
-    /// The scalars of a field in a version, by this query's rules.
-    pub fn texts(&self, field: &Field, version: &Version<'_>) -> Vec<String> {
-        let description = || self.streams.of(version.key);
-        match field {
-            Field::Role(role) => description().map(|it| it.scalars(*role, version)),
-            Field::Time => {
-                description().and_then(|it| Some(it.time()?.scalars(version, true, false)))
-            }
-            field => Some(field.scalars(version, self.is_described(), false)),
-        }
-        .unwrap_or_default()
+    /// Whether it asks for a name, and a description says how a name opens sessions.
+    pub fn follows_sessions(&self) -> bool {
+        self.streams.iter().any(|it| !it.opening_fields().is_empty())
+            && AskedNames::of(&self.filter).who_terms != 0
     }
 
-    /// The roles of a version, or `None` in a plain query.
-    pub fn roles(&self, version: &Version<'_>) -> Option<Roles> {
-        let of = |role| self.texts(&Field::Role(role), version);
-        self.is_described().then(|| Roles {
-            who: of(Role::Who),
-            what: of(Role::What),
-            object: of(Role::Object),
-        })
+    /// The query that finds only the [openers](super::Opener) of this one, and leaves out every version.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_openers(&self) -> Query {
+        let streams = self.streams.only_opening();
+        Query { streams, count_by: None, seeks_only_openers: true, ..self.clone() }
     }
 
-    /// The first actor of a version that contains a name of the filter as a part; see
-    /// [`EvaluatedVersion`](super::EvaluatedVersion).
-    pub fn longer_actor(&self, version: &Version<'_>) -> Option<String> {
-        let who = Field::Role(Role::Who);
-        let has_name = |actor: &String| {
-            self.filter.terms_on(&who).any(|term| term.names_part_of(actor.as_bytes()))
-        };
-        self.texts(&who, version).into_iter().find(has_name)
+    /// The names that it asks for in a role, as they are written.
+    pub fn names(&self, role: Role) -> Vec<String> {
+        AskedNames::of(&self.filter).of_role(role).map(AskedName::written).collect()
+    }
+
+    /// Sets [`Self::omits_records`] as a query of this prefix has it.
+    pub fn set_prefix(&mut self, prefix: &str) {
+        self.omits_records = prefix.is_empty() && self.filter.rules() >= Rules::V3;
+    }
+
+    /// Whether every version of this key is left out, and counted nowhere.
+    pub fn ignores(&self, key: &[u8]) -> bool {
+        self.omits_records && key == LIST_KEY.as_bytes()
+            || !self.streams.is_empty() && self.streams.of(key).is_some_and(Description::is_ignored)
+    }
+
+    /// Whether the versions of this key can be evaluated only from their whole values.
+    #[doc(hidden)]
+    pub fn needs_values(&self, key: &[u8]) -> bool {
+        self.omits_records && record_fields(key).is_some()
+            || self.streams.of(key).is_some_and(Description::is_text)
     }
 
     /// The role that a count of this query is about, if any.
@@ -111,9 +126,14 @@ impl Query {
         self.from_ms.is_some() || self.until_ms.is_some()
     }
 
-    /// An undecided version is [early](Tally::early) if it was appended before this time.
+    /// An undecided version is [early](Tally::early) if it was appended before this time, and a gap recorded then is not counted.
     pub fn early_before_ms(&self) -> u64 {
-        self.from_ms.unwrap_or(0).saturating_sub(DAY_MS)
+        self.from_ms.unwrap_or(0).saturating_sub(DAY_MS + self.lead_ms())
+    }
+
+    /// How long before the period an event can matter.
+    pub fn lead_ms(&self) -> u64 {
+        if self.follows_sessions() { SESSION_LEAD_MS } else { 0 }
     }
 
     /// Whether the time from `first_ms` to `last_ms` lies inside the period. `None` if only a part of it does.

@@ -7,10 +7,10 @@ use alloc::vec::Vec;
 use super::question::Query;
 use super::tally::{FieldCount, Tally};
 use crate::field::show_time;
-use crate::filter::Field;
+use crate::filter::{Field, Rules};
 use crate::readable::{line, show_key};
 
-const MONTHS: [&str; 12] = [
+pub(super) const MONTHS: [&str; 12] = [
     "January",
     "February",
     "March",
@@ -66,6 +66,10 @@ pub enum Gap {
     ErasedResult,
     /// The filter has a [doubt](crate::filter::Filter::doubts), or some events have its word only in a name.
     Doubt,
+    /// A source has recorded that lines of a stream may be lost.
+    RecordedGap,
+    /// A session was opened under an asked name, and the query does not follow it.
+    UnlistedSession,
 }
 
 impl Gap {
@@ -76,7 +80,31 @@ impl Gap {
             Gap::Later => "later",
             Gap::ErasedResult => "erased_result",
             Gap::Doubt => "doubt",
+            Gap::RecordedGap => "recorded_gap",
+            Gap::UnlistedSession => "unlisted_session",
         }
+    }
+}
+
+/// A summary or a verdict in words.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The sentences that every reader needs.
+    pub head: Vec<String>,
+    /// The [logs](Report::logs), as aligned lines under a heading. Empty in a plain query.
+    pub table: Vec<String>,
+    /// The further sentences.
+    pub tail: Vec<String>,
+}
+
+impl Summary {
+    /// All of it, with an empty line around the table.
+    pub fn lines(self) -> Vec<String> {
+        let space = |is_needed: bool| Vec::from_iter(is_needed.then(String::new));
+        let [before, after] =
+            [true, !self.tail.is_empty()].map(|it| space(it && !self.table.is_empty()));
+        [self.head, before, self.table, after, self.tail].concat()
     }
 }
 
@@ -100,6 +128,8 @@ pub struct Report {
     pub appended_since_ms: Option<u64>,
     /// The tree size that counts, if the user has named a size or a time.
     pub at: Option<u64>,
+    /// The ledger's time up to which the counts cover it; `None` if they leave out the first pages.
+    pub as_of_ms: Option<u64>,
     /// What the node has told the user beside the counts.
     pub notes: Vec<String>,
 }
@@ -116,6 +146,7 @@ impl Report {
             since: None,
             appended_since_ms: None,
             at: None,
+            as_of_ms: None,
             notes: Vec::new(),
         }
     }
@@ -134,44 +165,55 @@ impl Report {
         .collect()
     }
 
-    /// Whether the filter may not mean what its writer thinks.
-    pub(crate) fn is_in_doubt(&self) -> bool {
-        let (filter, tally) = (&self.query.filter, &self.tally);
-        !filter.doubts().is_empty()
-            || tally.in_names > 0
-            || filter.other_meaning.is_some() && tally.results == 0
-    }
-
-    /// The summary: first the results, then the undecided versions, then the fields. `lister` is what lists the
-    /// undecided versions, such as a flag.
+    /// The [summary](Self::summary), line by line.
     pub fn sentences(&self, lister: &str) -> Vec<String> {
-        let mut all = self.own_sentences(lister);
-        let told: Vec<_> = self.notes.iter().filter(|note| !all.contains(note)).collect();
-        all.extend(told.into_iter().map(|note| line(note)));
-        all
+        self.summary(lister).lines()
     }
 
-    fn own_sentences(&self, lister: &str) -> Vec<String> {
+    /// First the results, then each log's coverage, then the undecided versions, the fields and the names. `lister` is what lists
+    /// the undecided versions, such as a flag.
+    pub fn summary(&self, lister: &str) -> Summary {
+        let mut summary = self.own_summary(lister);
+        let told = Vec::from_iter(self.notes.iter().filter(|note| !summary.tail.contains(note)));
+        summary.tail.extend(told.into_iter().map(|note| line(note)));
+        summary
+    }
+
+    fn own_summary(&self, lister: &str) -> Summary {
         if self.is_empty {
             let (prefix, place) = (&self.prefix, self.place("to"));
             let slash = match prefix.is_empty() || prefix.ends_with('/') {
                 true => "",
                 false => " Add a trailing / to include the keys under it.",
             };
-            return alloc::vec![format!("Nothing was written {place}.{slash}")];
+            let head = alloc::vec![format!("Nothing was written {place}.{slash}")];
+            return Summary { head, ..Summary::default() };
         }
-        let mut all = alloc::vec![self.results()];
-        all.extend(self.undecided(lister));
-        all.extend(self.fields());
-        all.extend(self.query.filter.notes());
-        all.extend((self.tally.in_names > 0).then(|| Tally::IN_NAMES.into()));
+        let mut tail = Vec::from_iter(self.undecided(lister));
+        tail.extend(self.fields());
+        tail.extend(self.query.filter.notes());
+        tail.extend((self.tally.in_names > 0).then(|| Tally::IN_NAMES.into()));
+        tail.extend(self.zone());
+        tail.extend(self.name_sentences());
+        let head = core::iter::once(self.results()).chain(self.silent_logs()).collect();
+        Summary { head, table: self.table(), tail }
+    }
+
+    fn zone(&self) -> Option<String> {
+        let Report { query, tally, .. } = self;
+        if let Some(zone) = &query.zone {
+            let zone = zone.in_words(query.from_ms, query.until_ms);
+            return Some(format!("Times without a zone are read in {zone}."));
+        }
+        if query.filter.rules() >= Rules::V3 {
+            return (tally.zoneless > 0 && query.has_period()).then(|| {
+                "Times without a zone could be in any zone, so those near an edge of the time range are undecided. --zone says in which they are.".into()
+            });
+        }
         // Events outside the period are not counted, and the guess at their zone may have put all of them there.
-        let has_none =
-            self.tally.events == 0 && self.query.time.is_some() && self.query.has_period();
-        if self.tally.zoneless > 0 || has_none && !self.query.is_described() {
-            all.push("Times without a zone count as UTC.".into());
-        }
-        all
+        let has_none = tally.events == 0 && query.time.is_some() && query.has_period();
+        (tally.zoneless > 0 || has_none && !query.is_described())
+            .then(|| "Times without a zone count as UTC.".into())
     }
 
     /// `preposition` is used if the query is about a single key.
@@ -187,7 +229,9 @@ impl Report {
         let Report { query, tally, .. } = self;
         let (place, one) = (self.place("in"), tally.results == 1);
         let mut text = format!("{} {place}", counted(tally.results, "event"));
-        if !query.filter.is_empty() {
+        if let Some(names) = self.person() {
+            text += &format!(" {} under the name {names}", if one { "is" } else { "are" });
+        } else if !query.filter.is_empty() {
             let verb = if one { "matches" } else { "match" };
             text += &format!(" {verb} “{}”", line(query.filter.as_str()));
         }
@@ -207,10 +251,10 @@ impl Report {
             let bounds = Vec::from_iter(bounds.into_iter().flatten()).join(" and ");
             text += &format!(", among the entries {bounds}");
         }
-        text + if self.is_partial {
-            " so far. The query stopped early, so there may be more."
-        } else {
-            "."
+        let ways = self.ways().map(|ways| format!(": {ways}")).unwrap_or_default();
+        match self.is_partial {
+            true => format!("{text} so far{ways}. The query stopped early, so there may be more."),
+            false => format!("{text}{ways}."),
         }
     }
 

@@ -4,6 +4,9 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::coverage::Coverage;
+use super::names::NameCounts;
+
 /// Most different values that a query counts.
 pub const GROUPS_MAX: usize = 10_000;
 /// Most bytes of these values together.
@@ -51,7 +54,7 @@ pub struct Tally {
     pub unreadable: u64,
     /// See [`Undecided::Untimed`].
     pub untimed: u64,
-    /// Those of `events` whose time has no zone, and counts as UTC.
+    /// Those of `events` whose time has no known zone. With rules 1, it counts as UTC.
     pub zoneless: u64,
     /// Those of `events` that would match if a word also looked at their metadata, and at the names and the punctuation of their JSON.
     pub in_names: u64,
@@ -61,6 +64,14 @@ pub struct Tally {
     pub ahead: u64,
     /// Each field that the query names, except `@key` and `@kind`.
     pub fields: Vec<FieldCount>,
+    /// Results whose value is erased or lost. This and the following are counted only by rules 3.
+    pub erased_results: u64,
+    /// Gaps that sources have recorded for the query's keys.
+    pub gaps: u64,
+    /// In a described query: what each log holds.
+    pub coverage: Coverage,
+    /// In a described query: how its names were found.
+    pub names: NameCounts,
 }
 
 /// How many of the period's events have a field.
@@ -99,6 +110,10 @@ impl Tally {
         add(&mut self.in_names, page.in_names);
         add(&mut self.early, page.early);
         add(&mut self.ahead, page.ahead);
+        add(&mut self.erased_results, page.erased_results);
+        add(&mut self.gaps, page.gaps);
+        self.coverage.add(&page.coverage);
+        self.names.add(&page.names);
         for (at, field) in page.fields.iter().enumerate() {
             match self.fields.get_mut(at) {
                 Some(sum) => {
@@ -108,6 +123,34 @@ impl Tally {
                 None => self.fields.push(field.clone()),
             }
         }
+    }
+
+    /// The counts on which it depends whether a result is conclusive. Undecided versions are `untimed` or `early` here.
+    fn deciding_counts(&mut self) -> impl Iterator<Item = &mut u64> {
+        let Tally {
+            results, events, untimed, early, ahead, in_names, erased_results, gaps, ..
+        } = self;
+        let own = [results, events, untimed, early, ahead, in_names, erased_results, gaps];
+        let of_fields = self.fields.iter_mut().flat_map(|it| [&mut it.events, &mut it.objects]);
+        own.into_iter().chain([&mut self.names.unlisted_sessions]).chain(of_fields)
+    }
+
+    /// Which of the counts that decide a verdict are above 0, one byte each. A cursor carries this from page to page.
+    #[doc(hidden)]
+    pub fn outline(&self) -> Vec<u8> {
+        let mut tally =
+            Tally { untimed: self.undecided().saturating_sub(self.early), ..self.clone() };
+        tally.deciding_counts().map(|count| u8::from(*count > 0)).collect()
+    }
+
+    /// Adds the [outline](Self::outline) of earlier pages. The sum has the verdict of all pages, but not their counts.
+    #[doc(hidden)]
+    pub fn add_outline(&mut self, outline: &[u8]) {
+        let early = self.early;
+        self.deciding_counts()
+            .zip(outline)
+            .for_each(|(count, is_set)| *count += u64::from(*is_set > 0));
+        self.untimed += self.early - early;
     }
 
     /// The versions that could be results, too.

@@ -5,7 +5,6 @@ mod fields;
 mod formats;
 mod sample;
 mod stored;
-mod zones;
 
 use std::ffi::OsString;
 
@@ -116,7 +115,14 @@ impl Arguments {
             return Err(Failure::user(format!("invalid --format “{}”: {error}", readable::line(format)))
                 .hint("for 3/4/2026 4:05 PM, write '%m/%d/%Y %I:%M %p'; %S also reads a fraction. `scribe describe --help` lists the directives"));
         }
-        let zone: Option<StreamZone> = self.zone.as_deref().map(zones::expand).transpose()?;
+        let zone: Option<StreamZone> = self
+            .zone
+            .as_deref()
+            .map(scribe_client::zones::expand)
+            .transpose()
+            .map_err(|error| Failure::user(&error).hint(error.hint))?
+            .as_ref()
+            .map(Into::into);
         let mut it = StreamDescription::default();
         (it.keys, it.ignore) = (keys.to_owned(), self.ignore);
         (it.time, it.format, it.zone) = (self.time.clone(), self.format.clone(), zone);

@@ -5,28 +5,30 @@ mod signed;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::world::task::spawn;
 use scribe_client::client::QueryPages;
 use scribe_client::verify::VerifiedQuery;
-use scribe_client::{Client, QueryRequest};
+use scribe_client::{Client, Error, ErrorCode, QueryRequest};
 use scribe_proof::field::FieldPath;
 use scribe_proof::filter::Field;
-use scribe_proof::query::{Query, Report};
+use scribe_proof::query::Report;
 use scribe_proof::readable;
 
 use super::args::{ClientArgs, read_key};
-use super::common::searching::described::{field_for, filter_of, parse_name};
+use super::common::searching::described::{NameFlags, field_for};
 use super::common::searching::filter::{ScanBar, ScopeArgs, note_rounded_size};
 use super::common::searching::rows::Rows;
 use super::common::searching::search::{counted, grouped};
 use super::common::serving::signals::stop_signal;
 use super::common::verifying::proved::ProofArgs;
-use super::output::{Exit, Failure, say, shell_word, show_key};
+use super::output::{Exit, Failure, say, shell_word};
 
 /// After Ctrl-C, the command waits so long for a reader that takes no more lines.
 const STOP_WAIT: Duration = Duration::from_secs(1);
+/// How long a page is asked for again while other queries have the node's turns, or while the node collects sessions.
+const QUEUE_WAIT: Duration = Duration::from_secs(600);
 const STOPPED: &str = "the query was stopped, so its output is not complete";
 
 /// Search events and values with a filter
@@ -36,7 +38,8 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 /// value or is undecided. With --output json, each line is a JSON object.
 ///
 /// With --who or --described, the query searches logs of different shapes together, using what `scribe describe` has
-/// recorded about each. Results are then sorted by event time, and show who, what and object instead of the value.
+/// recorded about each. Results are then sorted by event time, and show who, what and object instead of the value. The
+/// summary shows each log's events and its longest silence, and counts the other events that contain a name.
 ///
 /// A version is undecided if it might match but cannot be checked, because it was erased or the filter or --time cannot
 /// read it. A summary on stderr counts results and undecided versions, and reports any field that occurs in no event.
@@ -46,7 +49,7 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 /// voting nodes. Without --out, the completeness of the results is not verified.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Filter syntax (enclose the filter in single quotes in the shell):
-  user.name:ann        the field, or any array element in it, equals ann (ignoring ASCII case)
+  user.name:ann        the field, or any array element in it, equals ann (ignoring case)
   user.name=ann        exact, case-sensitive match
   action:team.*        * matches any sequence of characters
   error:*              the field exists and is not null, [] or {}
@@ -54,6 +57,7 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
   rows>10000           numeric comparison; also >=, < and <=
   country:(DE OR US)   any of these values
   deactivated          some value in the event contains this word
+  ~203.0.113.7         likewise, but only as a whole word; in one field: message~ann
   a:1 (b:2 OR c:3)     a space means AND
   -country:DE          NOT; also matches events that do not have the field
   @key:audit/eu-*      entry attributes: @key, @author, @kind and @meta.NAME
@@ -62,6 +66,9 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 Example: export everything that a person did in March, in all logs, for an auditor
   $ scribe query audit/ --who ann@example.com --from 2026-03-01 --until 2026-04-01 \\
       --out march.evidence
+
+Example: prove which logs cover a quarter, without handing over any event
+  $ scribe query audit/ --described --from 2026-01-01 --until 2026-04-01 --limit 0 --out q1.evidence
 
 Example: the newest 20 events
   $ scribe query audit/app --limit 20
@@ -89,15 +96,21 @@ pub(crate) struct Arguments {
     /// The further words of a filter without quotes, for a better error than that of clap.
     #[arg(value_name = "WORDS", hide = true, allow_hyphen_values = true)]
     more: Vec<String>,
-    /// Only events in which this name is the actor, ignoring ASCII case; implies --described. Repeat it for a person's other names
-    #[arg(long, value_name = "NAME", value_parser = parse_name, conflicts_with = "time")]
+    /// Only events under this name, in any case; implies --described. Repeat it for a person's other names
+    ///
+    /// The name matches a whole actor, an actor's last part as in CORP\NAME or …/role/NAME, the sessions that it opened, and a
+    /// whole word in a text log.
+    #[arg(long, value_name = "NAME", conflicts_with = "time")]
     who: Vec<String>,
+    /// Only events whose object has this name, matched as for --who; can be repeated
+    #[arg(long, value_name = "NAME", conflicts_with = "time")]
+    object: Vec<String>,
     /// Take each event's time and roles from its stream's description; see `scribe describe`
     #[arg(long, conflicts_with = "time")]
     described: bool,
     #[command(flatten)]
     scope: ScopeArgs,
-    /// Print at most this many results (with --count-by, this many groups) [default: all]
+    /// Print at most this many results (with --count-by, this many groups). With 0, the query only counts, and --out signs the counts [default: all]
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
     /// Print the oldest entry first
@@ -129,8 +142,12 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
+    fn names(&self) -> NameFlags<'_> {
+        NameFlags { who: &self.who, object: &self.object, described: self.described }
+    }
+
     fn is_described(&self) -> bool {
-        self.described || !self.who.is_empty()
+        self.names().is_described()
     }
 
     fn rows(&self) -> Result<Rows<'_>, Failure> {
@@ -159,12 +176,22 @@ impl Arguments {
         }
         let prefix = String::from_utf8(read_key(&self.prefix)?)
             .map_err(|_| Failure::user("the prefix is not valid UTF-8"))?;
-        let mut request =
-            self.scope.request(&prefix, filter_of(text, &self.who, self.described)?)?;
+        let mut request = self.scope.request(&prefix, self.names().filter(text)?)?;
         (request.oldest_first, request.undecided) = (self.oldest_first, self.undecided);
         request.query.count_by =
             self.count_by.as_ref().map(|field| field_for(field, self.is_described()));
         Ok(request)
+    }
+}
+
+async fn patiently<T>(mut fetch: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
+    let began = Instant::now();
+    loop {
+        match fetch().await {
+            Err(error)
+                if error.code() == Some(ErrorCode::Overloaded) && began.elapsed() < QUEUE_WAIT => {}
+            fetched => return fetched,
+        }
     }
 }
 
@@ -200,14 +227,16 @@ impl ResultPages {
             let limit = most.saturating_sub(rows.written());
             match self {
                 ResultPages::Unverified(pages) => {
-                    let page = pages.next(limit).await?.unwrap_or_default();
+                    let page =
+                        patiently(async || pages.next(limit).await).await?.unwrap_or_default();
                     let query = &pages.report().query;
                     bar.suspend(|| {
                         page.entries.iter().try_for_each(|told| rows.told(told, query))
                     })?;
                 }
                 ResultPages::Verified(query) => {
-                    let results = query.next(limit).await?.unwrap_or_default();
+                    let results =
+                        patiently(async || query.next(limit).await).await?.unwrap_or_default();
                     let query = &query.report().query;
                     bar.suspend(|| {
                         results.iter().try_for_each(|found| rows.verified(found, query))
@@ -267,8 +296,12 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     } else if pages.report().is_partial {
         notes.push("Omit --limit to get all results.".to_owned());
     }
-    if arguments.count_by.is_none() && !arguments.undecided {
-        notes.extend(results_by_stream(&pages.report().query, &rows));
+    let gaps = pages.report().tally.gaps;
+    if gaps > 0 {
+        notes.push(format!(
+            "A source has recorded {}, so events may be missing.",
+            counted(gaps, "gap")
+        ));
     }
     let written = rows.written();
     rows.finish()?;
@@ -318,15 +351,6 @@ fn groups_in_words(field: &Field, values: u64, printed: u64, without: u64) -> St
         0 => text + ".",
         _ => format!("{text}. It is missing in {}.", counted(without, "result")),
     }
-}
-
-/// A log that knows the person by another name shows here with 0.
-fn results_by_stream(query: &Query, rows: &Rows<'_>) -> Option<String> {
-    let logs = query.streams.iter().enumerate().filter(|(_, it)| !it.is_ignored());
-    let logs = Vec::from_iter(logs.map(|(at, it)| {
-        format!("{} in {}", grouped(rows.written_of(at)), show_key(it.keys().as_bytes()))
-    }));
-    (logs.len() > 1).then(|| format!("By log: {}.", logs.join(", ")))
 }
 
 fn summarize(arguments: &Arguments, report: &Report, notes: Vec<String>) {

@@ -29,7 +29,7 @@ use super::common::files::{
     SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, proof_text,
     read_proof_text, read_text,
 };
-use super::common::searching::described::parse_name;
+use super::common::searching::described::NameFlags;
 use super::common::searching::search::{Condition, parse_condition, parse_moment};
 use super::common::verifying::evidence::{EvidenceFile, metadata_of};
 use super::common::verifying::trust::{
@@ -98,7 +98,7 @@ Example: verify that no entry was rewritten between yesterday (size 1000) and to
   $ scribe verify --old yesterday.txt --new today.txt --proof proof.json --vkey ledger.vkey")]
 #[command(override_usage = "scribe verify [OPTIONS] [FILE]")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["receipt", "old"])))]
-#[command(group(clap::ArgGroup::new("question").multiple(true).args(["query", "who"])))]
+#[command(group(clap::ArgGroup::new("question").multiple(true).args(["query", "who", "object"])))]
 pub(crate) struct Arguments {
     /// The proof to verify
     #[arg(value_name = "FILE", conflicts_with_all = ["old", "new", "proof"])]
@@ -116,8 +116,11 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true, conflicts_with = "old")]
     query: Option<String>,
     /// Fail unless the file is a signed result for this actor, as in `scribe query`; requires --prefix and --descriptions
-    #[arg(long, value_name = "NAME", value_parser = parse_name, conflicts_with_all = ["old", "time"])]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["old", "time"])]
     who: Vec<String>,
+    /// Likewise, for this object
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["old", "time"])]
+    object: Vec<String>,
     /// With --query, fail unless the file is the result of a described query; requires --descriptions
     #[arg(long, conflicts_with_all = ["old", "time"])]
     described: bool,
@@ -128,8 +131,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "TIME", value_parser = parse_moment, requires = "question")]
     up_to: Option<u64>,
     /// In a signed result, accept that this field occurs in no event (for example, in a month without errors), or that some events lack this role, such as @who; can be repeated
-    #[arg(long, value_name = "FIELD", value_parser = Field::parse_described, conflicts_with = "old")]
-    may_lack: Vec<Field>,
+    ///
+    /// @who:LOG accepts that only in one log. @events:LOG accepts the gaps that a source has recorded for a log, and @events those of all.
+    #[arg(long, value_name = "FIELD", value_parser = signed::parse_may_lack, conflicts_with = "old")]
+    may_lack: Vec<signed::MayLack>,
     /// In a signed result, accept up to this many versions that were erased on request and might have matched
     #[arg(long, value_name = "COUNT", conflicts_with = "old")]
     accept_erasures: Option<u64>,
@@ -160,6 +165,9 @@ pub(crate) struct Arguments {
     /// Fail unless the search reads event timestamps from this field
     #[arg(long, value_name = "FIELD", value_parser = FieldPath::parse, conflicts_with = "old")]
     time: Option<FieldPath>,
+    /// Fail unless the search reads timestamps without a zone in this one, as in `scribe query`
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, requires = "time")]
+    zone: Option<String>,
     /// Fail unless the search uses only the ledger's own timestamps
     #[arg(long, conflicts_with_all = ["old", "time"])]
     ledger_time: bool,
@@ -230,8 +238,12 @@ impl Arguments {
             || !self.may_lack.is_empty()
     }
 
+    fn names(&self) -> NameFlags<'_> {
+        NameFlags { who: &self.who, object: &self.object, described: self.described }
+    }
+
     fn expects_described(&self) -> bool {
-        self.described || !self.who.is_empty()
+        self.names().is_described()
     }
 
     /// The last step, after the verdict and the table of a valid file.

@@ -4,9 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use scribe_proof::erasure::{Action, Erasure};
+use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::evidence::signed::{ErasedCounts, ResultNote, SignedQuery, SignedResult};
 use scribe_proof::filter::{Content, Version};
+use scribe_proof::query::records::is_gap_key;
 use scribe_proof::query::{Evaluator, Outcome, Tally};
 use scribe_proof::{LeafIndex, LeafKind, Metadata, Policy};
 
@@ -42,6 +43,7 @@ pub fn compare_signed(
     let (keys, tree) = (asked.keys(), checkpoint.checkpoint());
     let mut scan = Rescan {
         asked,
+        keys: &keys,
         notes: &file.notes,
         rows: &file.rows,
         evaluator: Evaluator::new(&asked.query),
@@ -67,8 +69,8 @@ pub fn compare_signed(
         }
         if index >= asked.at {
             next_ms.get_or_insert(leaf.timestamp_ms);
-        } else if leaf.kind != LeafKind::System && keys.has(leaf.key) {
-            has_version |= leaf.timestamp_ms < until_ms;
+        } else if leaf.kind != LeafKind::System && (keys.has(leaf.key) || is_gap_key(leaf.key)) {
+            has_version |= keys.has(leaf.key) && leaf.timestamp_ms < until_ms;
             scan.end_notes_before(index)?;
             scan.take(entry)?;
         }
@@ -98,6 +100,7 @@ pub fn compare_signed(
 
 struct Rescan<'a> {
     asked: &'a SignedQuery,
+    keys: &'a Keys,
     /// Those that the scan has not passed, ascending. The next two fields are of the first.
     notes: &'a [ResultNote],
     evaluator: Evaluator,
@@ -116,8 +119,8 @@ impl Rescan<'_> {
             // A source says that a value is gone before the scan reaches the entry that says why.
             let mut signed: Tally = note.tally.clone();
             signed.erased = signed.erased.saturating_add(std::mem::take(&mut signed.lost));
-            let found = self.evaluator.tally();
-            if !self.has_later_erasure && signed != *found {
+            let found = self.evaluator.take_tally();
+            if !self.has_later_erasure && signed != found {
                 let reason = format!(
                     "for the leaves {:?} it counts {signed:?}, found {found:?}",
                     note.range
@@ -125,7 +128,6 @@ impl Rescan<'_> {
                 return Err(lie(reason).into());
             }
             self.notes = rest;
-            self.evaluator = Evaluator::new(&self.asked.query);
             self.has_later_erasure = false;
         }
         Ok(())
@@ -133,11 +135,13 @@ impl Rescan<'_> {
 
     fn take(&mut self, entry: &Entry<'_>) -> Result<(), AuditError> {
         let (index, leaf, query) = (entry.index.get(), &entry.leaf, &self.asked.query);
-        let is_outside = self.asked.appended_since_ms > Some(leaf.timestamp_ms)
-            || query.time.is_none()
-                && query.period_has(leaf.timestamp_ms, leaf.timestamp_ms) == Some(false);
+        let is_asked = self.keys.has(leaf.key)
+            && (query.time.is_some()
+                || query.period_has(leaf.timestamp_ms, leaf.timestamp_ms) != Some(false));
+        let is_counted = self.asked.appended_since_ms <= Some(leaf.timestamp_ms)
+            && (is_asked || is_gap_key(leaf.key));
         let Some(note) =
-            self.notes.first().filter(|note| note.range.contains(&index) && !is_outside)
+            self.notes.first().filter(|note| note.range.contains(&index) && is_counted)
         else {
             return Ok(());
         };
@@ -158,11 +162,17 @@ impl Rescan<'_> {
                 Content::Value(opening.value, &metadata)
             }
         };
-        let outcome = self.evaluator.evaluate(&Version::of(leaf, content)).outcome;
+        let version = Version::of(leaf, content).at(index);
+        self.evaluator.count_gap(self.keys, &version);
+        if !is_asked {
+            return Ok(());
+        }
+        let outcome = self.evaluator.evaluate(&version).outcome;
         if let Some(by) = entry.erased_by.filter(|_| outcome != Outcome::LeftOut) {
             *self.erased_by.entry(by).or_default() += 1;
         }
         let is_due = match outcome {
+            _ if self.asked.limit == Some(0) => false,
             Outcome::Result => !self.asked.undecided,
             outcome => self.asked.undecided && outcome != Outcome::LeftOut,
         };

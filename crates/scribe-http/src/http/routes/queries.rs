@@ -5,17 +5,19 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Request, State};
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use scribe_client::ErrorCode;
-use scribe_client::wire::{EventRoles, QueryChart, QueryEntry, QueryPage, StreamDescription};
-use scribe_proof::filter::{Content, Filter, Version, parse_moment};
-use scribe_proof::hash::sha256;
-use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::query::{Outcome, Tally, TooManyValues, moment};
+use scribe_client::wire::{
+    EventRoles, QueryChart, QueryCoverage, QueryEntry, QueryNames, QueryNote, QueryPage,
+    QuerySession, StreamDescription,
+};
+use scribe_proof::evidence::signed::SignedQuery;
+use scribe_proof::filter::{Content, Filter, Role, Version, parse_moment};
+use scribe_proof::index::LeafIndex;
+use scribe_proof::query::{Gap, Outcome, Tally, TooManyValues, moment};
 
 use super::convert::{self, View};
+use super::query_cursor::{Cursor, context_of, expect_context, question_of};
 use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::reply::error::{ApiError, Reply, fresh, json_reply};
 use crate::http::request::caller::Caller;
@@ -25,89 +27,8 @@ use crate::limits;
 use crate::node::Entry;
 use crate::node::reading::descriptions::DescriptionsError;
 use crate::node::reading::query::{ListedVersions, Page, PageWanted, QueryError, Start};
+use crate::node::reading::sessions::SessionsError;
 use crate::world::blocking;
-
-/// The parameters that make a question. A cursor is good only with the same ones.
-const QUESTION: [&str; 10] = [
-    "prefix",
-    "filter",
-    "time",
-    "from",
-    "until",
-    "since",
-    "appended_since",
-    "at",
-    "oldest_first",
-    "undecided",
-];
-/// Stands for an open end of the period.
-pub(super) const OPEN: u64 = u64::MAX;
-
-/// What all pages of a query share, and where the next one begins. It needs no signature: a forged cursor can only ask for
-/// what any request may ask for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Cursor {
-    question: u64,
-    at: TreeSize,
-    from_ms: Option<u64>,
-    until_ms: Option<u64>,
-    /// The number of leaves at the first page.
-    total: u64,
-    left: Range<u64>,
-    /// In a described query: the entry with its descriptions.
-    list: Option<LeafIndex>,
-}
-
-impl Cursor {
-    fn encode(&self) -> String {
-        let Cursor { question, at, from_ms, until_ms, total, left, list } = self.clone();
-        let (from_ms, until_ms) = (from_ms.unwrap_or(OPEN), until_ms.unwrap_or(OPEN));
-        let numbers = [question, at.get(), from_ms, until_ms, total, left.start, left.end];
-        URL_SAFE_NO_PAD.encode(cursor_bytes(&numbers, list))
-    }
-
-    fn parse(text: &str, asked: u64, is_described: bool) -> Option<Cursor> {
-        let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
-        let ([question, at, from_ms, until_ms, total, start, end], list) =
-            cursor_numbers(&bytes, is_described)?;
-        let [from_ms, until_ms] = [from_ms, until_ms].map(|ms| (ms != OPEN).then_some(ms));
-        (question == asked && start < end && end <= at && end - start <= total).then(|| Cursor {
-            question,
-            at: TreeSize::new(at),
-            from_ms,
-            until_ms,
-            total,
-            left: start..end,
-            list,
-        })
-    }
-}
-
-/// A cursor's numbers, and then the entry with the descriptions, if the query has any.
-pub(super) fn cursor_bytes(numbers: &[u64], list: Option<LeafIndex>) -> Vec<u8> {
-    numbers.iter().copied().chain(list.map(LeafIndex::get)).flat_map(u64::to_be_bytes).collect()
-}
-
-pub(super) fn cursor_numbers<const N: usize>(
-    bytes: &[u8],
-    is_described: bool,
-) -> Option<([u64; N], Option<LeafIndex>)> {
-    let (mut numbers, []) = bytes.as_chunks() else { return None };
-    let list =
-        if is_described { Some(u64::from_be_bytes(*numbers.split_off_last()?)) } else { None };
-    Some((
-        <[[u8; 8]; N]>::try_from(numbers).ok()?.map(u64::from_be_bytes),
-        list.map(LeafIndex::new),
-    ))
-}
-
-pub(super) fn question_of(parameters: &Query<'_>, is_described: bool) -> u64 {
-    let mut hashes =
-        QUESTION.map(|name| sha256(parameters.bytes(name).unwrap_or_default()).0).concat();
-    // Cursors of releases without descriptions remain valid.
-    hashes.extend(is_described.then_some(1));
-    u64::from_be_bytes(sha256(&hashes).0.first_chunk().copied().unwrap_or_default())
-}
 
 /// Gives a described query its descriptions, and returns their entry. A later page passes that entry in from its cursor.
 pub(super) async fn add_descriptions(
@@ -146,6 +67,49 @@ pub(super) async fn add_descriptions(
     Ok(Some(index))
 }
 
+/// Gives a query its zone and its sessions, once it has its descriptions and its period. The query covers `leaves`, without
+/// those that were appended before the time beside them.
+pub(super) async fn add_context(
+    (app, caller): (&App, &Caller),
+    parameters: &Query<'_>,
+    (prefix, query): (&str, &mut scribe_proof::query::Query),
+    leaves: (Range<u64>, Option<u64>),
+) -> Result<(), ApiError> {
+    if let Some(name) = parameters.text("zone")?.map(str::to_owned) {
+        let zone = blocking::run(move || scribe_client::zones::expand(&name)).await?;
+        query.zone =
+            Some(zone.map_err(|it| ApiError::invalid_argument(it.to_string()).hint(it.hint))?);
+    }
+    if !query.follows_sessions() {
+        return Ok(());
+    }
+    query.sessions = caught_up!(app, {
+        let turn = Arc::new(app.scans.take(caller.claimant()).await.ok_or_else(busy)?);
+        let sessions =
+            app.node.components().reading.sessions((prefix, query), leaves.clone(), turn);
+        sessions.await.map_err(|error| match error {
+            SessionsError::Unfinished(_) => ApiError::overloaded(error.to_string(), 100),
+            SessionsError::TooMany => ApiError::invalid_argument(error.to_string())
+                .hint("ask for a shorter time range; a filter with @who=NAME follows no sessions"),
+            SessionsError::Query(error) => refusal_of(error),
+        })
+    })?;
+    Ok(())
+}
+
+fn busy() -> ApiError {
+    ApiError::overloaded("too many queries wait for this node", 1_000)
+}
+
+fn refusal_of(error: QueryError) -> ApiError {
+    match error {
+        QueryError::Read(error) => error.into(),
+        QueryError::TooManyValues(rule) => {
+            ApiError::invalid_argument(rule.to_string()).hint(TooManyValues::HINT)
+        }
+    }
+}
+
 fn moment_of(parameters: &Query<'_>, name: &str, now_ms: u64) -> Result<Option<u64>, ApiError> {
     let parse = |text: &str| {
         parse_moment(text, now_ms).map_err(|rule| {
@@ -175,6 +139,10 @@ pub(super) fn wanted_of(
         return Err(ApiError::invalid_argument("time and described cannot be used together")
             .hint("leave out time: each description names its stream's time field"));
     }
+    if parameters.bytes("zone").is_some() && parameters.bytes("time").is_none() {
+        return Err(ApiError::invalid_argument("zone requires time")
+            .hint("it applies to the times in that field; a described query takes each stream's zone from its description"));
+    }
     let parse = if is_described { Filter::parse_described } else { Filter::parse };
     let filter = parse(parameters.text("filter")?.unwrap_or_default()).map_err(|error| {
         ApiError::invalid_argument(error.rule).hint(error.hint).about_filter(error.at)
@@ -188,6 +156,7 @@ pub(super) fn wanted_of(
     };
     let (time, count_by) = (field("time")?, field("count_by")?);
     (query.time, query.count_by) = (query.time.take().or(time), count_by);
+    query.set_prefix(prefix);
     let listing = if parameters.flag("undecided")? {
         ListedVersions::Undecided
     } else {
@@ -217,8 +186,7 @@ async fn start_of(
     fields: &http::HeaderMap,
     is_described: bool,
 ) -> Result<(Start, Cursor), ApiError> {
-    let (question, consistency) =
-        (question_of(parameters, is_described), parameters.consistency()?);
+    let (question, consistency) = (question_of(parameters), parameters.consistency()?);
     if let Some(text) = parameters.text("cursor")? {
         let cursor = Cursor::parse(text, question, is_described).ok_or_else(|| {
             cursor::refused().hint("pass the `next` of a page unchanged, with the page's other parameters; compute a time such as `from` only once, before the first page")
@@ -231,8 +199,18 @@ async fn start_of(
     let [from_ms, until_ms, appended_since_ms] = times_of(app, parameters)?;
     let since = parameters.number("since")?;
     let at = read_size(app, parameters.at()?, consistency, fields).await?;
-    let left = since.unwrap_or(0)..at.get();
-    let cursor = Cursor { question, at, from_ms, until_ms, total: 0, left, list: None };
+    let left = since.unwrap_or(0).min(at.get())..at.get();
+    let as_of_ms = app.node.components().reading.as_of_ms(parameters.at()?, at).await?;
+    let cursor = Cursor {
+        question,
+        at,
+        from_ms,
+        until_ms,
+        appended_since_ms,
+        as_of_ms,
+        left,
+        ..Cursor::default()
+    };
     Ok((Start::First { leaves: cursor.left.clone(), appended_since_ms }, cursor))
 }
 
@@ -256,31 +234,60 @@ pub(crate) async fn query(
     cursor.list =
         add_descriptions(&app, &wanted.prefix, &mut wanted.query, cursor.list, reading).await?;
     (wanted.query.from_ms, wanted.query.until_ms) = (cursor.from_ms, cursor.until_ms);
-    let (found, turn) = caught_up!(app, {
-        let busy = || ApiError::overloaded("too many queries wait for this node", 1_000);
+    let since = parameters.number("since")?;
+    let leaves = (since.unwrap_or(0)..cursor.at.get(), cursor.appended_since_ms);
+    add_context((&app, &caller), &parameters, (&wanted.prefix, &mut wanted.query), leaves).await?;
+    if let Start::Later(_) = start {
+        expect_context(cursor.context, &wanted.query)?;
+    }
+    let reading = &app.node.components().reading;
+    let (mut found, turn) = caught_up!(app, {
         let turn = Arc::new(app.scans.take(caller.claimant()).await.ok_or_else(busy)?);
         let held = Box::new(Arc::clone(&turn));
-        match app.node.components().reading.query(wanted.clone(), start.clone(), held).await {
-            Ok(found) => Ok((found, turn)),
-            Err(QueryError::Read(error)) => Err(error.into()),
-            Err(QueryError::TooManyValues(rule)) => {
-                Err(ApiError::invalid_argument(rule.to_string()).hint(TooManyValues::HINT))
-            }
-        }
+        let found = reading.query(wanted.clone(), start.clone(), held).await;
+        found.map(|found| (found, turn)).map_err(refusal_of)
     })?;
     if let Start::First { .. } = start {
-        cursor.total = found.leaves_before;
+        (cursor.total, cursor.context) = (found.leaves_before, context_of(&wanted.query));
+    }
+    let mut all = found.tally.clone();
+    all.add_outline(&cursor.outline);
+    cursor.outline = all.outline();
+    let mut gaps = None;
+    if found.left.is_empty() {
+        let mut asked = signed_query(wanted.clone(), since);
+        (asked.at, asked.as_of_ms) = (cursor.at.get(), cursor.as_of_ms);
+        asked.appended_since_ms = cursor.appended_since_ms;
+        let doubt = asked.query.filter.doubt_of_no_result().filter(|_| all.results == 0);
+        found.notes.extend(doubt.map(|text| QueryNote::new("filter", text)));
+        gaps = Some(reading.gaps(asked, all).await?);
     }
     let is_replica = app.node.base().is_read_replica();
     // A page may have megabytes, so the turn lasts until it is written.
     let write = move || {
         let _turn = turn;
-        fresh(json_reply(&page_of(found, &wanted, cursor, is_replica)))
+        fresh(json_reply(&page_of(found, &wanted, cursor, gaps, is_replica)))
     };
     Ok(blocking::run(write).await?)
 }
 
-fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: bool) -> QueryPage {
+/// The question of a signed result, without what depends on when it is asked.
+pub(super) fn signed_query(wanted: PageWanted, since: Option<u64>) -> SignedQuery {
+    let mut asked = SignedQuery::default();
+    (asked.prefix, asked.query, asked.since) = (wanted.prefix, wanted.query, since);
+    asked.oldest_first = !wanted.newest_first;
+    asked.undecided = wanted.listing == ListedVersions::Undecided;
+    asked
+}
+
+/// `gaps` are those of the whole query, if this is its last page.
+fn page_of(
+    found: Page,
+    wanted: &PageWanted,
+    mut cursor: Cursor,
+    gaps: Option<Vec<Gap>>,
+    is_replica: bool,
+) -> QueryPage {
     let mut page = QueryPage::default();
     for (entry, evaluated, _) in found.listed {
         let mut listed = QueryEntry::new(convert::entry(&entry, View::WHOLE), evaluated.event_ms);
@@ -297,16 +304,27 @@ fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: boo
         (cursor.at.get(), cursor.from_ms, cursor.until_ms);
     page.progress.total = cursor.total;
     page.progress.done = cursor.total - (cursor.left.end - cursor.left.start);
-    page.notes = wanted.query.filter.notes();
-    page.notes.extend((found.tally.in_names > 0).then(|| Tally::IN_NAMES.to_owned()));
-    page.notes.extend(found.notes);
-    page.streams =
-        wanted.query.is_described().then(|| StreamDescription::list_of(&wanted.query.streams));
+    let (query, tally) = (&wanted.query, &found.tally);
+    let notes = &mut page.coded_notes;
+    notes.extend(query.filter.notes().into_iter().map(|text| QueryNote::new("filter", text)));
+    notes.extend((tally.in_names > 0).then(|| QueryNote::new("in_names", Tally::IN_NAMES)));
+    notes.extend(found.notes);
     if is_replica {
-        page.notes.push(format!(
+        let text = format!(
             "This node is a read replica, which lags: it has looked at the first {} entries, and the ledger may have more.",
             page.tree_size
-        ));
+        );
+        notes.push(QueryNote::new("read_replica", text));
+    }
+    page.notes = notes.iter().map(|note| note.text.clone()).collect();
+    (page.as_of_ms, page.zone) = (cursor.as_of_ms, query.zone.as_ref().map(Into::into));
+    page.reasons = gaps.map(|gaps| gaps.iter().map(|gap| gap.name().to_owned()).collect());
+    if query.is_described() {
+        page.streams = Some(StreamDescription::list_of(&query.streams));
+        page.sessions = QuerySession::list_of(&query.sessions);
+        page.coverage = Some(QueryCoverage::new(&tally.coverage, &query.streams));
+        let has_names = Role::ALL.iter().any(|role| !query.names(*role).is_empty());
+        page.names = has_names.then(|| QueryNames::new(&tally.names, &query.streams));
     }
     page.counts = (&found.tally).into();
     page.groups = wanted.query.count_by.is_some().then(|| (&found.groups).into());
@@ -321,33 +339,4 @@ fn roles_of(query: &scribe_proof::query::Query, entry: &Entry) -> Option<EventRo
     let (leaf, metadata, value) =
         (entry.parsed().ok()?, entry.metadata().unwrap_or_default(), entry.value());
     query.roles(&Version::of(&leaf, Content::Value(&value, &metadata))).map(Into::into)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cursor_is_read_only_with_its_question_and_within_its_size() {
-        let at = TreeSize::new(9);
-        let good = Cursor {
-            question: 7,
-            at,
-            from_ms: Some(0),
-            until_ms: None,
-            total: 8,
-            left: 1..5,
-            list: None,
-        };
-        assert_eq!(Cursor::parse(&good.encode(), 7, false), Some(good.clone()));
-        assert_eq!(Cursor::parse(&good.encode(), 8, false), None);
-        let described = Cursor { list: Some(LeafIndex::new(3)), ..good.clone() };
-        assert_eq!(Cursor::parse(&described.encode(), 7, true), Some(described.clone()));
-        assert_eq!(Cursor::parse(&described.encode(), 7, false), None);
-        assert_eq!(Cursor::parse(&good.encode(), 7, true), None);
-        for left in [5..5, 3..10, 0..9] {
-            assert_eq!(Cursor::parse(&Cursor { left, ..good.clone() }.encode(), 7, false), None);
-        }
-        assert!(["", "AQ", "no cursor"].iter().all(|text| Cursor::parse(text, 7, false).is_none()));
-    }
 }

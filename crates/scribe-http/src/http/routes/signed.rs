@@ -2,19 +2,16 @@
 
 use http::{HeaderMap, HeaderValue};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use scribe_proof::evidence::signed::SignedQuery;
-use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::index::TreeSize;
 
-use super::queries::{
-    OPEN, add_descriptions, cursor_bytes, cursor_numbers, question_of, times_of, wanted_of,
-};
+use super::queries::{add_context, add_descriptions, signed_query, times_of, wanted_of};
+use super::query_cursor::{Cursor, context_of, expect_context, question_of};
 use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::reply::error::ApiError;
 use crate::http::request::caller::Caller;
 use crate::http::request::cursor;
 use crate::http::request::query::{At, Consistency, Query};
 use crate::node::proving::signed::{FilePart, FilePosition};
-use crate::node::reading::query::ListedVersions;
 
 /// Proxies limit all headers of a response together, nginx to 4 KiB by default.
 const NOTE_HEADER_LENGTH_MAX: usize = 2_048;
@@ -36,40 +33,6 @@ pub(super) fn note_header(notes: &[String]) -> Option<HeaderValue> {
     HeaderValue::try_from(lines.join("%0A")).ok().filter(|value| !value.is_empty())
 }
 
-/// What the first part has fixed, and where the next one begins. It needs no signature: each voter checks what it signs.
-fn cursor_of(
-    question: u64,
-    asked: &SignedQuery,
-    FilePosition { leaves, rows, tree_size }: FilePosition,
-    list: Option<LeafIndex>,
-) -> Vec<u8> {
-    let times = [asked.query.from_ms, asked.query.until_ms, asked.appended_since_ms]
-        .map(|ms| ms.unwrap_or(OPEN));
-    let numbers =
-        [question, asked.at, asked.as_of_ms, leaves.start, leaves.end, rows, tree_size.get()];
-    cursor_bytes(&[&numbers[..], &times].concat(), list)
-}
-
-/// Completes `asked` from a cursor. Also returns the entry with the descriptions of a described query.
-fn position_of(
-    cursor: &[u8],
-    question: u64,
-    asked: &mut SignedQuery,
-) -> Option<(FilePosition, Option<LeafIndex>)> {
-    let ([found, at, as_of_ms, start, end, rows, size, times @ ..], list) =
-        cursor_numbers::<10>(cursor, asked.query.is_described())?;
-    [asked.query.from_ms, asked.query.until_ms, asked.appended_since_ms] =
-        times.map(|ms| (ms != OPEN).then_some(ms));
-    asked.at = at;
-    asked.as_of_ms = as_of_ms;
-    let fits = found == question
-        && start < end
-        && end <= at
-        && at <= size
-        && rows < asked.limit.unwrap_or(at);
-    fits.then(|| (FilePosition { leaves: start..end, rows, tree_size: TreeSize::new(size) }, list))
-}
-
 fn expect_voters(app: &App, parameters: &Query<'_>) -> Result<(), ApiError> {
     let (found, hint) = match parameters.consistency()? {
         _ if app.node.base().is_read_replica() => ("a read replica", "ask a member of the cluster"),
@@ -80,6 +43,23 @@ fn expect_voters(app: &App, parameters: &Query<'_>) -> Result<(), ApiError> {
         "a signed result needs a majority of the voters, found {found}"
     ))
     .hint(hint))
+}
+
+/// Fixes the period, and the entries that a file covers.
+async fn first_cursor(
+    app: &App,
+    parameters: &Query<'_>,
+    fields: &HeaderMap,
+) -> Result<Cursor, ApiError> {
+    let [from_ms, until_ms, appended_since_ms] = times_of(app, parameters)?;
+    let at = parameters.at()?;
+    let size = read_size(app, at, Consistency::Linearizable, fields).await?;
+    let (total, as_of_ms) = match at {
+        Some(At::Time { timestamp_ms }) => (size.get(), timestamp_ms),
+        _ => Box::pin(app.node.components().proofs.horizon(at.map(|_| size))).await?,
+    };
+    let at = TreeSize::new(total);
+    Ok(Cursor { at, as_of_ms, from_ms, until_ms, appended_since_ms, total, ..Cursor::default() })
 }
 
 /// The part, and the cursor of the next one.
@@ -96,38 +76,45 @@ pub(super) async fn part(
     )?;
     let wanted = wanted_of(parameters, caller, 0)?;
     expect_voters(app, parameters)?;
-    let mut asked = SignedQuery::default();
-    asked.prefix = wanted.prefix;
-    asked.query = wanted.query;
-    asked.oldest_first = !wanted.newest_first;
-    asked.undecided = wanted.listing == ListedVersions::Undecided;
-    asked.since = parameters.number("since")?;
+    let mut asked = signed_query(wanted, parameters.number("since")?);
     asked.limit = parameters.number("limit")?;
-    if asked.limit == Some(0) {
-        return Err(ApiError::invalid_argument(
-            "the limit of a signed result is 1 or more, found 0",
-        )
-        .hint("leave it out to get all results"));
-    }
-    let question = question_of(parameters, asked.query.is_described()) ^ asked.limit.unwrap_or(0);
-    let (position, list) = cursor
-        .map(|bytes| position_of(&bytes, question, &mut asked).ok_or_else(cursor::refused))
-        .transpose()?
-        .unzip();
-    let reading = (Consistency::Linearizable, fields);
-    let list =
-        add_descriptions(app, &asked.prefix, &mut asked.query, list.flatten(), reading).await?;
-    if let Some(position) = &position {
-        wait_applied(app, position.tree_size.last_index().unwrap_or_default()).await?;
-    } else {
-        [asked.query.from_ms, asked.query.until_ms, asked.appended_since_ms] =
-            times_of(app, parameters)?;
-        let at = parameters.at()?;
-        let size = read_size(app, at, Consistency::Linearizable, fields).await?;
-        (asked.at, asked.as_of_ms) = match at {
-            Some(At::Time { timestamp_ms }) => (size.get(), timestamp_ms),
-            _ => Box::pin(app.node.components().proofs.horizon(at.map(|_| size))).await?,
+    let question = question_of(parameters) ^ !asked.limit.unwrap_or(u64::MAX);
+    let parse = |bytes: Vec<u8>| {
+        let fits = |it: &Cursor| {
+            it.at.get() <= it.checkpoint_size && it.rows < asked.limit.unwrap_or(it.at.get()).max(1)
         };
+        Cursor::from_bytes(&bytes, question, asked.query.is_described())
+            .filter(fits)
+            .ok_or_else(cursor::refused)
+    };
+    let later = cursor.map(parse).transpose()?;
+    let (reading, list) =
+        ((Consistency::Linearizable, fields), later.as_ref().and_then(|it| it.list));
+    let list = add_descriptions(app, &asked.prefix, &mut asked.query, list, reading).await?;
+    let position = later.as_ref().map(|it| FilePosition {
+        leaves: it.left.clone(),
+        rows: it.rows,
+        tree_size: TreeSize::new(it.checkpoint_size),
+    });
+    let mut cursor = match later {
+        Some(cursor) => {
+            wait_applied(
+                app,
+                TreeSize::new(cursor.checkpoint_size).last_index().unwrap_or_default(),
+            )
+            .await?;
+            cursor
+        }
+        None => Cursor { question, list, ..first_cursor(app, parameters, fields).await? },
+    };
+    (asked.query.from_ms, asked.query.until_ms) = (cursor.from_ms, cursor.until_ms);
+    (asked.at, asked.as_of_ms) = (cursor.at.get(), cursor.as_of_ms);
+    asked.appended_since_ms = cursor.appended_since_ms;
+    let leaves = (asked.leaves(), asked.appended_since_ms);
+    add_context((app, caller), parameters, (&asked.prefix, &mut asked.query), leaves).await?;
+    match position {
+        Some(_) => expect_context(cursor.context, &asked.query)?,
+        None => cursor.context = context_of(&asked.query),
     }
     let busy = || ApiError::overloaded("too many signed results wait for this node", 1_000);
     let _turn = app.signed_parts.take(caller.claimant()).await.ok_or_else(busy)?;
@@ -140,6 +127,8 @@ pub(super) async fn part(
             .await
             .map_err(ApiError::from)
     )?;
-    let next = part.next.take().map(|next| cursor_of(question, &asked, next, list));
+    let next = part.next.take().map(|FilePosition { leaves, rows, tree_size }| {
+        Cursor { left: leaves, rows, checkpoint_size: tree_size.get(), ..cursor }.to_bytes()
+    });
     Ok((part, next))
 }

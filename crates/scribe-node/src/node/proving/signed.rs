@@ -62,11 +62,7 @@ impl Proofs {
             .await?;
         // Not the size at that time: after a wrong clock, acknowledged entries may have a later time.
         let Some(at) = at else { return Ok((self.base.applied_size().get(), now_ms)) };
-        let as_of_ms = match self.base.store.read_entry(at.next_index()).await? {
-            Some(next) => now_ms.min(next.parsed()?.timestamp_ms.saturating_sub(1)),
-            None => now_ms,
-        };
-        Ok((at.get(), as_of_ms))
+        Ok((at.get(), self.reading.covered_until_ms(at, now_ms).await?))
     }
 
     /// The next page of a file, or without a position its first. Any node can write it.
@@ -117,7 +113,11 @@ impl Proofs {
                 "the signed result could be incomplete. {defect}"
             )));
         }
-        Ok(of_tables.advice.into_iter().chain(scan.stream_gaps.sentences(&query.streams)).collect())
+        Ok(of_tables
+            .advice
+            .into_iter()
+            .chain(scan.stream_gaps.notes(&query.streams).into_iter().map(|it| it.text))
+            .collect())
     }
 
     /// A checkpoint of at least `size` leaves that has each erase entry that this node knows.
@@ -152,6 +152,12 @@ impl Proofs {
             .await?;
         let notes = self.notes_of(asked, &scan).await?;
         let range = scan.note.range.clone();
+        if scan.note.tally.names.confirmed_sessions != asked.query.sessions.count_in(&range) {
+            return Err(unavailable(
+                "an event that opened one of the sessions has just been erased",
+            )
+            .into());
+        }
         let request = ResultRequest { start: range.start, end: range.end, ..request };
         let signed = self.signed_by_voters(asked, &request, &scan.note).await?;
         let (proofs, own, position) = (self.clone(), asked.clone(), position.clone());
@@ -180,13 +186,13 @@ impl Proofs {
         } else if before.tree_size != under.size {
             checkpoint(self.reading.consistency(before.tree_size, under.size)?).write(&mut text);
         }
-        write_note(&signed.to_text(), &mut text);
+        write_note(&signed.to_text(), scan.note.details().as_deref(), &mut text);
         for (entry, code) in &scan.rows {
             write_row(&self.reading.receipt(entry, under)?, &entry.value(), *code, &mut text);
         }
         let leaves = asked.after(&before.leaves, &scan.note.range);
         let rows = before.rows + scan.note.listed.0;
-        let is_last = leaves.is_empty() || asked.limit == Some(rows);
+        let is_last = leaves.is_empty() || asked.is_at_limit(rows);
         if is_last {
             Line::End.write(&mut text);
         }

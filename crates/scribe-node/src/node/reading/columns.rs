@@ -68,13 +68,14 @@ impl KeepColumns {
     }
 }
 
-/// A described query needs every event's time, and looks for its names inside every actor, so no hash can stand in for these.
+/// A described query needs every event's time, actor and session, so no hash can stand in for these.
 fn whole_fields(descriptions: &Descriptions) -> Vec<Field> {
-    descriptions
-        .iter()
-        .flat_map(|it| it.time().into_iter().chain(it.fields(Role::Who)))
-        .cloned()
-        .collect()
+    let mut all = Vec::new();
+    for it in descriptions.iter() {
+        all.extend([it.times(), it.fields(Role::Who), it.session_fields()].concat());
+        all.extend(it.conditional_actors().iter().map(|(field, _)| field.clone()));
+    }
+    all
 }
 
 impl Duty<Reading> for KeepColumns {

@@ -5,8 +5,11 @@ pub mod descriptions;
 mod past_time;
 pub mod query;
 mod receipts;
+pub mod sessions;
+pub(crate) mod sources;
 pub(crate) mod stream_gaps;
 pub(crate) mod tables;
+mod verdict;
 
 use std::io;
 use std::sync::Arc;
@@ -63,6 +66,7 @@ pub struct Reading {
     time_searches: Arc<Semaphore>,
     /// The newest list of descriptions that a query has used, and its entry. That entry may have been evicted.
     descriptions: Arc<Mutex<Option<(LeafIndex, Descriptions)>>>,
+    collections: Arc<Mutex<sessions::Collections>>,
 }
 
 impl Reading {
@@ -72,6 +76,7 @@ impl Reading {
             members,
             time_searches: Arc::new(Semaphore::new(TIME_SEARCHES_MAX)),
             descriptions: Arc::default(),
+            collections: Arc::default(),
         }
     }
 

@@ -6,15 +6,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use scribe_client::names::OPERATION;
+use scribe_client::wire::QueryNote;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
 use scribe_proof::query::{
-    EvaluatedVersion, Evaluator, Groups, Outcome, Query, Tally, TooManyValues, Undecided,
+    EvaluatedVersion, Evaluator, Groups, Opener, Outcome, Query, Tally, TooManyValues, Undecided,
 };
 use tokio::time::Instant;
 
@@ -46,6 +46,8 @@ pub enum ListedVersions {
     Undecided,
     /// The results, and the undecided versions that have a value: all that an erasure must look at.
     Erasable,
+    /// None, but it notes the events that open sessions.
+    Openers,
 }
 
 /// What one page asks for.
@@ -81,16 +83,28 @@ impl PageWanted {
         }
     }
 
-    /// Stands for each erased version in the leaves of the period.
-    fn any_erased(&self, content: Content<'static>, is_early: bool) -> Version<'static> {
-        Version::new(b"", b"", self.query.from_ms.filter(|_| !is_early).unwrap_or(0), content)
+    /// Stands for each erased version in the leaves of the period that has the description at this position.
+    fn any_erased(
+        &self,
+        stream: Option<usize>,
+        content: Content<'static>,
+        is_early: bool,
+    ) -> Version<'_> {
+        let key = stream.map_or("", |at| self.query.streams[at].keys());
+        Version::new(
+            key.as_bytes(),
+            b"",
+            self.query.from_ms.filter(|_| !is_early).unwrap_or(0),
+            content,
+        )
     }
 
     /// Whether anything of an erased version's leaf can matter. Retention may have erased most of the archive.
     fn reads_erased(&self) -> bool {
         let mut fields = self.query.filter.fields().iter().chain(&self.query.time);
-        let outcome =
-            Evaluator::new(&self.query).evaluate(&self.any_erased(Content::Erased, false)).outcome;
+        let outcome = Evaluator::new(&self.query)
+            .evaluate(&self.any_erased(None, Content::Erased, false))
+            .outcome;
         fields.any(|field| matches!(field, Field::Key | Field::Author))
             || outcome == Outcome::Result
             || self.lists(outcome)
@@ -131,7 +145,9 @@ pub struct Page {
     /// The leaves that are left after it.
     pub left: Range<u64>,
     /// What the user must know about followed tables, and about the streams that make the page inconclusive.
-    pub notes: Vec<String>,
+    pub notes: Vec<QueryNote>,
+    /// With [`ListedVersions::Openers`]: those events, each after its leaf index.
+    pub(super) openers: Vec<(u64, Opener)>,
     pub(crate) stream_gaps: StreamGaps,
     /// In a query of the whole ledger: the connectors whose rows the page has read.
     pub(crate) connector_names: BTreeSet<String>,
@@ -182,26 +198,6 @@ pub enum QueryError {
 }
 
 impl Reading {
-    /// Reads one page. `turn` is kept as long as the work lasts, even if the caller has gone. Damage is an error, never a
-    /// count.
-    pub fn query(
-        &self,
-        wanted: PageWanted,
-        start: Start,
-        turn: Box<dyn Send>,
-    ) -> BoxFuture<'_, Result<Page, QueryError>> {
-        Box::pin(async move {
-            let (prefix, query) = (wanted.prefix.clone(), wanted.query.clone());
-            let mut page =
-                self.giving_way(turn, 1, move |store| page(store, &wanted, start)).await??;
-            let of_tables =
-                self.table_notes(&prefix, &query, &page.tally, &page.connector_names).await?;
-            page.notes.extend(of_tables.defect.into_iter().chain(of_tables.advice));
-            page.notes.extend(page.stream_gaps.sentences(&query.streams));
-            Ok(page)
-        })
-    }
-
     /// Works with less priority than writers. A low priority alone leaves a scan most of a core, so it also rests
     /// afterwards, the longer the more was written meanwhile.
     pub(crate) async fn giving_way<T: Send + 'static>(
@@ -365,7 +361,7 @@ impl Visitor for PageBuilder<'_> {
         let gone = |ground| if ground == Ground::Lost { Content::Lost } else { Content::Erased };
         let (entry, by_columns) = match selected {
             Selected::Entry(entry, by_columns) => (entry.with_value()?, by_columns),
-            Selected::Erased { index, by, ledger_ms } => {
+            Selected::Erased { index, by, stream, ledger_ms } => {
                 let is_early = match (ledger_ms, *early_end) {
                     (Some(ms), _) => ms < query.early_before_ms(),
                     (None, Some(end)) => index.get() < end,
@@ -375,7 +371,8 @@ impl Visitor for PageBuilder<'_> {
                     }
                 };
                 let ground = ground_of(by)?;
-                let evaluated = evaluator.evaluate(&wanted.any_erased(gone(ground), is_early));
+                let evaluated =
+                    evaluator.evaluate(&wanted.any_erased(stream, gone(ground), is_early));
                 page.erased.count(ground, (evaluated.outcome != Outcome::LeftOut).into());
                 return Ok(true);
             }
@@ -393,7 +390,7 @@ impl Visitor for PageBuilder<'_> {
             }
             _ => Content::Delete,
         };
-        let version = Version::of(&leaf, content);
+        let version = Version::of(&leaf, content).at(entry.index.get());
         let evaluated = evaluator.evaluate(&version);
         if ground.is_none() && by_columns.is_some_and(|outcome| outcome != evaluated.outcome) {
             return Err(io::Error::other(ColumnsDisagree(entry.index)));
@@ -401,8 +398,8 @@ impl Visitor for PageBuilder<'_> {
         if query.is_described() {
             page.stream_gaps.add(&query.streams, version.key, &evaluated);
         }
-        if evaluated.has_longer_actor {
-            page.stream_gaps.add_longer_actor(query, &version);
+        if evaluated.is_opener && wanted.listing == ListedVersions::Openers {
+            page.openers.extend(evaluator.opener(&version).map(|it| (entry.index.get(), it)));
         }
         if wanted.prefix.is_empty()
             && let Some(name) =
@@ -414,7 +411,7 @@ impl Visitor for PageBuilder<'_> {
             page.erased.count(ground, 1);
         }
         if evaluated.outcome == Outcome::Result {
-            let count = |field: &Field| page.groups.count(query.texts(field, &version)).err();
+            let count = |field: &Field| page.groups.count(query.group_texts(field, &version)).err();
             self.refusal = query.count_by.as_ref().and_then(count);
             if let Some(event_ms) = evaluated.event_ms.filter(|_| wanted.has_chart) {
                 page.bars.add(event_ms, 1);
@@ -468,6 +465,7 @@ impl Visitor for PageBuilder<'_> {
         }
         self.page.groups = groups;
         self.page.listed.extend(later.listed);
+        self.page.openers.extend(later.openers);
         self.page.tally.add(fork.evaluator.tally());
         self.page.erased.add(later.erased);
         self.page.bars.add_all(later.bars);

@@ -1,19 +1,17 @@
-//! Names the streams that make a page of a described query inconclusive, and the actors that nearly match it. Pure.
+//! Names the streams that make a page of a described query inconclusive. Pure.
 
 use std::collections::BTreeSet;
 
+use scribe_client::wire::QueryNote;
 use scribe_proof::description::Descriptions;
-use scribe_proof::filter::{Role, Version};
-use scribe_proof::query::{EvaluatedVersion, Outcome, Query, Undecided};
-use scribe_proof::readable::{line, show_key};
+use scribe_proof::filter::Role;
+use scribe_proof::query::{EvaluatedVersion, Outcome, Undecided};
+use scribe_proof::readable::show_key;
 
 /// The maximum number of streams that a page names.
 const GAPS_MAX: usize = 64;
 /// Of the keys without a description, a page names only so many from one directory, because a table has a key for each row.
 const KEYS_PER_DIRECTORY_MAX: usize = 8;
-/// The maximum number of nearly matching actors that a page names, and of the characters that it shows of one.
-const ACTORS_MAX: usize = 8;
-const ACTOR_LENGTH_MAX: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum StreamGap {
@@ -31,8 +29,6 @@ enum StreamGap {
 #[derive(Debug, Default)]
 pub(crate) struct StreamGaps {
     gaps: BTreeSet<StreamGap>,
-    /// Actors that contain a name of the filter, each after the position of its description.
-    longer_actors: BTreeSet<(usize, String)>,
 }
 
 impl StreamGaps {
@@ -51,19 +47,7 @@ impl StreamGaps {
         cause.map(|gap| gap(stream)).into_iter().chain(lack).for_each(|gap| self.insert(gap));
     }
 
-    /// Notes the actor of a version that was found to have a longer one.
-    pub(super) fn add_longer_actor(&mut self, query: &Query, version: &Version<'_>) {
-        if self.longer_actors.len() < ACTORS_MAX {
-            let actor = query
-                .longer_actor(version)
-                .map(|actor| actor.chars().take(ACTOR_LENGTH_MAX).collect());
-            self.longer_actors.extend(query.streams.position_of(version.key).zip(actor));
-        }
-    }
-
     pub(super) fn add_all(&mut self, other: StreamGaps) {
-        let capacity = ACTORS_MAX - self.longer_actors.len();
-        self.longer_actors.extend(other.longer_actors.into_iter().take(capacity));
         other.gaps.into_iter().for_each(|gap| self.insert(gap));
     }
 
@@ -80,35 +64,56 @@ impl StreamGaps {
         self.gaps.insert(gap);
     }
 
-    pub(crate) fn sentences(&self, streams: &Descriptions) -> Vec<String> {
-        let name = |stream: &usize| show_key(streams[*stream].keys().as_bytes());
-        let mut all = Vec::from_iter(self.gaps.iter().map(|gap| match gap {
-            StreamGap::Undescribed(_, key) => format!("{} has no description.", show_key(key)),
-            StreamGap::MoreUndescribed(directory) if directory.is_empty() => "More keys have no description.".to_owned(),
-            StreamGap::MoreUndescribed(directory) => format!("More keys under {} have no description.", show_key(directory)),
-            StreamGap::LacksRole(stream, role) => {
-                let role = role.name();
-                format!("{} has events without @{role}. To list them, use the filter -@{role}:*", name(stream))
-            }
-            StreamGap::Unreadable(stream) => format!("{} has events that the filter cannot read.", name(stream)),
-            StreamGap::Untimed(stream) => format!(
-                "{} has matching events whose time is unreadable, or too imprecise for the time range.",
-                name(stream)
-            ),
-        }));
+    pub(crate) fn notes(&self, streams: &Descriptions) -> Vec<QueryNote> {
+        let mut all = Vec::from_iter(self.gaps.iter().map(|gap| gap.note(streams)));
         if matches!(self.gaps.first(), Some(StreamGap::Undescribed(..))) {
-            all.push("To describe a stream or prefix, run `scribe describe NAME`. If it holds no events, add --ignore.".to_owned());
+            let text = "To describe a stream or prefix, run `scribe describe NAME`. If it holds no events, add --ignore.";
+            all.push(QueryNote::new("how_to_describe", text));
         }
         if self.gaps.len() == GAPS_MAX {
-            all.push("More streams may be affected.".to_owned());
+            all.push(QueryNote::new("more_streams", "More streams may be affected."));
         }
-        all.extend(self.longer_actors.iter().map(|(stream, actor)| {
-            format!(
-                "{} has events by “{}” that are left out, because a name must match the whole actor. If this is the same person, ask for that name too.",
-                name(stream),
-                line(actor)
-            )
-        }));
         all
+    }
+}
+
+impl StreamGap {
+    fn note(&self, streams: &Descriptions) -> QueryNote {
+        let key = show_key(match self {
+            StreamGap::Undescribed(_, key) | StreamGap::MoreUndescribed(key) => key,
+            StreamGap::LacksRole(at, _) | StreamGap::Unreadable(at) | StreamGap::Untimed(at) => {
+                streams[*at].keys().as_bytes()
+            }
+        });
+        let (code, text) = match self {
+            StreamGap::Undescribed(..) => ("undescribed", format!("{key} has no description.")),
+            StreamGap::MoreUndescribed(_) if key.is_empty() => {
+                ("more_undescribed", "More keys have no description.".to_owned())
+            }
+            StreamGap::MoreUndescribed(_) => {
+                ("more_undescribed", format!("More keys under {key} have no description."))
+            }
+            StreamGap::LacksRole(_, role) => {
+                let role = role.name();
+                (
+                    "lacks_role",
+                    format!(
+                        "{key} has events without @{role}. To list them, use the filter -@{role}:*"
+                    ),
+                )
+            }
+            StreamGap::Unreadable(_) => {
+                ("unreadable", format!("{key} has events that the filter cannot read."))
+            }
+            StreamGap::Untimed(_) => (
+                "untimed",
+                format!(
+                    "{key} has matching events whose time is unreadable, or too imprecise for the time range."
+                ),
+            ),
+        };
+        let mut note = QueryNote::new(code, text);
+        note.key = Some(key);
+        note
     }
 }

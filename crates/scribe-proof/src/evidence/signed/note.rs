@@ -7,8 +7,11 @@ use core::ops::Range;
 
 use sha2::{Digest as _, Sha256};
 
+use super::details;
+use super::question::SignedQuery;
 use crate::checkpoint::Checkpoint;
 use crate::erasure::Ground;
+use crate::filter::Rules;
 use crate::hash::{Hash, sha256};
 use crate::index::{TreeSize, parse_decimal};
 use crate::query::{FieldCount, Tally};
@@ -88,6 +91,25 @@ pub struct ResultNote {
     pub erased: ErasedCounts,
     /// Whether the prefix has no version below the question's `at`, or none before the end of a period by the ledger's time.
     pub is_empty: bool,
+    form: NoteForm,
+}
+
+/// Which counts a note has. That follows from its question.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum NoteForm {
+    BeforeRules3,
+    Plain,
+    Described,
+}
+
+impl NoteForm {
+    fn of(asked: &SignedQuery) -> NoteForm {
+        match asked.query.is_described() {
+            _ if asked.query.filter.rules() < Rules::V3 => NoteForm::BeforeRules3,
+            true => NoteForm::Described,
+            false => NoteForm::Plain,
+        }
+    }
 }
 
 fn counts_of(tally: &mut Tally) -> [&mut u64; 10] {
@@ -102,7 +124,7 @@ fn counts_of(tally: &mut Tally) -> [&mut u64; 10] {
         in_names,
         early,
         ahead,
-        fields: _,
+        ..
     } = tally;
     [results, events, lost, erased, unreadable, untimed, zoneless, in_names, early, ahead]
 }
@@ -110,7 +132,9 @@ fn counts_of(tally: &mut Tally) -> [&mut u64; 10] {
 impl ResultNote {
     /// Of a scan that has found nothing yet. `first_line` has no end.
     pub fn new(tree: Checkpoint, first_line: &str, range: Range<u64>) -> ResultNote {
+        let asked = SignedQuery::parse(first_line.as_bytes());
         ResultNote {
+            form: asked.map_or(NoteForm::BeforeRules3, |asked| NoteForm::of(&asked)),
             tree,
             question: sha256(first_line.as_bytes()),
             range,
@@ -121,9 +145,23 @@ impl ResultNote {
         }
     }
 
+    /// The text that accompanies a note with rules 3, and whose hash that note has.
+    pub fn details(&self) -> Option<String> {
+        match self.form {
+            NoteForm::BeforeRules3 => None,
+            NoteForm::Plain => Some(String::new()),
+            NoteForm::Described => Some(details::to_text(&self.tally)),
+        }
+    }
+
+    /// Whether it has the lines and the details that this question requires.
+    pub(super) fn has_form_of(&self, asked: &SignedQuery) -> bool {
+        self.form == NoteForm::of(asked)
+    }
+
     /// The text to sign.
     pub fn to_text(&self) -> String {
-        let ResultNote { tree, question, range, listed, tally, erased, is_empty } = self;
+        let ResultNote { tree, question, range, listed, tally, erased, is_empty, form: _ } = self;
         let mut lines = Vec::from([
             HEADER.into(),
             format!("origin {}", tree.origin),
@@ -138,14 +176,30 @@ impl ResultNote {
             format!("erased {} {}", erased.by_retention, erased.by_order),
             format!("empty {}", u8::from(*is_empty)),
         ]);
+        if let Some(details) = self.details() {
+            lines.extend([
+                format!("totals {} {}", tally.erased_results, tally.gaps),
+                format!(
+                    "names {}",
+                    tally.names.clone().counts().map(|it| it.to_string()).join(" ")
+                ),
+                format!("details {}", sha256(details.as_bytes()).to_base64()),
+            ]);
+        }
         lines.extend(
             tally.fields.iter().map(|it| format!("field {} {} {}", it.events, it.objects, it.name)),
         );
         lines.join("\n") + "\n"
     }
 
-    /// Reads exactly the texts that [`Self::to_text`] writes.
-    pub fn parse(text: &str) -> Option<ResultNote> {
+    /// The leaves that a note's text names. Nothing else is checked.
+    pub fn range_of(text: &str) -> Option<Range<u64>> {
+        let (start, end) = number_and_rest(text.lines().find_map(|it| it.strip_prefix("range "))?)?;
+        Some(start..parse_decimal(end)?)
+    }
+
+    /// Reads exactly the texts that [`Self::to_text`] and [`Self::details`] write.
+    pub fn parse(text: &str, details: Option<&str>) -> Option<ResultNote> {
         let mut lines =
             text.split_terminator('\n').skip(1).map(|line| Some(line.split_once(' ')?.1));
         let mut next = || lines.next().flatten();
@@ -161,6 +215,19 @@ impl ResultNote {
         }
         let (by_retention, by_order) = number_and_rest(next()?)?;
         let is_empty = next()? == "1";
+        let form = match details {
+            None => NoteForm::BeforeRules3,
+            Some("") => NoteForm::Plain,
+            Some(details) => details::parse(details, &mut tally).map(|()| NoteForm::Described)?,
+        };
+        if details.is_some() {
+            let (erased_results, gaps) = number_and_rest(next()?)?;
+            (tally.erased_results, tally.gaps) = (erased_results, parse_decimal(gaps)?);
+            for (count, digits) in tally.names.counts().into_iter().zip(next()?.split(' ')) {
+                *count = parse_decimal(digits)?;
+            }
+            next()?;
+        }
         while let Some(line) = next() {
             let (events, rest) = number_and_rest(line)?;
             let (objects, name) = number_and_rest(rest)?;
@@ -174,9 +241,10 @@ impl ResultNote {
             tally,
             erased: ErasedCounts { by_retention, by_order: parse_decimal(by_order)? },
             is_empty,
+            form,
         };
         // This checks the header, the name of each line, and that nothing is left over.
-        (note.to_text() == text).then_some(note)
+        (note.to_text() == text && note.details().as_deref() == details).then_some(note)
     }
 }
 

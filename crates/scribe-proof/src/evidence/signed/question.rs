@@ -5,15 +5,15 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::description::Descriptions;
+use crate::description::{Descriptions, Zone};
 use crate::erasure::Keys;
 use crate::evidence::error::Reason;
 use crate::evidence::line::{
     Fields, Unreadable, VERSION_FIELD, end_line, push_text, push_word, without_mark,
 };
-use crate::filter::{DESCRIBED_RULES, Field, Filter, RULES};
+use crate::filter::{Field, Filter, Rules};
 use crate::leaf::KEY_LENGTH_MAX;
-use crate::query::Query;
+use crate::query::{Query, Sessions};
 
 pub(super) const VERSION: u64 = 2;
 
@@ -33,7 +33,7 @@ pub struct SignedQuery {
     pub at: u64,
     /// Each entry that the ledger will ever have with this time, or an earlier one, lies below `at`.
     pub as_of_ms: u64,
-    /// Most versions that the file lists; at least 1.
+    /// The maximum number of versions that the file lists. With 0, it only counts, and covers all leaves.
     pub limit: Option<u64>,
     /// The order is the ledger's, and without this, newest first.
     pub oldest_first: bool,
@@ -59,7 +59,8 @@ impl SignedQuery {
         let out = &mut line;
         push_word(out, VERSION_FIELD, VERSION);
         push_text(out, "proves", "query");
-        push_word(out, "rules", if self.query.is_described() { DESCRIBED_RULES } else { RULES });
+        let rules = self.query.filter.rules();
+        push_word(out, "rules", rules as u64);
         push_text(out, "prefix", &self.prefix);
         push_text(out, "filter", self.query.filter.as_str());
         match &self.query.time {
@@ -80,7 +81,16 @@ impl SignedQuery {
         push_word(out, "oldest_first", self.oldest_first);
         push_word(out, "undecided", self.undecided);
         if self.query.is_described() {
-            push_word(out, "streams", self.query.streams.to_json());
+            push_word(out, "streams", self.query.streams.to_json_by(rules));
+        }
+        match self.query.is_described() {
+            _ if rules < Rules::V3 => {}
+            true => push_word(out, "sessions", self.query.sessions.to_json()),
+            false => push_word(
+                out,
+                "zone",
+                self.query.zone.as_ref().map_or("null".into(), Zone::to_json),
+            ),
         }
         end_line(out);
         line.pop();
@@ -95,6 +105,15 @@ impl SignedQuery {
     /// The leaves that its notes must cover.
     pub fn leaves(&self) -> Range<u64> {
         self.since.unwrap_or(0).min(self.at)..self.at
+    }
+
+    /// Whether a file that lists so many versions ends there, even if leaves are left.
+    pub fn is_at_limit(&self, rows: u64) -> bool {
+        rows > 0 && self.limit == Some(rows)
+    }
+
+    pub(super) fn ends_by_ledger_time(&self) -> bool {
+        self.query.time.is_none() && self.query.until_ms.is_some()
     }
 
     /// What remains of `leaves` after `front`, in the file's order.
@@ -119,33 +138,47 @@ impl SignedQuery {
             || joins && !front.is_empty() && leaves.start <= front.start && front.end <= leaves.end
     }
 
-    fn of(fields: &mut Fields<'_>, rules: u64) -> Option<SignedQuery> {
+    fn of(fields: &mut Fields<'_>, rules: Rules) -> Option<SignedQuery> {
         let (filter, time) = (fields.text("filter")?, fields.nullable("time", Fields::text)?);
-        let mut query;
-        if rules == DESCRIBED_RULES {
+        let is_described = rules == Rules::V2 || rules >= Rules::V3 && fields.has("streams");
+        let mut query = Query::new(Filter::parse_by(&filter, rules, is_described).ok()?);
+        if is_described {
             time.filter(|time| time == "@time")?;
-            query = Query::new(Filter::parse_described(&filter).ok()?);
-            query.streams = Descriptions::parse(fields.json("streams")?.as_bytes()).ok()?;
+            query.streams =
+                Descriptions::parse_by(fields.json("streams")?.as_bytes(), rules).ok()?;
         } else {
-            query = Query::new(Filter::parse(&filter).ok()?);
             query.time = time.as_deref().map(Field::parse).transpose().ok()?;
+        }
+        if rules >= Rules::V3 && is_described {
+            query.sessions = Sessions::parse(fields.json("sessions")?)?;
+        } else if rules >= Rules::V3
+            && let Some(zone) = fields.nullable("zone", Fields::json)?
+        {
+            query.zone = Some(Zone::parse(zone).ok().filter(|_| query.time.is_some())?);
         }
         query.from_ms = fields.nullable("from_ms", Fields::number)?;
         query.until_ms = fields.nullable("until_ms", Fields::number)?;
         if query.until_ms.is_some_and(|until_ms| until_ms <= query.from_ms.unwrap_or(0)) {
             return None;
         }
-        Some(SignedQuery {
-            prefix: fields.text("prefix").filter(|prefix| prefix.len() <= KEY_LENGTH_MAX)?.into(),
+        let prefix = fields.text("prefix").filter(|prefix| prefix.len() <= KEY_LENGTH_MAX)?;
+        query.set_prefix(&prefix);
+        let asked = SignedQuery {
+            prefix: prefix.into(),
             query,
             since: fields.nullable("since", Fields::number)?,
             appended_since_ms: fields.nullable("appended_since_ms", Fields::number)?,
             at: fields.number("at")?,
             as_of_ms: fields.number("as_of_ms")?,
-            limit: fields.nullable("limit", Fields::number).filter(|limit| *limit != Some(0))?,
+            limit: fields
+                .nullable("limit", Fields::number)
+                .filter(|limit| *limit != Some(0) || rules >= Rules::V3)?,
             oldest_first: fields.flag("oldest_first")?,
             undecided: fields.flag("undecided")?,
-        })
+        };
+        let sessions = &asked.query.sessions;
+        let has_own_sessions = sessions.count_in(&asked.leaves()) == sessions.len() as u64;
+        (sessions.is_empty() || has_own_sessions && asked.query.follows_sessions()).then_some(asked)
     }
 }
 
@@ -159,10 +192,11 @@ impl FirstLine {
         let mut fields = Fields::of(line)?;
         let first = match (fields.number(VERSION_FIELD), fields.text("proves").as_deref()) {
             (Some(VERSION), Some("query")) => match fields.number("rules") {
-                Some(rules @ (RULES | DESCRIBED_RULES)) => {
+                Some(number @ 1..=3) => {
+                    let rules = [Rules::V1, Rules::V2, Rules::V3][number as usize - 1];
                     SignedQuery::of(&mut fields, rules).map(Box::new).map(FirstLine::Query)
                 }
-                Some(later) if later > DESCRIBED_RULES => return Err(Reason::Rules(later)),
+                Some(later @ 4..) => return Err(Reason::Rules(later)),
                 _ => None,
             },
             (Some(VERSION), Some("entry")) => fields

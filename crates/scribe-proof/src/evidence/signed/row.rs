@@ -80,13 +80,15 @@ impl Row {
             None => Content::Erased,
         };
         Version::new(&entry.key, &entry.author, entry.timestamp_ms, content)
+            .at(self.entry.index().get())
     }
 }
 
-/// Appends the line that begins a page: a [note](super::ResultNote) with its signatures.
-pub fn write_note(signed_note: &str, out: &mut String) {
+/// Appends the line that begins a page: a [note](super::ResultNote) with its signatures, and its details.
+pub fn write_note(signed_note: &str, details: Option<&str>, out: &mut String) {
     out.push('{');
     push_text(out, "result", signed_note);
+    details.into_iter().for_each(|details| push_text(out, "details", details));
     end_line(out);
 }
 

@@ -6,12 +6,13 @@ use alloc::vec::Vec;
 
 use super::note::ErasedCounts;
 use super::question::SignedQuery;
+use super::reasons::{Findings, Lack};
 use super::signers::SignerCount;
 use crate::checkpoint::SignedCheckpoint;
 use crate::field::show_time;
-use crate::filter::{Field, Role, unmatchable};
-use crate::query::{FieldCount, Gap, Open, Report, Tally, counted, grouped, moment};
-use crate::readable::{line, show_key};
+use crate::filter::{Field, Role, Rules};
+use crate::query::{FieldCount, Gap, Report, Summary, Tally, counted, grouped, moment};
+use crate::readable::show_key;
 
 /// What the signers of a whole file state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +39,8 @@ pub struct SignedResult {
     /// For the reader to set: fields that are spelled right, although no event of the period may have them, and roles that
     /// some events may lack. Read their names with [`Query::parse_field`](crate::query::Query::parse_field).
     pub may_lack: Vec<Field>,
+    /// For the reader to set: what the log with these keys may lack, or without keys, any log.
+    pub may_lack_in: Vec<(Lack, Option<String>)>,
     /// For the reader to set: the maximum number of [acceptable erasures](Self::acceptable_erasures) that leave no gap.
     pub accepted_erasures: u64,
 }
@@ -45,7 +48,7 @@ pub struct SignedResult {
 impl SignedResult {
     /// What the file leaves open. Only if this is empty does the verdict say "No others".
     pub fn gaps(&self) -> Vec<Gap> {
-        self.reasons().into_iter().map(|(gap, _)| gap).collect()
+        self.findings().reasons().into_iter().map(|(gap, _)| gap).collect()
     }
 
     /// The number of erased versions that may be results, if erasures on request can account for them and for all other
@@ -65,26 +68,44 @@ impl SignedResult {
 
     /// The fields and roles that the reader can accept through [`Self::may_lack`], whether or not they are accepted already.
     pub fn acceptable_fields(&self) -> impl Iterator<Item = &FieldCount> {
-        let query = &self.asked.query;
-        // If all versions lie outside the period, no name in the filter can change the answer.
-        query.missing_fields(&self.tally).filter(move |field| {
-            self.tally.events > 0 && (field.objects == 0 || query.role_of(field).is_some())
-        })
+        self.findings().acceptable_fields()
     }
 
-    /// The verdict: the results, whose statement it is, what is open, and then the query's further sentences.
+    /// Likewise for [`Self::may_lack_in`]: each log that lacks a role or has recorded gaps. Gaps outside all logs have no keys.
+    pub fn acceptable_lacks(&self) -> Vec<(Lack, Option<String>)> {
+        let logs =
+            |lack| self.findings().logs_with(lack).map(move |(keys, _)| (lack, Some(keys.into())));
+        let mut all = Vec::from_iter(Lack::ALL.into_iter().flat_map(logs));
+        let in_logs = self
+            .findings()
+            .logs_with(Lack::Events)
+            .fold(0, |sum: u64, it| sum.saturating_add(it.1));
+        all.extend((self.tally.gaps > in_logs).then_some((Lack::Events, None)));
+        all
+    }
+
+    /// The [verdict](Self::summary), line by line.
     pub fn sentences(&self) -> Vec<String> {
+        self.summary().lines()
+    }
+
+    /// The verdict: the results, whose statement it is and what is open, then each log's coverage, and then the further sentences.
+    pub fn summary(&self) -> Summary {
         let SignedResult { asked, tally, .. } = self;
-        let lister = if asked.undecided { "This file" } else { "A query with --undecided" };
-        let mut of_query = self.report().sentences(lister).into_iter();
-        let mut first = of_query.next().unwrap_or_default();
-        first += match tally.results {
+        let lister = if asked.undecided && asked.limit != Some(0) {
+            "This file"
+        } else {
+            "A query with --undecided"
+        };
+        let mut summary = self.report().summary(lister);
+        summary.head[0] += match tally.results {
+            _ if asked.limit == Some(0) => " The file has only the counts, and none of the events.",
             _ if asked.undecided => "",
             0 => "",
             1 => " It is recorded in the ledger.",
             _ => " Each is recorded in the ledger.",
         };
-        let reasons = self.reasons();
+        let reasons = self.findings().reasons();
         // The signed counts do not say which erasures are those of the early versions.
         let ground = if self.erased.by_retention == 0 { " on request" } else { "" };
         let except = self.exceptions().map_or(String::new(), |count| {
@@ -101,12 +122,55 @@ impl SignedResult {
             }
             false => format!("These counts cover {}", self.scope(None)),
         };
-        let mut all = alloc::vec![first, format!("{claim}, {}.", self.signers.state())];
-        all.extend(reasons.into_iter().map(|(_, reason)| format!("Inconclusive: {reason}.")));
-        all.extend(of_query);
-        all.extend(self.descriptions());
-        all.extend(self.grounds());
-        all.extend(self.doubt_of_no_result().map(String::from));
+        let gaps = reasons.into_iter().map(|(_, reason)| format!("Inconclusive: {reason}."));
+        let claim = core::iter::once(format!("{claim}, {}.", self.signers.state()));
+        summary.head.splice(1..1, claim.chain(gaps).chain(self.accepted_gaps()));
+        summary.tail.extend(self.descriptions(summary.table.is_empty()));
+        summary.tail.extend(self.remarks());
+        summary
+    }
+
+    /// "No others" must not hide that its reader has accepted missing events.
+    fn accepted_gaps(&self) -> Option<String> {
+        (self.tally.gaps > 0 && !self.gaps().contains(&Gap::RecordedGap)).then(|| {
+            format!(
+                "You have accepted {}, in which events may be missing.",
+                counted(self.tally.gaps, "recorded gap")
+            )
+        })
+    }
+
+    fn remarks(&self) -> Vec<String> {
+        let SignedResult { asked, tally, .. } = self;
+        let mut all = Vec::from_iter(self.grounds());
+        all.extend(
+            asked
+                .query
+                .filter
+                .doubt_of_no_result()
+                .filter(|_| tally.results == 0)
+                .map(String::from),
+        );
+        let unconfirmed =
+            (asked.query.sessions.len() as u64).saturating_sub(tally.names.confirmed_sessions);
+        if unconfirmed > 0 {
+            all.push(format!(
+                "The file ends before the events that opened {} of its sessions, so the signers have not confirmed whose they are.",
+                grouped(unconfirmed)
+            ));
+        }
+        if self.exceptions().is_some() && asked.query.follows_sessions() {
+            all.push(
+                "If an erased event opened a session, the events of that session are missing too."
+                    .into(),
+            );
+        }
+        if asked.query.filter.rules() == Rules::V2 {
+            all.push("This file has the older rules 2, which match only whole actors, follow no sessions and show no coverage.".into());
+        }
+        if asked.query.omits_records {
+            all.push("The ledger's list of descriptions and the records of its sources are not searched.".into());
+        }
         if tally.ahead == 0 && (1..tally.undecided()).contains(&tally.early) {
             all.push(format!(
                 "Of the undecided versions, {} arrived over a day before the time range and {} later.",
@@ -118,6 +182,9 @@ impl SignedResult {
         let whole = filter.terms.iter().find(|term| term.names_whole_texts());
         if let Some(term) = whole.filter(|_| tally.results == 0 && tally.events > 0) {
             all.push(String::from(match term.field.and_then(|at| filter.fields().get(at)) {
+                Some(Field::Role(Role::Who)) if filter.rules() >= Rules::V3 => {
+                    "A name must match a whole actor or its last part; a query with --described --count-by @who lists the actors."
+                }
                 Some(Field::Role(Role::Who)) => {
                     "A name must match a whole actor; a query with --described --count-by @who lists the actors."
                 }
@@ -139,7 +206,7 @@ impl SignedResult {
     }
 
     /// A wrong description gives a conclusive answer to the wrong question, so every verdict shows them all.
-    fn descriptions(&self) -> Vec<String> {
+    fn descriptions(&self, with_counts: bool) -> Vec<String> {
         let SignedQuery { query, undecided, .. } = &self.asked;
         if !query.is_described() {
             return Vec::new();
@@ -152,32 +219,15 @@ impl SignedResult {
         };
         let noun = if *undecided { "undecided version" } else { "result" };
         let each = query.streams.iter().zip(&self.listed_by_stream).map(|(it, listed)| {
-            let count = if it.is_ignored() { String::new() } else { counted(*listed, noun) + "; " };
+            let count = if it.is_ignored() || !with_counts {
+                String::new()
+            } else {
+                counted(*listed, noun) + "; "
+            };
             let keys = show_key(it.keys().as_bytes());
             format!("- {keys}: {count}{}.", it.in_words(query.from_ms, query.until_ms))
         });
         core::iter::once(heading.into()).chain(each).collect()
-    }
-
-    /// Why fields or roles that the reader has not accepted make the result inconclusive.
-    fn missing_field_reason(&self) -> Option<String> {
-        let query = &self.asked.query;
-        let is_accepted = |field: &FieldCount| {
-            self.acceptable_fields().any(|it| it == field)
-                && self.may_lack.iter().any(|it| query.name_of(it) == field.name)
-        };
-        let (roles, others): (Vec<_>, Vec<_>) = (query.missing_fields(&self.tally))
-            .filter(|field| self.tally.events > 0 && !is_accepted(field))
-            .partition(|field| query.role_of(field).is_some());
-        let mut reasons = Vec::from_iter(roles.iter().map(|role| {
-            format!("{} without “{}” might also match", counted(role.objects, "event"), role.name)
-        }));
-        if !others.is_empty() {
-            let names = Vec::from_iter(others.iter().map(|field| line(&field.name))).join("” or “");
-            reasons
-                .push(format!("no event has a scalar value for “{names}”; check the field name"));
-        }
-        (!reasons.is_empty()).then(|| reasons.join("; "))
     }
 
     fn grounds(&self) -> Option<String> {
@@ -194,24 +244,32 @@ impl SignedResult {
         })
     }
 
-    fn doubt_of_no_result(&self) -> Option<&'static str> {
-        unmatchable::of_no_result(&self.asked.query.filter).filter(|_| self.tally.results == 0)
-    }
-
-    fn report(&self) -> Report {
-        let SignedQuery { prefix, query, since, appended_since_ms, .. } = self.asked.clone();
+    /// The counts with their question, for [each log's coverage](Report::logs).
+    pub fn report(&self) -> Report {
+        let SignedQuery { prefix, query, since, appended_since_ms, as_of_ms, .. } =
+            self.asked.clone();
         Report {
             tally: self.tally.clone(),
-            is_empty: self.is_empty && !self.ends_by_ledger_time(),
+            is_empty: self.is_empty && !self.asked.ends_by_ledger_time(),
             is_partial: self.is_partial,
             since,
             appended_since_ms,
+            as_of_ms: Some(as_of_ms),
             ..Report::new(prefix, query)
         }
     }
 
-    fn ends_by_ledger_time(&self) -> bool {
-        self.asked.query.time.is_none() && self.asked.query.until_ms.is_some()
+    fn findings(&self) -> Findings<'_> {
+        Findings {
+            asked: &self.asked,
+            tally: &self.tally,
+            is_empty: self.is_empty,
+            is_partial: self.is_partial,
+            erased_results: self.erased_results,
+            may_lack: &self.may_lack,
+            may_lack_in: &self.may_lack_in,
+            accepts_erasures: self.exceptions().is_some(),
+        }
     }
 
     /// The entries that the claim covers. With them, "No others" stays true if it is quoted alone.
@@ -226,56 +284,5 @@ impl SignedResult {
             since.unwrap_or_default(),
             from.unwrap_or_default()
         )
-    }
-
-    fn reasons(&self) -> Vec<(Gap, String)> {
-        let SignedResult { asked, tally, .. } = self;
-        let missing = self.missing_field_reason();
-        let is_in_doubt = self.report().is_in_doubt()
-            || self.doubt_of_no_result().is_some()
-            || asked.query.filter.may_mean_more() && tally.results == 0;
-        let last_ms = asked.query.until_ms.map(|ms| ms.saturating_sub(1)).or(asked.query.from_ms);
-        let covers_nothing =
-            asked.since >= Some(asked.at) || asked.appended_since_ms > Some(asked.as_of_ms);
-        let empty = if covers_nothing {
-            "the query starts after the last entry this file covers"
-        } else if self.ends_by_ledger_time() {
-            "nothing was appended there before the time range ended; check the prefix, or specify the events' timestamp field"
-        } else {
-            "the prefix may be mistyped"
-        };
-        let partial = if asked.undecided {
-            "the file lists undecided versions instead of matches"
-        } else {
-            "the file reached its limit"
-        };
-        let undecided = if tally.early == tally.undecided() {
-            "older versions might also match, because some events are timestamped over a day after they were appended"
-        } else {
-            "undecided versions might also match"
-        };
-        [
-            (self.is_partial || asked.undecided, Gap::Query(Open::Partial), partial.into()),
-            (self.is_empty || covers_nothing, Gap::Query(Open::Empty), empty.into()),
-            (missing.is_some(), Gap::Query(Open::MissingField), missing.unwrap_or_default()),
-            (
-                tally.undecided() > 0 && !tally.has_only_early() && self.exceptions().is_none(),
-                Gap::Query(Open::Undecided),
-                undecided.into(),
-            ),
-            (last_ms > Some(asked.as_of_ms), Gap::Later, "the time range had not yet ended".into()),
-            (
-                self.erased_results > 0 && self.exceptions().is_none(),
-                Gap::ErasedResult,
-                format!(
-                    "the value of {} is erased or lost",
-                    counted(self.erased_results, "result")
-                ),
-            ),
-            (is_in_doubt, Gap::Doubt, "the filter may not do what you intended".into()),
-        ]
-        .into_iter()
-        .filter_map(|(applies, gap, reason)| applies.then_some((gap, reason)))
-        .collect()
     }
 }

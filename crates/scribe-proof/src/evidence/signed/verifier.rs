@@ -14,6 +14,7 @@ use crate::checkpoint::SignedCheckpoint;
 use crate::evidence::checkpoints::{Checkpoints, Under};
 use crate::evidence::error::{EvidenceError, Reason};
 use crate::evidence::line::{Fields, Line, Unreadable, content_of, expect_blank, without_mark};
+use crate::filter::Rules;
 use crate::hash::{Hash, sha256};
 use crate::note::Note;
 use crate::policy::{Policy, PolicyError};
@@ -69,6 +70,22 @@ struct Pages {
 
 fn demand(holds: bool, otherwise: &'static str) -> Result<(), Reason> {
     holds.then_some(()).ok_or(Reason::Line(otherwise))
+}
+
+/// Whether a note says of its results what they show themselves.
+fn describes_results(note: &Tally, of_rows: &Tally) -> bool {
+    let ways = |Tally { names, erased_results, .. }: &Tally| {
+        [names.whole, names.last_part, names.session, names.text, *erased_results]
+    };
+    let by_log = |tally: &Tally| {
+        Vec::from_iter(
+            tally.coverage.logs().map(|(at, log)| (at, log.results)).filter(|it| it.1 > 0),
+        )
+    };
+    ways(note) == ways(of_rows)
+        && note.names.actors == of_rows.names.actors
+        && by_log(note) == by_log(of_rows)
+        && note.coverage.has_days_of(&of_rows.coverage)
 }
 
 impl Verifier {
@@ -139,10 +156,14 @@ impl Verifier {
         };
         let mut fields = Fields::of(bytes)?;
         if let (Body::Query(pages), true) = (&mut *body, fields.has("result")) {
+            let details = fields
+                .has("details")
+                .then(|| fields.text("details").ok_or(Unreadable::Fields))
+                .transpose()?;
             let note =
                 fields.text("result").filter(|_| fields.is_empty()).ok_or(Unreadable::Fields)?;
             return pages
-                .add_note(&note, &self.policy, self.checkpoints.for_proof()?)
+                .add_note(&note, details.as_deref(), &self.policy, self.checkpoints.for_proof()?)
                 .map(|()| None);
         }
         let code = if fields.has("entry") {
@@ -237,11 +258,12 @@ impl Body {
                 is_empty: pages.note.as_ref()?.is_empty,
                 is_partial: !pages.uncovered.is_empty(),
                 erased: pages.erased,
-                erased_results: pages.erased_results,
+                erased_results: pages.erased_results.max(pages.tally.erased_results),
                 listed_by_stream: pages.listed_by_stream.clone(),
                 signers: pages.signers?,
                 checkpoint: largest.clone(),
                 may_lack: Vec::new(),
+                may_lack_in: Vec::new(),
                 accepted_erasures: 0,
             }))),
         }
@@ -250,12 +272,16 @@ impl Body {
 
 impl Pages {
     fn rows_of(&self, tally: &Tally) -> u64 {
-        if self.asked.undecided { tally.undecided() } else { tally.results }
+        match self.asked.undecided {
+            _ if self.asked.limit == Some(0) => 0,
+            true => tally.undecided(),
+            false => tally.results,
+        }
     }
 
     fn has_all_notes(&self) -> bool {
         self.note.is_some()
-            && (self.uncovered.is_empty() || self.asked.limit == Some(self.rows_of(&self.tally)))
+            && (self.uncovered.is_empty() || self.asked.is_at_limit(self.rows_of(&self.tally)))
     }
 
     fn expect_whole_page(&self) -> Result<(), Reason> {
@@ -263,16 +289,41 @@ impl Pages {
         demand(
             is_whole,
             "the entries up to here are not those that their note lists: a line is missing or changed",
+        )?;
+        let SignedQuery { query, undecided, limit, .. } = &self.asked;
+        let lists_results = query.filter.rules() >= Rules::V3 && !undecided && *limit != Some(0);
+        let note = self.note.as_ref().filter(|_| lists_results);
+        demand(
+            note.is_none_or(|note| describes_results(&note.tally, self.evaluator.tally())),
+            "the entries up to here do not fit the counts and details of their note",
         )
     }
 
-    fn add_note(&mut self, text: &str, policy: &Policy, under: &Under) -> Result<(), Reason> {
+    /// Whether the details of a note concern only the question's logs, and fit the note's own counts.
+    fn has_own_details(&self, note: &ResultNote) -> bool {
+        let (query, Tally { coverage, names, results, .. }) = (&self.asked.query, &note.tally);
+        let is_log = |at: usize| query.streams.get(at).is_some_and(|it| !it.is_ignored());
+        note.has_form_of(&self.asked)
+            && coverage.logs().all(|(at, _)| is_log(at))
+            && names.mentions.iter().all(|((at, _), _)| is_log(*at))
+            && coverage.logs().fold(0, |sum: u64, (_, log)| sum.saturating_add(log.results))
+                <= *results
+    }
+
+    fn add_note(
+        &mut self,
+        text: &str,
+        details: Option<&str>,
+        policy: &Policy,
+        under: &Under,
+    ) -> Result<(), Reason> {
         self.expect_whole_page()?;
         demand(!self.has_all_notes(), "the pages before it cover the whole question")?;
         let parsed = Note::parse(text)
             .ok()
-            .and_then(|signed| Some((ResultNote::parse(&signed.text)?, signed)));
-        let (note, signed) = parsed.ok_or(Reason::Line("its note is malformed"))?;
+            .and_then(|signed| Some((ResultNote::parse(&signed.text, details)?, signed)));
+        let (note, signed) =
+            parsed.ok_or(Reason::Line("its note is malformed, or its details were changed"))?;
         let tree = under.signed.checkpoint();
         demand(
             note.question == self.question,
@@ -295,10 +346,16 @@ impl Pages {
         let fits = note.listed.0 == self.rows_of(&note.tally)
             && self.asked.limit.is_none_or(|limit| self.rows_of(&self.tally) <= limit)
             && note.tally.early <= note.tally.undecided()
-            && !(note.is_empty && note.listed.0 > 0)
+            && !(note.is_empty && (note.listed.0 > 0 || note.tally.results > 0))
+            && self.has_own_details(&note)
             && self.note.as_ref().is_none_or(|before| before.is_empty == note.is_empty)
             && names.eq(note.tally.fields.iter().map(|field| &field.name));
         demand(fits, "the counts of its note do not fit each other, or the question")?;
+        demand(
+            note.tally.names.confirmed_sessions == self.asked.query.sessions.count_in(&note.range),
+            "its signers do not confirm that the question's sessions were opened under the name",
+        )?;
+        self.evaluator.take_tally();
         self.signers = Some(self.signers.map_or(signers, |fewest| fewest.min(signers)));
         self.uncovered = self.asked.after(&self.uncovered, &note.range);
         self.after_row = note.range.clone();

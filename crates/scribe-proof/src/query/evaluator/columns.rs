@@ -8,14 +8,19 @@ use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{EvaluatedVersion, Evaluator, Seen, SeenTimes, VersionProperties, layout_of, members};
+use super::seen::{Seen, SeenTimes, members};
+use super::{EvaluatedVersion, Evaluator, VersionProperties, layout_of};
 use crate::commitment::Metadata;
+use crate::filter::fold::{folded, fully_folded, last_part, trimmed};
 use crate::filter::number::Number;
 use crate::filter::paths::{Found, PathSet, is_blank};
-use crate::filter::term::{TermSet, Test, WRAPPINGS_MAX};
+use crate::filter::pattern::WRAPPINGS_MAX;
+use crate::filter::term::{TermSet, Test};
+use crate::filter::words::unescaped;
 use crate::filter::{Content, DAY_MS, Field};
 use crate::json::decode;
 use crate::query::column_name::{ColumnName, SHARED_POSITION, TokenKind};
+use crate::query::layout::Subject;
 use crate::query::question::Query;
 use crate::query::tally::Tally;
 
@@ -47,12 +52,23 @@ impl<'a> Token<'a> {
     }
 }
 
+/// The texts whose hashes a thinned column keeps of a token: the folded text, and its last part if it has one. Two texts that a
+/// term finds equal have the same forms.
+pub fn hashed_forms(text: &[u8]) -> (Vec<u8>, Option<Vec<u8>>) {
+    let whole = trimmed(&fully_folded(text)).to_vec();
+    let part = last_part(&whole).map(Vec::from);
+    (whole, part)
+}
+
 /// The byte values that occur in some tokens, with letters in lower case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ByteSet(pub [u8; 32]);
 
 impl ByteSet {
-    /// Adds every byte that a pattern could match in this token: as it is written, and after each decoding of escapes.
+    /// Stands for bytes that are not known. No tokens give this set, because it has capitals.
+    pub const UNKNOWN: ByteSet = ByteSet([u8::MAX; 32]);
+
+    /// Adds every byte that a pattern could match in this token: as it is written, after each decoding of escapes, and folded.
     pub fn add(&mut self, token: &Token<'_>) {
         self.add_bytes(token.written);
         if token.written.contains(&b'\\') {
@@ -61,11 +77,16 @@ impl ByteSet {
                 self.add_bytes(text.as_bytes());
                 text = decode(&text).into_owned();
             }
+            for text in [token.written, &token.text] {
+                let decodings = core::iter::successors(unescaped(text), |text| unescaped(text));
+                decodings.take(WRAPPINGS_MAX).for_each(|text| self.add_bytes(&text));
+            }
         }
     }
 
     fn add_bytes(&mut self, bytes: &[u8]) {
-        for byte in bytes.iter().map(u8::to_ascii_lowercase) {
+        let other = if bytes.is_ascii() { Cow::default() } else { folded(bytes) };
+        for byte in bytes.iter().chain(&*other).map(u8::to_ascii_lowercase) {
             self.0[usize::from(byte / 8)] |= 1 << (byte % 8);
         }
     }
@@ -89,6 +110,8 @@ pub struct Reach {
     words: TermSet,
     raw_words: TermSet,
     in_name: TermSet,
+    /// Whether its texts are compared with the query's names.
+    has_names: bool,
     is_embedded: bool,
     /// The column mixes array positions that a path tells apart.
     is_ambiguous: bool,
@@ -105,7 +128,9 @@ pub struct Clues {
     raw_words: TermSet,
     /// Terms that a token of a thinned column may make true or unknown.
     possible_terms: TermSet,
-    within_actor: TermSet,
+    conditional_terms: TermSet,
+    /// Whether a token may match one of the names, or be a session that the query follows.
+    concerns_name: bool,
     at: PathSet,
     below: PathSet,
     in_string: PathSet,
@@ -125,7 +150,8 @@ impl Clues {
             unknown_terms: self.unknown_terms | other.unknown_terms,
             raw_words: self.raw_words | other.raw_words,
             possible_terms: self.possible_terms | other.possible_terms,
-            within_actor: self.within_actor | other.within_actor,
+            conditional_terms: self.conditional_terms | other.conditional_terms,
+            concerns_name: self.concerns_name | other.concerns_name,
             at: self.at | other.at,
             below: self.below | other.below,
             in_string: self.in_string | other.in_string,
@@ -134,6 +160,7 @@ impl Clues {
                 no_time: own.no_time | more.no_time,
                 inside: own.inside | more.inside,
                 outside: own.outside | more.outside,
+                is_near: own.is_near | more.is_near,
                 is_zoneless: own.is_zoneless | more.is_zoneless,
                 has_outer: own.has_outer | more.has_outer,
             },
@@ -190,11 +217,11 @@ impl ColumnEvaluator {
         let evaluator = Evaluator::new(query);
         let mut tests =
             members(evaluator.words.into()).flat_map(|word| &query.filter.terms[word].tests);
-        if tests.any(|test| !matches!(test, Test::Like(it) if !it.is_whole_word && !it.parts().iter().any(|part| may_span_tokens(part)))) {
+        if tests.any(|test| !matches!(test, Test::Like(it) | Test::Word(it) if !it.is_whole_word && !it.parts().iter().any(|part| may_span_tokens(part)))) {
             return None;
         }
         let counted_by =
-            evaluator.fields.iter().position(|slot| Some(&slot.field) == query.count_by.as_ref());
+            evaluator.slots.iter().position(|slot| matches!(&slot.subject, Subject::Field(it) if Some(it) == query.count_by.as_ref()));
         Some(ColumnEvaluator {
             counted_by: counted_by.map_or(0, |at| 1 << at),
             evaluator,
@@ -204,34 +231,43 @@ impl ColumnEvaluator {
 
     /// Returns the counts so far, and begins anew.
     pub fn take_tally(&mut self) -> Tally {
-        let fresh = Evaluator::new(&self.evaluator.query).tally;
-        core::mem::replace(&mut self.evaluator.tally, fresh)
+        self.evaluator.take_tally()
+    }
+
+    /// Notes the time of a version that [`Self::conclude`] has found to be covered.
+    pub fn add_time(&mut self, stream: usize, event_ms: u64) {
+        self.evaluator.tally.coverage.add_time(stream, event_ms);
     }
 
     fn words_in(&self, words: TermSet, raw: &[u8]) -> TermSet {
         let mut seen = Seen::default();
-        seen.text(&self.evaluator.query, words, raw, true);
+        seen.text(&self.evaluator.query.filter.terms, words, raw, true);
         seen.true_terms
     }
 
-    fn finished(&self, reach: Reach, stream: Option<usize>) -> Option<Reach> {
+    fn finished(&self, mut reach: Reach, stream: Option<usize>) -> Option<Reach> {
+        let Evaluator { query, sets, names, .. } = &self.evaluator;
+        reach.has_names &= stream.is_some()
+            && !names.all.is_empty()
+            && (!query.seeks_only_openers || reach.at & (sets.who | sets.conditional) != 0);
         let is_wanted = reach.at | reach.below | reach.unfinished != 0
+            || reach.has_names
             || reach.raw_words != 0
             || reach.is_ambiguous;
         is_wanted.then_some(Reach {
-            time_stream: stream.filter(|_| reach.at & self.evaluator.time != 0),
+            time_stream: stream.filter(|_| reach.at & self.evaluator.sets.time != 0),
             ..reach
         })
     }
 
     /// What the query wants of a column of the value, if anything. `stream` is the position of a description.
     pub fn reach_of_value(&mut self, stream: Option<usize>, name: ColumnName<'_>) -> Option<Reach> {
-        let Evaluator { query, fields, layouts, words, .. } = &mut self.evaluator;
+        let Evaluator { query, slots, layouts, words, .. } = &mut self.evaluator;
         let is_embedded = name.strings() > 0;
         if is_embedded && !query.is_described() {
             return None;
         }
-        let layout = layout_of(layouts, query, fields, stream);
+        let layout = layout_of(layouts, query, slots, stream);
         // No path can enter this string, so `in_string` names those that would.
         let mut at = 0;
         let found =
@@ -251,6 +287,7 @@ impl ColumnEvaluator {
                 words,
                 raw_words: words,
                 in_name,
+                has_names: true,
                 is_embedded,
                 is_ambiguous,
                 time_stream: None,
@@ -261,12 +298,13 @@ impl ColumnEvaluator {
 
     /// As [`Self::reach_of_value`], for `@key`, `@author`, `@kind` or a name of the metadata.
     pub fn reach_of_entry(&mut self, stream: Option<usize>, field: &Field) -> Option<Reach> {
-        let Evaluator { query, fields, layouts, words, .. } = &mut self.evaluator;
+        let Evaluator { query, slots, layouts, words, .. } = &mut self.evaluator;
         let named =
-            layout_of(layouts, query, fields, stream).of_entry.iter().filter(|(_, it)| it == field);
+            layout_of(layouts, query, slots, stream).of_entry.iter().filter(|(_, it)| it == field);
         let at = named.fold(0, |set, (at, _)| set | 1 << at);
-        let raw_words = if matches!(field, Field::Metadata(_)) { *words } else { 0 };
-        self.finished(Reach { at, raw_words, ..Reach::default() }, stream)
+        let is_metadata = matches!(field, Field::Metadata(_));
+        let raw_words = if is_metadata { *words } else { 0 };
+        self.finished(Reach { at, raw_words, has_names: is_metadata, ..Reach::default() }, stream)
     }
 
     /// What any token of this kind shows, and the terms that test its text.
@@ -279,16 +317,15 @@ impl ColumnEvaluator {
         (clues.at, clues.below) = (reach.at, reach.below);
         match kind {
             TokenKind::Entered if self.evaluator.query.is_described() => {
-                clues.at &= !self.evaluator.roles
+                clues.at &= !self.evaluator.sets.like_roles
             }
-            TokenKind::Blank => clues.at &= !self.evaluator.roles,
+            TokenKind::Blank => clues.at &= !self.evaluator.sets.like_roles,
             TokenKind::Entered | TokenKind::Unentered => clues.in_string = reach.unfinished,
             _ => {}
         }
         (
             clues,
-            members(clues.at)
-                .fold(reach.words, |terms, at| terms | self.evaluator.fields[at].terms),
+            members(clues.at).fold(reach.words, |terms, at| terms | self.evaluator.slots[at].terms),
         )
     }
 
@@ -296,8 +333,8 @@ impl ColumnEvaluator {
     pub fn clues_of(&self, reach: &Reach, token: &Token<'_>) -> (Clues, Option<u64>) {
         let (mut clues, terms) = self.clues_of_kind(reach, token.kind);
         let (query, mut seen) = (&self.evaluator.query, Seen::default());
-        seen.text(query, terms, &token.text, token.kind == TokenKind::Bare);
-        if clues.at & self.evaluator.time != 0 {
+        seen.text(&query.filter.terms, terms, &token.text, token.kind == TokenKind::Bare);
+        if clues.at & self.evaluator.sets.time != 0 {
             let description = reach.time_stream.map(|at| &query.streams[at]);
             seen.times.add(
                 query,
@@ -307,30 +344,38 @@ impl ColumnEvaluator {
             );
             clues.has_embedded_time = reach.is_embedded;
         }
-        for at in members(clues.at & self.evaluator.who) {
-            seen.actor(query, self.evaluator.fields[at].terms, &token.text);
-        }
-        clues.within_actor = seen.within_actor;
+        let Evaluator { slots, sets, names, .. } = &self.evaluator;
+        sets.look_at_actor(query, slots, clues.at, &token.text, &mut seen);
+        clues.conditional_terms = seen.conditional_terms;
+        clues.concerns_name =
+            seen.is_in_session || reach.has_names && names.terms_matching(&token.text) != 0;
         (clues.true_terms, clues.unknown_terms) = (seen.true_terms, seen.unknown_terms);
         clues.raw_words |= self.words_in(reach.raw_words & !seen.true_terms, token.written);
         let event_ms = seen.times.event_ms.take();
         (Clues { times: seen.times, ..clues }, event_ms)
     }
 
-    /// The whole strings that terms compare this column with.
-    pub fn literals(&self, reach: &Reach) -> Vec<&[u8]> {
-        let terms = members(reach.at).fold(0, |terms, at| terms | self.evaluator.fields[at].terms);
-        let tests =
-            members(terms.into()).flat_map(|term| &self.evaluator.query.filter.terms[term].tests);
-        Vec::from_iter(tests.filter_map(|test| match test {
-            Test::Like(pattern) => pattern.literal(),
-            Test::Equal(text) => Some(&text[..]),
+    /// The whole strings that this column is compared with, each with whether it also matches as a last part.
+    pub fn literals(&self, reach: &Reach) -> Vec<(&[u8], bool)> {
+        let Evaluator { query, slots, sets, names, .. } = &self.evaluator;
+        let terms = members(reach.at).fold(0, |terms, at| terms | slots[at].terms);
+        let tests = members(terms.into()).flat_map(|term| &query.filter.terms[term].tests);
+        let of_terms = tests.filter_map(|test| match test {
+            Test::Like(pattern) => Some((pattern.written_literal()?, pattern.matches_last_part)),
+            Test::Equal(text) => Some((&text[..], false)),
             _ => None,
-        }))
+        });
+        let of_names =
+            names.all.iter().filter(|_| reach.has_names).map(|name| (name.folded(), true));
+        let sessions = if reach.at & sets.session != 0 { &query.sessions[..] } else { &[] };
+        of_terms
+            .chain(of_names)
+            .chain(sessions.iter().map(|it| (it.name.as_bytes(), false)))
+            .collect()
     }
 
-    /// What a token shows whose text is not known. It consists of `bytes`, and unless it `may_be_literal`, it differs from each
-    /// of [`Self::literals`] even if case is ignored.
+    /// What a token shows whose text is not known. It consists of `bytes`. Unless it `may_be_literal`, it has the
+    /// [hashed forms](hashed_forms) of none of [`Self::literals`].
     pub fn clues_of_thinned(
         &self,
         reach: &Reach,
@@ -339,7 +384,12 @@ impl ColumnEvaluator {
         may_be_literal: bool,
     ) -> Clues {
         let (mut clues, terms) = self.clues_of_kind(reach, kind);
-        clues.must_read |= clues.at & (self.evaluator.time | self.evaluator.who) != 0;
+        clues.must_read |= clues.at & (self.evaluator.sets.time | self.evaluator.sets.who) != 0;
+        clues.concerns_name =
+            may_be_literal && (reach.has_names || clues.at & self.evaluator.sets.session != 0);
+        if clues.at & self.evaluator.sets.conditional != 0 {
+            clues.conditional_terms = self.evaluator.who_terms();
+        }
         for term in members((terms | reach.raw_words).into()) {
             for test in &self.evaluator.query.filter.terms[term].tests {
                 let is_possible = match test {
@@ -356,6 +406,7 @@ impl ColumnEvaluator {
                         }
                         None => pattern.parts().iter().all(|part| bytes.has_all(part)),
                     },
+                    Test::Word(word) => bytes.has_all(&word.parts()[0]),
                     Test::Compare { .. } => true,
                 };
                 clues.possible_terms |= TermSet::from(is_possible) << term;
@@ -373,7 +424,7 @@ impl ColumnEvaluator {
     #[inline]
     pub fn time_class(&self, RowTimes { ledger_ms, event_ms }: RowTimes) -> usize {
         let query = &self.evaluator.query;
-        let is_early = ledger_ms < query.early_before_ms();
+        let is_early = ledger_ms < self.evaluator.early_before_ms;
         let is_ahead = event_ms > Some(ledger_ms.saturating_add(DAY_MS));
         let is_outside = query.period_has(ledger_ms, ledger_ms) == Some(false);
         usize::from(is_early) | usize::from(is_ahead) << 1 | usize::from(is_outside) << 2
@@ -388,7 +439,7 @@ impl ColumnEvaluator {
         times: RowTimes,
         count: u64,
     ) -> Option<EvaluatedVersion> {
-        let Evaluator { query, fields, layouts, words, time, roles, .. } = &mut self.evaluator;
+        let Evaluator { query, slots, layouts, words, sets, .. } = &mut self.evaluator;
         // Only outer times count then, and the caller has not told them apart.
         let has_both_times = clues.has_embedded_time && clues.times.has_outer;
         if clues.must_read || has_both_times || shape == RowShape::Opaque && *words != 0 {
@@ -398,18 +449,18 @@ impl ColumnEvaluator {
         let mut seen = Seen {
             true_terms: clues.true_terms,
             unknown_terms: clues.unknown_terms,
-            within_actor: clues.within_actor,
+            conditional_terms: clues.conditional_terms,
             ..Seen::default()
         };
         seen.times = SeenTimes { event_ms: times.event_ms, ..clues.times };
         if shape == RowShape::Delete {
             seen.unknown_terms |= *words;
         }
-        let layout = layout_of(layouts, query, fields, stream);
+        let layout = layout_of(layouts, query, slots, stream);
         seen.complete(
             layout,
-            fields,
-            *time,
+            slots,
+            sets.time,
             (shape == RowShape::Json).then_some(found),
             shape != RowShape::Delete,
         );
@@ -417,10 +468,20 @@ impl ColumnEvaluator {
         if possible != 0 {
             // If the filter is false even with all of these unknown, no count depends on them.
             let of_lacking =
-                members(*roles & !found.at).fold(0, |terms, at| terms | fields[at].terms);
-            let open =
-                seen.unknown_terms | possible | of_lacking | clues.raw_words | clues.within_actor;
+                members(sets.roles & !found.at).fold(0, |terms, at| terms | slots[at].terms);
+            let open = seen.unknown_terms | possible | of_lacking | clues.raw_words;
             (query.filter.logic.value(seen.true_terms, open) == Some(false)).then_some(())?;
+        }
+        let evaluator = &self.evaluator;
+        let is_outside = evaluator.period_of(&seen.times, times.ledger_ms) == Some(false);
+        let may_open = found.at & evaluator.sets.opened != 0 && seen.times.may_be_near();
+        // Only the version itself shows how it has a name, and what the filters of its description make of it.
+        if clues.concerns_name && (may_open || !is_outside)
+            || !is_outside
+                && shape != RowShape::Delete
+                && stream.is_some_and(|at| evaluator.depends_on_conditions(at, &seen, found))
+        {
+            return None;
         }
         let content = if shape == RowShape::Delete {
             Content::Delete
@@ -428,15 +489,12 @@ impl ColumnEvaluator {
             Content::Value(&[], &self.no_metadata)
         };
         let properties = VersionProperties {
+            stream,
             content,
             is_whole: shape == RowShape::Json,
             ledger_ms: times.ledger_ms,
         };
-        // Only the version itself shows which actor is longer.
-        Some(
-            self.evaluator
-                .conclude(&seen, found, properties, count, |_, words| words & clues.raw_words),
-        )
-        .filter(|evaluated| !evaluated.has_longer_actor)
+        let in_raw_text = |_: &Query, words| words & clues.raw_words;
+        Some(self.evaluator.conclude(&seen, found, properties, count, in_raw_text))
     }
 }

@@ -46,7 +46,8 @@ pub(super) async fn check(
     list: &Descriptions,
     sample: &Sample,
 ) -> Result<Vec<String>, Failure> {
-    let Some((description, time)) = list.of(keys.as_bytes()).and_then(|it| Some((it, it.time()?)))
+    let Some((description, time)) =
+        list.of(keys.as_bytes()).and_then(|it| Some((it, it.times().first()?)))
     else {
         return Ok(Vec::new());
     };
@@ -190,7 +191,7 @@ fn check_times(
         return Err(unreadable_time(description, unreadable.map_or("", String::as_str), &texts));
     };
     // With day and month confused, the first twelve days of each month would get wrong times without any error.
-    if let Some(swapped) = description.format().and_then(with_day_and_month_swapped)
+    if let Some(swapped) = description.formats().first().and_then(with_day_and_month_swapped)
         && count_read(&swapped, &texts) > times.len()
     {
         let is_proof =
@@ -204,7 +205,7 @@ fn check_times(
     }
     let mut notes = vec![format!("“{}” is read as {}.", shown(example), in_words(*time))];
     if let Some((text, _)) = times.iter().find(|(_, time)| time.is_zoneless) {
-        if !description.has_zone() {
+        if description.zone().is_none() {
             return Err(Failure::user(format!("the time “{}” has no zone", shown(text))).hint(
                 "say where the log was written, such as --zone UTC or --zone America/New_York",
             ));
@@ -227,7 +228,7 @@ fn check_times(
 }
 
 fn unreadable_time(description: &Description, example: &str, texts: &[String]) -> Failure {
-    let expected = match description.format() {
+    let expected = match description.formats().first() {
         Some(format) => format!("does not match --format “{}”", line(format.as_str())),
         None => "is not RFC 3339, a date such as 2026-03-01, or a Unix time".to_owned(),
     };

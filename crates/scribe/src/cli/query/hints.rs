@@ -42,4 +42,10 @@ pub(super) fn suggest_roles(query: &Query, tally: &Tally) {
             field.name
         ));
     }
+    let is_missing = |role: &&Role| tally.missing_fields().any(|it| it.name == role.name());
+    if let Some(role) = Role::ALL.iter().find(is_missing).map(|role| role.name()) {
+        say(format_args!(
+            "hint: {role} is a JSON field here; for the role in every described log, write @{role} and pass --described"
+        ));
+    }
 }

@@ -1,16 +1,16 @@
 //! `scribe query --out`: fetches a signed result, and writes it once all of it is verified.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use scribe_client::wire::{At, QueryProgress};
-use scribe_client::{Client, ErrorCode, QueryRequest};
+use scribe_client::{Client, QueryRequest};
 use scribe_proof::Trust as _;
 use scribe_proof::evidence::signed::{SignedResult, Statement, Verifier};
+use scribe_proof::filter::Rules;
 use scribe_proof::readable;
 
-use super::Arguments;
 use super::hints::suggest_roles;
+use super::{Arguments, patiently};
 use crate::cli::common::draft::Draft;
 use crate::cli::common::searching::filter::ScanBar;
 use crate::cli::common::searching::rows::Rows;
@@ -18,9 +18,6 @@ use crate::cli::common::verifying::evidence::{metadata_of, note_metadata};
 use crate::cli::common::verifying::signed::{say_hints, to_json};
 use crate::cli::common::verifying::signers::{Signers, wrong};
 use crate::cli::output::{Failure, say};
-
-/// How long one part is asked for again while other files have the node's turns.
-const QUEUE_WAIT: Duration = Duration::from_secs(600);
 
 pub(super) async fn write(
     arguments: &Arguments,
@@ -94,20 +91,7 @@ async fn fetch(
     let mut bar = ScanBar::new();
     let mut progress = QueryProgress::default();
     let mut names = Vec::new();
-    let mut last_part = Instant::now();
-    loop {
-        let part = match parts.next().await {
-            Ok(Some(part)) => part,
-            Ok(None) => break,
-            Err(error)
-                if error.code() == Some(ErrorCode::Overloaded)
-                    && last_part.elapsed() < QUEUE_WAIT =>
-            {
-                continue;
-            }
-            Err(error) => return Err(error.into()),
-        };
-        last_part = Instant::now();
+    while let Some(part) = patiently(async || parts.next().await).await? {
         for line in part.split_inclusive(|byte| *byte == b'\n') {
             let Some(row) = verifier.line(line).map_err(wrong)? else { continue };
             if names.is_empty() {
@@ -116,6 +100,12 @@ async fn fetch(
             if let Some((table, asked)) = table.as_mut().zip(verifier.asked()) {
                 table.signed(&row, &asked.query)?;
             }
+        }
+        if verifier.asked().is_some_and(|asked| asked.query.filter.rules() < Rules::V3) {
+            return Err(Failure::user(
+                "the node signs results by older rules, which can miss a person's events",
+            )
+            .hint("upgrade the node, and a majority of the voters"));
         }
         let asked = verifier
             .asked()

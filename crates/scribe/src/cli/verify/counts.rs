@@ -27,7 +27,7 @@ impl Counts {
     }
 
     pub(super) fn add(&mut self, version: &Version<'_>, query: &Query) -> Result<(), Failure> {
-        let counted = self.groups.count(query.texts(&self.field, version));
+        let counted = self.groups.count(query.group_texts(&self.field, version));
         counted.map_err(|error| Failure::user(error.to_string()).hint(TooManyValues::HINT))
     }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use scribe_proof::description::{Descriptions, LIST_LENGTH_MAX};
-use scribe_proof::evidence::signed::{Row, SignedQuery, SignedResult, Statement};
-use scribe_proof::filter::Field;
+use scribe_client::zones;
+use scribe_proof::description::{Description, Descriptions, LIST_LENGTH_MAX};
+use scribe_proof::evidence::signed::{Lack, Row, SignedQuery, SignedResult, Statement};
+use scribe_proof::filter::{Field, FilterError};
 use scribe_proof::readable::value_on_one_line;
 use scribe_proof::{LeafKind, Policy};
 
@@ -14,7 +15,7 @@ use super::results::{ResultFiles, expect_other_file};
 use super::{Arguments, Report, check_entry};
 use crate::cli::args::read_key;
 use crate::cli::common::files::read_text;
-use crate::cli::common::searching::described::{field_for, filter_of};
+use crate::cli::common::searching::described::field_for;
 use crate::cli::common::searching::rows::Rows;
 use crate::cli::common::verifying::evidence::{EvidenceFile, metadata_of};
 use crate::cli::common::verifying::signed::{say_hints, to_json};
@@ -22,6 +23,24 @@ use crate::cli::output::{Failure, Output, say, show_key, show_origin};
 
 /// The verdict has a value of at most so many bytes.
 const VALUE_SHOWN_MAX: usize = 1_000;
+
+/// A value of `--may-lack`.
+#[derive(Clone, Debug)]
+pub(super) enum MayLack {
+    Field(Field),
+    /// With the keys of one log, or for all.
+    InLog(Lack, Option<String>),
+}
+
+pub(super) fn parse_may_lack(text: &str) -> Result<MayLack, FilterError> {
+    let (name, log) = text.split_once(':').map_or((text, None), |(name, log)| (name, Some(log)));
+    match Lack::ALL.into_iter().find(|lack| name.strip_prefix('@') == Some(lack.name())) {
+        Some(lack) if lack == Lack::Events || log.is_some() => {
+            Ok(MayLack::InLog(lack, log.map(str::to_owned)))
+        }
+        _ => Field::parse_described(text).map(MayLack::Field),
+    }
+}
 
 /// # Errors
 /// Exit 3: the file is not valid, or answers another question than the arguments insist on.
@@ -56,7 +75,12 @@ pub(super) fn verify(
     })?;
     let (text, json, mismatch, result) = match statement {
         Statement::Query(mut result) => {
-            result.may_lack = arguments.may_lack.iter().map(for_file).collect();
+            for accepted in arguments.may_lack.iter().cloned() {
+                match accepted {
+                    MayLack::Field(field) => result.may_lack.push(for_file(&field)),
+                    MayLack::InLog(lack, log) => result.may_lack_in.push((lack, log)),
+                }
+            }
             result.accepted_erasures = arguments.accept_erasures.unwrap_or(0);
             let origin = show_origin(&result.checkpoint.checkpoint().origin);
             let text = format!("{}\nledger {origin}", result.sentences().join("\n"));
@@ -109,14 +133,16 @@ pub(super) fn verify(
 }
 
 fn read_descriptions(path: &Path) -> Result<Descriptions, Failure> {
-    // An editor may have indented the list.
-    let text = read_text(path, 16 * LIST_LENGTH_MAX as u64)?;
+    // Each description has its zone's whole table, and an editor may have indented the list.
+    let text = read_text(path, 64 * LIST_LENGTH_MAX as u64)?;
     let malformed = |error: &dyn std::fmt::Display| {
         Failure::user(format!("`{}` is not a list of descriptions: {error}", path.display()))
             .hint("`scribe describe PREFIX --output json` prints one")
     };
-    let list: serde_json::Value = serde_json::from_str(&text).map_err(|error| malformed(&error))?;
-    Descriptions::parse(list.to_string().as_bytes()).map_err(|error| malformed(&error))
+    let list: Vec<serde_json::Value> =
+        serde_json::from_str(&text).map_err(|error| malformed(&error))?;
+    let all = list.iter().map(|it| Description::parse(&it.to_string())).collect::<Result<_, _>>();
+    all.and_then(Descriptions::new).map_err(|error| malformed(&error))
 }
 
 fn refuse_table_flags(arguments: &Arguments) -> Result<(), Failure> {
@@ -170,11 +196,12 @@ fn other_question(
     result: &SignedResult,
 ) -> Result<Option<&'static str>, Failure> {
     let (asked, query) = (&result.asked, &result.asked.query);
-    let text = arguments.query.as_deref().or((!arguments.who.is_empty()).then_some(""));
-    let filter =
-        text.map(|text| filter_of(text, &arguments.who, arguments.described)).transpose()?;
+    let text = arguments.query.as_deref().or(arguments.names().has_names().then_some(""));
+    let filter = text.map(|text| arguments.names().filter(text)).transpose()?;
     let prefix = arguments.prefix.as_deref().map(read_key).transpose()?;
     let time = arguments.time.as_ref().map(|path| Field::parse(path.as_str()).ok());
+    let zone = arguments.zone.as_deref().map(zones::expand).transpose();
+    let zone = zone.map_err(|error| Failure::user(&error).hint(error.hint))?;
     // A flag that names a part of the question names all of it: a narrower file must not pass.
     let names_question = filter.is_some()
         || prefix.is_some()
@@ -194,7 +221,11 @@ fn other_question(
             query.is_described() || !arguments.expects_described(),
         ),
         (
-            if arguments.who.is_empty() { "--query" } else { "--who and --query" },
+            match (&arguments.who[..], &arguments.object[..]) {
+                ([], []) => "--query",
+                (_, []) => "--who and --query",
+                _ => "--who, --object and --query",
+            },
             filter.is_some_and(|filter| filter.as_str() == query.filter.as_str()),
         ),
         (
@@ -204,6 +235,7 @@ fn other_question(
         ("these flags without --prefix", prefix.is_some()),
         ("--prefix", prefix.as_deref() == Some(asked.prefix.as_bytes())),
         ("--time", query.is_described() || time == query.time.clone().map(Some)),
+        ("--zone", zone == query.zone),
         ("--from", arguments.from == query.from_ms),
         ("--until", arguments.until == query.until_ms),
         (

@@ -89,6 +89,7 @@ fn describe(operation: &str, name: &str) -> Option<(ValueType, &'static str)> {
         ("time", _) => (Text, "The field with the event's time. Without it, the ledger's time counts."),
         ("timeout", _) => (Text, "Ignored. Some shippers send it."),
         ("tree_size", _) => (Number, "The size of the tree that includes the entry."),
+        ("zone", _) => (Text, "With `time`: the zone of times that do not have their own, such as `Europe/Berlin`, `UTC` or `+05:30`. Without it, they could be in any zone."),
         ("undecided", _) => (Flag, "Lists the versions that could match, instead of the results."),
         ("unsearched", _) => (Choice(&["unreadable", "erased", "lost"]), "Lists the versions that were not searched for this reason."),
         ("until", _) => (Text, "Only before this RFC 3339 time."),

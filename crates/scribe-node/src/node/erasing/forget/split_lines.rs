@@ -22,7 +22,8 @@ use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits::{MIB, PAGE_LIMIT_MAX};
 use crate::node::Entry;
 use crate::node::erasing::matching::FilterEvaluator;
-use crate::store::{ScanRange, Store};
+use crate::node::reading::sources::source_directories;
+use crate::store::Store;
 
 /// Where sources keep their positions and gaps.
 pub(super) const SOURCES: &[u8] = names::SOURCES.as_bytes();
@@ -85,24 +86,6 @@ pub(super) fn split_lines(
         }
     }
     Ok(lines.into_values().chain(cut_rows).collect())
-}
-
-/// Each `sources/NAME/`.
-fn source_directories(store: &Store, size: TreeSize) -> io::Result<Vec<Vec<u8>>> {
-    let Keys { start, end, .. } = Keys::prefix(SOURCES);
-    let mut range = ScanRange { start, end };
-    let mut directories = Vec::new();
-    while let Some((key, _)) = store.scan(&range, size, 1)?.pop() {
-        let Some(length) = key[SOURCES.len()..].iter().position(|byte| *byte == b'/') else {
-            range.start = [&key[..], b"\0"].concat();
-            continue;
-        };
-        let name = &key[..SOURCES.len() + length];
-        directories.push([name, b"/"].concat());
-        // `0` is the byte after `/`.
-        range.start = [name, b"0"].concat();
-    }
-    Ok(directories)
 }
 
 /// The two events that the gap at this index separates. `None` if it separates no line of these keys.

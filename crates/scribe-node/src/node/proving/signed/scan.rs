@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use scribe_client::names::SOURCES;
 use scribe_proof::Checkpoint;
+use scribe_proof::erasure::Keys;
 use scribe_proof::evidence::signed::{ListHasher, ResultNote, SignedQuery};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
@@ -14,10 +16,9 @@ use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::limits;
 use crate::node::error::unavailable;
 use crate::node::proving::Proofs;
-use crate::node::reading::has_no_version;
-use crate::node::reading::query::{
-    ListedVersions, PageWanted, QueryError, Start, page, size_before,
-};
+use crate::node::reading::Reading;
+use crate::node::reading::query::{ListedVersions, PageWanted, QueryError, Start, page};
+use crate::node::reading::sources::count_gaps;
 use crate::node::reading::stream_gaps::StreamGaps;
 use crate::node::{At, Consistency, Entry, ReadError};
 use crate::store::Store;
@@ -111,14 +112,24 @@ impl Proofs {
         leaves: &Range<u64>,
         size: TreeSize,
     ) -> Result<(), Setback> {
-        let keys = asked.keys();
+        // A note also counts the gaps that sources have recorded.
+        let places = [asked.keys(), Keys::of_name(SOURCES)];
         let later = self.base.with_erasures(|all| {
             let mut later = all.erases_between(size, TreeSize::new(u64::MAX)).iter().copied();
             later.rfind(|by| {
-                all.entry(*by).is_none_or(|entry| entry.erasure.may_cover(&keys, leaves))
+                all.entry(*by).is_none_or(|entry| {
+                    places.iter().any(|keys| entry.erasure.may_cover(keys, leaves))
+                })
             })
         })?;
         later.map_or(Ok(()), |by| Err(Setback::Erased { by }))
+    }
+}
+
+fn read_error(error: QueryError) -> ReadError {
+    match error {
+        QueryError::Read(error) => error,
+        other => ReadError::Invalid(other.to_string()),
     }
 }
 
@@ -131,6 +142,7 @@ fn scan(
 ) -> Result<PageScan, ReadError> {
     let (limit, pages_max) = match budget {
         ScanBudget::Rows(limit) => (limit, 1),
+        ScanBudget::Voter if asked.limit == Some(0) => (0, VOTER_PAGES_MAX),
         ScanBudget::Voter => (limits::PAGE_LIMIT_MAX, VOTER_PAGES_MAX),
     };
     let wanted = PageWanted {
@@ -141,11 +153,7 @@ fn scan(
         has_chart: false,
         newest_first: !asked.oldest_first,
     };
-    let end = match asked.query.until_ms.filter(|_| asked.query.time.is_none()) {
-        Some(until_ms) => asked.at.min(size_before(store, until_ms)?),
-        None => asked.at,
-    };
-    note.is_empty = has_no_version(store, asked.keys(), TreeSize::new(end))?;
+    note.is_empty = Reading::is_empty(store, asked)?;
     let began = Instant::now();
     let mut start =
         Start::First { leaves: note.range.clone(), appended_since_ms: asked.appended_since_ms };
@@ -153,10 +161,7 @@ fn scan(
     let mut rows = Vec::new();
     let (mut stream_gaps, mut connector_names) = Default::default();
     for pages in 1.. {
-        let found = page(store, &wanted, start).map_err(|error| match error {
-            QueryError::Read(error) => error,
-            other => ReadError::Invalid(other.to_string()),
-        })?;
+        let found = page(store, &wanted, start).map_err(read_error)?;
         note.tally.add(&found.tally);
         note.erased.add(found.erased);
         for (entry, _, code) in found.listed {
@@ -170,6 +175,9 @@ fn scan(
         }
         start = Start::Later(found.left);
     }
+    let gaps =
+        count_gaps(store, (&asked.prefix, &asked.query), &note.range, asked.appended_since_ms);
+    note.tally.add(&gaps.map_err(read_error)?);
     note.listed = listed.listed();
     Ok(PageScan { note, rows, stream_gaps, connector_names })
 }

@@ -85,12 +85,11 @@ impl Proofs {
                         _ => "it has not announced the key of its signature".to_owned(),
                     }
                 }
-                Ok(answer) => match ResultNote::parse(&answer.note) {
+                Ok(answer) => match ResultNote::range_of(&answer.note) {
                     Some(other)
-                        if other.range != note.range
-                            && asked.begins_with(&note.range, &other.range) =>
+                        if other != note.range && asked.begins_with(&note.range, &other) =>
                     {
-                        return Err(Setback::Shorter(other.range));
+                        return Err(Setback::Shorter(other));
                     }
                     _ => {
                         self.state.signed.disagreements.fetch_add(1, Ordering::Relaxed);

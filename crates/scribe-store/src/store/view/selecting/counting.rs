@@ -155,11 +155,12 @@ fn visit(
     visitor: &mut impl Visitor,
 ) -> io::Result<VisitProgress> {
     let candidate =
-        |UncountedVersion { index, erased_by, ledger_ms, outcome }: &UncountedVersion| {
+        |UncountedVersion { index, erased_by, stream, ledger_ms, outcome }: &UncountedVersion| {
             let picked = Picked {
                 index: *index,
                 version: None,
                 erased_by: *erased_by,
+                stream: *stream,
                 time_tag: None,
                 is_ignored: false,
             };

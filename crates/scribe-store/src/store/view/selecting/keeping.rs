@@ -162,8 +162,8 @@ impl Store {
             return ColumnState::Missing;
         }
         let state = file.with_columns(|columns| {
-            let needs_rebuild =
-                columns.thinned_fields().any(|field| is_whole_field(&field, whole_fields));
+            let needs_rebuild = columns.is_outdated()
+                || columns.thinned_fields().any(|field| is_whole_field(&field, whole_fields));
             Some(match columns.has_columns() {
                 true => ColumnState::Present { bytes, needs_rebuild },
                 false => ColumnState::Unsuited,

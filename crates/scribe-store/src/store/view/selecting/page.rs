@@ -70,6 +70,8 @@ pub enum Selected {
         index: LeafIndex,
         /// The entry that erases it.
         by: LeafIndex,
+        /// The position of its description, if it has one.
+        stream: Option<usize>,
         /// When it was appended, if the columns have told that.
         ledger_ms: Option<u64>,
     },
@@ -198,7 +200,12 @@ impl<'a> PageReader<'a> {
             } else {
                 visited.used.unread += u64::from(picked.version.is_some());
                 let by = picked.erased_by.filter(|_| !is_ruled_out);
-                by.map(|by| Selected::Erased { index: picked.index, by, ledger_ms: *ledger_ms })
+                by.map(|by| Selected::Erased {
+                    index: picked.index,
+                    by,
+                    stream: picked.stream,
+                    ledger_ms: *ledger_ms,
+                })
             };
             visited.count += 1;
             let goes_on = selected.map_or(Ok(true), |selected| visitor.visit(selected))?;

@@ -66,9 +66,11 @@ pub(in crate::store::view) struct Picked {
     /// Known if the index has named the leaf. Then it is a version of the keys.
     pub(in crate::store::view) version: Option<Version>,
     pub(in crate::store::view) erased_by: Option<LeafIndex>,
+    /// The position of its description, if it is erased and has one.
+    pub(super) stream: Option<usize>,
     /// The field with its event time, if that is known and summaries can serve it.
     pub(super) time_tag: Option<PathTag>,
-    /// Whether its key is known, and has a description that ignores it.
+    /// Whether its key is known, and the query ignores it.
     pub(super) is_ignored: bool,
 }
 
@@ -147,6 +149,7 @@ impl<'a> Picker<'a> {
             index: LeafIndex::new(index),
             version: None,
             erased_by: None,
+            stream: None,
             time_tag: self.time_tags.shared,
             is_ignored: false,
         };
@@ -197,8 +200,10 @@ impl<'a> Picker<'a> {
                         index,
                         version,
                         erased_by,
+                        stream: erased_by
+                            .and_then(|_| self.time_tags.query.streams.position_of(key)),
                         time_tag: self.time_tags.of_key(key),
-                        is_ignored: self.time_tags.is_ignored(key),
+                        is_ignored: self.time_tags.query.ignores(key),
                     });
                 }
                 None => in_vain += 1,

@@ -12,7 +12,9 @@ use super::summary::PathTag;
 /// The time fields of a query that summaries can serve. They know only the built-in time formats.
 #[derive(Debug)]
 pub(super) struct TimeTags<'a> {
-    query: &'a Query,
+    pub(super) query: &'a Query,
+    /// See [`Query::lead_ms`].
+    lead_ms: u64,
     /// Set if one field holds the time under all keys, so that a leaf can be ruled out without knowing its key.
     pub(super) shared: Option<PathTag>,
     /// Otherwise, for each description.
@@ -22,7 +24,7 @@ pub(super) struct TimeTags<'a> {
 impl<'a> TimeTags<'a> {
     /// Rules nothing out.
     pub(super) fn none(query: &'a Query) -> Self {
-        TimeTags { query, shared: None, by_stream: Vec::new() }
+        TimeTags { query, lead_ms: query.lead_ms(), shared: None, by_stream: Vec::new() }
     }
 
     pub(super) fn new(query: &'a Query, keys: &Keys) -> Self {
@@ -33,7 +35,10 @@ impl<'a> TimeTags<'a> {
         if !query.is_described() {
             return TimeTags { shared: query.time.as_ref().and_then(PathTag::of), ..none };
         }
-        let tag_of = |it: &Description| PathTag::of(it.time().filter(|_| it.format().is_none())?);
+        let tag_of = |it: &Description| match (it.times(), it.formats()) {
+            ([time], []) => PathTag::of(time),
+            _ => None,
+        };
         let mut tags = query.streams.iter().filter(|it| !it.is_ignored()).map(tag_of);
         let first = tags.next().flatten();
         let is_covered = query.streams.iter().any(|it| Keys::of_name(it.keys()).contains(keys));
@@ -49,11 +54,6 @@ impl<'a> TimeTags<'a> {
             .into_iter()
     }
 
-    pub(super) fn is_ignored(&self, key: &[u8]) -> bool {
-        !self.query.streams.is_empty()
-            && self.query.streams.of(key).is_some_and(Description::is_ignored)
-    }
-
     pub(super) fn of_key(&self, key: &[u8]) -> Option<PathTag> {
         match self.by_stream.is_empty() {
             true => self.shared,
@@ -61,11 +61,10 @@ impl<'a> TimeTags<'a> {
         }
     }
 
-    /// Whether these days of a summary lie outside the period. A summary reads a time without a zone as UTC, and a
-    /// description may move it by up to 14 hours.
+    /// Whether these days of a summary lie outside the period. A summary reads a time without a zone as UTC, and its
+    /// zone may move it by up to 14 hours.
     pub(super) fn misses(&self, first_ms: u64, last_ms: u64) -> bool {
-        let margin_ms = if self.query.is_described() { DAY_MS } else { 0 };
-        self.query.period_has(first_ms.saturating_sub(margin_ms), last_ms + margin_ms)
+        self.query.period_has(first_ms.saturating_sub(DAY_MS), last_ms + DAY_MS + self.lead_ms)
             == Some(false)
     }
 }

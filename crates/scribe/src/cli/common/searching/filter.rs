@@ -63,6 +63,9 @@ pub(crate) struct ScopeArgs {
     /// Field that holds the event's timestamp, such as @timestamp [default: the time the event was appended]
     #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     time: Option<Field>,
+    /// Zone of the timestamps in --time that do not have their own: a name such as Europe/Berlin, UTC, or an offset such as +05:30 [default: any zone, so times near --from or --until are undecided]
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, requires = "time")]
+    zone: Option<String>,
     /// Only events at or after this time: a date such as 2026-03-01, a time such as 2026-03-01T09:00:00+01:00 (UTC if
     /// no zone is given), or an age such as 15m (minutes), 24h, 7d, 18mo or 2y
     #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
@@ -112,6 +115,7 @@ impl ScopeArgs {
             request.since = Some(index);
         }
         request.appended_since_ms = self.appended_since;
+        request.zone.clone_from(&self.zone);
         request.at.clone_from(&self.at);
         expect_period(&request.query)?;
         Ok(request)

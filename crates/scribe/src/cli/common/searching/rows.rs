@@ -1,7 +1,6 @@
 //! The results of a query: lines of text, lines of JSON, or a table.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use scribe_client::verify::{QueryResult, QueryVersion};
@@ -59,8 +58,6 @@ pub(crate) struct Rows<'a> {
     lists_undecided: bool,
     written: u64,
     timeline: Timeline,
-    /// The number of rows by the position of their description.
-    by_stream: BTreeMap<usize, u64>,
 }
 
 impl<'a> Rows<'a> {
@@ -98,17 +95,11 @@ impl<'a> Rows<'a> {
             lists_undecided: undecided,
             written: 0,
             timeline: Timeline::default(),
-            by_stream: BTreeMap::new(),
         })
     }
 
     pub(crate) fn written(&self) -> u64 {
         self.written
-    }
-
-    /// The number of rows that use the description at this position.
-    pub(crate) fn written_of(&self, stream: usize) -> u64 {
-        self.by_stream.get(&stream).copied().unwrap_or(0)
     }
 
     pub(crate) fn told(&mut self, told: &QueryEntry, query: &Query) -> Result<(), Failure> {
@@ -195,9 +186,6 @@ impl<'a> Rows<'a> {
         };
         if !query.is_described() {
             return self.emit([line]);
-        }
-        if let Some(stream) = query.streams.position_of(found.version.key) {
-            *self.by_stream.entry(stream).or_default() += 1;
         }
         let due = self.timeline.push(found.event_ms, found.index, line);
         self.emit(due)

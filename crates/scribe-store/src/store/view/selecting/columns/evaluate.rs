@@ -8,13 +8,13 @@ use std::ops::Range;
 
 use hashbrown::HashMap;
 use scribe_proof::erasure::Keys;
-use scribe_proof::filter::Field;
+use scribe_proof::filter::{DAY_MS, Field};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::query::{Clues, ColumnEvaluator, Reach, RowShape, RowTimes, Token, TokenKind};
 use scribe_proof::query::{EvaluatedVersion, Outcome, Query, Tally};
 
 use super::format::{ColumnEntry, ColumnReader};
-use super::table::{Column, ColumnOrigin, Dictionary, Status, Values, hash_of};
+use super::table::{Column, ColumnOrigin, Dictionary, Mark, Status, UNKNOWN_HASH, Values};
 
 /// The classes of rows that the query does not cover, that are erased, and that must be read. No column changes them.
 const SKIPPED: u32 = 0;
@@ -54,6 +54,8 @@ pub(crate) struct Question<'a> {
 pub(crate) struct UncountedVersion {
     pub(crate) index: LeafIndex,
     pub(crate) erased_by: Option<LeafIndex>,
+    /// The position of its description, if it is erased.
+    pub(crate) stream: Option<usize>,
     pub(crate) ledger_ms: u64,
     /// Set if it is uncounted only because the caller lists it.
     pub(crate) outcome: Option<Outcome>,
@@ -149,6 +151,37 @@ impl Classes {
             .number(Class { clues: before.clues.with(&self.clues.all[clues as usize]), ..before });
         self.moves[slot] = (class, clues, to);
         to
+    }
+}
+
+/// The hashes of the strings that a thinned column is compared with, ascending.
+struct SoughtHashes {
+    whole: Vec<u16>,
+    last_parts: Vec<u16>,
+}
+
+impl SoughtHashes {
+    /// Takes each string with whether it also matches as a last part.
+    fn of(literals: Vec<(&[u8], bool)>) -> SoughtHashes {
+        let (mut whole, mut last_parts) = (vec![UNKNOWN_HASH], Vec::new());
+        for (text, is_name) in literals {
+            let Mark { hash, last_part_hash, .. } = Mark::new(TokenKind::String, text);
+            whole.push(hash);
+            last_parts.extend(is_name.then_some(if last_part_hash == 0 {
+                hash
+            } else {
+                last_part_hash
+            }));
+        }
+        whole.sort_unstable();
+        last_parts.sort_unstable();
+        SoughtHashes { whole, last_parts }
+    }
+
+    #[inline]
+    fn has(&self, mark: Mark) -> bool {
+        self.whole.binary_search(&mark.hash).is_ok()
+            || self.last_parts.binary_search(&mark.last_part_hash).is_ok()
     }
 }
 
@@ -279,17 +312,21 @@ impl<'a> Evaluation<'a> {
     fn select_rows(&mut self, keys: Column, statuses: &[Status]) -> Option<()> {
         let Values::Whole { dictionary, codes } = keys.values else { return None };
         let Question { query, first_leaf, erased_by, is_stale, is_outside, .. } = *self.question;
-        // For each key of the query: its description, and the number of its days.
+        // For each key of the query: its description, the number of its days, and whether its values must be read.
         let by_code = Vec::from_iter(dictionary.iter().map(|key| {
-            let stream = self.question.keys.has(key).then(|| query.streams.position_of(key))?;
-            stream
-                .is_none_or(|at| !query.streams[at].is_ignored())
-                .then(|| (stream, (self.question.days_of_key)(key)))
+            (self.question.keys.has(key) && !query.ignores(key)).then(|| {
+                (
+                    query.streams.position_of(key),
+                    (self.question.days_of_key)(key),
+                    query.needs_values(key),
+                )
+            })
         }));
         // By the position of a stream, plus one: its number, and its first class for each status.
         let mut first_classes = vec![None; query.streams.len() + 1];
         for (row, code) in keys.rows.iter().map(|row| *row as usize).zip(codes) {
-            let Some((stream, days)) = by_code[code as usize].filter(|_| self.rows.contains(&row))
+            let Some((stream, days, needs_value)) =
+                by_code[code as usize].filter(|_| self.rows.contains(&row))
             else {
                 continue;
             };
@@ -299,6 +336,8 @@ impl<'a> Evaluation<'a> {
             let may_be_erased = status == Status::NoValue || is_stale && status != Status::Delete;
             if may_be_erased && erased_by(dictionary.get(code), LeafIndex::new(index)).is_some() {
                 self.class_of[row] = ERASED;
+            } else if needs_value {
+                self.class_of[row] = UNKNOWN;
             } else if days.is_none_or(|days| !is_outside(days, index)) {
                 let (number, by_status) = first_classes[stream.map_or(0, |at| at + 1)]
                     .get_or_insert_with(|| {
@@ -398,16 +437,12 @@ impl<'a> Evaluation<'a> {
                 );
             }
             Values::Thinned { bytes, marks } => {
-                let hashes = Vec::from_iter(reaches.iter().map(|reach| {
-                    let mut hashes =
-                        Vec::from_iter(self.evaluator.literals(reach).into_iter().map(hash_of));
-                    hashes.sort_unstable();
-                    hashes
-                }));
+                let sought = Vec::from_iter(
+                    reaches.iter().map(|it| SoughtHashes::of(self.evaluator.literals(it))),
+                );
                 // A mark shows only its kind, and whether its hash is among those that are sought.
                 let code_of = |at: usize, reach: u32| {
-                    2 * marks[at].kind as usize
-                        + usize::from(hashes[reach as usize].binary_search(&marks[at].hash).is_ok())
+                    2 * marks[at].kind as usize + usize::from(sought[reach as usize].has(marks[at]))
                 };
                 self.move_rows(
                     &column.rows,
@@ -518,7 +553,10 @@ impl<'a> Evaluation<'a> {
                 }
             };
             let ledger_ms = self.times.ledger_ms[row];
-            uncounted.push(UncountedVersion { index, erased_by, ledger_ms, outcome });
+            let stream = erased_by.and_then(|_| {
+                self.question.query.streams.position_of(self.keys.get(self.key_of[row]))
+            });
+            uncounted.push(UncountedVersion { index, erased_by, stream, ledger_ms, outcome });
             NOT_COUNTED
         });
         let countable = CountableRows {
@@ -558,6 +596,8 @@ impl CountableRows<'_> {
         let mut counts = vec![0; self.class_outcomes.len()];
         self.class_outcome_of[rows.clone()].iter().for_each(|at| counts[*at as usize] += 1);
         let (mut counted, mut needs_rows) = (ColumnCounts::default(), vec![false; counts.len()]);
+        // For each verdict whose rows belong into a calendar: their log, and the day of the last one.
+        let mut covered = vec![None; counts.len()];
         for (at, (verdict, count)) in self.class_outcomes.iter().zip(counts).enumerate() {
             let Some(ClassOutcome { times, evaluated: Some(evaluated), .. }) =
                 verdict.filter(|_| count > 0)
@@ -567,9 +607,21 @@ impl CountableRows<'_> {
             let Class { stream, shape, clues } =
                 self.classes.get((at / ColumnEvaluator::TIME_CLASSES) as u32);
             self.evaluator.conclude(*stream, *shape, clues, times, count);
+            covered[at] = stream.filter(|_| evaluated.is_covered).map(|stream| (stream, u64::MAX));
             let wants_results = self.question.wants_times || !self.group_of.is_empty();
             needs_rows[at] =
                 self.is_gap(&evaluated) || evaluated.outcome == Outcome::Result && wants_results;
+        }
+        if covered.iter().any(Option::is_some) {
+            for row in rows.clone() {
+                if let Some((stream, last_day)) = &mut covered[self.class_outcome_of[row] as usize]
+                {
+                    let event_ms = self.times.event_ms[row];
+                    if std::mem::replace(last_day, event_ms / DAY_MS) != event_ms / DAY_MS {
+                        self.evaluator.add_time(*stream, event_ms);
+                    }
+                }
+            }
         }
         counted.tally = self.evaluator.take_tally();
         if needs_rows.contains(&true) {

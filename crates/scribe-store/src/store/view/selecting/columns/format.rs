@@ -8,7 +8,7 @@ use scribe_proof::query::{ByteSet, TokenKind};
 
 use super::table::{
     COLUMNS_MAX, Column, ColumnOrigin, Dictionary, Mark, NAME_LENGTH_MAX, Status, TOKENS_MAX,
-    Table, Values,
+    Table, UNKNOWN_HASH, Values,
 };
 use crate::limits::{MIB, SEGMENT_LEAVES_MAX};
 
@@ -77,6 +77,7 @@ fn plain_sections(column: &Column) -> [Vec<u8>; 3] {
         Values::Thinned { marks, .. } => {
             tokens.extend(marks.iter().map(|mark| mark.kind as u8));
             values.extend(marks.iter().flat_map(|mark| mark.hash.to_be_bytes()));
+            values.extend(marks.iter().flat_map(|mark| mark.last_part_hash.to_be_bytes()));
         }
     }
     [tokens, differences(column.rows.iter().map(|row| u64::from(*row))), values]
@@ -145,7 +146,7 @@ pub(crate) fn encode(table: &Table, segment: &[u8], values_length_max: u64) -> O
         entries.extend_from_slice(&column.name);
         match &column.values {
             Values::Whole { .. } => entries.push(0),
-            Values::Thinned { bytes, .. } => entries.extend([1].iter().chain(&bytes.0)),
+            Values::Thinned { bytes, .. } => entries.extend([2].iter().chain(&bytes.0)),
         }
         let stored: usize = plain_sections(column)
             .iter()
@@ -230,8 +231,10 @@ impl<'a> ColumnReader<'a> {
             let name = rest.split_off(..usize::from(name_length))?.to_vec();
             let bytes = match rest.split_off_first()? {
                 0 => None,
-                1 if !ColumnOrigin::of(&name)?.is_of_leaf() => {
-                    Some(ByteSet(*rest.split_off(..32)?.first_chunk()?))
+                form @ (1 | 2) if !ColumnOrigin::of(&name)?.is_of_leaf() => {
+                    let bytes = ByteSet(*rest.split_off(..32)?.first_chunk()?);
+                    // Form 1 has the bytes and hashes of texts that were not folded.
+                    Some(if *form == 1 { ByteSet::UNKNOWN } else { bytes })
                 }
                 _ => return None,
             };
@@ -256,6 +259,11 @@ impl<'a> ColumnReader<'a> {
 
     pub(crate) fn has_columns(&self) -> bool {
         self.of_rows.is_some()
+    }
+
+    /// Whether an earlier release has thinned a column, which can then rule out no row.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.entries.iter().any(|entry| entry.bytes == Some(ByteSet::UNKNOWN))
     }
 
     pub(crate) fn thinned_fields(&self) -> impl Iterator<Item = Field> {
@@ -313,17 +321,23 @@ impl<'a> ColumnReader<'a> {
         let values = match entry.bytes {
             Some(bytes) => {
                 let (hashes, []) = values.as_chunks() else { return None };
-                (tokens.len() == rows.len() && hashes.len() == rows.len()).then_some(())?;
+                let is_known = bytes != ByteSet::UNKNOWN;
+                (tokens.len() == rows.len() && (hashes.len() == 2 * rows.len() || !is_known))
+                    .then_some(())?;
+                let hash = |at: usize| {
+                    if is_known { u16::from_be_bytes(hashes[at]) } else { UNKNOWN_HASH }
+                };
                 tokens
                     .iter()
                     .max()
                     .is_none_or(|most| usize::from(*most) < TokenKind::ALL.len())
                     .then_some(())?;
-                let mark = |(kind, hash): (&u8, &[u8; 2])| Mark {
+                let mark = |(at, kind): (usize, &u8)| Mark {
                     kind: TokenKind::ALL[usize::from(*kind)],
-                    hash: u16::from_be_bytes(*hash),
+                    hash: hash(at),
+                    last_part_hash: hash(rows.len() + at),
                 };
-                Values::Thinned { bytes, marks: tokens.iter().zip(hashes).map(mark).collect() }
+                Values::Thinned { bytes, marks: tokens.iter().enumerate().map(mark).collect() }
             }
             None => {
                 let dictionary = decode_dictionary(tokens, rows.len())?;

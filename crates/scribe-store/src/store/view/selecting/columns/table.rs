@@ -1,7 +1,7 @@
 //! The columns of one segment in memory. A *row* is a leaf, counted from the segment's first.
 
 use scribe_proof::filter::Field;
-use scribe_proof::query::{ByteSet, ColumnName, Token, TokenKind};
+use scribe_proof::query::{ByteSet, ColumnName, Token, TokenKind, hashed_forms};
 
 /// Beyond these three limits, a row overflows. Some logs use IDs as member names.
 pub(super) const COLUMNS_MAX: usize = 4_096;
@@ -129,12 +129,21 @@ impl Dictionary {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Mark {
     pub(super) kind: TokenKind,
+    /// Of its [folded text](hashed_forms).
     pub(super) hash: u16,
+    /// Likewise of its last part; 0 if it has none.
+    pub(super) last_part_hash: u16,
 }
 
-/// The hash of a decoded text, which ignores ASCII case.
-pub(super) fn hash_of(text: &[u8]) -> u16 {
-    xxhash_rust::xxh3::xxh3_64(&text.to_ascii_lowercase()) as u16
+/// The hash of a token in a column that an earlier release has thinned. It could be any token.
+pub(super) const UNKNOWN_HASH: u16 = 0;
+
+impl Mark {
+    pub(super) fn new(kind: TokenKind, text: &[u8]) -> Mark {
+        let hash_of = |text: &[u8]| (xxhash_rust::xxh3::xxh3_64(text) as u16).max(1);
+        let (whole, last_part) = hashed_forms(text);
+        Mark { kind, hash: hash_of(&whole), last_part_hash: last_part.map_or(0, |it| hash_of(&it)) }
+    }
 }
 
 /// One token or mark for each of a column's rows.
@@ -172,7 +181,7 @@ impl Column {
         let (read, mut bytes) = (self.source().token_reader(), ByteSet::default());
         let by_code = Vec::from_iter(dictionary.iter().map(read).map(|token| {
             bytes.add(&token);
-            Mark { kind: token.kind, hash: hash_of(&token.text) }
+            Mark::new(token.kind, &token.text)
         }));
         self.values = Values::Thinned {
             bytes,

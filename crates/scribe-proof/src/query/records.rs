@@ -1,0 +1,56 @@
+//! Recognizes the records that sources keep in the ledger, which `docs/format-sources.md` specifies.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::filter::{Field, Version};
+use crate::readable::read_key;
+
+/// The prefix of the keys that hold the records of sources.
+pub const SOURCES: &str = "sources/";
+/// The key of a source's gaps, below that source's prefix.
+pub const GAPS: &str = "gaps";
+const RUNS: &[u8] = b".runs";
+
+/// The name of a source, and the rest of a key under it.
+fn source_of(key: &[u8]) -> Option<(&[u8], &[u8])> {
+    let rest = key.strip_prefix(SOURCES.as_bytes())?;
+    let (name, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'/')?);
+    Some((name, &rest[1..]))
+}
+
+/// Whether a key can hold the gaps of a source.
+pub fn is_gap_key(key: &[u8]) -> bool {
+    source_of(key).is_some_and(|(_, rest)| rest == GAPS.as_bytes())
+}
+
+/// The fields that a record with this key has. `None` if no record has such a key.
+pub(crate) fn record_fields(key: &[u8]) -> Option<&'static [&'static str]> {
+    match source_of(key)? {
+        (RUNS, _) => Some(&["version", "first_index"]),
+        (_, rest)
+            if matches!(rest, b"keys" | b"gaps" | b"start")
+                || !rest.is_empty() && rest.iter().all(u8::is_ascii_digit) =>
+        {
+            Some(&["version", "stream", "splitting"])
+        }
+        _ => None,
+    }
+}
+
+fn first_text(version: &Version<'_>, name: &str) -> Option<String> {
+    Field::Path(name.into()).texts(version).into_iter().next()
+}
+
+/// Users may store their own events under such keys, so the value decides.
+pub(crate) fn is_record(version: &Version<'_>) -> bool {
+    record_fields(version.key)
+        .is_some_and(|names| names.iter().all(|name| first_text(version, name).is_some()))
+}
+
+/// The stream that may lack lines, according to a version of a source's gaps.
+pub(crate) fn stream_with_gap(version: &Version<'_>) -> Option<Vec<u8>> {
+    let is_loss =
+        is_record(version) && first_text(version, "kind").as_deref() != Some("split_line");
+    read_key(first_text(version, "stream").filter(|_| is_loss)?.as_bytes()).ok()
+}
