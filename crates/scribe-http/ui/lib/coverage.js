@@ -1,5 +1,5 @@
 // Adds up what the pages of a described search say about each log and about the names, as docs/format-results.md specifies.
-import { html, nothing, visible } from "./common.js";
+import { html, visible } from "./common.js";
 import { coverageInBrief, coverageTable, DAY_MS, LISTED_MAX, nameLists, namesInBrief } from "./coverage-view.js";
 import { otherEvents } from "./terms.js";
 
@@ -144,10 +144,10 @@ export class CoveragePanels {
     if (summary.logs.length) this.panels.push({ title: "Coverage", brief: coverageInBrief(summary), body: coverageTable(summary) });
     if (namesInBrief(names)) this.panels.push({ title: "Names", brief: namesInBrief(names), body: nameLists(names) });
   }
-  /** @param {boolean} startsOpen */
+  /** @param {Record<string, boolean>} startsOpen by title */
   view(startsOpen) {
-    return this.panels.length ? this.panels.map(({ title, brief, body }) => html`<details class="basis" .open=${this.isOpen[title] ?? startsOpen}>
+    return this.panels.map(({ title, brief, body }) => html`<details class="basis" .open=${this.isOpen[title] ?? startsOpen[title]}>
       <summary @click=${(/** @type {any} */ { currentTarget }) => { this.isOpen[title] = !currentTarget.parentNode.open; }}><h2>${title}</h2>
-        <span class="soft">${brief}</span></summary>${body}</details>`) : nothing;
+        <span class="soft">${brief}</span></summary>${body}</details>`);
   }
 }

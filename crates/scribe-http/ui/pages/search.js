@@ -97,6 +97,8 @@ export class Search extends Page {
   /** @type {Set<number>} */
   unfolded = new Set();
   isOwnPeriod = false;
+  /** Whether a search of these keys by this field has had a zone, or has met a time without one. */
+  needsZone = false;
   /** The filter that the first page has chosen. */
   openingFilter = "";
   basis = new CoveragePanels();
@@ -122,6 +124,7 @@ export class Search extends Page {
       this.sorted?.halt();
       this.sorted = null;
     }
+    this.needsZone = Boolean(asked.zone) || (this.needsZone && asked.prefix === this.asked.prefix && asked.time === this.asked.time);
     const wantsAppended = query.get("time") === "" && !asked.described;
     Object.assign(this, { asked, counted, sort, mark, wantsAppended, choice: show.length || column.length ? { show, column } : null });
     this.name();
@@ -312,7 +315,7 @@ export class Search extends Page {
         <label>Time <select name="time" @change=${send}>${[...new Set(["", DESCRIBED, ...seen.times, asked.time])].map((name) =>
           html`<option value=${name} ?selected=${name === time} .selected=${name === time}>${
             name === DESCRIBED ? "Each log’s own time" : visible(name) || "When appended"}</option>`)}</select></label>
-        ${asked.time ? html`<label title="The zone of times that are written without one">Zone <input name="zone" list="zones" autocomplete="off"
+        ${asked.time && this.needsZone ? html`<label title="The zone of times that are written without one">Zone <input name="zone" list="zones" autocomplete="off"
             value=${visible(asked.zone)} placeholder="as written" @change=${send}></label>
           <datalist id="zones">${ZONES.map((zone) => html`<option value=${zone}></option>`)}</datalist>` : nothing}
         <div class="tabs" role="group" aria-label="Period">${periods().map(([label, from, until]) => html`<button type="button"
@@ -347,15 +350,16 @@ export class Search extends Page {
         <div class="row">${isWhole ? nothing : html`<span class="soft">${busy ? "Searched" : "The counts cover the newest"}
           ${Math.floor(100 * progress.done / (progress.total || 1))} % of the ledger</span>`}${control}
           ${copy("Copy link", this.link(scan))}
-          ${asked.undecided ? nothing : button("Download signed counts", () => this.signed.start(scan, signedResult(0)))}
-          ${button("Download signed result", () => this.signed.start(scan, signedResult(null)), "sign")}</div></div>
+          ${button("Download signed result", () => this.signed.start(scan, signedResult(null)), "sign")}
+          ${asked.undecided ? nothing : html`<button type="button" class="quiet" title="Download a signed result without its events"
+            @click=${() => this.signed.start(scan, signedResult(0))}>Counts only</button>`}</div></div>
       ${problem(error)}${inconclusiveNote(scan, address)}${noEventsNote(this.basis.empty, hasPeriod)}
       ${undescribedNote(scan, this.found, this.address({ described: "true" }))}${insideLongerWords(scan, address)}${leftOpen(scan, asked, address)}
       ${suggested ? html`<p class="soft facts">Times are those of appending.
         <a href=${this.address({ time: suggested })} @click=${() => focus("[name=time]")}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
       ${this.signed.view()}
       <div class="panels">${bars ? this.chart.view(bars, first.from_ms, first.until_ms, !isWhole) : nothing}${tally ? valueCounts(tally, this.actions) : nothing}</div>
-      ${this.basis.view((hasPeriod || Boolean(asked.filter)) && this.mark === null && matchMedia("(width > 48rem)").matches)}
+      ${this.basis.view({ Coverage: hasPeriod && this.mark === null && matchMedia("(width > 48rem)").matches })}
       ${rows.length ? this.table(scan) : this.noRows(scan)}`;
   }
   /** @param {Scan} scan */
@@ -413,6 +417,7 @@ export class Search extends Page {
 
   view() {
     this.learn();
+    this.needsZone ||= Boolean(this.scan?.counts.zoneless);
     this.chart.restoreFocus();
     return html`<h1 class="unseen">Search</h1>${me.rights.read_all || me.rights.read?.length ? this.form() : nothing}
       ${this.scan ? this.results(this.scan) : mayQuery(this.asked.prefix) ? html`<div class="title found"><h2 role="status">Searching…</h2></div>` : this.noRight()}`;
