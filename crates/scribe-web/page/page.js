@@ -1,5 +1,5 @@
 // The page: takes what the user drops, asks the verifier (WebAssembly, from crates/scribe-web/src), shows what it said.
-// crates/scribe-web/build-page puts evidence.js, signed.js, table.js and packed.js before it, in one module.
+// crates/scribe-web/build-page puts the console's coverage-view.js, evidence.js, signed.js, table.js and packed.js before it, in one module.
 //
 // It judges nothing itself. Everything from outside is shown as text, never as markup. There is no way out of it: the
 // Content-Security-Policy above allows no connection, and the verifier imports no function.
@@ -61,7 +61,7 @@
   function forgetFile() {
     isValueForFile = false;
     results.forgetFile();
-    showAbsent(at("absent"), []);
+    for (const id of ["absent", "gaps"]) showOffers(at(id), []);
     showErasures(at("erasures"), null);
     delete document.querySelector("main").dataset.proves;
   }
@@ -163,7 +163,7 @@
     at("verdict-hint").textContent = hint || "";
     at("verdict-hint").hidden = !hint;
     at("verdict").dataset.verdict = kind;
-    if (!["checking", "open", "valid"].includes(kind)) at("absent").hidden = at("erasures").hidden = true;
+    if (!["checking", "open", "valid"].includes(kind)) at("absent").hidden = at("gaps").hidden = at("erasures").hidden = true;
     document.querySelector("main").toggleAttribute("data-waiting", kind === "waiting" && at("trusted").hidden);
   }
   function list(id, pairs) {
@@ -173,7 +173,7 @@
     at(id).hidden = rows.length === 0;
   }
   function hide() {
-    for (const id of ["warnings", "evidence", "steps", "answer", "entry", "ledger", "trusted", "results"]) at(id).hidden = true;
+    for (const id of ["coverage", "names", "remarks", "warnings", "evidence", "steps", "answer", "entry", "ledger", "trusted", "results"]) at(id).hidden = true;
     at("results").querySelector("tbody").replaceChildren();
   }
 
@@ -430,7 +430,7 @@
   }
   // Returns the verifier's last answer; nothing if something else is being checked by now. `table` gets the parts of the CSV file.
   async function readEvidence({ file, hasKey }, run, tell, table) {
-    put(MAY_LACK, encode(acceptedFields(at("absent")).join("\n")));
+    put(MAY_LACK, encode(["absent", "gaps"].flatMap((id) => acceptedOffers(at(id))).join("\n")));
     put(ERASURES, encode(at("erasures").querySelector(":checked")?.value ?? ""));
     put(COLUMNS, encode(results.columns.join("\n")));
     exports.evidence_begin(Boolean(table));
@@ -525,16 +525,23 @@
     at("warnings").hidden = !texts.length;
   }
   function showSigned({ signed, fields, listed: total }) {
-    showAbsent(at("absent"), signed.absent);
+    showBasis(at("coverage"), at("names"), signed);
+    showOffers(at("absent"), signed.absent.map(fieldOffer));
+    showOffers(at("gaps"), signed.gaps.map(gapOffer));
     showErasures(at("erasures"), signed.acceptable_erasures);
     showWarnings(signedWarnings(signed));
     list("evidence", signedFacts(signed));
     results.show({ total, about: signed.prefix, timeName: signed.is_described ? "Time" : signed.time_field ?? "Appended",
       listsUndecided: signed.lists_undecided, columns: signed.columns, fields });
-    verdict(...signedHeadline(signed), "", `${signed.is_described ? "Whoever made this file chose its question and these descriptions. " : ""}`
+    verdict(...signedHeadline(signed), "", `${signed.is_described ? "Whoever made this file chose its question and its descriptions. " : ""}`
       + "Is this the question you mean? A true answer to another one would be valid, too.");
-    at("verdict-text").replaceChildren(...signed.sentences.map((text) =>
-      element("span", text.replace(/^- /, ""), { className: text.startsWith("- ") ? "description" : "sentence" })));
+    const spans = (texts) => texts.map((text) =>
+      element("span", text.replace(/^- /, ""), { className: text.startsWith("- ") ? "description" : "sentence" }));
+    // The logs stand between the two parts of the verdict.
+    const isSplit = signed.coverage.logs.length > 0;
+    at("verdict-text").replaceChildren(...spans(isSplit ? signed.head : [...signed.head, ...signed.tail]));
+    at("remarks").querySelector("div").replaceChildren(...spans(isSplit ? signed.tail : []));
+    at("remarks").hidden = !isSplit;
   }
   async function showOneValue({ entry, metadata }, hasKey, valueFile, valueHint, run) {
     const compared = valueFile && await checkValue(valueFile, run);
@@ -584,7 +591,7 @@
     row.append(element("span", "", { className: "name" }), input, label, remove);
     field.append(row);
   }
-  for (const id of ["absent", "erasures"]) at(id).addEventListener("input", changed);
+  for (const id of ["absent", "gaps", "erasures"]) at(id).addEventListener("input", changed);
   at("receipt").addEventListener("input", forgetFile);
   for (const id of ["save", "save-value"]) at(id).addEventListener("click", () => inTurn(runs, save));
   at("print").addEventListener("click", () => print());

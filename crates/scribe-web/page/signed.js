@@ -1,14 +1,19 @@
 // Puts what the verifier says of a signed result into words. crates/scribe-web/src/check/signed.rs has the fields.
+import { coverageInBrief, coverageTable, make, nameLists, namesInBrief } from "../../scribe-http/ui/lib/coverage-view.js";
 import { counted, grouped, periodText, shortTime } from "./evidence.js";
 
 /**
- * @typedef {{name: string, shown: string, lacking: string | null}} AbsentField
+ * @typedef {{name: string, shown: string, count: string | null, log: string | null}} Lack
+ *   what the reader can accept: a field that no event has, a role that `count` events lack, or `count` gaps; in one `log`, or in all
+ * @typedef {{name: string, label: string}} Offer
  * @typedef {{prefix: string, filter: string, time_field: string | null, from_ms: string | null, until_ms: string | null,
  *   since: string | null, appended_since_ms: string | null, at: string, as_of_ms: string, limit: string | null,
  *   columns: string[], is_described: boolean, lists_undecided: boolean, skips_older: boolean, has_chosen_start: boolean,
  *   results: string, undecided: string, signers: string, nodes: string,
- *   absent: AbsentField[], acceptable_erasures: string | null, exceptions: string | null,
- *   open: string[], sentences: string[]}} SignedResult
+ *   absent: Lack[], gaps: Lack[], coverage: import("../../scribe-http/ui/lib/coverage-view.js").CoverageSummary,
+ *   names: import("../../scribe-http/ui/lib/coverage-view.js").NameSummary,
+ *   acceptable_erasures: string | null, exceptions: string | null,
+ *   open: string[], head: string[], tail: string[]}} SignedResult
  */
 
 /**
@@ -21,17 +26,23 @@ export function signedHeadline(signed) {
   // The sender may have chosen an earlier time.
   const place = signed.has_chosen_start ? "in the searched keys, from a start that the sender chose," : "in the searched keys";
   const covered = `${place} up to ${shortTime(asOf)}`;
-  if (open.length) return ["open", `Valid, but inconclusive: ${found} ${covered}`];
+  const empty = signed.coverage.logs.filter(({ events }) => !events).length;
+  const caveats = `${signed.limit === "0" ? "; the file has only counts" : ""}${
+    empty ? `; ${counted(String(empty), "log")} ${empty > 1 ? "have" : "has"} no events` : ""}`;
+  if (open.length) return ["open", `Valid, but inconclusive: ${found} ${covered}${caveats}`];
   const claim = results === "0" ? "there is no result" : `${found}, and no others`;
   const except = signed.exceptions ? `, except at most ${counted(signed.exceptions, "erased version")},` : "";
-  return ["valid", `Valid: ${claim}${except} ${covered}${skipsOlder ? "; some older entries are not covered" : ""}`];
+  // A green verdict over events that are known to be missing or unsearched must say so.
+  const accepted = signed.gaps.length || signed.absent.some(({ count }) => count) ? ", apart from what you accepted" : "";
+  return ["valid", `Valid: ${claim}${except} ${covered}${accepted}${skipsOlder ? "; some older entries are not covered" : ""}${caveats}`];
 }
 
 /** @param {SignedResult} signed */
-export function signedWarnings({ nodes, open, lists_undecided: listsUndecided }) {
+export function signedWarnings({ nodes, open, limit, lists_undecided: listsUndecided }) {
   return [
     open.includes("undecided") && !listsUndecided
       && "To see the undecided versions, ask the sender for a second file: the same query with --undecided.",
+    limit === "0" && "This file has no events, so its counts are the signers’ statement alone. To read the events, ask for the same query without a limit.",
     nodes === "0" && "Only the ledger’s key vouches that nothing is left out. A policy that names its nodes asks for a majority of them.",
   ].filter(Boolean);
 }
@@ -49,7 +60,7 @@ export function signedFacts(signed) {
     ["Period", periodText(signed) || "any time"],
     ["Time of an event", time === null ? "when the ledger took it" : signed.is_described ? "as its log’s description says" : `its field ${time}`],
     ["Only entries", [since && `from index ${grouped(since)} on`, appended && `appended from ${shortTime(appended)} on`].filter(Boolean).join(", ")],
-    ["Limit", limit && grouped(limit)],
+    ["Limit", limit === "0" ? "0: only counts" : limit && grouped(limit)],
     ["Found", `${counted(signed.results, "result")}, ${grouped(signed.undecided)} undecided`],
     ["As of", `the first ${grouped(signed.at)} entries, ${shortTime(signed.as_of_ms)} by the ledger’s clock`],
     ["Result signed by", `the ledger’s key${nodes === "0" ? "" : `, and ${signers} of your policy’s ${counted(nodes, "node")}`}`],
@@ -57,23 +68,40 @@ export function signedFacts(signed) {
 }
 
 /**
- * Offers a box for each field that no event has, and each role that some lack. The boxes stay until the file changes, so that they keep tick and focus.
- * @param {HTMLElement} section
- * @param {AbsentField[]} absent
+ * Shows each log's days, and how the names matched. Only a described file with rules 3 has them.
+ * @param {HTMLElement} ofLogs @param {HTMLElement} ofNames @param {SignedResult} signed
  */
-export function showAbsent(section, absent) {
-  section.hidden = !absent.length;
-  if (absent.length && section.querySelector("input")) return;
-  section.querySelector("div")?.replaceChildren(...absent.map(({ name, shown, lacking }) => {
-    const label = document.createElement("label");
-    label.append(Object.assign(document.createElement("input"), { type: "checkbox", value: name }),
-      lacking ? ` Accept ${counted(lacking, "event")} without “${shown}”` : ` “${shown}” is spelled right`);
-    return label;
-  }));
+export function showBasis(ofLogs, ofNames, { coverage, names }) {
+  /** @type {(section: HTMLElement, brief: string, body: HTMLElement) => void} */
+  const fill = (section, brief, body) => {
+    section.querySelector("h2 span")?.replaceChildren(brief);
+    section.querySelector("div")?.replaceChildren(body);
+    section.hidden = !brief;
+  };
+  if (coverage.logs.length) fill(ofLogs, coverageInBrief(coverage), coverageTable(coverage));
+  fill(ofNames, namesInBrief(names), nameLists(names));
+}
+
+/** @type {(lack: Lack) => Offer} */
+export const fieldOffer = ({ name, shown, count, log }) => ({ name,
+  label: count ? `Accept ${counted(count, "event")} without “${shown}” in ${log ?? "all logs"}` : `“${shown}” is spelled right` });
+/** @type {(lack: Lack) => Offer} */
+export const gapOffer = ({ name, count, log }) => ({ name, label: `Accept ${counted(count ?? "0", "gap")} in ${log ?? "all the searched keys"}` });
+
+/**
+ * Shows a box for each offer. The boxes stay until the file changes, so that they keep tick and focus.
+ * @param {HTMLElement} section
+ * @param {Offer[]} offers
+ */
+export function showOffers(section, offers) {
+  section.hidden = !offers.length;
+  if (offers.length && section.querySelector("input")) return;
+  section.querySelector("div")?.replaceChildren(...offers.map(({ name, label }) =>
+    make("label", {}, make("input", { type: "checkbox", value: name }), ` ${label}`)));
 }
 
 /** @param {HTMLElement} section */
-export const acceptedFields = (section) => [...section.querySelectorAll("input")].filter((box) => box.checked).map((box) => box.value);
+export const acceptedOffers = (section) => [...section.querySelectorAll("input")].filter((box) => box.checked).map((box) => box.value);
 
 /**
  * Offers to accept the erased versions of a signed result.

@@ -1,10 +1,11 @@
 // The table of a valid file. The verifier keeps the events, searches them, and extracts each cell: crates/scribe-web/src/check/events.rs.
+import { make } from "../../scribe-http/ui/lib/coverage-view.js";
 import { counted, grouped, shortTime, timeText } from "./evidence.js";
 
 /**
  * @typedef {{position: string, key: string, index: string, kind: string, undecided: string | null, ledger_ms: string | null,
  *   time_ms: string | null, is_untimed: boolean, author: string, erased_by: string | null, is_lost: boolean, length: string | null,
- *   value: string | null, roles: string[] | null, cells: string[]}} Row
+ *   value: string | null, roles: string[] | null, is_line: boolean, cells: string[]}} Row
  * @typedef {{ok: boolean, error?: string, kept: string, found: string, rows: Row[], unseen: boolean}} RowPage
  * @typedef {{rows(first: number, search: string, columns: string[]): RowPage, event(position: number): {name: string, text: string}[]}} RowSource
  * @typedef {{total: string, about: string, timeName: string, listsUndecided: boolean, columns: string[], fields: string[]}} TableContents
@@ -16,13 +17,6 @@ const PAGE_ROWS = 100;
 const PRINTED_ROWS_MAX = 3000;
 /** @type {Record<string, string>} */
 const UNDECIDED = { lost: "lost", erased: "erased", unreadable: "the filter cannot read it", untimed: "no readable time" };
-
-/** @param {string} tag @param {object} properties @param {(string | Node)[]} children */
-function make(tag, properties, ...children) {
-  const made = Object.assign(document.createElement(tag), properties);
-  made.append(...children);
-  return made;
-}
 
 /** A short text stays on one line. */
 const widthOf = (/** @type {string} */ text) => (text.length > 24 ? "long" : "");
@@ -153,6 +147,8 @@ export class ResultTable {
       const cells = remark ? [make("td", { colSpan: names.length }, make("em", {}, remark))] : texts.map((text, at) =>
         make("td", { className: hasPreview && at === names.length - 1 ? "preview" : text ? `cell ${widthOf(text)}` : "cell blank" },
           make("span", { className: "label", ariaHidden: "true" }, names[at]), make("bdi", {}, text)));
+      // A line of text is the What, and also takes the column of the Object.
+      if (row.is_line && !remark) cells.splice(1, 2, Object.assign(cells[1], { colSpan: 2, className: "cell long text-line" }));
       return this.line(row, facts.map(([, className, textOf]) => make("td", { className: `${className} ${widthOf(textOf(row))}` }, textOf(row))), cells);
     }));
 

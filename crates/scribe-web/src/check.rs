@@ -2,6 +2,7 @@
 //!
 //! `scribe-proof` decides everything. Numbers are text, because JavaScript's are exact only up to 2^53.
 
+mod coverage;
 mod events;
 mod evidence;
 mod indent;
@@ -32,7 +33,7 @@ pub enum Input {
     EntryKey,
     /// A piece of the value, or of an evidence file.
     Piece,
-    /// The fields that all events of a signed result may lack, one in each line.
+    /// The fields, roles and gaps that the reader of a signed result accepts, one in each line.
     MayLack,
     /// The number of erased versions that the reader of a signed result accepts, in decimal.
     AcceptedErasures,

@@ -1,10 +1,12 @@
-//! Writes the JSON that the page needs. It has no numbers: the page reads them as 64-bit floats, exact up to 2^53.
+//! Writes the JSON that the page needs. Most numbers are text, because the page's are exact only up to 2^53.
 
 /// A value that is written into an answer.
 #[derive(Debug, Clone)]
 pub(crate) enum Json {
     Null,
     Flag(bool),
+    /// A number that the page draws or sorts by.
+    Count(u64),
     Text(String),
     List(Vec<Json>),
     Object(Vec<(&'static str, Json)>),
@@ -24,6 +26,7 @@ impl Json {
         match self {
             Json::Null => out.push_str("null"),
             Json::Flag(flag) => out.push_str(if *flag { "true" } else { "false" }),
+            Json::Count(count) => out.push_str(&count.to_string()),
             Json::Text(text) => write_text(text, out),
             Json::List(items) => {
                 out.push('[');

@@ -36,7 +36,7 @@ fn with<T>(act: impl FnOnce(&mut Session) -> T) -> T {
 
 /// Makes a buffer for `length` bytes of an input and returns its address; 0 if the input may not be that long.
 ///
-/// `which`: 0 receipt, 1 ledger key or policy, 2 entry key, 3 piece of the value or evidence file, 4 fields that may be absent,
+/// `which`: 0 receipt, 1 ledger key or policy, 2 entry key, 3 piece of the value or evidence file, 4 accepted fields, roles and gaps,
 /// 5 accepted erasures, 6 search words, 7 columns. An input stays until the next one.
 #[expect(unsafe_code, reason = "called from the page by this name")]
 #[unsafe(no_mangle)]

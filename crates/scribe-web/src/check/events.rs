@@ -111,6 +111,8 @@ impl Event {
     fn describe(&self, position: usize, query: &Query, fields: &[Field]) -> Json {
         let cells = |texts: Vec<String>| Json::List(texts.iter().map(|text| cut(text)).collect());
         let roles = query.roles(&self.version()).map(|roles| cells(roles.cells()));
+        let is_line =
+            query.streams.position_of(&self.key).is_some_and(|at| query.streams[at].is_text());
         Json::Object(vec![
             ("position", Json::text(position)),
             ("number", Json::text(self.number)),
@@ -127,6 +129,7 @@ impl Event {
             ("length", Json::maybe(self.content.as_ref().map(|(value, _)| value.len()))),
             ("value", self.text().map_or(Json::Null, cut)),
             ("roles", roles.unwrap_or(Json::Null)),
+            ("is_line", Json::Flag(is_line)),
             ("cells", cells(self.cells(query, fields))),
         ])
     }

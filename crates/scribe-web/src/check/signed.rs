@@ -1,11 +1,14 @@
 //! Reads the lines of a signed result, or of the file of one value, and tells the page what they say.
 
+use std::collections::BTreeSet;
+
 use scribe_proof::evidence::EvidenceError;
-use scribe_proof::evidence::signed::{Row, SignedResult, Statement, Verifier};
+use scribe_proof::evidence::signed::{Lack, Row, SignedResult, Statement, Verifier};
 use scribe_proof::filter::{Content, Field};
 use scribe_proof::query::{Query, Timeline};
 use scribe_proof::{Policy, PolicyReport, readable};
 
+use super::coverage::{describe_coverage, describe_names};
 use super::events::{Event, EventTable, Events};
 use super::table::Table;
 use super::{Input, Session, describe_checkpoint, describe_entry, kind_name};
@@ -93,6 +96,12 @@ impl Session {
                     .lines()
                     .filter_map(|name| result.asked.query.parse_field(name).ok())
                     .collect();
+                let accepted = BTreeSet::from_iter(names.lines());
+                result.may_lack_in = (offered_lacks(&result).into_iter())
+                    .filter(|(lack, keys)| {
+                        accepted.contains(&*name_of_lack(*lack, keys.as_deref()))
+                    })
+                    .collect();
                 let count = String::from_utf8_lossy(&self.inputs[Input::AcceptedErasures as usize]);
                 result.accepted_erasures = count.parse().unwrap_or(0);
                 members.extend(describe_query(&result, &file.policy));
@@ -135,16 +144,55 @@ fn describe_query(result: &SignedResult, policy: &Policy) -> Members {
     ]
 }
 
+/// What the reader can accept in one log, and before several logs' gaps, all gaps at once.
+fn offered_lacks(result: &SignedResult) -> Vec<(Lack, Option<String>)> {
+    let (mut lacks, all_gaps) = (result.acceptable_lacks(), (Lack::Events, None));
+    if lacks.iter().filter(|(lack, _)| *lack == Lack::Events).count() > 1 {
+        lacks.retain(|lack| *lack != all_gaps);
+        lacks.insert(0, all_gaps);
+    }
+    lacks
+}
+
+/// As `scribe verify --may-lack` takes it.
+fn name_of_lack(lack: Lack, keys: Option<&str>) -> String {
+    let log = keys.map(|keys| format!(":{}", readable::show_key(keys.as_bytes())));
+    format!("@{}{}", lack.name(), log.unwrap_or_default())
+}
+
+/// The fields and roles that the reader can accept, and then the gaps. The page gives each `name` back as it is.
+fn describe_offers(result: &SignedResult) -> [Json; 2] {
+    let (query, lacks) = (&result.asked.query, offered_lacks(result));
+    let offer = |name: String, shown: &str, count: Option<u64>, keys: Option<&str>| {
+        Json::Object(vec![
+            ("name", Json::Text(name)),
+            ("shown", Json::text(shown)),
+            ("count", Json::maybe(count)),
+            ("log", Json::maybe(keys.map(|keys| readable::show_key(keys.as_bytes())))),
+        ])
+    };
+    let offers_of = |wanted: Lack| {
+        Vec::from_iter(lacks.iter().filter(|(lack, _)| *lack == wanted).map(|(lack, keys)| {
+            let keys = keys.as_deref();
+            let position = keys.and_then(|keys| query.streams.position_of(keys.as_bytes()));
+            let counts = position.map(|position| result.tally.coverage.counts(position));
+            let count = counts.map_or(result.tally.gaps, |counts| lack.count_in(&counts));
+            offer(name_of_lack(*lack, keys), &name_of_lack(*lack, None), Some(count), keys)
+        }))
+    };
+    let absent = result.acceptable_fields().flat_map(|field| {
+        let role = query.role_of(field);
+        let in_logs = role.map_or(Vec::new(), |role| offers_of(Lack::Role(role)));
+        let in_all = offer(field.name.clone(), &field.name, role.map(|_| field.objects), None);
+        (in_logs.len() != 1).then_some(in_all).into_iter().chain(in_logs)
+    });
+    [Json::List(absent.collect()), Json::List(offers_of(Lack::Events))]
+}
+
 fn describe_result(result: &SignedResult) -> Json {
     let SignedResult { asked, tally, .. } = result;
-    // The page gives `name` back as it is.
-    let absent = result.acceptable_fields().map(|field| {
-        Json::Object(vec![
-            ("name", Json::Text(field.name.clone())),
-            ("shown", Json::text(&field.name)),
-            ("lacking", Json::maybe(asked.query.role_of(field).map(|_| field.objects))),
-        ])
-    });
+    let ([absent, gaps], report, summary) =
+        (describe_offers(result), result.report(), result.summary());
     let query = &asked.query;
     let is_of_event = |field: &&Field| {
         matches!(field, Field::Path(_) | Field::Metadata(_)) && Some(*field) != query.time.as_ref()
@@ -171,11 +219,15 @@ fn describe_result(result: &SignedResult) -> Json {
         ("undecided", Json::text(tally.undecided())),
         ("signers", Json::text(result.signers.signed)),
         ("nodes", Json::text(result.signers.nodes)),
-        ("absent", Json::List(absent.collect())),
+        ("absent", absent),
+        ("gaps", gaps),
         ("acceptable_erasures", Json::maybe(result.acceptable_erasures())),
         ("exceptions", Json::maybe(result.exceptions())),
         ("open", Json::List(result.gaps().iter().map(|gap| Json::text(gap.name())).collect())),
-        ("sentences", Json::List(result.sentences().iter().map(Json::text).collect())),
+        ("head", Json::List(summary.head.iter().map(Json::text).collect())),
+        ("tail", Json::List(summary.tail.iter().map(Json::text).collect())),
+        ("coverage", describe_coverage(&report)),
+        ("names", describe_names(&report)),
     ])
 }
 
