@@ -7,7 +7,7 @@ import { ADDRESS, termOf } from "./terms.js";
  * @typedef {import("./events.js").Row} Row
  * @typedef {{show: string[], column: string[]}} Choice facts of the entry, and fields
  * @typedef {{add(term: string, event: MouseEvent): void, count(name: string): void, counted: string, unfolded: Set<number>,
- *   around(row: Row): string, isLine(row: Row): boolean, mark: number | null, refresh(): void}} Actions what a click does
+ *   around(row: Row): string, isLine(row: Row): boolean, words: string[], mark: number | null, refresh(): void}} Actions what a click does
  */
 
 /** The label of each fact, its name in a filter, and its text there. @type {Record<string, [string, string, (row: Row) => unknown]>} */
@@ -72,12 +72,21 @@ export function chooser(rows, choice, choose) {
 const glance = (/** @type {Row} */ row) => (row.kind === "delete" ? "deleted" : row.lost || row.undecided === "lost" ? "lost"
   : row.erased_by ? "erased" : row.value ? cut(row.value.slice(0, 2 * CELL).replace(/\s+/g, " ")) : size(row.value_length));
 
+/** Marks these words where they stand alone, which only helps the eye: the node's comparison is wider. @param {string} text @param {string[]} words */
+function withMarks(text, words) {
+  const any = words.filter(Boolean).map((word) => word.replace(/[$()*+.?[\\\]^{|}]/g, "\\$&")).join("|");
+  return !any ? text : text.split(new RegExp(`(?<![a-z\\d])(${any})(?![a-z\\d])`, "i")).map((piece, at) => (at % 2 ? html`<mark>${piece}</mark>` : piece));
+}
+
 /**
- * A line of text has no fields to click, but its addresses can be searched as whole words.
- * @param {Actions} actions @param {string} text @param {number} tab
+ * A line of text, with the words that were searched for. It has no fields to click, but its addresses can be searched as whole words.
+ * @param {Actions} actions @param {Row} row @param {string} text @param {number} tab
  */
-const withAddresses = (actions, text, tab) =>
-  html`<bdi>${text.split(ADDRESS).map((piece, at) => (at % 2 ? termButton(actions, "~", piece, piece, tab) : piece))}</bdi>`;
+function textLine(actions, row, text, tab) {
+  const words = [...row.fields.get("@who") ?? [], ...actions.words];
+  return html`<bdi>${text.split(ADDRESS).map((piece, at) =>
+    (at % 2 ? termButton(actions, "~", piece, withMarks(piece, words), tab) : withMarks(piece, words)))}</bdi>`;
+}
 
 /** Tab stops once or twice in a row. The arrow keys reach the rest. */
 function arrows(/** @type {KeyboardEvent} */ event) {
@@ -123,7 +132,7 @@ export function resultTable(rows, { show, column: chosen }, timeField, actions) 
     return html`<tr aria-current=${actions.mark === row.index || nothing}><td><button class="bare unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button></td>
       ${hasReasons ? html`<td class="unsearched">${REASONS[row.undecided ?? ""]}</td>` : nothing}
       ${isTimeline ? html`<td class="source">${factOf(row, "key")}</td>` : nothing}
-      ${text ? html`${cell(row, "@who")}<td class="text-line" colspan=${column.length - 1}><div>${withAddresses(actions, cut(text), -1)}</div></td>`
+      ${text ? html`${cell(row, "@who")}<td class="text-line" colspan=${column.length - 1}><div>${textLine(actions, row, cut(text), -1)}</div></td>`
         : column.some((name) => row.fields.has(name)) ? column.map((name) => cell(row, name))
         : html`<td class="peek" colspan=${column.length || 1}><bdi>${glance(row)}</bdi></td>`}
       ${facts.map((fact) => html`<td>${factOf(row, fact)}</td>`)}
@@ -131,7 +140,7 @@ export function resultTable(rows, { show, column: chosen }, timeField, actions) 
       ${!isUnfolded ? nothing : html`<tr class="unfolded"><td colspan=${(column.length || 1) + facts.length + 2 + Number(hasReasons) + Number(isTimeline)}>
         <p class="row">${row.event_ms !== undefined ? html`<a href=${actions.around(row)}>5 minutes around this event</a>` : nothing}
           <a href=${address}>Open entry ${count(row.index)}, and verify it</a></p>
-        ${text ? html`<p class="text-line">${withAddresses(actions, visible(text.slice(0, LINE_MAX)), 0)}${text.length > LINE_MAX ? "…" : ""}</p>` : nothing}<dl>
+        ${text ? html`<p class="text-line">${textLine(actions, row, visible(text.slice(0, LINE_MAX)), 0)}${text.length > LINE_MAX ? "…" : ""}</p>` : nothing}<dl>
         ${["key", "author"].map((fact) => html`<div><dt>${FACTS[fact][1]}</dt><dd>${factOf(row, fact)}</dd></div>`)}
         ${namesOf([row]).map((name) => html`<div><dt><bdi>${visible(name)}</bdi></dt><dd>${terms(name, row.fields.get(name), 0)}</dd></div>`)}</dl>
         ${omittedNames([row])}</td></tr>`}`;

@@ -5,7 +5,7 @@
  * @typedef {[number, number]} Run the first day or month since 1970, and the length
  * @typedef {{keys: string, results: number, events: number, untimed: number, erased: number, gaps: number, runs: Run[],
  *   silence: Run | null}} LogSummary
- * @typedef {{unit: string, range: Run | null, logs: LogSummary[]}} CoverageSummary `range` is what the strips span; null without calendars
+ * @typedef {{unit: string, period: Run, logs: LogSummary[]}} CoverageSummary `period` has the whole days or months that the result covers
  * @typedef {{keys: string, field: string, count: number, link?: string}} Mention
  * @typedef {{whole: number, last_part: number, session: number, text: number, actors: {value: string, count: number}[],
  *   mentions: Mention[], others: number, others_link?: string, sessions: {name: string, index: number, link?: string}[]}} NameSummary
@@ -65,11 +65,11 @@ function strip(unit, [first, length], { runs, silence }) {
   return cell;
 }
 
-/** @param {CoverageSummary} coverage @param {LogSummary} log */
-function logRow({ unit, range }, log) {
+/** @param {string} unit @param {Run | null} range @param {LogSummary} log */
+function logRow(unit, range, log) {
   const { keys, results, events, untimed, erased, gaps, silence } = log;
   const remarks = [gaps && amount(gaps, "recorded gap"), untimed && `${figure(untimed)} untimed`, erased && `${figure(erased)} erased`].filter(Boolean);
-  const silent = !events ? [make("b", {}, "No events")] : !range ? ["unknown"] : !silence ? ["none"]
+  const silent = !events ? [make("b", {}, "No events")] : unit === "none" ? ["unknown"] : !silence ? [unit === "day" ? "none" : "no whole month"]
     : [make("b", {}, amount(silence[1], unit)), " ", make("span", { className: "dates" }, datesOf(unit, silence))];
   return make("tr", { className: events ? "" : "no-events" },
     make("th", { scope: "row" }, nameOf(keys), remarks.length ? make("span", { className: "remarks" }, ` ${remarks.join(", ")}`) : ""),
@@ -82,22 +82,33 @@ const byConcern = (/** @type {LogSummary[]} */ logs) => logs.toSorted((a, b) =>
   Number(!b.events) - Number(!a.events) || Math.sign(b.gaps) - Math.sign(a.gaps) || (b.silence?.[1] ?? 0) - (a.silence?.[1] ?? 0));
 
 /** The logs in one line. @param {CoverageSummary} coverage */
-export function coverageInBrief({ unit, range, logs }) {
+export function coverageInBrief({ unit, logs }) {
   const empty = logs.filter(({ events }) => !events).length;
   const longest = Math.max(0, ...logs.map(({ events, silence }) => (events && silence?.[1]) || 0));
   return [amount(logs.length, "log"), empty && `${figure(empty)} without events`,
-    longest ? `longest silence ${amount(longest, unit)}` : range && !empty && `no silent ${unit}`].filter(Boolean).join(", ");
+    longest ? `longest silence ${amount(longest, unit)}` : unit !== "none" && !empty && `no silent ${unit}`].filter(Boolean).join(", ");
+}
+
+/**
+ * What the strips span: the period, and any events on its partial days. Null if that is nothing.
+ * @param {CoverageSummary} coverage
+ * @returns {Run | null}
+ */
+function rangeOf({ period, logs }) {
+  const runs = [period, ...logs.flatMap(({ runs }) => [...runs.slice(0, 1), ...runs.slice(-1)])].filter(([, length]) => length);
+  const first = Math.min(...runs.map(([start]) => start));
+  return runs.length ? [first, Math.max(...runs.map(([start, length]) => start + length)) - first] : null;
 }
 
 /** @param {CoverageSummary} coverage */
 export function coverageTable(coverage) {
-  const { unit, range, logs } = coverage;
+  const { unit, logs } = coverage, range = rangeOf(coverage);
   /** @type {(className: string, ...children: (string | Node)[]) => HTMLElement} */
   const head = (className, ...children) => make("th", { scope: "col", className }, ...children);
   const ends = range ? [...new Set([range[0], range[0] + range[1] - 1])].map((end) => make("span", {}, `${dateOf(unit, end)} `)) : [];
   const table = make("table", {}, make("thead", {}, make("tr", {}, head("", "Log"), head("figure", "Results"), head("figure", "Events"),
     range ? head("strip", make("div", {}, ...ends)) : "", head("silence", "Longest silence"))),
-  make("tbody", {}, ...byConcern(logs).map((log) => logRow(coverage, log))));
+  make("tbody", {}, ...byConcern(logs).map((log) => logRow(unit, range, log))));
   const legend = !range ? "" : make("p", { className: "legend" }, make("span", { className: "active" }, `${unit === "day" ? "Days" : "Months"} with events (UTC)`),
     " ", make("span", { className: "silent" }, "Longest silence"), " ", make("span", {}, "Events are counted whatever the filter. A silence may be real, or events may be missing."));
   return make("div", { className: "coverage" }, make("div", { className: "logs", tabIndex: 0, role: "group", ariaLabel: "Logs" }, table), legend);

@@ -99,16 +99,15 @@ export class Coverage {
    * @returns {import("./coverage-view.js").CoverageSummary}
    */
   summary({ streams = [], from_ms: from, until_ms: until = Infinity, as_of_ms: asOf }) {
-    const { unit } = this, endMs = Math.min(until, asOf), end = dateAt(unit, endMs);
+    const { unit } = this, end = unit === "none" ? 0 : dateAt(unit, Math.min(until, asOf + 1));
+    // Only whole days or months are silent. Without a beginning, each log has its own.
+    const startOf = (/** @type {Run[]} */ runs) => Math.min(end, from === undefined ? runs[0]?.[0] ?? end : dateAt(unit, from - 1) + 1);
     const logs = streams.filter(({ ignore }) => !ignore).map(({ keys }) => {
       const { dates, ...counts } = this.logs.get(keys) ?? emptyLog(), runs = runsOf(dates);
-      // Only whole days or months are silent.
-      const first = from === undefined ? runs[0]?.[0] ?? end : dateAt(unit, from - 1) + 1;
-      return { keys: visible(keys), ...counts, runs, silence: unit === "none" ? null : longestSilence(runs, first, end) };
+      return { keys: visible(keys), ...counts, runs, silence: longestSilence(runs, startOf(runs), end) };
     });
-    const dates = logs.flatMap(({ runs }) => (runs.length ? [runs[0][0], runs[runs.length - 1][0] + runs[runs.length - 1][1] - 1] : []));
-    const first = Math.min(...dates, from === undefined ? Infinity : dateAt(unit, from)), last = Math.max(...dates, dateAt(unit, endMs - 1));
-    return { unit, logs, range: unit === "none" || first > last ? null : [first, last - first + 1] };
+    const first = Math.min(end, ...logs.map(({ runs }) => startOf(runs)));
+    return { unit, logs, period: [first, end - first] };
   }
 }
 
@@ -133,11 +132,13 @@ export class CoveragePanels {
     if (scan === this.scan) return;
     Object.assign(this, { scan: isWhole ? scan : null, panels: [], empty: [] });
     if (!first || !isWhole || !described || undecided) return;
-    const summary = coverage.summary(first), listing = (field = "") => address({ filter: otherEvents(filter, field) });
+    const summary = coverage.summary(first), listing = (/** @type {string[]} */ fields) => address({ filter: otherEvents(filter, fields) });
+    // A word is not sought in the metadata.
+    const places = new Set(["", ...coverage.mentions.map(({ field }) => field).filter((field) => field.startsWith("@meta."))]);
     const names = {
-      ...coverage.ways, others: coverage.logs.values().reduce((sum, { others }) => sum + others, 0), others_link: listing(),
+      ...coverage.ways, others: coverage.logs.values().reduce((sum, { others }) => sum + others, 0), others_link: listing([...places]),
       actors: coverage.actors.map(({ value, count }) => ({ value: visible(value), count })),
-      mentions: coverage.mentions.map(({ keys, field, count }) => ({ keys: visible(keys), field: visible(field), count, link: listing(field) })),
+      mentions: coverage.mentions.map(({ keys, field, count }) => ({ keys: visible(keys), field: visible(field), count, link: listing([field]) })),
       sessions: (first.sessions ?? []).map(({ name, index }) => ({ name: visible(name), index, link: `#/entry/${index}` })),
     };
     this.empty = summary.logs.filter(({ events }) => !events).map(({ keys }) => keys);

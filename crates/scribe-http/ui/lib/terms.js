@@ -119,16 +119,28 @@ export function bareWords(filter) {
   return found;
 }
 
+/** The plain words that a filter looks for as whole words, anywhere. */
+export function wholeWords(/** @type {string} */ filter) {
+  /** @type {string[]} */
+  const found = [];
+  rewritten(filter, (term, isNegated) => {
+    if (term.startsWith("~") && !isNegated) found.push(...(term.slice(1).match(TOKENS) ?? []).filter((word) => !/^([()]|or)$/i.test(word)));
+    return term;
+  });
+  return found.map((word) => word.replace(/^"|"$/g, ""));
+}
+
 /**
  * The filter that lists the events which have this filter's names but are not among its results.
  * @param {string} filter
- * @param {string} field where the names are; anywhere if empty
+ * @param {string[]} fields where the names are; an empty one is the whole value
  */
-export function otherEvents(filter, field) {
+export function otherEvents(filter, fields) {
+  const anyOf = (/** @type {string[]} */ all) => (all.length > 1 ? `(${all.join(" OR ")})` : all[0]);
   const widened = rewritten(filter, (term, isNegated) => {
     const [, list, value = ""] = NAME_TERM.exec(term) ?? [];
     const names = ((list ?? value).match(TOKENS) ?? []).filter((name) => !isOr(name) && name !== '""' && !name.replace(new RegExp(QUOTED, "g"), "").includes("*"));
-    return isNegated || !names.length ? term : `${field}~${names.length > 1 ? `(${names.join(" OR ")})` : names[0]}`;
+    return isNegated || !names.length ? term : anyOf(fields.map((field) => `${field}~${anyOf(names)}`));
   });
   return withTerm(widened, partsOf(filter).length > 1 ? `-(${filter.trim()})` : `-${filter.trim()}`);
 }

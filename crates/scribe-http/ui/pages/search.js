@@ -12,7 +12,7 @@ import { Scan } from "../lib/scan.js";
 import { signedResult } from "../lib/signed.js";
 import { TimeOrder } from "../lib/sorting.js";
 import { headline, insideLongerWords, leftOpen, mistake, valueCounts, where } from "../lib/summary.js";
-import { escaped, withoutOpening, withQuotedWords, withTerm, withWholeAddresses } from "../lib/terms.js";
+import { escaped, wholeWords, withoutOpening, withQuotedWords, withTerm, withWholeAddresses } from "../lib/terms.js";
 import { describing, isTextLog, noEventsNote, survey, undescribedNote } from "../lib/timeline.js";
 
 /**
@@ -269,7 +269,7 @@ export class Search extends Page {
   get actions() {
     return {
       counted: this.counted, unfolded: this.unfolded, mark: this.mark, refresh: this.app.refresh,
-      isLine: ({ key }) => isTextLog(this.scan?.first?.streams ?? [], key),
+      words: wholeWords(this.asked.filter), isLine: ({ key }) => isTextLog(this.scan?.first?.streams ?? [], key),
       around: ({ event_ms: ms = 0, index }) => this.address({ filter: "", from: written(Math.max(0, ms - AROUND_MS)), until: written(ms + AROUND_MS),
         undecided: "", count_by: "", sort: "oldest", mark: index }),
       add: (term, { detail }) => {
