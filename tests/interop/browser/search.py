@@ -165,9 +165,9 @@ def saved(place: Path, pattern: str) -> Path:
     return files[0]
 
 
-def signed_result(page: Page, scribe: str, directory: Path, contents: str, prints: str) -> Path:
+def signed_result(page: Page, scribe: str, directory: Path, contents: str, prints: str, button: str = "") -> Path:
     place = downloads(page, directory)
-    page.button("Download signed result")
+    page.button(button or "Download signed result")
     page.browser.wait("document.querySelector('.saving .command, [role=alert]')")
     expect("a verdict", page.browser.run("return document.querySelector('[role=alert], [data-kind=good]')?.innerText"), None)
     page.shows(f".evidence with {contents},")
@@ -511,17 +511,18 @@ def first_columns(page: Page) -> None:
 
 
 def without_bookkeeping(page: Page) -> None:
-    append(page, [("audit/app", "{}"), ("sources/web1/1", "{}"), ("shop/public.a/1", "{}"), ("shop/~position/0/x", "{}"),
+    position = '{"version":1,"stream":"audit/app","splitting":"lines"}'
+    append(page, [("audit/app", "{}"), ("sources/web1/1", position), ("shop/public.a/1", "{}"), ("shop/~position/0/x", "{}"),
                   ("shop/position", "{}")])
     page.open()
     headline(page, "2 events match")
-    assert search_box(page).startswith('-@key:(sources/* OR "shop/~"*'), search_box(page)
+    assert search_box(page).startswith('-@key:("shop/~"*'), search_box(page)
     for label, months in (("Last month", 1), ("Last quarter", 3)):
         page.button(label)
         page.browser.wait(f"document.querySelector('.tabs [aria-pressed=true]').innerText === {json.dumps(label)}")
         start, end = (12 * int(day[:4]) + int(day[5:7]) - 1 for name in ("from", "until") for day in in_address(page)[name])
         expect(label, [end - start, end % months], [months, 0])
-    print("search: the first page leaves out positions by a visible filter, and has the last month and quarter")
+    print("search: the first page leaves out a connector's keys by a visible filter, and has the last month and quarter")
 
 
 def dropped_files(page: Page, scribe: str, directory: Path) -> None:
