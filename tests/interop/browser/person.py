@@ -37,11 +37,12 @@ NOOR, NAMESAKE = "noor@birch.example", f"{HOSTILE}\u202e/noor"
 FILTER = f"@who:({NOOR} OR noor)"
 QUARTER = {"prefix": "audit/", "described": "true", "from": "2026-07-01", "until": "2026-10-01"}
 DAYS = [date(2026, 7, 1) + timedelta(days=number) for number in range(92)]
+UTC = {"name": "UTC", "offsets": [[0, 0]]}
 DESCRIPTIONS = [
     {"keys": "audit/auth", "text": True, "format": "%Y-%m-%dT%H:%M:%S%z"},
     {"keys": "audit/aws", "time": "at", "who": ["arn"], "what": ["action"], "session": ["key"], "opens_session": ["issued"]},
-    {"keys": "audit/okta", "time": "at", "who": ["actor"], "what": ["action"], "object": ["app"]},
-    {"keys": "audit/vpn", "time": "at", "who": ["actor"], "what": ["action"]},
+    {"keys": "audit/okta", "time": "at", "who": ["actor"], "what": ["action"], "object": ["app"], "zone": UTC},
+    {"keys": "audit/vpn", "time": "at", "who": ["actor"], "what": ["action"], "zone": UTC},
 ]
 # Each row has the log, its results, its events, what a screen reader says of its strip, and its longest silence.
 COVERAGE = [
@@ -196,6 +197,18 @@ def with_gaps(ledger: Ledger) -> Path:
     return signed_result(page, ledger.scribe, ledger.directory, "137 results", "Inconclusive")
 
 
+def many_actors(ledger: Ledger) -> None:
+    """The first page has the last 50 events, so some actors are on two pages."""
+    page, actors = ledger.page, [f"team{number:03}/sam" for number in range(120)]
+    append(page, [("audit/okta", json.dumps({"at": "2026-07-02", "actor": actor})) for actor in actors + actors[90:110]])
+    page.open(address(filter="@who:sam", **QUARTER))
+    page.shows("over 100 actors")
+    wanted = [f"{actor} 2" for actor in actors[90:100]] + [f"{actor} 1" for actor in actors[:90]]
+    expect("the actors", page.browser.run(NAME_LISTS)["Actors"], wanted)
+    page.shows("Only the first 100 are listed.")
+    print("person: the actors of several pages are added up, and the first 100 are listed")
+
+
 def zones(ledger: Ledger) -> None:
     page = ledger.page
     append(page, [("plain/a", json.dumps({"at": at})) for at in ("2026-07-01 01:00:00", "2026-07-15 12:00:00")])
@@ -307,6 +320,7 @@ def main() -> None:
                 lines_and_words(ledger)
                 only_the_node_decides(ledger)
                 gaps = with_gaps(ledger)
+                many_actors(ledger)
                 zones(ledger)
                 many, rows = many_logs(ledger)
                 auditor(ledger, arguments.page, {"whole": whole, "counts": counts, "gaps": gaps, "many": many}, rows)

@@ -142,7 +142,7 @@ export function nameLists(names) {
   const ways = [["As the whole name", names.whole], ["As an actor’s last part", names.last_part],
     ["In a session that it opened", names.session], ["As a word in a line of text", names.text]];
   /** @type {<T extends {count: number}>(all: T[]) => T[]} */
-  const byCount = (all) => all.toSorted((a, b) => b.count - a.count);
+  const byCount = (all) => [...all.slice(0, LISTED_MAX).sort((a, b) => b.count - a.count), ...all.slice(LISTED_MAX)];
   return make("div", { className: "names" },
     countList("How the name matched", ways.filter(([, number]) => number).map(([way, number]) => [way, figure(number)]),
       names.last_part ? "A caller can choose a last part. " : "", names.text ? "A line may only mention the name." : ""),

@@ -83,17 +83,6 @@ export const verifierOffer = () => html`<p>To verify it and read it as a table, 
   rel="noopener">get verify.html</a>, open that page from your disk, and give it the file and the ledger’s key or policy.
   <span class="soft">An outside auditor should compare that file’s SHA-256 hash with the release’s, or get it from the release.</span></p>`;
 
-/** A repeated zone becomes its name, as in the stored list, because a list of descriptions is limited in size. */
-function descriptionsText(/** @type {import("./timeline.js").Description[]} */ streams = []) {
-  const latest = new Map();
-  return JSON.stringify(streams.map((stream) => {
-    const { zone } = stream, table = JSON.stringify(zone);
-    if (zone && latest.get(zone.name) === table) return { ...stream, zone: zone.name };
-    if (zone) latest.set(zone.name, table);
-    return stream;
-  }));
-}
-
 /**
  * How to verify the file. The command insists on the question, so that the file of a narrower search does not pass.
  * @param {string} name
@@ -111,7 +100,7 @@ function howToVerify(name, { app: { ledger }, first, fixed: { prefix, filter, ti
     <p>${button(`Save ${signersName}`, () => download(signersName, signersText))}
       <span class="soft">An auditor should get the ${isCluster ? "policy" : "key"} separately from the file.</span></p>
     <p>This command also verifies the file, and checks that it answers this search.${described ? " Only the command needs the descriptions." : ""}
-      ${described ? button("Save descriptions.json", () => download("descriptions.json", descriptionsText(first?.streams))) : nothing}</p>
+      ${described ? button("Save descriptions.json", () => download("descriptions.json", JSON.stringify(first?.streams))) : nothing}</p>
     ${command(["scribe verify", name, signers, ...question].filter(Boolean).join(" "))}`;
 }
 

@@ -4,7 +4,7 @@ import { Scan } from "./scan.js";
 import { nameOfIndexed } from "./terms.js";
 
 /**
- * @typedef {{keys: string, ignore?: boolean, text?: boolean, zone?: {name: string}}} Description
+ * @typedef {{keys: string, ignore?: boolean, text?: boolean}} Description
  * @typedef {{time: string, described: string}} TimeChoice
  * @typedef {{choice: TimeChoice | null, streams: Description[], keys: string[], undescribed: string[]}} Survey
  *   what the newest events of a prefix say: their `keys`, and those of them that no description covers
