@@ -389,14 +389,18 @@ class Evidence:
         given = dict(members)
         types = {"scribe_evidence": int, "proves": str, **FIRST_SIGNED[given["proves"]]}
         if given["proves"] == "query":
-            if isinstance(given.get("rules"), Number) and receipts.decimal(given["rules"]) > 2:
+            if isinstance(given.get("rules"), Number) and receipts.decimal(given["rules"]) > 3:
                 raise NeedsNewerVersion(f"the file's filter has rules {given['rules']}")
-            types |= {"streams": list} if given.get("rules") == "2" else {}
+            if given.get("rules") == "2":
+                types |= {"streams": list}
+            elif given.get("rules") == "3" and "streams" in given:
+                types |= {"streams": list, "sessions": list}
+            elif given.get("rules") == "3":
+                types |= {"zone": type(None) if given.get("zone") is None else Members}
             types |= {name: type(None) if given.get(name) is None else kind for name, kind in OPTIONAL.items()}
         self.asked = read_fields(members, types) or {}
         check(self.asked, "evidence: the first line has no question")
-        if "streams" in self.asked:
-            self.asked["streams"] = plain(self.asked["streams"])
+        self.asked |= {name: plain(self.asked[name]) for name in ("streams", "sessions", "zone") if name in self.asked}
         # The other kinds of file do without this module.
         self.signed = importlib.import_module("signed_result").SignedFile(self)
 
@@ -612,7 +616,8 @@ def main() -> None:
     trust.add_argument("--vkey", help="the ledger's public key, as text or as a file")
     trust.add_argument("--policy", type=argparse.FileType("rb"), help="a file that says whose signatures you demand")
     parser.add_argument("--results", action="store_true", help="also print each result as a line of JSON")
-    parser.add_argument("--may-lack", action="append", default=[], metavar="FIELD", help="accept that events lack it")
+    lacking = "accept that events lack this field or role, as in @who or @who:LOG; @events or @events:LOG accepts recorded gaps"
+    parser.add_argument("--may-lack", action="append", default=[], metavar="FIELD", help=lacking)
     parser.add_argument("--accept-erasures", type=int, default=0, metavar="COUNT", help="accept so many erased versions")
     args = parser.parse_args()
     try:

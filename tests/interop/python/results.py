@@ -150,8 +150,8 @@ def described_files(scribe: str, node: Serving, home: pathlib.Path) -> None:
         path.unlink()
     for old, new, code, says in [
         ('"data.user"', '"data.at"', 3, "line 3: the note answers another question"),
-        ('"rules":2', '"rules":1', 3, "line 1: evidence: the first line has no question"),
-        ('"rules":2', '"rules":3', 2, "needs a newer version"),
+        ('"rules":3', '"rules":2', 3, "line 1: evidence: the first line has no question"),
+        ('"rules":3', '"rules":4', 2, "needs a newer version"),
         ('"streams":', '"streams":[],"streams":', 3, "line 1: evidence: the first line has no question"),
         ('"time":"@time"', '"time":"at"', 3, "line 1: no possible question"),
         ('"who":', '"who":[],"who":', 3, "line 1: evidence: a member is there twice"),
@@ -164,9 +164,64 @@ def described_files(scribe: str, node: Serving, home: pathlib.Path) -> None:
     print(f"python: examples/verify_evidence.py agrees with `scribe verify` on {len(questions)} described results")
 
 
+def whole_person_files(scribe: str, node: Serving, home: pathlib.Path) -> None:
+    """What rules 3 add: sessions, coverage, recorded gaps, zones, and files without events."""
+
+    def run(*arguments: str) -> str:
+        return subprocess.check_output([scribe, *arguments], env={"SCRIBE_SERVER": node.url}, stderr=subprocess.PIPE, text=True)
+
+    for write in json.loads((ROOT / "testdata/clients/logs.json").read_text()):
+        run("put", write["key"], write["value"])
+    policy, path = f"log {node.vkey}\nquorum none", home / "person.evidence"
+    ann = [
+        "audit/aws: results: 3, events: 5; longest silence: 7 days, 2026-03-03 to 2026-03-09",
+        "audit/quiet: results: 0, events: 0; longest silence: 14 days",
+        "2 by the whole name, 1 by an actor's last part, 1 in a session, 1 in lines of text",
+        "audit/okta, field target: 1",
+        "No others",
+    ]
+    questions: list[tuple[list[str], list[str], list[str], list[str]]] = [
+        (["gapped/app", "--who=ann"], [], ["recorded_gap"], ["not conclusive: a source has recorded a gap"]),
+        (["gapped/app", "--who=ann"], ["@events:gapped/app"], [], ["accepted: recorded gaps"]),
+        (["audit/", "--object=payroll"], ["@object:audit/aws"], ["missing_field"], ["not conclusive: @object is missing"]),
+        (["audit/aws", "--object=payroll"], ["@object:audit/aws"], [], ["accepted: @object is missing in 3"]),
+        (["local", "--time=at"], [], ["undecided"], ["1 untimed"]),
+        (["local", "--time=at", "--zone=-02:00"], [], [], ["without their own: -02:00"]),
+        (["audit/", "--who=ann", "--limit=1"], [], ["partial"], ["longest silence: unknown"]),
+        (["audit/", "--who=ann", "--limit=0"], [], [], [*ann, "lists no event"]),
+        (["audit/", "--who=ann"], [], [], ann),
+    ]
+    for question, may_lack, gaps, sentences in questions:
+        path.unlink(missing_ok=True)
+        run("query", *question, "--from=2026-03-01", "--until=2026-03-15", "--out", str(path))
+        flags = [f"--may-lack={name}" for name in may_lack]
+        for says in sentences:
+            command(path.read_text(), policy, 0, says, *flags)
+        evidence = independent.Evidence(io.BytesIO(path.read_bytes()), policy_of(policy))
+        list(evidence.results())
+        file = evidence.signed
+        verdict = json.loads(run("verify", "--conclusive=false", str(path), "--vkey", node.vkey, "--output=json", *flags))
+        silences = {keys: {"first": gap[0], "length": len(gap)} for at, keys in file.logs.items() if (gap := file.silence(at))}
+        theirs = {log["keys"]: log["silence"] for log in (verdict.get("coverage") or {}).get("logs", []) if log.get("silence")}
+        if not (list(file.gaps(may_lack)) == verdict["open"] == gaps and (file.is_partial or silences == theirs)):
+            sys.exit(f"python: {question} leaves {file.gaps(may_lack)} open, with {silences}; `scribe verify` says {verdict}")
+    for old, new, says in [
+        ("20513,2,7,2", "20513,11", "line 3: the details are not those that the note has signed"),
+        (',"details":', ',"other":', "line 3: evidence: the line has other fields"),
+        ('"sessions":[', '"sessions":[["K2",5],', "line 3: the note answers another question"),
+        ('"sessions":[', '"sessions":[["K1",5],', "line 1: `sessions` is invalid"),
+        ('"sessions":[', '"sessions":[["K2",500],', "line 1: `sessions` is invalid"),
+        ('"text":true', '"text":true,"who":["user"]', "line 1: the description of a text log has a field"),
+        ('"text":true', '"text":true,"zone":"UTC"', "line 1: a description has an invalid `zone`"),
+    ]:
+        command(path.read_text().replace(old, new, 1), policy, 3, says)
+    print(f"python: examples/verify_evidence.py agrees with `scribe verify` on {len(questions)} results with rules 3")
+
+
 def described(scribe: str) -> None:
     with tempfile.TemporaryDirectory() as home, Serving(scribe, pathlib.Path(home)) as node:
         described_files(scribe, node, pathlib.Path(home))
+        whole_person_files(scribe, node, pathlib.Path(home))
 
 
 if __name__ == "__main__":
