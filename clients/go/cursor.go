@@ -12,8 +12,6 @@ var cursorForm = regexp.MustCompile(`(?s)^(.*)\.([0-9]{1,20})$`)
 
 // WithCursor makes the query continue after earlier results, whose [QueryResults.Cursor] this is. Call it before All or
 // Count, on the same [Query]; Limit may differ. An empty cursor begins with the first result.
-//
-// It is a method because Query can gain no field: a program may build it without field names.
 func (r *QueryResults[T]) WithCursor(cursor string) *QueryResults[T] {
 	scan := r.scan
 	if scan.hasBegun || scan.tally.isContinued {

@@ -5,7 +5,7 @@ import "encoding/json"
 // Described, as the value of [Query.Time], takes each event's time and roles from the description of its stream. The filter
 // may then name @who, @what, @object and @time.
 //
-// It is not a field because Query can gain none: a program may build it without field names. No valid field has this name.
+// No valid field has this name.
 const Described = "\x00described"
 
 const describedTimeField = "@time"
@@ -31,6 +31,18 @@ type StreamDescription struct {
 	Who    []string    `json:"who,omitempty"`
 	What   []string    `json:"what,omitempty"`
 	Object []string    `json:"object,omitempty"`
+	// OtherTimes and OtherFormats are further time fields and formats.
+	OtherTimes   []string `json:"other_times,omitempty"`
+	OtherFormats []string `json:"other_formats,omitempty"`
+	// Text says that the events are lines of text.
+	Text bool `json:"text,omitempty"`
+	// WhoIf has pairs of a field and a filter. The field belongs to Who in each event for which the filter is not false.
+	WhoIf [][2]string `json:"who_if,omitempty"`
+	// NoActor is a filter for the events that have no actor by their nature. Nil selects none, and the empty filter all.
+	NoActor *string `json:"no_actor,omitempty"`
+	// Session has the fields that say in which session an event happened, and OpensSession those that name a new one.
+	Session      []string `json:"session,omitempty"`
+	OpensSession []string `json:"opens_session,omitempty"`
 
 	_ struct{} // demands field names, so that the type can grow
 }
@@ -51,8 +63,6 @@ func (r *QueryResults[T]) Streams() []StreamDescription { return r.scan.tally.st
 
 // Roles returns the roles of the result that All yielded last. They are the node's word, and empty unless the query is
 // [Described].
-//
-// It is a method of the results because QueryResult and ListedResult can gain no field.
 func (r *QueryResults[T]) Roles() Roles { return r.scan.roles }
 
 // rolesOfPage returns the roles of each entry of a described page, which has `count` entries.

@@ -184,10 +184,13 @@ func TestDescribed(t *testing.T) {
 		for _, lie := range []struct{ time, old, changed string }{
 			{Described, "described=true", "described=false"},
 			{"", "proves=", "described=true&proves="},
-			{Described, `"rules":2`, `"rules":1`},
-			{"", `"rules":1`, `"rules":2`},
+			{Described, `"rules":3`, `"rules":4`},
+			{Described, `"sessions":`, `"other":`},
+			{Described, `"rules":3`, `"rules":3,"zone":null`},
+			{"", `"zone":`, `"other":`},
+			{"", `"rules":3`, `"rules":3,"sessions":[]`},
 			{Described, `"streams":`, `"other":`},
-			{"", `"rules":1`, `"rules":1,"streams":[]`},
+			{"", `"rules":3`, `"rules":3,"streams":[]`},
 			{Described, `"time":"@time"`, `"time":null`},
 		} {
 			change := replacing(lie.old, lie.changed)

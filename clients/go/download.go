@@ -31,7 +31,7 @@ func (u Unverified) DownloadSignedResult(ctx context.Context, path string, query
 	call := scan.call
 	call.path = "/v1/evidence"
 	call.query.Set("proves", "query")
-	if query.Limit != 0 {
+	if query.Limit != 0 || query.CountsOnly {
 		call.query.Set("limit", strconv.Itoa(query.Limit))
 	}
 	return writeWhole(path, scan.download)
@@ -118,15 +118,19 @@ func (s *scan) checkQuestion(part []byte) (uint64, error) {
 		FromMs                       *int64 `json:"from_ms"`
 		UntilMs                      *int64 `json:"until_ms"`
 		AppendedSinceMs              *int64 `json:"appended_since_ms"`
-		Since, At, Limit             uint64
+		Since, At                    uint64
+		Limit                        *int
 		OldestFirst                  bool `json:"oldest_first"`
 		Undecided                    bool
 		Rules                        int
-		Streams                      json.RawMessage
+		Streams, Sessions, Zone      json.RawMessage
 	}
 	line, _, _ := bytes.Cut(part, []byte("\n"))
 	if json.Unmarshal(line, &found) != nil || found.Version != 2 || found.Proves != "query" {
 		return 0, unexpected("the answer does not begin as a signed result")
+	}
+	if 0 < found.Rules && found.Rules < queryRules {
+		return 0, olderRules()
 	}
 	isMoment := func(foundMs *int64, name string) bool {
 		asked := s.call.query.Get(name)
@@ -136,13 +140,17 @@ func (s *scan) checkQuestion(part []byte) (uint64, error) {
 		// Any time fits an age: only the node's clock says what that means.
 		return ageForm.MatchString(asked) || *foundMs == parseTime(asked)
 	}
-	hasRules := found.Rules == 1 && found.Streams == nil && unquotedField(found.Time) == unquotedField(s.Time)
+	var zone *StreamZone
+	isOfKind := found.Streams == nil && found.Sessions == nil && unquotedField(found.Time) == unquotedField(s.Time) &&
+		json.Unmarshal(found.Zone, &zone) == nil && isZone(zone, s.Zone)
 	if s.Time == Described {
-		hasRules = found.Rules == 2 && bytes.HasPrefix(found.Streams, []byte("[")) && found.Time == describedTimeField
+		isOfKind = bytes.HasPrefix(found.Streams, []byte("[")) && bytes.HasPrefix(found.Sessions, []byte("[")) &&
+			found.Time == describedTimeField && found.Zone == nil
 	}
-	fits := hasRules && found.Prefix == s.Prefix && found.Filter == strings.Trim(s.Filter, " \t\n\f\r") &&
+	hasLimit := (found.Limit != nil) == s.call.query.Has("limit") && (found.Limit == nil || *found.Limit == s.Limit)
+	fits := found.Rules == queryRules && isOfKind && found.Prefix == s.Prefix && found.Filter == strings.Trim(s.Filter, filterSpace) &&
 		isMoment(found.FromMs, "from") && isMoment(found.UntilMs, "until") && isMoment(found.AppendedSinceMs, "appended_since") &&
-		found.Since == s.Since && found.Limit == uint64(s.Limit) && found.OldestFirst == s.OldestFirst && found.Undecided == s.Undecided
+		found.Since == s.Since && hasLimit && found.OldestFirst == s.OldestFirst && found.Undecided == s.Undecided
 	// A node rounds a size down to the end of a transaction.
 	if !fits || s.At != nil && found.At > *s.At {
 		return 0, failed("question", fmt.Errorf("the node's file answers another question: %s", line))

@@ -35,6 +35,8 @@ type ForgetSearch struct {
 	Prefix, Filter string
 	// Time is the field with the event's time. Without it, the ledger's time counts.
 	Time string
+	// Zone is the zone of the times in that field that have none, as in [Query.Zone].
+	Zone string
 	// From is the first moment of the period, and Until the first after it. Nil leaves that end open. The zero time is refused.
 	From, Until *time.Time
 }
@@ -264,6 +266,9 @@ func (p Places) request(reference string) (map[string]any, error) {
 		search := map[string]any{"prefix": text("a prefix", given.Prefix), "filter": text("a filter", given.Filter)}
 		if given.Time != "" {
 			search["time"] = text("a field", given.Time)
+		}
+		if given.Zone != "" {
+			search["zone"] = text("a zone", given.Zone)
 		}
 		for name, end := range map[string]*time.Time{"from_ms": given.From, "until_ms": given.Until} {
 			if end != nil && end.UnixMilli() < 0 {

@@ -11,6 +11,16 @@ import (
 	"time"
 )
 
+func TestForgetInZone(t *testing.T) { // [FORGET-3] near the period's end, a time without a zone is undecided unless the search names one
+	ledger, ctx, until := connect(t, startNode(t)), context.Background(), time.Date(2021, 1, 1, 0, 0, 0, 0, time.UTC)
+	must(ledger.Put(ctx, "audit/a", []byte(`{"id":"u1","at":"2020-12-31T23:30:00"}`)))(t)
+	for zone, expected := range map[string]string{"": "[0 1]", "UTC": "[1 0]"} {
+		search := ForgetSearch{Prefix: "audit/", Filter: "id=u1", Time: "at", Zone: zone, Until: &until}
+		plan := must(ledger.PlanForget(ctx, "T-1", Places{Searches: []ForgetSearch{search}}))(t)
+		expectEqual(t, []uint64{plan.Values, plan.Undecided}, expected)
+	}
+}
+
 func TestForget(t *testing.T) { // [FORGET-1]
 	ledger, ctx, until := connect(t, startNode(t)), context.Background(), time.Date(2021, 1, 1, 0, 0, 0, 0, time.UTC)
 	places := Places{[]string{"m\xff"}, []string{"c/1/"}, []ForgetSearch{{Prefix: "audit/", Filter: "id=u1", Time: "at", Until: &until}}, nil}

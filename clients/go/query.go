@@ -32,6 +32,11 @@ type Query struct {
 	Filter string
 	// Time is the field with the event's time, or [Described]. Without it, the ledger's time counts.
 	Time string
+	// Who selects the events of one person, under any of these names, and of the sessions that they opened. Object selects
+	// those whose object has any of these names. Both imply [Described]. Nil selects all events, and an empty list is an error.
+	Who, Object []string
+	// Zone is the zone of the times in Time that have none: a name such as "Europe/Berlin", "UTC", or an offset such as "+02:00".
+	Zone string
 	// From is the first moment of the period, and Until the first after it.
 	From, Until Moment
 	// Since and AppendedSince leave out the entries before an index, and those that the ledger took before a moment.
@@ -41,7 +46,9 @@ type Query struct {
 	At     *uint64
 	AtTime time.Time
 	// Limit is the largest number of results. 0 means all.
-	Limit       int
+	Limit int
+	// CountsOnly asks for the counts and the coverage, without any result. It excludes Limit.
+	CountsOnly  bool
 	OldestFirst bool
 	// Undecided lists the versions that could match, in place of the results.
 	Undecided bool
@@ -131,6 +138,12 @@ func (r *QueryResults[T]) All() iter.Seq2[*T, error] {
 			yield(nil, invalid("the results of a query can be read once; hint: call Query again"))
 			return
 		}
+		if scan.CountsOnly {
+			if _, err := r.Count(); err != nil {
+				yield(nil, err)
+			}
+			return
+		}
 		scan.hasBegun = true
 		for left := cmp.Or(scan.Limit, math.MaxInt); left != 0 && !scan.tally.isWhole; {
 			told, err := scan.page(min(left, partLinesMax))
@@ -166,7 +179,7 @@ func (r *QueryResults[T]) All() iter.Seq2[*T, error] {
 	}
 }
 
-// Summary has the counts of the pages that were read so far.
+// Summary has the counts of the pages that were read so far. Do not modify what it refers to while pages remain.
 func (r *QueryResults[T]) Summary() QuerySummary { return r.scan.tally.summary() }
 
 // EarlyCounts has two more counts of the pages that were read so far.
@@ -206,8 +219,9 @@ type scan struct {
 }
 
 func newScan(ctx context.Context, ledger *Ledger, query Query) *scan {
-	s := &scan{Query: query, ctx: ctx, ledger: ledger, call: newCall(http.MethodGet, "/v1/query"), tally: newTally(query)}
-	for name, text := range map[string]string{"prefix": s.Prefix, "filter": s.Filter, "time": s.Time, "count_by": s.CountBy} {
+	query, err := query.withNames()
+	s := &scan{Query: query, ctx: ctx, ledger: ledger, call: newCall(http.MethodGet, "/v1/query"), tally: newTally(query), invalid: err}
+	for name, text := range map[string]string{"prefix": s.Prefix, "filter": s.Filter, "time": s.Time, "zone": s.Zone, "count_by": s.CountBy} {
 		if text != "" {
 			s.call.query.Set(name, text)
 		}
@@ -245,6 +259,10 @@ func newScan(ctx context.Context, ledger *Ledger, query Query) *scan {
 		s.invalid = invalid("a query has At or AtTime, found both")
 	case s.Limit < 0:
 		s.invalid = invalid("a limit is 0 for all results, or more; found %d", s.Limit)
+	case s.CountsOnly && s.Limit != 0:
+		s.invalid = invalid("CountsOnly and Limit cannot be used together")
+	case s.Zone != "" && (s.Time == "" || s.Time == Described):
+		s.invalid = invalid("Zone requires a field in Time; hint: a described stream has its zone in its description")
 	}
 	return s
 }

@@ -126,7 +126,7 @@ func TestQuery(t *testing.T) {
 		}
 		results = ledger.Query(ctx, march)
 		days := must(collect(results, func(result *QueryResult) int { return result.EventTime.Day() }))(t)
-		if summary := results.Summary(); fmt.Sprint(days, summary.QueryCounts) != "[4 2] {2 5 1 1 1 1 1 [{user 4 0} {at 4 0}]}" || MomentOf(summary.Until) != march.Until {
+		if summary := results.Summary(); fmt.Sprint(days, summary.QueryCounts) != "[4 2] {2 5 1 1 1 1 1 0 0 [{user 4 0} {at 4 0}]}" || MomentOf(summary.Until) != march.Until {
 			t.Errorf("found %v and %+v", days, summary)
 		}
 		ended, cancel := context.WithCancel(ctx)

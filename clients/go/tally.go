@@ -26,7 +26,7 @@ type FieldCount struct {
 	Events, Objects uint64
 }
 
-// A Group counts the results that have one value in the field [Query.CountBy].
+// A Group counts the results that have one value in the field [Query.CountBy], or one actor.
 type Group struct {
 	Value string
 	Count uint64
@@ -38,9 +38,19 @@ type QueryCounts struct {
 	Results, Events uint64
 	// These count the versions that could match. [Query.Undecided] lists them.
 	Erased, Lost, Unreadable, Untimed uint64
-	// Zoneless counts the events whose time has no zone, and counted as UTC.
+	// Zoneless counts the events whose time has no zone, and could therefore be in any. Set [Query.Zone] to name it.
 	Zoneless uint64
-	Fields   []FieldCount
+	// ErasedResults counts the results whose value is erased or lost.
+	ErasedResults uint64 `json:"erased_results"`
+	// Gaps counts the gaps that the sources of these streams have recorded.
+	Gaps   uint64
+	Fields []FieldCount
+}
+
+// A QueryNote is a remark of the node about a query. Programs should branch on Code; docs/api.md lists the codes.
+type QueryNote struct {
+	// Key is empty unless the note concerns one.
+	Code, Key, Text string
 }
 
 // EarlyCounts say whether old undecided versions matter to a query. They are the node's word.
@@ -51,7 +61,6 @@ type EarlyCounts struct {
 	Ahead uint64
 }
 
-// QueryCounts and QuerySummary gain no field: a program may build them without field names.
 type pageCounts struct {
 	QueryCounts
 	EarlyCounts
@@ -69,19 +78,41 @@ type QuerySummary struct {
 	TreeSize uint64
 	// From and Until are the period as the node read it. An open end is the zero time.
 	From, Until time.Time
-	// Open says why a result may be missing: unproved (always), partial, empty, missing_field, undecided.
+	// Open says why a result may be missing: unproved (always), partial, empty, missing_field, undecided, recorded_gap,
+	// unlisted_session.
 	Open []string
+	// AsOfTime is the time up to which the query covers what the ledger has received.
+	AsOfTime time.Time
+	// Reasons say why a signed result of this query would be inconclusive. They are nil before the last page, and empty
+	// but not nil if it would be conclusive.
+	Reasons []string
+	Notes   []QueryNote
+	// Zone is nil without [Query.Zone].
+	Zone *StreamZone
+	// Coverage has each log's events and longest silence. It is nil in a plain query, and before the first page.
+	Coverage *Coverage
+	// Names is nil unless the filter has a name for @who or @object.
+	Names *NameCounts
+	// Sessions are those that the names in [Query.Who] opened. Their events are results, too.
+	Sessions []Session
 }
 
 type queryPage struct {
-	Entries  []ListedResult
-	Next     *string
-	TreeSize uint64 `json:"tree_size"`
-	FromMs   *int64 `json:"from_ms"`
-	UntilMs  *int64 `json:"until_ms"`
-	Progress struct{ Done, Total uint64 }
-	Empty    bool
-	Notes    []string
+	Entries    []ListedResult
+	Next       *string
+	TreeSize   uint64 `json:"tree_size"`
+	FromMs     *int64 `json:"from_ms"`
+	UntilMs    *int64 `json:"until_ms"`
+	Progress   struct{ Done, Total uint64 }
+	Empty      bool
+	Notes      []string
+	CodedNotes []QueryNote `json:"coded_notes"`
+	AsOfMs     *int64      `json:"as_of_ms"`
+	Reasons    []string
+	Zone       *StreamZone
+	Coverage   *Coverage
+	Names      *NameCounts
+	Sessions   []Session
 	// Raw, because encoding/json would merge two members of this name into a list that the node never sent.
 	Streams json.RawMessage
 	Counts  *pageCounts
@@ -93,7 +124,7 @@ type queryPage struct {
 
 // A tally sums the counts of all pages. Each page must begin where the previous page ended.
 type tally struct {
-	prefix                    string
+	prefix, zone              string
 	hasPage, isWhole, isEmpty bool
 	// The query began at a cursor, so earlier pages are not counted.
 	isContinued bool
@@ -102,26 +133,51 @@ type tally struct {
 	done        uint64
 	notes       []string
 	early       EarlyCounts
-	// Without MissingFields, Groups and Open.
+	// The period's beginning. Nil if it is open.
+	fromMs *int64
+	// Without MissingFields, Groups, Open and the silences.
 	sum QuerySummary
 	// Nil without CountBy.
 	groups map[string]uint64
 }
 
 func newTally(query Query) tally {
-	t := tally{prefix: query.Prefix, isDescribed: query.Time == Described}
+	t := tally{prefix: query.Prefix, zone: query.Zone, isDescribed: query.Time == Described}
 	if query.CountBy != "" {
 		t.groups = map[string]uint64{}
 	}
 	return t
 }
 
+// checkScope checks what all pages of a query have in common.
+func (t *tally) checkScope(page *queryPage) error {
+	switch {
+	case page.AsOfMs == nil:
+		return olderRules()
+	case *page.AsOfMs < 0 || *page.AsOfMs >= timeEnd:
+		return unexpected("as_of_ms is not a time, found %d", *page.AsOfMs)
+	case !isZone(page.Zone, t.zone):
+		return unexpected("a page has another zone than the query")
+	}
+	sum := &t.sum
+	isSame := page.TreeSize == sum.TreeSize && timeOf(page.AsOfMs).Equal(sum.AsOfTime) &&
+		timeOf(page.FromMs).Equal(sum.From) && timeOf(page.UntilMs).Equal(sum.Until) &&
+		reflect.DeepEqual(page.Zone, sum.Zone) && slices.Equal(page.Sessions, sum.Sessions) &&
+		slices.EqualFunc(page.Counts.Fields, sum.Fields, func(a, b FieldCount) bool { return a.Name == b.Name })
+	if t.hasPage && !isSame {
+		return unexpected("a page has another tree size, period, zone, sessions or fields than the first")
+	}
+	return checkSessions(page.Sessions)
+}
+
 // add takes all of the page, or nothing.
 func (t *tally) add(page *queryPage) error {
-	sum, counts, from, until, done := &t.sum, page.Counts, timeOf(page.FromMs), timeOf(page.UntilMs), page.Progress.Done
-	hasSameFields := slices.EqualFunc(counts.Fields, sum.Fields, func(a, b FieldCount) bool { return a.Name == b.Name })
-	if t.hasPage && !(page.TreeSize == sum.TreeSize && from.Equal(sum.From) && until.Equal(sum.Until) && hasSameFields) {
-		return unexpected("a page has another tree size, period or fields than the first")
+	sum, counts, done := &t.sum, page.Counts, page.Progress.Done
+	if err := t.checkScope(page); err != nil {
+		return err
+	}
+	if page.Next == nil && page.Reasons == nil {
+		return unexpected("the last page has no reasons")
 	}
 	streams, err := readStreams(page.Streams, t.isDescribed)
 	if err != nil {
@@ -133,6 +189,18 @@ func (t *tally) add(page *queryPage) error {
 	// So a query has no more pages than the ledger has entries.
 	if page.Next != nil && (done <= t.done || done > page.TreeSize) {
 		return unexpected("a page does not lead to a next one: %d leaves are done, after %d", done, t.done)
+	}
+	coverage, names := sum.Coverage, sum.Names
+	if t.isDescribed {
+		if coverage == nil {
+			coverage = noCoverage(streams)
+		}
+		if coverage, err = coverage.plus(page.Coverage); err != nil {
+			return err
+		}
+		if names, err = addNames(names, page.Names); err != nil {
+			return err
+		}
 	}
 	if t.groups != nil {
 		if page.Groups == nil {
@@ -152,11 +220,22 @@ func (t *tally) add(page *queryPage) error {
 		Results: sum.Results + counts.Results, Events: sum.Events + counts.Events,
 		Erased: sum.Erased + counts.Erased, Lost: sum.Lost + counts.Lost,
 		Unreadable: sum.Unreadable + counts.Unreadable, Untimed: sum.Untimed + counts.Untimed,
-		Zoneless: sum.Zoneless + counts.Zoneless, Fields: counts.Fields,
+		Zoneless: sum.Zoneless + counts.Zoneless, ErasedResults: sum.ErasedResults + counts.ErasedResults,
+		Gaps: sum.Gaps + counts.Gaps, Fields: counts.Fields,
 	}
 	t.early.Early += counts.Early
 	t.early.Ahead += counts.Ahead
-	sum.TreeSize, sum.From, sum.Until = page.TreeSize, from, until
+	sum.TreeSize, sum.From, sum.Until = page.TreeSize, timeOf(page.FromMs), timeOf(page.UntilMs)
+	t.fromMs, sum.AsOfTime, sum.Zone, sum.Sessions = page.FromMs, timeOf(page.AsOfMs), page.Zone, page.Sessions
+	sum.Coverage, sum.Names = coverage, names
+	if page.Next == nil {
+		sum.Reasons = page.Reasons
+	}
+	for _, note := range page.CodedNotes {
+		if note.Text = shown(note.Text); len(sum.Notes) < notesMax && !slices.Contains(sum.Notes, note) {
+			sum.Notes = append(sum.Notes, note)
+		}
+	}
 	for _, note := range page.Notes {
 		if len(t.notes) < notesMax && !slices.Contains(t.notes, note) {
 			t.notes = append(t.notes, note)
@@ -211,6 +290,15 @@ func (t *tally) isMissing(field FieldCount) bool {
 func (t *tally) summary() QuerySummary {
 	summary := t.sum
 	summary.Fields = slices.Clone(summary.Fields)
+	isPartial := t.isContinued || !t.isWhole
+	if summary.Coverage != nil && !isPartial {
+		endMs := summary.AsOfTime.UnixMilli() + 1
+		if !summary.Until.IsZero() {
+			endMs = min(endMs, summary.Until.UnixMilli())
+		}
+		summary.Coverage = summary.Coverage.inUnit(summary.Coverage.Unit)
+		summary.Coverage.findSilences(t.fromMs, endMs)
+	}
 	for _, field := range summary.Fields {
 		if t.isMissing(field) {
 			summary.MissingFields = append(summary.MissingFields, field.Name)
@@ -226,10 +314,12 @@ func (t *tally) summary() QuerySummary {
 		}
 	}
 	open("unproved", true)
-	open("partial", t.isContinued || !t.isWhole)
+	open("partial", isPartial)
 	open("empty", t.isEmpty)
 	open("missing_field", len(summary.MissingFields) > 0)
 	open("undecided", max(summary.Erased, summary.Lost, summary.Unreadable, summary.Untimed) > 0)
+	open("recorded_gap", summary.Gaps > 0)
+	open("unlisted_session", summary.Names != nil && summary.Names.UnlistedSessions > 0)
 	return summary
 }
 

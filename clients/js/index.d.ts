@@ -174,6 +174,12 @@ export interface QueryOptions extends CallOptions {
    * It excludes `time`.
    */
   described?: boolean;
+  /** Only the events of this person, under any of these names, and of the sessions that they opened. It implies `described`. */
+  who?: string | readonly string[];
+  /** Only the events whose object has any of these names. It implies `described`. */
+  object?: string | readonly string[];
+  /** The zone of the times in `time` that have none: a name such as `Europe/Berlin`, `UTC`, or an offset such as `+02:00`. */
+  zone?: string;
   /** The first moment of the period. */
   fromTime?: Moment;
   /** The first moment after the period. */
@@ -198,7 +204,7 @@ export interface QueryOptions extends CallOptions {
   /** Is told of a field that no event has, of an empty prefix, or of an `at` that is rounded down, in place of `console.warn`. */
   onWarning?: (text: string) => void;
 }
-/** The options of a signed result. Its `limit` is 1 or more. */
+/** The options of a signed result. With a `limit` of 0, the file has only the counts and the coverage. */
 export type DownloadOptions = Omit<QueryOptions, 'countBy' | 'cursor' | 'onWarning'>;
 /** What a query adds to a version. A delete and an erased version have no value. */
 export interface Queried {
@@ -223,11 +229,79 @@ export interface StreamDescription {
   readonly ignore?: true;
   readonly time?: string;
   readonly format?: string;
-  /** Each row has a Unix time, and the offset that applies from then on, both in seconds. */
-  readonly zone?: { readonly name: string; readonly offsets: readonly (readonly [number, number | null])[] };
+  readonly other_times?: readonly string[];
+  readonly other_formats?: readonly string[];
+  readonly zone?: Zone;
+  /** The events are lines of text. */
+  readonly text?: true;
   readonly who?: readonly string[];
   readonly what?: readonly string[];
   readonly object?: readonly string[];
+  /** Pairs of a field and a filter. The field belongs to `who` in each event for which the filter is not false. */
+  readonly who_if?: readonly (readonly [string, string])[];
+  /** A filter for the events that have no actor by their nature. The empty filter selects all. */
+  readonly no_actor?: string;
+  readonly session?: readonly string[];
+  readonly opens_session?: readonly string[];
+}
+/** The zone of times that do not have their own. */
+export interface Zone {
+  readonly name: string;
+  /** Each row has a Unix time, and the offset that applies from then on, both in seconds. */
+  readonly offsets: readonly (readonly [number, number | null])[];
+}
+/** One log for each description, including those without any event. */
+export interface Coverage {
+  /** The unit of `runs` and `silence`. It is coarser than `day` only for very many logs and days. */
+  readonly unit: 'day' | 'month' | 'none';
+  readonly logs: readonly LogCoverage[];
+}
+/** The counts of one described log. Only `results`, `others` and `lacking` depend on the filter. */
+export interface LogCoverage {
+  readonly keys: string;
+  readonly results: number;
+  /** Events that are known to lie inside the period. */
+  readonly events: number;
+  readonly untimed: number;
+  readonly erased: number;
+  /** Gaps that the log's sources have recorded. */
+  readonly gaps: number;
+  /** Events that are not results, but have one of the names in another field. */
+  readonly others: number;
+  /** The events that are missing each role. */
+  readonly lacking: { readonly who: number; readonly what: number; readonly object: number };
+  /** When it had events: the first day or month of each run, counted from January 1970, and the run's length. */
+  readonly runs: readonly (readonly [number, number])[];
+  /** The longest run of whole UTC days, or months, without an event. Null if there is none, and while the summary is `partial`. */
+  readonly silence: { readonly first: Date; readonly length: number } | null;
+}
+/** How the results match the names in the filter. Each result is counted once. */
+export interface NameCounts {
+  readonly whole: number;
+  /** Results whose actor ends with a name, such as `CORP\ann` for `ann`. */
+  readonly lastPart: number;
+  /** Results that happened in one of the summary's `sessions`. */
+  readonly session: number;
+  /** Lines of a text log that contain a name. */
+  readonly text: number;
+  /** Sessions that a name opened, but that the query does not follow. */
+  readonly unlistedSessions: number;
+  /** The results of each distinct actor, so that a namesake shows. With 101 actors, there may be more. */
+  readonly actors: readonly { readonly value: string; readonly count: number }[];
+  /** Events that are not results but have a name in another field, by log and field. With 101, there may be more. */
+  readonly mentions: readonly { readonly keys: string; readonly field: string; readonly count: number }[];
+}
+/** A session that one of the names opened, such as the access key of an assumed AWS role. */
+export interface Session {
+  readonly name: string;
+  /** The index of the event that opened it. */
+  readonly openedBy: number;
+}
+/** A remark of the node about a query. Programs should branch on `code`; docs/api.md lists the codes. */
+export interface QueryNote {
+  readonly code: string;
+  readonly key: string | null;
+  readonly text: string;
 }
 /** In how many events a field of the query is. */
 export interface FieldCount {
@@ -246,12 +320,16 @@ export interface QuerySummary {
   readonly lost: number;
   readonly unreadable: number;
   readonly untimed: number;
-  /** Events whose time has no zone, and counted as UTC. */
+  /** Events whose time has no zone, and could therefore be in any. Set `zone` to name it. */
   readonly zoneless: number;
   /** Undecided versions that were appended over a day before the period began. */
   readonly early: number;
   /** Events whose time is over a day after their appending. An early version could match only with such a time. */
   readonly ahead: number;
+  /** Results whose value is erased or lost. */
+  readonly erasedResults: number;
+  /** Gaps that the sources of these streams have recorded. */
+  readonly gaps: number;
   readonly fields: readonly FieldCount[];
   /** Fields of the query that no event has, which may be mistyped, and roles that some event lacks. */
   readonly missingFields: readonly string[];
@@ -264,8 +342,21 @@ export interface QuerySummary {
   /** The period as the node read it; null for an open end. */
   readonly from: Date | null;
   readonly until: Date | null;
-  /** Why a result may be missing: `unproved` (always), `partial`, `empty`, `missing_field`, `undecided`. */
+  /** The query covers what the ledger had received by this time. Null before the first page. */
+  readonly asOfTime: Date | null;
+  /** Why a result may be missing: `unproved` (always), `partial`, `empty`, `missing_field`, `undecided`, `recorded_gap`, `unlisted_session`. */
   readonly open: readonly string[];
+  /** Why a signed result of this query would be inconclusive; empty if it would not. Null before the last page. */
+  readonly reasons: readonly string[] | null;
+  readonly notes: readonly QueryNote[];
+  /** Null without the option `zone`. */
+  readonly zone: Zone | null;
+  /** In a described query, after the first page: each log's events and longest silence. */
+  readonly coverage: Coverage | null;
+  /** Null unless the filter has a name for `@who` or `@object`. */
+  readonly names: NameCounts | null;
+  /** The sessions that the names in `who` opened. Their events are results, too. */
+  readonly sessions: readonly Session[];
   /** Only with `described: true`, after the first page: the descriptions that the query uses. */
   readonly streams?: readonly StreamDescription[];
 }
@@ -436,7 +527,7 @@ export interface Places {
   /** The same for all keys below these names. Each ends in `/`. */
   prefixes?: readonly string[];
   /** As in a query, but without ages. The results go, and their keys stay. */
-  searches?: readonly { prefix: string; filter: string; time?: string; fromTime?: Moment; until?: Moment }[];
+  searches?: readonly { prefix: string; filter: string; time?: string; zone?: string; fromTime?: Moment; until?: Moment }[];
   /** Fields of the filters that are spelled right, although no event may have them. */
   mayLack?: readonly string[];
 }

@@ -4,7 +4,9 @@ import { TIME_FIELD } from './described.js';
 import { exact, InvalidArgument, parse, show, UnexpectedAnswer, VerificationFailed } from './errors.js';
 import { builtin, replaceFile } from './files.js';
 import { PART_LENGTH_MAX } from './find.js';
+import { trimFilter } from './names.js';
 import { checkOptions } from './options.js';
+import { isZone, olderRules, RULES } from './page.js';
 import { OPTIONS, toParameters, toWhole } from './query.js';
 
 /**
@@ -43,11 +45,14 @@ const isMoment = (foundMs, asked) => typeof asked === 'string' ? Number.isSafeIn
 function checkQuestion(part, asked) {
   const found = parse(part.split('\n', 1)[0]);
   if (found.scribe_evidence !== 2 || found.proves !== 'query') throw new UnexpectedAnswer('the answer does not begin as a signed result');
+  if (found.rules === 1 || found.rules === 2) throw olderRules();
   const fitting = {
-    rules: found.rules === (asked.described ? 2 : 1),
+    rules: found.rules === RULES,
     streams: asked.described ? Array.isArray(found.streams) : found.streams === undefined,
+    sessions: asked.described ? Array.isArray(found.sessions) : found.sessions === undefined,
+    zone: 'zone' in found === !asked.described && isZone(found.zone, asked.zone),
     prefix: found.prefix === (asked.prefix ?? ''),
-    filter: found.filter === (asked.filter ?? '').replace(/^[ \t\n\f\r]+|[ \t\n\f\r]+$/g, ''),
+    filter: found.filter === trimFilter(asked.filter ?? ''),
     time: asked.described ? found.time === TIME_FIELD : unquoted(found.time) === unquoted(asked.time ?? null),
     from_ms: isMoment(found.from_ms, asked.from),
     until_ms: isMoment(found.until_ms, asked.until),
@@ -114,7 +119,6 @@ async function* parts(requests, asked, progress) {
 export async function download(requests, path, prefix, filter, given) {
   const options = checkOptions(given, 'downloadSignedResult', OPTIONS.filter((name) => !['countBy', 'onWarning'].includes(name)));
   const asked = { ...toParameters(prefix, filter, options), limit: toWhole(options.limit, 'limit') };
-  if (asked.limit === 0) throw new InvalidArgument('the limit of a signed result is 1 or more, found 0; hint: leave it out to get all results');
   if (typeof path !== 'string' || !path) throw new InvalidArgument(`the path of a file is text that is not empty, found ${show(path)}`);
   const old = builtin('node:fs').lstatSync(path, { throwIfNoEntry: false });
   if (old && !old.isFile()) throw new InvalidArgument(`only a regular file can be replaced, and ${show(path)} is none`);

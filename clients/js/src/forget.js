@@ -61,7 +61,7 @@ function toReference(text) {
 
 /** @param {unknown} given */
 function toSearch(given) {
-  const search = only(given, 'a search', ['prefix', 'filter', 'time', 'fromTime', 'until']);
+  const search = only(given, 'a search', ['prefix', 'filter', 'time', 'zone', 'fromTime', 'until']);
   // An end that is undefined by mistake must not widen the search.
   const [from, until] = ['fromTime', 'until'].map((name) => {
     try {
@@ -70,8 +70,8 @@ function toSearch(given) {
       throw new InvalidArgument(`${name} is a Date from 1970 on, or text such as 2026-03-01, found ${show(search[name])}`);
     }
   });
-  const time = 'time' in search ? toText(search.time, 'time') : undefined;
-  return { prefix: toText(search.prefix, 'a prefix'), filter: toText(search.filter, 'a filter'), time, from_ms: from, until_ms: until };
+  const [time, zone] = ['time', 'zone'].map((name) => name in search ? toText(search[name], name) : undefined);
+  return { prefix: toText(search.prefix, 'a prefix'), filter: toText(search.filter, 'a filter'), time, zone, from_ms: from, until_ms: until };
 }
 
 /**

@@ -6,6 +6,7 @@ import { Erased, exact, InvalidArgument, listOf, parse, show, showTyped, Unexpec
 import { covers } from './evidence.js';
 import { parseTime } from './field.js';
 import { PART_LENGTH_MAX } from './find.js';
+import { filterWith } from './names.js';
 import { checkOptions } from './options.js';
 import { Tally } from './tally.js';
 
@@ -18,7 +19,7 @@ import { Tally } from './tally.js';
  */
 
 const PAGE = 1000;
-export const OPTIONS = ['time', 'described', 'fromTime', 'until', 'fromIndex', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
+export const OPTIONS = ['time', 'described', 'who', 'object', 'zone', 'fromTime', 'until', 'fromIndex', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
 
 /**
  * @param {unknown} text
@@ -70,19 +71,25 @@ const msOf = (moment, otherwise) => moment instanceof Date ? moment.getTime() : 
  * @param {unknown} filter
  * @param {QueryOptions} options
  */
-export function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, described = false, fromIndex, at, ...moments }) {
+export function toParameters(prefix, filter, { time, who, object, zone, countBy, oldestFirst = false, undecided = false, described = false, fromIndex, at, ...moments }) {
   for (const [name, flag] of Object.entries({ oldestFirst, undecided, described })) {
     if (typeof flag !== 'boolean') throw new InvalidArgument(`${name} is true or false, found ${showTyped(flag)}`);
   }
-  if (described && time != null) throw new InvalidArgument('time and described cannot be used together; hint: each description names its time field');
+  const names = Object.entries({ who, object }).filter(([, given]) => given !== undefined), text = toText(filter ?? '', 'filter');
+  const isDescribed = described || names.length > 0;
+  if (isDescribed && time != null) {
+    throw new InvalidArgument(`time and ${names[0]?.[0] ?? 'described'} cannot be used together; hint: each description names its time field`);
+  }
+  if (zone != null && time == null) throw new InvalidArgument('zone requires time; hint: a described stream has its zone in its description');
   const from = toMoment(moments.fromTime, 'fromTime'), until = toMoment(moments.until, 'until');
   if (msOf(from, 0) >= msOf(until, Infinity)) {
     throw new InvalidArgument(`a period ends after it begins, found from ${show(moments.fromTime ?? 1970)} until ${show(moments.until)}`);
   }
   return {
     prefix: toText(prefix, 'prefix') || undefined,
-    filter: toText(filter ?? '', 'filter') || undefined,
+    filter: names.length ? filterWith(names, text) : text || undefined,
     time: time == null ? undefined : toText(time, 'time'),
+    zone: zone == null ? undefined : toText(zone, 'zone'),
     count_by: countBy == null ? undefined : toText(countBy, 'countBy'),
     from,
     until,
@@ -91,7 +98,7 @@ export function toParameters(prefix, filter, { time, countBy, oldestFirst = fals
     at: typeof at === 'number' ? toWhole(at, 'at') : toMoment(at, 'at', false),
     oldest_first: oldestFirst ? 'true' : undefined,
     undecided: undecided ? 'true' : undefined,
-    described: described ? 'true' : undefined,
+    described: isDescribed ? 'true' : undefined,
   };
 }
 
@@ -141,7 +148,7 @@ class Scan {
     this.#progress = options.progress;
     this.#warn = options.onWarning ?? ((/** @type {string} */ text) => console.warn(`scribe-ledger: ${text}`));
     [this.#cursor, this.#last] = splitCursor(options.cursor);
-    this.tally = new Tally(this.#asked.prefix ?? '', this.#asked.count_by !== undefined, this.#cursor !== undefined, Boolean(this.#asked.described));
+    this.tally = new Tally(this.#asked.prefix ?? '', this.#asked.count_by !== undefined, this.#cursor !== undefined, Boolean(this.#asked.described), this.#asked.zone);
   }
 
   /** The node's cursor with the index of the last result, so that the next call can check the order across calls. */

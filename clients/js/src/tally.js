@@ -1,32 +1,16 @@
 // The counts of a query, added up over its pages.
+import { addCoverage, noCoverage, withSilences } from './coverage.js';
 import { ROLE_FIELDS, streamsOf, TIME_FIELD } from './described.js';
 import { listOf, Refused, show, UnexpectedAnswer } from './errors.js';
+import { TIME_END } from './field.js';
+import { addNames, sessionsOf } from './names.js';
+import { countOf, isZone, olderRules, textOf } from './page.js';
 import { encode } from './verify.js';
 
 const GROUPS_MAX = 10_000;
 const GROUP_BYTES_MAX = 4 * 1024 * 1024;
 const NOTES_MAX = 100;
-const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0 };
-
-/**
- * @param {any} source
- * @param {string} name
- * @returns {number}
- */
-function countOf(source, name) {
-  if (Number.isSafeInteger(source?.[name]) && source[name] >= 0) return source[name];
-  throw new UnexpectedAnswer(`${name} of a page is a count, found ${show(source?.[name])}`);
-}
-
-/**
- * @param {any} source
- * @param {string} name
- * @returns {string}
- */
-function textOf(source, name) {
-  if (typeof source?.[name] === 'string') return source[name];
-  throw new UnexpectedAnswer(`${name} of a page is text, found ${show(source?.[name])}`);
-}
+const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0, erasedResults: 0, gaps: 0 };
 
 /**
  * @param {Map<string, number>} before
@@ -43,16 +27,40 @@ function joined(before, values) {
   throw new Refused(`${code}: ${detail}; hint: ${hint}`, { code, status: 400, detail, hint });
 }
 
+/**
+ * What all pages of a query have in common.
+ * @param {any} page
+ * @param {string | undefined} zone
+ */
+function scopeOf(page, zone) {
+  if (page.as_of_ms === undefined) throw olderRules();
+  if (countOf(page, 'as_of_ms') >= TIME_END) throw new UnexpectedAnswer(`as_of_ms is not a time, found ${page.as_of_ms}`);
+  if (!isZone(page.zone, zone)) throw new UnexpectedAnswer('a page has another zone than the query');
+  const [fromMs, untilMs] = ['from_ms', 'until_ms'].map((name) => page[name] == null ? null : countOf(page, name));
+  return { treeSize: countOf(page, 'tree_size'), fromMs, untilMs, asOfMs: countOf(page, 'as_of_ms'), zone: page.zone ?? null, sessions: sessionsOf(page) };
+}
+
+/** @param {any} note */
+const toNote = (note) => ({ code: textOf(note, 'code'), key: note.key == null ? null : textOf(note, 'key'), text: show(textOf(note, 'text')) });
+
 /** Sums the counts of all pages. Each page must begin where the previous page ended. */
 export class Tally {
   isWhole = false;
   progress = { done: 0, total: 0 };
-  #prefix; #isContinued; #isDescribed; #isEmpty = false; #counts = NONE; #without = 0;
+  #prefix; #isContinued; #isDescribed; #zone; #isEmpty = false; #counts = NONE; #without = 0;
+  /** @type {import('../index.js').Coverage | null} */
+  #coverage = null;
+  /** @type {import('../index.js').NameCounts | null} */
+  #names = null;
+  /** @type {string[] | null} */
+  #reasons = null;
+  /** @type {import('../index.js').QueryNote[]} */
+  #codedNotes = [];
   /** @type {import('../index.js').StreamDescription[] | undefined} */
   #streams;
   /** @type {string[]} */
   #notes = [];
-  /** @type {{ treeSize: number, fromMs: number | null, untilMs: number | null } | undefined} */
+  /** @type {ReturnType<typeof scopeOf> | undefined} */
   #scope;
   /** @type {import('../index.js').FieldCount[]} */
   #fields = [];
@@ -64,8 +72,10 @@ export class Tally {
    * @param {boolean} hasGroups
    * @param {boolean} isContinued the query began at a cursor, so earlier pages are not counted
    * @param {boolean} isDescribed
+   * @param {string | undefined} zone
    */
-  constructor(prefix, hasGroups, isContinued, isDescribed) {
+  constructor(prefix, hasGroups, isContinued, isDescribed, zone) {
+    this.#zone = zone;
     this.#isDescribed = isDescribed;
     this.#isContinued = isContinued;
     this.#prefix = prefix;
@@ -81,11 +91,10 @@ export class Tally {
    * @param {any} page
    */
   add(page) {
-    const [fromMs, untilMs] = ['from_ms', 'until_ms'].map((name) => page[name] == null ? null : countOf(page, name));
-    const scope = { treeSize: countOf(page, 'tree_size'), fromMs, untilMs }, isLast = page.next == null;
+    const scope = scopeOf(page, this.#zone), isLast = page.next == null;
     const done = countOf(page.progress, 'done'), total = countOf(page.progress, 'total');
     const counts = { ...this.#counts };
-    for (const name of /** @type {(keyof typeof NONE)[]} */ (Object.keys(NONE))) counts[name] += countOf(page.counts, name);
+    for (const name of /** @type {(keyof typeof NONE)[]} */ (Object.keys(NONE))) counts[name] += countOf(page.counts, name === 'erasedResults' ? 'erased_results' : name);
     const fields = /** @type {unknown[]} */ (listOf(page.counts, 'fields')).map((one, at) => ({
       name: textOf(one, 'name'),
       events: countOf(one, 'events') + (this.#fields[at]?.events ?? 0),
@@ -93,7 +102,7 @@ export class Tally {
     }));
     const [now, before] = [fields, this.#fields].map((list) => list.map(({ name }) => name));
     if (this.#scope && JSON.stringify([scope, now]) !== JSON.stringify([this.#scope, before])) {
-      throw new UnexpectedAnswer('a page has another tree size, period or fields than the first');
+      throw new UnexpectedAnswer('a page has another tree size, period, zone, sessions or fields than the first');
     }
     const streams = streamsOf(page, this.#isDescribed);
     if (this.#scope && JSON.stringify(streams) !== JSON.stringify(this.#streams)) throw new UnexpectedAnswer('a page has other descriptions than the first');
@@ -101,13 +110,17 @@ export class Tally {
     if (!isLast && !(typeof page.next === 'string' && done > this.progress.done && done <= scope.treeSize)) {
       throw new UnexpectedAnswer(`a page does not lead to a next one: ${done} leaves are done, after ${this.progress.done}`);
     }
+    const coverage = streams ? addCoverage(this.#coverage ?? noCoverage(streams), page) : null, names = streams ? addNames(this.#names, page) : null;
+    const reasons = isLast ? listOf(page, 'reasons').map(show) : null;
+    const codedNotes = [...this.#codedNotes, ...page.coded_notes === undefined ? [] : listOf(page, 'coded_notes').map(toNote)];
     if (this.#groups) {
       const without = countOf(page.groups, 'without');
       this.#groups = joined(this.#groups, listOf(page.groups, 'values'));
       this.#without += without;
     }
     [this.#scope, this.#counts, this.#fields, this.#isEmpty] = [scope, counts, fields, page.empty === true];
-    this.#streams = streams;
+    [this.#streams, this.#coverage, this.#names, this.#reasons] = [streams, coverage, names, reasons];
+    this.#codedNotes = [...new Map(codedNotes.map((note) => [JSON.stringify(note), note])).values()].slice(0, NOTES_MAX);
     if (Array.isArray(page.notes)) this.#notes = [...new Set([...this.#notes, ...page.notes.map(String).map(show)])].slice(0, NOTES_MAX);
     [this.progress, this.isWhole] = [{ done, total }, isLast];
   }
@@ -134,11 +147,14 @@ export class Tally {
 
   /** @returns {import('../index.js').QuerySummary} */
   summary() {
-    const { erased, lost, unreadable, untimed } = this.#counts, { treeSize = null, fromMs = null, untilMs = null } = this.#scope ?? {};
+    const { erased, lost, unreadable, untimed, gaps } = this.#counts, isPartial = this.#isContinued || !this.isWhole;
+    const { treeSize = null, fromMs = null, untilMs = null, asOfMs = null, zone = null, sessions = [] } = this.#scope ?? {};
+    const coverage = this.#coverage && asOfMs !== null && !isPartial
+      ? withSilences(this.#coverage, fromMs, Math.min(untilMs ?? Infinity, asOfMs + 1)) : this.#coverage;
     const missingFields = this.#missingFields().map(({ name }) => name);
     const reasons = {
-      unproved: true, partial: this.#isContinued || !this.isWhole, empty: this.#isEmpty, missing_field: missingFields.length > 0,
-      undecided: erased + lost + unreadable + untimed > 0,
+      unproved: true, partial: isPartial, empty: this.#isEmpty, missing_field: missingFields.length > 0,
+      undecided: erased + lost + unreadable + untimed > 0, recorded_gap: gaps > 0, unlisted_session: Boolean(this.#names?.unlistedSessions),
     };
     return {
       ...this.#counts,
@@ -149,6 +165,8 @@ export class Tally {
       treeSize,
       from: fromMs === null ? null : new Date(fromMs),
       until: untilMs === null ? null : new Date(untilMs),
+      asOfTime: asOfMs === null ? null : new Date(asOfMs),
+      ...structuredClone({ reasons: this.#reasons, notes: this.#codedNotes, zone, coverage, names: this.#names, sessions }),
       open: Object.entries(reasons).filter(([, applies]) => applies).map(([name]) => name),
       ...this.#streams && { streams: structuredClone(this.#streams) },
     };

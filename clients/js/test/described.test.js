@@ -127,12 +127,15 @@ describe('described queries with a real node', { skip: !process.env.SCRIBE && 'S
 
   test('[SIGNED-7] the file has the rules that were requested', async (t) => {
     for (const [described, old, changed, name] of [
-      [true, 'described=true', 'described=false', 'rules'],
-      [false, 'proves=', 'described=true&proves=', 'rules'],
-      [true, '"rules":2', '"rules":1', 'rules'],
-      [false, '"rules":1', '"rules":2', 'rules'],
+      [true, 'described=true', 'described=false', 'streams'],
+      [false, 'proves=', 'described=true&proves=', 'streams'],
+      [true, '"rules":3', '"rules":4', 'rules'],
+      [true, '"sessions":', '"other":', 'sessions'],
+      [true, '"rules":3', '"rules":3,"zone":null', 'zone'],
+      [false, '"zone":', '"other":', 'zone'],
+      [false, '"rules":3', '"rules":3,"sessions":[]', 'sessions'],
       [true, '"streams":', '"other":', 'streams'],
-      [false, '"rules":1', '"rules":1,"streams":[]', 'streams'],
+      [false, '"rules":3', '"rules":3,"streams":[]', 'streams'],
       [true, '"time":"@time"', '"time":null', 'time'],
     ]) {
       const replace = (text) => text.replace(old, changed);

@@ -49,7 +49,7 @@ describe('signed results with a real node', { skip: !process.env.SCRIBE && 'SCRI
     assert.deepEqual([verdict(), statSync(file).mode & 0o777], [[2, ['partial']], 0o600]);
     await download('', undefined, { fromIndex: 1e6, undecided: true });
     assert.deepEqual(verdict(), [0, ['partial', 'empty']]);
-    for (const options of [{ countBy: 'n' }, { limit: 0 }, { limt: 1 }]) await assert.rejects(download('log', '', options), InvalidArgument);
+    for (const options of [{ countBy: 'n' }, { limt: 1 }]) await assert.rejects(download('log', '', options), InvalidArgument);
     await assert.rejects(ledger.unverified.downloadSignedResult(folder, 'log'), InvalidArgument);
     await assert.rejects(verifyEvidence([readFileSync(file)]), { name: 'NeedsNewerVersion', step: 'evidence', message: /`scribe verify FILE` does$/ });
   });

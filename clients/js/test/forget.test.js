@@ -13,6 +13,15 @@ async function start(t, more) {
   return connect(url, { vkey, ...more });
 }
 
+test('[FORGET-3] near the end of a period, a time without a zone is undecided unless the search names one', options, async (t) => {
+  const ledger = await start(t);
+  await ledger.append('audit/a', [{ id: 'u1', at: '2020-12-31T23:30:00' }]);
+  for (const [zone, expected] of [[{}, [0, 1]], [{ zone: 'UTC' }, [1, 0]]]) {
+    const plan = await ledger.planForget('T-1', { searches: [{ prefix: 'audit/', filter: 'id=u1', time: 'at', until: '2021-01-01', ...zone }] });
+    assert.deepEqual([plan.values, plan.undecided], expected);
+  }
+});
+
 test('[FORGET-1] three places, a hold, a late value and a guard', options, async (t) => {
   const ledger = await start(t), keys = [Uint8Array.of(109, 255)];
   const places = { keys, prefixes: ['c/1/'], searches: [{ prefix: 'audit/', filter: 'id=u1', time: 'at', until: '2021-01-01' }] };

@@ -93,11 +93,12 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
 
     const march = ledger.query('log/a', 'user:ann', MARCH);
     assert.deepEqual(await collect(march, ({ eventTime }) => eventTime.getUTCDate()), [4, 2]);
-    const { treeSize, ...summary } = march.summary;
-    assert.ok(treeSize > at[8]);
+    const { treeSize, asOfTime, ...summary } = march.summary;
+    assert.ok(treeSize > at[8] && asOfTime <= new Date());
     assert.deepEqual(summary, {
       results: 2, events: 5, erased: 1, lost: 1, unreadable: 1, untimed: 1, zoneless: 1, early: 0, ahead: 0, missingFields: [], groups: null, without: 0,
       fields: ['user', 'at'].map((name) => ({ name, events: 4, objects: 0 })), from: new Date(MARCH.fromTime), until: MARCH.until, open,
+      erasedResults: 0, gaps: 0, reasons: ['undecided'], notes: [], zone: null, coverage: null, names: null, sessions: [],
     });
 
     const abort = new AbortController(), aborted = ledger.query('log/a', '', { signal: abort.signal });

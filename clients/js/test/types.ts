@@ -38,6 +38,8 @@ for await (const event of queried) `${event.receipt} ${event.eventTime?.getTime(
 `${queried.summary.missingFields.length} ${(await ledger.unverified.query('').count()).groups?.get('login')}`;
 const described = ledger.query('audit/', '@who:ann', { described: true });
 for await (const event of described) `${event.roles?.who.join()} ${described.summary.streams?.[0]?.zone?.offsets.length}`;
+const { coverage, names, reasons, sessions } = await ledger.query('audit/', '', { who: ['ann', 'u-1'], object: 'payroll' }).count();
+`${coverage?.logs[0].silence?.first.getTime()} ${names?.actors[0].value} ${reasons?.length} ${sessions[0].openedBy}`;
 ledger.query('audit/', '', { limit: 25, cursor: queried.cursor });
 // @ts-expect-error: it is an index
 ledger.query('audit/', '', { fromIndex: '24h' });

@@ -139,14 +139,17 @@ def test_download(node: Node, liar: Liar, connect: Any, tmp_path: Path) -> None:
     download, file = connect(liar.url, vkey=node.vkey).unverified.download_signed_result, tmp_path / "result"
     for described, old, new in [(True, "described=true", "described=false"), (False, "proves=", "described=true&proves=")]:
         liar.path = lambda path: path.replace(old, new)
-        with pytest.raises(scribe.VerificationFailed, match=r"question: .* its rules"):
+        with pytest.raises(scribe.VerificationFailed, match=r"question: .* its streams"):
             download(file, "log/", described=described)
     liar.path = str
     for described, old, new, name in [
-        (True, '"rules":2', '"rules":1', "rules"),
-        (False, '"rules":1', '"rules":2', "rules"),
+        (True, '"rules":3', '"rules":4', "rules"),
+        (True, '"sessions":', '"other":', "sessions"),
+        (True, '"rules":3', '"rules":3,"zone":null', "zone"),
+        (False, '"zone":', '"other":', "zone"),
+        (False, '"rules":3', '"rules":3,"sessions":[]', "sessions"),
         (True, '"streams":', '"other":', "streams"),
-        (False, '"rules":1', '"rules":1,"streams":[]', "streams"),
+        (False, '"rules":3', '"rules":3,"streams":[]', "streams"),
         (True, '"time":"@time"', '"time":null', "time"),
     ]:
         liar.answer = lambda _, body: body.replace(old.encode(), new.encode())

@@ -30,6 +30,8 @@ class Liar(ThreadingHTTPServer):
         self.dropped: tuple[str, ...] = ("scribe-prove",)
         """Headers that the node does not get: it sends no proof along. `test_along.py` has the other lies."""
         self.invented: dict[str, bytes] = {}
+        self.overloads = 0
+        """So many of the next requests are rejected as `overloaded`."""
         self.request: Forge = lambda path, body: body
         self.answer: Forge = lambda path, body: body
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -48,7 +50,10 @@ class Forwarder(BaseHTTPRequestHandler):
         name = f"{self.command} {self.path}"
         body = self.server.request(name, self.rfile.read(int(self.headers.get("content-length", 0))))
         status, headers, found = 200, {}, self.server.invented.get(self.path.partition("?")[0])
-        if found is None:
+        if self.server.overloads:
+            self.server.overloads -= 1
+            status, headers, found = 429, {"content-type": "application/problem+json"}, b'{"status":429,"code":"overloaded"}'
+        elif found is None:
             headers = {
                 key: value for key, value in self.headers.items() if key.lower() not in ("content-length", *self.server.dropped)
             }

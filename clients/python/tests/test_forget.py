@@ -20,6 +20,14 @@ def raised(kind: type[Exception], call: Any, *arguments: Any, **options: Any) ->
     return found.value
 
 
+def test_zone(ledger: Any) -> None:
+    """[FORGET-3] near the period's end, a time without a zone is undecided unless the search names one"""
+    ledger.append("audit/a", [{"id": "u1", "at": "2020-12-31T23:30:00"}])
+    for zone, expected in [({}, (0, 1)), ({"zone": "UTC"}, (1, 0))]:
+        plan = ledger.plan_forget("T-1", searches=[("audit/", "id=u1", {"time": "at", "until": "2021-01-01"} | zone)])
+        assert (plan.values, plan.undecided) == expected
+
+
 def test_forget(node: Node, ledger: Any, tmp_path: Path) -> None:
     """[FORGET-1]"""
     places = {

@@ -19,14 +19,16 @@ def test_readme(node: Node, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cap
     monkeypatch.chdir(tmp_path)
     names: dict[str, object] = {}
     blocks = re.findall(r"```python\n(.*?)```", README.read_text("utf-8"), re.S)
-    [index] = re.findall(r"`scribe (index add .*?)`", README.read_text("utf-8"))
     for block in blocks:
-        if "ledger.find(" in block:
-            subprocess.run([os.environ["SCRIBE"], *index.split()], env={"SCRIBE_SERVER": node.url}, check=True)
+        for call, verb in [("ledger.find(", "index add"), ("who=", "describe")]:
+            if call in block:
+                [command] = re.findall(f"`scribe ({verb} .*?)`", README.read_text("utf-8"))
+                subprocess.run([os.environ["SCRIBE"], *command.split()], env={"SCRIBE_SERVER": node.url}, check=True)
         exec(block.replace("http://127.0.0.1:8001", node.url), names)
     shown = capsys.readouterr().out
     assert shown.startswith("100 EUR 3 20") and "condition_failed 3" in shown and "reading/4999 True" in shown
-    assert "refused" not in shown and '2026-03-02 09:30:00+00:00 {"user"' in shown and len(blocks) == 15
+    assert "refused" not in shown and '2026-03-02 09:30:00+00:00 {"user"' in shown and len(blocks) == 16
+    assert "audit/shop 1 1 Silence(first=datetime.date(2026, 3, 3), length=29)" in shown
     assert "3 values are gone; held: ()" in shown
     assert "erased on request T-17" in shown and "1 ('unproved',)\n{'refund': 1}\n" in shown
 

@@ -9,6 +9,7 @@ ledger.put("invoice/42", "100 EUR")
 from .arrow import export_parquet
 from .asynchronous import AsyncLedger, connect_async
 from .blocking import Ledger, connect
+from .coverage import Coverage, LogCoverage, Silence
 from .entries import (
     Appended,
     Checkpoint,
@@ -38,10 +39,11 @@ from .errors import (
 )
 from .find import CompleteMatches, Match, Matches, UnverifiedMatch
 from .forget import ForgetPlan, Forgotten, HeldPart, OrderStatus, WaitingRequests
+from .names import NameCounts, Session
 from .query import QueryResult, UnverifiedQueryResult
 from .results import AsyncQueryResults, QueryResults, QueryWarning
 from .summary import SearchSummary
-from .tally import FieldCount, QuerySummary
+from .tally import FieldCount, QueryNote, QuerySummary
 from .transaction import Transaction
 from .watching import AsyncWatch
 
@@ -52,6 +54,7 @@ __all__ = [
     "AsyncWatch",
     "Checkpoint",
     "CompleteMatches",
+    "Coverage",
     "Erased",
     "Erasure",
     "FieldCount",
@@ -64,13 +67,16 @@ __all__ = [
     "Keys",
     "Latest",
     "Ledger",
+    "LogCoverage",
     "Match",
     "Matches",
+    "NameCounts",
     "NeedsNewerVersion",
     "NotForgotten",
     "OrderStatus",
     "Ordered",
     "OutcomeUnknown",
+    "QueryNote",
     "QueryResult",
     "QueryResults",
     "QuerySummary",
@@ -78,6 +84,8 @@ __all__ = [
     "Refused",
     "ScribeError",
     "SearchSummary",
+    "Session",
+    "Silence",
     "Transaction",
     "UnexpectedAnswer",
     "Unreachable",

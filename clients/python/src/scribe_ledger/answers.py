@@ -149,6 +149,13 @@ def member(source: object, name: str, kind: type[T]) -> T:
     return found
 
 
+def count_of(source: object, name: str) -> int:
+    found = member(source, name, int)
+    if found < 0:
+        raise UnexpectedAnswer(f"{name} is a count, found {found}")
+    return found
+
+
 def json_object(answer: Answer) -> Json:
     found = load(answer.body)
     if not isinstance(found, dict):

@@ -14,7 +14,9 @@ from .draft import Draft
 from .errors import InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
 from .find import PART_MAX
+from .names import FILTER_SPACE
 from .query import QueryOptions, Scan
+from .rules import RULES, is_zone, older_rules
 from .steps import Answer, Run, Steps
 
 _PAGE_RANGE = re.compile(rb'^\{"result":".*?\\nrange (\d{1,20}) (\d{1,20})\\n', re.MULTILINE)
@@ -26,8 +28,6 @@ def download(core: Core, draft: Draft, prefix: str, filter: str, options: QueryO
         raise InvalidArgument("a signed result has no count_by; hint: count with query")
     if options.get("cursor"):
         raise InvalidArgument("a signed result cannot begin at a cursor; hint: leave it out to get all results")
-    if asked["limit"] == 0:
-        raise InvalidArgument("the limit of a signed result is 1 or more, found 0; hint: leave it out to get all results")
     part = yield from _fetch(core, asked)
     total = _check_question(part.body, asked)
     done = 0
@@ -62,13 +62,17 @@ def _check_question(part: bytes, asked: Json) -> int:
     found = _json_or_none(part[: part.find(b"\n") + 1])
     if not isinstance(found, dict) or (found.get("scribe_evidence"), found.get("proves")) != (2, "query"):
         raise UnexpectedAnswer("the answer does not begin as a signed result")
+    if found.get("rules") in range(1, RULES):
+        raise older_rules()
     at = member(found, "at", int)
     is_described = bool(asked["described"])
     fitting = {
-        "rules": found.get("rules") == (2 if is_described else 1),
+        "rules": found.get("rules") == RULES,
         "streams": isinstance(found.get("streams"), list) if is_described else "streams" not in found,
+        "sessions": isinstance(found.get("sessions"), list) if is_described else "sessions" not in found,
+        "zone": ("zone" in found) != is_described and is_zone(found.get("zone"), asked["zone"]),
         "prefix": found.get("prefix") == (asked["prefix"] or ""),
-        "filter": found.get("filter") == (asked["filter"] or "").strip(" \t\n\f\r"),
+        "filter": found.get("filter") == (asked["filter"] or "").strip(FILTER_SPACE),
         "time": found.get("time") == TIME_FIELD if is_described else _unquoted(found.get("time")) == _unquoted(asked["time"]),
         # A node rounds a size down to the end of a transaction.
         "at": not isinstance(asked["at"], int) or at <= asked["at"],

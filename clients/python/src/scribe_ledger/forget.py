@@ -42,6 +42,7 @@ class Period(TypedDict, total=False):
     """As in a query, but without ages. Leave an open end out: `None` is refused."""
 
     time: str
+    zone: str
     from_time: datetime | str
     until: datetime | str
 
@@ -148,8 +149,8 @@ def _search(given: Any) -> Json:
     _demand(fits, "a search is (prefix, filter), or (prefix, filter, period) with a dictionary", given)
     search = {"prefix": _text(given[0], "a prefix"), "filter": _text(given[1], "a filter")}
     for name, value in dict(*given[2:]).items():
-        _demand(name in Period.__optional_keys__, "a period takes time, from_time and until", name)
-        if name == "time":
+        _demand(name in Period.__optional_keys__, "a period takes time, zone, from_time and until", name)
+        if name in ("time", "zone"):
             search[name] = _text(value, name)
             continue
         try:

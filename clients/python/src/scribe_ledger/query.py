@@ -16,13 +16,13 @@ from .entries import EPOCH, Entry, Included, Unverified, included_value, load_va
 from .errors import Erased, InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
 from .find import PART_MAX
+from .names import filter_with
 from .steps import Emit, Steps
-from .tally import Tally
+from .tally import YEAR_10000_MS, Tally
 from .verify import Proof
 
 Moment = datetime | timedelta | str
 _MS = timedelta(milliseconds=1)
-_YEAR_10000_MS = 253_402_300_800_000
 
 
 class QueryOptions(TypedDict, total=False):
@@ -37,6 +37,12 @@ class QueryOptions(TypedDict, total=False):
     described: bool
     """Takes each event's time and roles from the description of its stream. The filter may name `@who`, `@what`, `@object`
     and `@time`. It excludes `time`."""
+    who: str | list[str] | tuple[str, ...]
+    """Only the events under any of these names, and in the sessions that they opened. It implies `described`."""
+    object: str | list[str] | tuple[str, ...]
+    """Only the events whose object has any of these names. It implies `described`."""
+    zone: str | None
+    """The zone of the times in `time` that have none: a name such as `Europe/Berlin`, `UTC`, or an offset such as `+02:00`."""
     from_time: Moment | None
     """The first moment of the period."""
     until: Moment | None
@@ -56,7 +62,7 @@ class QueryOptions(TypedDict, total=False):
     """Lists the versions that could match, in place of the results."""
     count_by: str | None
     """A field. The summary's `groups` count the results for each of its values."""
-    progress: Callable[[int, int], object] | None
+    progress: Callable[[int, int], Any] | None
     """Is called for each page, with the leaves done and their total."""
 
 
@@ -140,7 +146,7 @@ def _moment(moment: object, name: str, takes_age: bool = True) -> tuple[str | No
         ms = next((found for end in ("", "Z", "T00:00:00Z") if (found := parse_time(text + end)) is not None), None)
     elif isinstance(moment, datetime) and moment.utcoffset() is not None:
         ms = (moment - EPOCH) // _MS
-    if ms is None or not 0 <= ms < _YEAR_10000_MS:
+    if ms is None or not 0 <= ms < YEAR_10000_MS:
         other = "or an age such as 24h" if takes_age else "or a tree size"
         raise InvalidArgument(
             f"{name} is a datetime from 1970 on with its zone, text such as 2026-03-01 or 2026-03-01T08:00:00Z, {other}; "
@@ -170,12 +176,18 @@ class Scan:
         self._limit = _whole(options.get("limit"), "limit")
         self._since = _whole(options.get("from_index"), "from_index", "; hint: a period begins with from_time")
         self._oldest_first, self._undecided = bool(options.get("oldest_first")), bool(options.get("undecided"))
-        self._asked: Json = {"prefix": prefix or None, "filter": _text(filter, "filter") or None, "since": self._since}
-        for name, path in (("time", options.get("time")), ("count_by", options.get("count_by"))):
+        names: Json = {role: options.get(role) for role in ("who", "object") if role in options}
+        filter = filter_with(names, _text(filter, "filter")) if names else _text(filter, "filter")
+        self._asked: Json = {"prefix": prefix or None, "filter": filter or None, "since": self._since}
+        for name in ("time", "count_by", "zone"):
+            path = options.get(name)
             self._asked[name] = None if path is None else _text(path, name)
-        self._described = bool(options.get("described"))
+        self._described = bool(options.get("described") or names)
         if self._described and self._asked["time"] is not None:
-            raise InvalidArgument("time and described cannot be used together; hint: each description names its time field")
+            other = next(iter(names), "described")
+            raise InvalidArgument(f"time and {other} cannot be used together; hint: each description names its time field")
+        if self._asked["zone"] is not None and self._asked["time"] is None:
+            raise InvalidArgument("zone requires time; hint: a described stream has its zone in its description")
         self._has_ledger_time = not self._described and self._asked["time"] is None
         flags = {"oldest_first": self._oldest_first, "undecided": self._undecided, "described": self._described}
         self._asked |= {name: "true" if is_set else None for name, is_set in flags.items()}
@@ -201,7 +213,11 @@ class Scan:
         self.rounding_warning: str | None = None
         """Set by the first page if the node has rounded `at` down. The results issue it and clear it."""
         self.tally = Tally(
-            prefix, self._asked["count_by"] is not None, is_continued=self._cursor is not None, is_described=self._described
+            prefix,
+            self._asked["count_by"] is not None,
+            is_continued=self._cursor is not None,
+            is_described=self._described,
+            zone=self._asked["zone"],
         )
 
     def cursor(self) -> str | None:
