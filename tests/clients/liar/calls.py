@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 
-from described import any_query
+from described import any_query, person_query
 from judge import Json, Judge
 from proxy import KEYS
 from searches import EVENT_KEYS, HOUR_MS, INDEXES, NAMES, event, hour
@@ -16,6 +16,7 @@ PREFIXES = ["", "", "a/", "b/"]
 # Which lies are tried on which call.
 ANY = ["repeat", "swap", "reword", "relabel", "deny"]
 LISTS = [*ANY, "omit", "reorder"]
+DESCRIBED = [*["redescribe"] * 8, *["paint", "postdate"] * 2]
 FITTING = {
     "append": [],
     "checkpoint": ["repeat", "deny"],
@@ -28,7 +29,7 @@ FITTING = {
     "keys": [*ANY, "omit"],
     "put": [*ANY, "mislead"],
     "put_many": [*LISTS, "reword"],
-    "query": [*LISTS, "reword", "reword", "reorder", "relabel", "add", "stall", "flip", "flip"],
+    "query": [*LISTS, "reword", "reword", "reorder", "relabel", "add", "stall", "flip", "flip", "downgrade"],
     "transaction": [*LISTS, "split", "split", "mislead"],
     "watch": [*LISTS, "hide"],
 }
@@ -60,6 +61,7 @@ class Calls:
             for _ in range(100):
                 yield self.read()
             yield from [any_query(self.random) for _ in range(24)] * 3
+            yield from [person_query(self.random) for _ in range(8)] * 3
             yield from self.searches()
 
     def searches(self) -> Iterator[Json]:
@@ -84,7 +86,9 @@ class Calls:
         return found | {name: ms for name, ms in period.items() if self.random.random() < 0.4}
 
     def lies(self, call: Json) -> list[str]:
-        fitting = FITTING.get(call["call"], ANY) + ["redescribe"] * 8 * ("described" in call)
+        fitting = (
+            FITTING.get(call["call"], ANY) + DESCRIBED * ("described" in call) + ["conceal", "plant"] * 12 * ("who" in call)
+        )
         return self.random.choices(fitting, k=self.random.choice([0, 0, 1, 1, 1, 2])) if fitting else []
 
     def size(self) -> int:

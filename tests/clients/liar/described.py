@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import dataclass, replace
 from datetime import datetime
 from random import Random
 from typing import Any
 
 from queries import covers, matches, some_query
-from searches import HOUR_MS, NAMES, hour
+from searches import FIRST_MS, HOUR_MS, NAMES, hour, to_text
 from wire import Reply, Request, ask, upload
 
 Json = dict[str, Any]
+DAY_MS = 24 * HOUR_MS
 ROLES = ("who", "what", "object")
 STREAMS: list[Json] = [
-    {"keys": "e/", "time": "at", "who": ["who"], "what": ["boss"]},
+    {"keys": "e/", "time": "at", "who": ["who"], "what": ["boss"], "session": ["session"], "opens_session": ["opened"]},
     {"keys": "e/2", "time": "at", "who": ["boss"], "object": ["who"]},
     {"keys": "e/3", "ignore": True},
-    {"keys": "f/", "time": "at", "who": ["who", "boss"]},
+    {"keys": "f/", "time": "at", "who": ["who", "boss"], "session": ["session"]},
 ]
 # The version of the list that STREAMS replaced.
 OLD_STREAMS: list[Json] = [{"keys": stream["keys"], "time": "at", "who": ["boss"]} for stream in STREAMS]
@@ -28,6 +30,9 @@ SECOND_STREAMS = "second streams"
 
 
 def describe(port: int) -> None:
+    """Also lets each person open a session, in which an event of another actor happens."""
+    events = [one for name in NAMES for one in ({"who": name, "opened": f"{name}-1"}, {"who": "role", "session": f"{name}-1"})]
+    upload(port, [{"key": "e/1", "value": json.dumps(one | {"boss": "dee", "at": to_text(FIRST_MS)})} for one in events])
     for streams in (OLD_STREAMS, STREAMS):
         upload(port, [{"key": "scribe/descriptions", "value": json.dumps(streams)}])
 
@@ -60,6 +65,13 @@ def any_query(random: Random) -> Json:
     return call | {"described": True} | ({"from_ms": start, "until_ms": start + 3 * HOUR_MS} if random.random() < 0.4 else {})
 
 
+def person_query(random: Random) -> Json:
+    """A query that follows sessions."""
+    name = random.choice(NAMES)
+    call = {"call": "query", "prefix": random.choice(["e/", "e/1"]), "described": True, "oldest_first": random.random() < 0.4}
+    return call | {"filter": f"@who:{name}", "who": name}
+
+
 def read_event(entry: Json, streams: list[Json]) -> tuple[int | None, dict[str, list[str]] | None]:
     """The event's time and its roles; None for what is unknown."""
     stream, text = stream_of(entry["key"], streams), entry.get("value", "")
@@ -71,7 +83,56 @@ def read_event(entry: Json, streams: list[Json]) -> tuple[int | None, dict[str, 
     return round(datetime.fromisoformat(members["at"]).timestamp() * 1000) if has_time else None, roles
 
 
-def is_described_result(call: Json, entry: Json, streams: list[Json]) -> bool:
+def values_at(entry: Json, streams: list[Json], member: str) -> set[str]:
+    """The event's texts in the fields that this member of its description names."""
+    text = entry.get("value", "")
+    members = json.loads(text) if text.startswith("{") else {}
+    return {members[name] for name in stream_of(entry["key"], streams).get(member, []) if name in members}
+
+
+def true_sessions(call: Json, entries: list[Json], streams: list[Json]) -> set[str]:
+    """Those that the filter's name opened, or one of these sessions. No event is 36 hours before a period."""
+    names, sessions = set(re.findall(r"^@who:(\w+)", call["filter"])), set[str]()
+    until_ms = call.get("until_ms", 2**48)
+    entries = [one for one in entries if covers(call["prefix"], one["key"]) and (read_event(one, streams)[0] or 0) < until_ms]
+    while True:
+        openers = [
+            one for one in entries if names & values_at(one, streams, "who") or sessions & values_at(one, streams, "session")
+        ]
+        opened = {name for one in openers for name in values_at(one, streams, "opens_session") if names}
+        if opened == sessions:
+            return sessions
+        sessions = opened
+
+
+def true_coverage(call: Json, entries: list[Json], streams: list[Json], sessions: set[str]) -> dict[str, list[Any]]:
+    """The results, the events and the days of each log that has any."""
+    logs: dict[str, list[Any]] = {}
+    for entry in entries:
+        stream, (event_ms, _) = stream_of(entry["key"], streams), read_event(entry, streams)
+        if "time" not in stream or not covers(call["prefix"], entry["key"]):
+            continue
+        log = logs.setdefault(stream["keys"], [0, 0, set()])
+        log[0] += is_described_result(call, entry, streams, sessions)
+        if event_ms is not None and call.get("from_ms", 0) <= event_ms < call.get("until_ms", 2**48):
+            log[1:] = log[1] + 1, log[2] | {event_ms // DAY_MS}
+    return {keys: log for keys, log in logs.items() if any(log)}
+
+
+def told_coverage(logs: list[Json]) -> dict[str, list[Any]]:
+    """The logs of a summary or a verdict, in the form of `true_coverage`."""
+    return {
+        log["keys"]: [
+            log["results"],
+            log["events"],
+            {first + at for first, length in log["runs"] or [] for at in range(length)},
+        ]
+        for log in logs
+        if log["results"] or log["events"] or log["runs"]
+    }
+
+
+def is_described_result(call: Json, entry: Json, streams: list[Json], sessions: set[str]) -> bool:
     if not covers(call["prefix"], entry["key"]) or stream_of(entry["key"], streams).get("ignore"):
         return False
     event_ms, roles = read_event(entry, streams)
@@ -81,14 +142,15 @@ def is_described_result(call: Json, entry: Json, streams: list[Json]) -> bool:
         return matches(call["filter"], entry)
     for term in call["filter"].split():
         role, _, wanted = term.lstrip("-@").partition(":")
-        if roles is None or (wanted in roles[role]) == term.startswith("-"):
+        is_in_session = role == "who" and bool(sessions & values_at(entry, streams, "session"))
+        if roles is None or (wanted in roles[role] or is_in_session) == term.startswith("-"):
             return False
     return True
 
 
 def flipped(request: Request) -> Request:
-    """The same question under the other rules."""
-    query = {name: text for name, text in request.query.items() if name not in ("described", "time")}
+    """The same question, described if it was plain, and plain if it was described."""
+    query = {name: text for name, text in request.query.items() if name not in ("described", "time", "zone")}
     return replace(request, query=query | ({} if "described" in request.query else {"described": "true"}))
 
 
@@ -107,7 +169,7 @@ def with_streams(members: Json, false: Json) -> Json:
     return {name: value for name, value in members.items() if name != "streams"} | false
 
 
-def to_json(members: Json) -> str:
+def to_json(members: object) -> str:
     """Spelled as the node does, because the notes of a signed result have the hash of its first line."""
     return json.dumps(members, separators=(",", ":"), ensure_ascii=False).replace(f'"{SECOND_STREAMS}":', '"streams":')
 
@@ -118,11 +180,19 @@ class SentPage:
 
     streams: list[Json] | None
     indexes: frozenset[int]
+    sessions: list[Json]
+    as_of_ms: int | None
+    """None if the page has older rules."""
 
     @staticmethod
     def of(reply: Reply) -> SentPage:
         page = json.loads(reply.body)
-        return SentPage(page.get("streams"), frozenset(entry["index"] for entry in page["entries"]))
+        indexes = frozenset(entry["index"] for entry in page["entries"])
+        return SentPage(page.get("streams"), indexes, page.get("sessions", []), page.get("as_of_ms"))
+
+    def continues(self, first: SentPage) -> bool:
+        is_same = (self.streams, self.sessions, self.as_of_ms) == (first.streams, first.sessions, first.as_of_ms)
+        return is_same and self.as_of_ms is not None and self.has_valid_streams()
 
     def has_valid_streams(self) -> bool:
         return self.streams is not None and len({stream["keys"] for stream in self.streams}) == len(self.streams)

@@ -23,6 +23,7 @@ def query_options(call: Json) -> Json:
     """The options that a query and a download share."""
     ends = {"from_time": call.get("from_ms"), "until": call.get("until_ms")}
     found: Json = {name: datetime.fromtimestamp(ms / 1000, UTC) for name, ms in ends.items() if ms}
+    found |= {"who": call["who"]} if "who" in call else {"filter": call["filter"]}
     return found | {"oldest_first": call["oldest_first"], "described": "described" in call}
 
 
@@ -58,13 +59,14 @@ def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Incl
         case "query":
             cursor: str | None = ""
             while cursor is not None:
-                page = ledger.query(
-                    call["prefix"], call["filter"], limit=call.get("page"), cursor=cursor, **query_options(call)
-                )
+                page = ledger.query(call["prefix"], limit=call.get("page"), cursor=cursor, **query_options(call))
                 yield from page
                 cursor, result["streams"] = page.cursor, page.summary.streams
+                if coverage := page.summary.coverage:
+                    result["sessions"] = [session.name for session in page.summary.sessions]
+                    result["logs"] = [vars(log) | {"silence": None} for log in coverage.logs]
         case "download":
-            ledger.unverified.download_signed_result(call["path"], call["prefix"], call["filter"], **query_options(call))
+            ledger.unverified.download_signed_result(call["path"], call["prefix"], **query_options(call))
         case "events":
             yield from ledger.append(key, call["events"])
         case "history":

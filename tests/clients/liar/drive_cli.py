@@ -30,9 +30,10 @@ def point(call: Json) -> list[str]:
 
 
 def question(call: Json) -> list[str]:
-    """The flags of a query that do not depend on `--out`."""
+    """The arguments of a query that do not depend on `--out`."""
     flags = [f"--{end}={to_text(call[end + '_ms'])}" for end in ("from", "until") if end + "_ms" in call]
-    return flags + ["--oldest-first"] * call["oldest_first"] + ["--described"] * ("described" in call)
+    flags += ["--oldest-first"] * call["oldest_first"] + ["--described"] * ("described" in call)
+    return [*flags, call["prefix"], f"--who={call['who']}" if "who" in call else call["filter"]]
 
 
 def operation(write: Json) -> Json:
@@ -60,7 +61,7 @@ def command(call: Json) -> tuple[list[str], str] | None:
             flags += ["--all"] * call["all"] + ["--included"] * (call["call"] == "find")
             return ["find", call["prefix"], f"{call['field']}={call['value']}", *flags], ""
         case "query":
-            return ["query", *question(call), call["prefix"], call["filter"]], ""
+            return ["query", *question(call)], ""
         case "events":
             return ["append", key, "--lines", "--retry-for=1ms"], "".join(event + "\n" for event in call["events"])
         case "watch":
@@ -118,10 +119,10 @@ def result_of(call: Json, status: int, lines: list[Json], said: str) -> Json:
 
 def signed_result(scribe: str, call: Json, variables: dict[str, str]) -> Json:
     Path("policy").write_text(call["policy"])
-    flags = [f"--{name}={call[name]}" for name in ("time", "since", "at", "limit") if name in call]
+    flags = [f"--{name}={call[name]}" for name in ("time", "zone", "since", "at", "limit") if name in call]
     flags += [*question(call), "--policy=policy", "--output=json"]
     with tempfile.TemporaryDirectory() as folder:
-        arguments = [scribe, "query", f"--out={folder}/result", *flags, call["prefix"], call["filter"]]
+        arguments = [scribe, "query", f"--out={folder}/result", *flags]
         done = subprocess.run(arguments, env=variables, capture_output=True, text=True, check=False)
         files = [file.read_text() for file in Path(folder).iterdir()]
     if done.returncode:

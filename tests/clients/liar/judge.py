@@ -13,7 +13,17 @@ from datetime import datetime
 from itertools import pairwise, takewhile
 from typing import Any
 
-from described import ROLES, STREAMS, SentPage, is_described_result, read_event, streams_under
+from described import (
+    ROLES,
+    STREAMS,
+    SentPage,
+    is_described_result,
+    read_event,
+    streams_under,
+    told_coverage,
+    true_coverage,
+    true_sessions,
+)
 from queries import covers, matches
 from searches import INDEXES
 from wire import Request, ask
@@ -178,7 +188,8 @@ class Judge:
         below = [entry for entry in self.written(0, len(self.entries)) if covers(call["prefix"], entry["key"])]
         if "described" in call:
             streams = self.check_described(call, result, found)
-            true = [entry["index"] for entry in below if is_described_result(call, entry, streams)]
+            sessions = self.check_sessions(call, result, below)
+            true = [entry["index"] for entry in below if is_described_result(call, entry, streams, sessions)]
         else:
             self.check_plain(result, found)
             true = [entry["index"] for entry in below if matches(call["filter"], entry)]
@@ -191,13 +202,23 @@ class Judge:
 
     def check_pages(self, result: Json, found: list[Json], valid: list[SentPage]) -> None:
         """The call must fail at the first page after the valid ones."""
-        need("error" in result or valid == self.pages, "a page with wrong descriptions was accepted")
+        need("error" in result or valid == self.pages, "a page with wrong descriptions, sessions or rules was accepted")
         need(all(any(entry["index"] in page.indexes for page in valid) for entry in found), "a result is of a wrong page")
 
+    def check_sessions(self, call: Json, result: Json, below: list[Json]) -> set[str]:
+        """Returns the sessions of the first page. They and the coverage are the node's word."""
+        sessions = {session["name"] for page in self.pages[:1] for session in page.sessions}
+        need("error" in result or set(result.get("sessions", sessions)) == sessions, "these are not the page's sessions")
+        if self.honest:
+            need(sessions == true_sessions(call, below, STREAMS), "these are not the sessions")
+            true = true_coverage(call, below, STREAMS, sessions)
+            need("logs" not in result or told_coverage(result["logs"]) == true, "this is not the coverage")
+        return sessions
+
     def check_plain(self, result: Json, found: list[Json]) -> None:
-        # A client with a filter applies rules 1 to each result, whatever the page says.
-        if not self.has_filter:
-            self.check_pages(result, found, list(takewhile(lambda page: page.streams is None, self.pages)))
+        # A client with a filter applies a plain filter to each result, whatever the page says.
+        valid = takewhile(lambda page: page.as_of_ms is not None and (self.has_filter or page.streams is None), self.pages)
+        self.check_pages(result, found, list(valid))
         for entry in found:
             need(entry.get("event_ms") in (None, self.entries[entry["index"]]["timestamp_ms"]), "a result has another time")
             need(not any((entry.get("roles") or {}).values()), "a plain result has roles")
@@ -205,7 +226,7 @@ class Judge:
     def check_described(self, call: Json, result: Json, found: list[Json]) -> list[Json]:
         """Returns the descriptions of the first page. They are the node's word."""
         streams = (self.pages[0].streams if self.pages else None) or []
-        valid = takewhile(lambda page: page.has_valid_streams() and page.streams == streams, self.pages)
+        valid = takewhile(lambda page: page.continues(self.pages[0]), self.pages)
         self.check_pages(result, found, list(valid))
         need("error" in result or result.get("streams", streams) == streams, "these are not the page's descriptions")
         need(not self.honest or streams == streams_under(call["prefix"], STREAMS), "these are not the descriptions")

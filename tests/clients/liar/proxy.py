@@ -16,6 +16,7 @@ from urllib.parse import parse_qsl, quote, urlsplit
 from described import SentPage, false_streams, flipped, to_json, with_streams
 from queries import STALLS_MAX, other_queries, stalled
 from searches import Evidence, other_questions
+from sessions import PAGE_LIES, PageChange
 from signed import SignedResults
 from wire import Reply, Request, ask, problem
 
@@ -88,6 +89,8 @@ class Liar(ThreadingHTTPServer):
             """The pages of queries that this call has received, each with whether its request was described."""
             self.false_streams: dict[str, Any] | None = None
             """What the remaining pages of this call have in the place of `streams`."""
+            self.page_changes: list[PageChange] = []
+            """What happens to the remaining pages of this call."""
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Clients close a connection when they have seen enough."""
@@ -97,9 +100,21 @@ class Liar(ThreadingHTTPServer):
         if request.path != "/v1/query" or found.status != 200:
             return found
         with self.lock:
-            found = self.redescribed(found)
+            found = self.redescribed(self.changed(found))
             self.pages.append(("described" in request.query, SentPage.of(found)))
         return found
+
+    def changed(self, reply: Reply) -> Reply:
+        """The lies of sessions.py. Each begins at the first page or a later one."""
+        page = json.loads(reply.body)
+        for name in [name for name in self.planned if name in PAGE_LIES]:
+            if (not page["next"] or self.random.random() < 0.5) and (change := PAGE_LIES[name](page, self.random)):
+                self.planned.remove(name)
+                self.told.append(name)
+                self.page_changes.append(change)
+        for change in self.page_changes:
+            page = change(page)
+        return replace(reply, body=to_json(page).encode()) if self.page_changes else reply
 
     def redescribed(self, reply: Reply) -> Reply:
         """The lie `redescribe`: from the first page or a later one on, `streams` is edited, missing or doubled."""
@@ -372,6 +387,7 @@ class Liar(ThreadingHTTPServer):
 
 
 LIES = "repeat swap reword omit reorder relabel deny hide split mislead add cut mix stall flip redescribe".split()
+LIES += PAGE_LIES
 
 
 class Handler(BaseHTTPRequestHandler):

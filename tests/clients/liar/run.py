@@ -231,11 +231,11 @@ def downloads(scribe: str, command: list[str], seed: int, count: int, outcome: O
             for call, lies in islice(download_calls(judge, random.Random(seed)), count):
                 liar.plan(lies)
                 path.unlink(missing_ok=True)
-                result = send(call | {"path": str(path)})
+                call["path"] = str(path)
+                result = send(call)
                 if result.get("unsupported"):
                     return
-                check_download(judge, call, result, not liar.told, path.read_text() if path.exists() else None)
-                verdict = "failed" if "error" in result else "true"
+                verdict = "true" if check_download(judge, call, result, not liar.told, scribe) else "failed"
                 outcome.downloads.update(f"{lie} {verdict}" for lie in liar.told or ["honest"])
         except FalseResult as why:
             raise FalseResult(f"{why}: seed {seed}, call {call}, lies {liar.told}, result {str(result)[:600]}") from None

@@ -30,8 +30,11 @@ def hour(random: Random) -> int:
 
 
 def event(random: Random) -> str:
-    """Some have no time, and some are not readable."""
+    """Some have no time, and some are not readable. Some open a session, or happen in one that another may have opened."""
     members = {"who": random.choice(NAMES), "boss": random.choice(NAMES), "at": to_text(hour(random))}
+    other = f"{random.choice(NAMES)}-1"
+    sessions = [{"opened": f"{members['who']}-1"}, {"session": other}, {"session": other, "opened": f"{other}-1"}]
+    members |= random.choice([{}, {"session": f"{other}-1"}, *sessions])
     return json.dumps({name: value for name, value in members.items() if random.random() < 0.9})
 
 

@@ -15,6 +15,7 @@ from typing import Any
 from described import OLD_STREAMS, false_streams, flipped, list_indexes, streams_under, to_json, with_streams
 from queries import other_queries
 from searches import event, hour, to_text
+from sessions import false_details, foreign_session, session_of
 from wire import Reply, Request, ask
 
 Json = dict[str, Any]
@@ -22,20 +23,24 @@ Parts = list[list[Json]]
 """The lines of each part. In a true file, the first part has question and checkpoint, and the last only the last line."""
 
 SIGNED_LIES = "repeat swap reword omit reorder add relabel cut strip shrink postdate skip flip redescribe backdate".split()
-# These two are as in the node's `http/routes/queries.rs`.
-QUESTION = "prefix filter time from until since appended_since at oldest_first undecided".split()
-OPEN = 2**64 - 1
+SIGNED_LIES += ["conceal", "plant", "paint", "downgrade"]
+# These two are as in the node's `http/routes/query_cursor.rs`.
+QUESTION = "prefix filter time zone from until since appended_since at oldest_first undecided".split()
+UNSET = 2**64 - 1
+
+
+def short_hash(data: bytes) -> int:
+    return int.from_bytes(sha256(data).digest()[:8])
 
 
 def cursor_of(query: dict[str, str], first: Json, leaves: tuple[int, int], rows: int, tree_size: int, list_index: int) -> str:
     """As the node's `http/routes/signed.rs` makes it. Only a described query uses the entry with the descriptions."""
-    hashes = b"".join(sha256(query.get(name, "").encode()).digest() for name in QUESTION)
-    hashes += b"\1" if "described" in query else b""
-    question = int.from_bytes(sha256(hashes).digest()[:8]) ^ (first["limit"] or 0)
-    times = [OPEN if first[name] is None else first[name] for name in ("from_ms", "until_ms", "appended_since_ms")]
-    numbers = struct.pack(">10Q", question, first["at"], first["as_of_ms"], *leaves, rows, tree_size, *times)
-    numbers += list_index.to_bytes(8) if "described" in query else b""
-    return urlsafe_b64encode(numbers).decode().rstrip("=")
+    question = short_hash(b"".join(sha256(query.get(name, "").encode()).digest() for name in QUESTION))
+    question ^= 0 if first["limit"] is None else UNSET - first["limit"]
+    context = short_hash((to_json(first.get("sessions", [])) + (to_json(first["zone"]) if first.get("zone") else "")).encode())
+    times = [UNSET if first[name] is None else first[name] for name in ("from_ms", "until_ms", "appended_since_ms")]
+    numbers = [question, context, first["at"], first["as_of_ms"], *leaves, first["at"], rows, tree_size, *times]
+    return urlsafe_b64encode(struct.pack(">13Q", *numbers, list_index if "described" in query else UNSET)).decode().rstrip("=")
 
 
 class NodeRefusal(Exception):
@@ -107,12 +112,18 @@ class SignedResults:
         for leaves in ranges:
             lines = [line for part in parts for line in part]
             rows = sum("entry" in line for line in lines)
-            if rows == head[0]["limit"]:
+            if rows == (head[0]["limit"] or None):
                 break
             size = max(int(line["checkpoint"].split("\n")[1]) for line in lines if "checkpoint" in line)
             cursor = cursor_of(request.query, head[0], leaves, rows, size, list_index)
             parts.append(self.lines(replace(request, query=request.query | {"cursor": cursor}))[:-1])
         return [*parts, [{"end": True}]]
+
+    def with_old_list(self, request: Request, parts: Parts) -> Parts:
+        """The true file under the older descriptions, which have no sessions."""
+        first = parts[0][0]
+        head = [first | {"streams": streams_under(first["prefix"], OLD_STREAMS), "sessions": []}, *parts[0][1:]]
+        return self.paged(request, head, self.ranges(first), has_old_list=True)
 
     def pieces(self, *files: Parts) -> list[Parts]:
         """These files as they are, or with each line as a part. So a lie about a part is also one about a line."""
@@ -137,6 +148,7 @@ class SignedResults:
         moment = to_text(hour(self.random))
         changes = {"limit": "1", "since": "9", "undecided": "true", "time": "boss", "from": moment, "until": moment}
         others = [query | {name: text} for name, text in (changes | {"appended_since": "1s"}).items()]
+        others += [query | {"limit": "0"}, query | {"zone": "Asia/Tokyo"}]
         others += [{name: text for name, text in query.items() if name != gone} for gone in query if gone != "proves"]
         others += self.random.sample(other_queries(query), 3)
         other = self.file(replace(request, query=self.random.choice(others)))
@@ -193,8 +205,40 @@ class SignedResults:
 
     def flip(self, request: Request, parts: Parts) -> Parts:
         other = self.file(flipped(request))
-        relabelled = [[other[0][0] | {"rules": parts[0][0]["rules"]}, *other[0][1:]], *other[1:]]
-        return self.random.choice([other, other, relabelled, self.disguised(other, parts)])
+        return self.random.choice([other, self.disguised(other, parts)])
+
+    def downgrade(self, request: Request, parts: Parts) -> Parts:
+        first = parts[0][0] | {"rules": 2 if "streams" in parts[0][0] else 1}
+        removed = self.random.choice([(), ("sessions", "zone", "details")])
+        parts[0][0] = first
+        return [[{name: value for name, value in line.items() if name not in removed} for line in part] for part in parts]
+
+    def conceal(self, request: Request, parts: Parts) -> Parts:
+        first = parts[0][0]
+        if not first.get("sessions"):
+            return parts
+        hidden, _ = self.random.choice(first["sessions"])
+        if self.random.random() < 0.7:
+            first["sessions"] = [session for session in first["sessions"] if session[0] != hidden]
+        kept = [[line for line in part if session_of(line) != hidden] for part in parts]
+        # The node also signs pages without the session's events, if the older descriptions have no sessions.
+        return self.random.choice([kept, kept, [parts[0], *self.with_old_list(request, parts)[1:]]])
+
+    def plant(self, request: Request, parts: Parts) -> Parts:
+        first = parts[0][0]
+        name = "sessions" in first and foreign_session([name for name, _ in first["sessions"]], self.random)
+        if not name:
+            return parts
+        # The true file of the other person has the session, its events, and notes that confirm it.
+        other = self.file(replace(request, query=request.query | {"filter": f"@who:{name.partition('-')[0]}"}))
+        first["sessions"] = [*first["sessions"], [name, dict(other[0][0]["sessions"]).get(name, first["at"] - 1)]]
+        events = [line for part in other for line in part if session_of(line) == name]
+        return self.random.choice([parts, [*parts[:-1], events, parts[-1]], [[first, *other[0][1:]], *other[1:]]])
+
+    def paint(self, request: Request, parts: Parts) -> Parts:
+        line = self.random.choice([line for part in parts for line in part if "details" in line])
+        line.update(false_details(line, self.random))
+        return parts
 
     def redescribe(self, request: Request, parts: Parts) -> Parts:
         first = parts[0][0]
@@ -202,11 +246,7 @@ class SignedResults:
         return parts
 
     def backdate(self, request: Request, parts: Parts) -> Parts:
-        first = parts[0][0]
-        if "streams" not in first:
-            return parts
-        head = [first | {"streams": streams_under(first["prefix"], OLD_STREAMS)}, *parts[0][1:]]
-        return self.disguised(self.paged(request, head, self.ranges(first), has_old_list=True), parts)
+        return self.disguised(self.with_old_list(request, parts), parts) if "streams" in parts[0][0] else parts
 
     def skip(self, request: Request, parts: Parts) -> Parts:
         ranges = self.ranges(parts[0][0])

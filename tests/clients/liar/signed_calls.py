@@ -3,67 +3,83 @@
 from __future__ import annotations
 
 import json
+import subprocess
 import time
 from collections.abc import Iterator
-from itertools import cycle
+from itertools import cycle, islice
+from pathlib import Path
 from random import Random
 
-from described import STREAMS, any_query, describe, is_described_result, streams_under
+from described import (
+    DAY_MS,
+    STREAMS,
+    any_query,
+    describe,
+    is_described_result,
+    person_query,
+    streams_under,
+    told_coverage,
+    true_coverage,
+    true_sessions,
+)
 from judge import Json, Judge, need, to_ms
 from queries import covers, matches
-from searches import EVENT_KEYS, HOUR_MS, event, hour, index_of
+from searches import EVENT_KEYS, FIRST_MS, HOUR_MS, event, hour, index_of, to_text
 from signed import SIGNED_LIES
 from wire import Request, ask, upload
 
 ASKED = ("prefix", "filter", "from_ms", "until_ms", "since", "appended_since_ms", "limit", "oldest_first")
-DOWNLOAD_LIES = ["flip", "redescribe", "swap", "backdate"]
+DOWNLOAD_LIES = ["flip", "redescribe", "swap", "backdate", "conceal", "plant", "paint", "downgrade"]
 
 
 def prepare(port: int, random: Random) -> str:
     """Adds events and their descriptions. Returns the ledger's policy."""
     upload(port, [{"key": key, "value": event(random)} for key in EVENT_KEYS * 6])
+    # Each log is silent for the week before this event.
+    later = json.dumps({"who": "cy", "boss": "cy", "at": to_text(FIRST_MS + 8 * DAY_MS)})
+    upload(port, [{"key": key, "value": later} for key in EVENT_KEYS])
     describe(port)
     policy: str = json.loads(ask(port, Request("GET", "/v1/ledger")).body)["policy"]
     return policy
 
 
 def signed_calls(judge: Judge, random: Random) -> Iterator[tuple[Json, list[str]]]:
-    """Each question comes without a lie, and after more events with four lies, one at a time."""
+    """Each question comes without a lie, and after more events with one lie at a time: four, or seven if it has a name."""
     policy = prepare(judge.port, random)
     lies = cycle(SIGNED_LIES)
-    while True:
+    for question in cycle([person_query, any_query, any_query]):
         judge.catch_up()
         size = len(judge.entries)
         start = hour(random)
         bounds: list[Json] = [
-            {"limit": random.randint(2, 6)},
+            {"limit": random.choice([0, 0, random.randint(2, 6), random.randint(2, 6)])},
             {"since": random.randrange(size)},
             {"at": random.randint(size // 2, size)},
-            {"time": "at", "from_ms": start, "until_ms": start + 3 * HOUR_MS},
+            {"time": "at", "from_ms": start, "until_ms": start + 3 * HOUR_MS} | random.choice([{}, {"zone": "UTC"}]),
         ]
-        call = any_query(random) | {"call": "signed_result", "policy": policy}
+        call = question(random) | {"call": "signed_result", "policy": policy}
         if "described" in call:
             bounds.pop()
         call |= {name: value for bound in bounds if random.random() < 0.25 for name, value in bound.items()}
         yield call, []
         writes: list[Json] = [{"key": key, "value": event(random)} for key in random.sample(EVENT_KEYS, 2)]
         upload(judge.port, [*writes, {"key": writes[0]["key"], "delete": True}])
-        for _ in range(4):
-            yield call, [next(lies)]
+        for lie in [*islice(lies, 4), *(["conceal", "plant", "paint"] if "who" in call else [])]:
+            yield call, [lie]
 
 
 def download_calls(judge: Judge, random: Random) -> Iterator[tuple[Json, list[str]]]:
     """Each question comes without a lie, and then with each lie."""
     policy = prepare(judge.port, random)
-    while True:
-        call = any_query(random) | {"call": "download", "policy": policy}
+    for question in cycle([person_query, any_query]):
+        call = question(random) | {"call": "download", "policy": policy}
         for lies in ([], *([lie] for lie in DOWNLOAD_LIES)):
             yield call, lies
 
 
 def is_result(call: Json, entry: Json, first: Json) -> bool:
     if "described" in call:
-        return is_described_result(call, entry, first["streams"])
+        return is_described_result(call, entry, first["streams"], {name for name, _ in first["sessions"]})
     if "time" in call:
         value = entry.get("value", "")
         moment = value.startswith("{") and json.loads(value).get(call["time"])
@@ -74,7 +90,9 @@ def is_result(call: Json, entry: Json, first: Json) -> bool:
 
 def check_question(call: Json, first: Json, honest: bool) -> None:
     is_described = "described" in call
-    need(first["rules"] == (2 if is_described else 1), "the file has other rules")
+    need(first["rules"] == 3, "the file has other rules")
+    need(isinstance(first.get("sessions"), list) if is_described else "sessions" not in first, "the file has wrong `sessions`")
+    need((first.get("zone") or {}).get("name") == call.get("zone"), "the file has another zone")
     need(isinstance(first.get("streams"), list) if is_described else "streams" not in first, "the file has wrong `streams`")
     need(first["time"] == ("@time" if is_described else call.get("time")), "the file has another time field")
     need(all(first[name] == call.get(name) for name in ASKED) and not first["undecided"], "the file has another question")
@@ -91,19 +109,51 @@ def check_results(judge: Judge, call: Json, first: Json, lines: list[Json]) -> t
     return len(found), len(true)
 
 
-def check_download(judge: Judge, call: Json, result: Json, honest: bool, file: str | None) -> None:
-    """Raises `FalseResult`. A client without a filter claims only that the file has its question."""
+def check_coverage(judge: Judge, call: Json, first: Json, verdict: Json) -> None:
+    """The sessions and the coverage of a valid file must be true, under its descriptions."""
+    if "streams" not in first:
+        return
+    entries = judge.written(call.get("since", 0), first["at"])
+    listed, true = {name for name, _ in first["sessions"]}, true_sessions(call, entries, first["streams"])
+    need(listed <= true, "the file has another person's session")
+    need(listed == true or not verdict["conclusive"], "the verdict says that there are no others, but a session is hidden")
+    if "partial" not in verdict["open"]:
+        logs = told_coverage(verdict["coverage"]["logs"])
+        need(logs == true_coverage(call, entries, first["streams"], listed), "the verdict has false coverage")
+
+
+def verified(scribe: str, call: Json, path: Path) -> Json | None:
+    """The verdict of `scribe verify`, or None if it rejects the file."""
+    policy = path.with_name("policy")
+    policy.write_text(call["policy"])
+    arguments = [scribe, "verify", str(path), f"--policy={policy}", "--conclusive=false", "--output=json"]
+    done = subprocess.run(arguments, capture_output=True, check=False)
+    need(done.returncode in (0, 3), "it crashed: scribe verify")
+    verdict: Json | None = None if done.returncode else json.loads(done.stdout)
+    return verdict
+
+
+def check_download(judge: Judge, call: Json, result: Json, honest: bool, scribe: str) -> bool:
+    """Raises `FalseResult`. Returns whether the client and then `scribe verify` have accepted the file.
+
+    A client without a filter claims only that the file has its question.
+    """
+    path = Path(call["path"])
     judge.catch_up()
     if "error" in result:
         need(result["error"] in ("VerificationFailed", "UnexpectedAnswer", "Refused"), "it crashed")
         need(not honest, "an honest reply was refused")
-        need(file is None, "a call that failed has left a file")
-        return
-    need(file, "the call has left no file")
-    first, *lines = map(json.loads, str(file).splitlines())
+        need(not path.exists(), "a call that failed has left a file")
+        return False
+    need(path.exists(), "the call has left no file")
+    first, *lines = map(json.loads, path.read_text().splitlines())
     check_question(call, first, honest)
-    if honest or judge.has_filter:
+    verdict = verified(scribe, call, path)
+    need(verdict or not (honest or judge.has_filter), "`scribe verify` rejects the file")
+    if verdict:
         check_results(judge, call, first, lines)
+        check_coverage(judge, call, first, verdict)
+    return verdict is not None
 
 
 def check_signed(judge: Judge, call: Json, result: Json, honest: bool) -> None:
@@ -119,7 +169,9 @@ def check_signed(judge: Judge, call: Json, result: Json, honest: bool) -> None:
     first, *lines = map(json.loads, result["files"][0].splitlines())
     check_question(call, first, honest)
     need("streams" in verdict or "streams" not in first, "the verdict does not show the descriptions")
-    need(all(verdict.get(name, value) == value for name, value in first.items()), "the verdict is not of this file")
+    shown = verdict | {"sessions": [[one["name"], one["index"]] for one in verdict.get("sessions") or []]}
+    asked = first | {"zone": call.get("zone")}
+    need(all(shown.get(name, value) == value for name, value in asked.items()), "the verdict is not of this file")
     need([line for line in lines if "end" in line] == lines[-1:], "the file does not end with its last line")
 
     at = verdict["at"]
@@ -129,8 +181,10 @@ def check_signed(judge: Judge, call: Json, result: Json, honest: bool) -> None:
     need(not judge.written(at, judge.size_at(verdict["as_of_ms"])), "the file leaves out entries of the verdict's time")
 
     found, true = check_results(judge, call, first, lines)
-    need(verdict["results"] == found, "the verdict counts other results")
-    need(found == true or not verdict["conclusive"], "the verdict says that there are no others")
+    counted = true if call.get("limit") == 0 else found
+    need(verdict["results"] == counted, "the verdict counts other results")
+    need(counted == true or not verdict["conclusive"], "the verdict says that there are no others")
+    check_coverage(judge, call, first, verdict)
 
     # The ledger has one node, so its policy demands each key that it names.
     signers = [word.partition("+")[0] for word in call["policy"].split() if "+" in word]

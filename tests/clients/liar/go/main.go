@@ -30,7 +30,7 @@ type call struct {
 	IdempotencyKey                   string  `json:"idempotency_key"`
 	Check                            bool
 	Writes                           []call
-	Field, Filter                    string
+	Field, Filter, Who               string
 	OldestFirst                      bool `json:"oldest_first"`
 	All, Described                   bool
 	FromMs                           int64 `json:"from_ms"`
@@ -86,6 +86,9 @@ func (c call) query() scribe.Query {
 	query := scribe.Query{Prefix: c.Prefix, Filter: c.Filter, OldestFirst: c.OldestFirst, OnWarning: func(string) {}}
 	if c.Described {
 		query.Time = scribe.Described
+	}
+	if c.Who != "" {
+		query.Filter, query.Who = "", []string{c.Who}
 	}
 	if c.FromMs != 0 {
 		query.From, query.Until = scribe.MomentOf(time.UnixMilli(c.FromMs)), scribe.MomentOf(time.UnixMilli(c.UntilMs))
@@ -145,6 +148,20 @@ func (r result) addResult(found *scribe.QueryResult, roles scribe.Roles) {
 	if !found.EventTime.IsZero() {
 		shown["event_ms"] = found.EventTime.UnixMilli()
 	}
+}
+
+func (r result) addCoverage(summary scribe.QuerySummary) {
+	if summary.Coverage == nil {
+		return
+	}
+	sessions, logs := []string{}, []result{}
+	for _, session := range summary.Sessions {
+		sessions = append(sessions, session.Name)
+	}
+	for _, log := range summary.Coverage.Logs {
+		logs = append(logs, result{"keys": log.Keys, "results": log.Results, "events": log.Events, "runs": log.Runs})
+	}
+	r["sessions"], r["logs"] = sessions, logs
 }
 
 func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
@@ -210,6 +227,7 @@ func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
 				r.addResult(found, page.Roles())
 			}
 			r["streams"] = page.Streams()
+			r.addCoverage(page.Summary())
 			next, err := page.Cursor()
 			if cursor = next; cursor == "" {
 				return err

@@ -5,11 +5,11 @@ import { connect } from '../../../../clients/js/src/index.js';
 const options = ({ if_index: ifIndex, if_absent: ifAbsent, idempotency_key: idempotencyKey, by }) =>
   ({ ifIndex, ifAbsent, idempotencyKey, metadata: by && { by } });
 const question = (call) =>
-  ({ oldestFirst: call.oldest_first, described: call.described, fromTime: call.from_ms && new Date(call.from_ms), until: call.until_ms && new Date(call.until_ms) });
+  ({ oldestFirst: call.oldest_first, described: call.described, who: call.who, fromTime: call.from_ms && new Date(call.from_ms), until: call.until_ms && new Date(call.until_ms) });
 let ledger;
 
 async function* run(call, result) {
-  const { key, value, prefix, index, at, writes } = call;
+  const { key, value, prefix, index, at, writes } = call, filter = call.who ? '' : call.filter;
   if (call.time_ms && call.call !== 'get') return Object.assign(result, { unsupported: true });
   switch (call.call) {
     case 'connect':
@@ -41,14 +41,15 @@ async function* run(call, result) {
     }
     case 'query':
       for (let cursor; cursor !== null;) {
-        const page = ledger.query(prefix, call.filter, { ...question(call), limit: call.page, cursor, onWarning() {} });
+        const page = ledger.query(prefix, filter, { ...question(call), limit: call.page, cursor, onWarning() {} });
         yield* page;
         ({ cursor } = page);
-        result.streams = page.summary.streams;
+        const { streams, sessions, coverage } = page.summary;
+        Object.assign(result, { streams, sessions: sessions.map(({ name }) => name), logs: coverage?.logs });
       }
       return;
     case 'download':
-      return await ledger.unverified.downloadSignedResult(call.path, prefix, call.filter, question(call));
+      return await ledger.unverified.downloadSignedResult(call.path, prefix, filter, question(call));
     case 'events':
       return yield* await ledger.append(key, call.events);
     case 'history':
