@@ -5,20 +5,29 @@ use std::io;
 
 use scribe_node::node::Node;
 use scribe_node::node::reading::query::{ListedVersions, PageWanted, simulated_page};
-use scribe_proof::filter::{Field, Filter};
-use scribe_proof::query::{Query, Tally};
+use scribe_proof::description::Descriptions;
+use scribe_proof::filter::{Filter, Rules};
+use scribe_proof::query::{Query, Session, Sessions, Tally};
 use scribe_store::archive::local_reads::without_archive;
 use scribe_store::store::view::selecting::page::ColumnsDisagree;
 
-use crate::searches::{FIELD, PREFIX};
+use crate::searches::{FIELD, MARCH_S, PREFIX};
 
 /// Each filter, with the field to count by and the most results on a page.
-const QUESTIONS: [(&str, Option<&str>, usize); 4] = [
+const QUESTIONS: [(&str, Option<&str>, usize); 9] = [
     ("write>0", Some(FIELD), 0),
     ("client:1 OR write<20", None, 0),
     ("client=0", None, 10),
     ("-client:2 write:*", Some("@key"), 0),
+    ("~\"ü1\" OR by:\"R/ü2\"", None, 10),
+    ("@who:1", Some("@who"), 0),
+    ("@who:\"ü3\"", None, 10),
+    ("@who:(2 OR \"ü0\") write>3", None, 0),
+    ("@object:\"ü4\" -@who:0", None, 0),
 ];
+/// For the filters that name a role. A write's number also stands for its session, and for a name in another field.
+const DESCRIPTIONS: &str = r#"[{"keys":"key/","time":"at","who":["client"],"who_if":[["by","write>2"]],"object":["by"],
+    "session":["write"],"opens_session":["by"]}]"#;
 
 /// All that the pages of a query report together.
 #[derive(Debug, Default, PartialEq)]
@@ -49,8 +58,17 @@ pub fn compare(node: &Node, turn: u64, reads_archive: bool) -> Result<bool, Stri
         return Ok(false);
     }
     let (filter, count_by, limit) = QUESTIONS[turn as usize % QUESTIONS.len()];
-    let mut query = Query::new(Filter::parse(filter).map_err(|error| error.to_string())?);
-    query.count_by = count_by.and_then(|field| Field::parse(field).ok());
+    let is_described = filter.starts_with('@');
+    let mut query = Query::new(
+        Filter::parse_by(filter, Rules::V3, is_described).map_err(|error| error.to_string())?,
+    );
+    query.count_by = count_by.and_then(|field| query.parse_field(field).ok());
+    if is_described {
+        query.streams =
+            Descriptions::parse(DESCRIPTIONS.as_bytes()).map_err(|error| error.to_string())?;
+        query.sessions = Sessions::new(vec![Session::new("6".to_owned(), 0)]).unwrap_or_default();
+        query.from_ms = turn.is_multiple_of(2).then_some(1_000 * (MARCH_S + 200_000));
+    }
     let wanted = PageWanted {
         prefix: PREFIX.to_owned(),
         query,

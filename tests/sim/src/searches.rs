@@ -13,11 +13,15 @@ use crate::erasing::Known;
 /// All keys of the clients are below it.
 pub const PREFIX: &str = "key/";
 pub const FIELD: &str = "client";
+/// The time of each client's first write, according to its value.
+pub const MARCH_S: u64 = 1_772_323_200;
 
 /// A value whose field is the client's number. One in seven is no JSON.
 pub fn value(client: u64, write: u64) -> String {
     format!(
-        "{{\"{FIELD}\":{client},\"write\":{write}}}{}",
+        "{{\"{FIELD}\":{client},\"write\":{write},\"at\":{},\"by\":\"r/Ü{}\"}}{}",
+        MARCH_S + write * 20_000,
+        write % 5,
         if write.is_multiple_of(7) { "!" } else { "" }
     )
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use scribe_client::wire::QueryPage;
+use scribe_client::wire::{QueryPage, StreamDescription};
 use scribe_node::node::{AppendError, Change, Node, NodeOptions, metrics};
 use scribe_proof::description::LIST_KEY;
 use scribe_proof::erasure::Action;
@@ -58,7 +58,13 @@ async fn ask(server: &TestServer, question: &str) -> Answer {
         assert_eq!(reply.status, 200, "{question}: {}", reply.text());
         let page: QueryPage = serde_json::from_slice(&reply.body).unwrap();
         all.indexes.extend(page.entries.iter().map(|listed| listed.entry.index));
-        all.tally.add(&page.counts.tally());
+        let mut tally = page.counts.tally();
+        if let Some((streams, coverage)) = page.streams.zip(page.coverage) {
+            let streams = StreamDescription::validate(&streams).unwrap();
+            tally.coverage = coverage.coverage(&streams).unwrap();
+            tally.names = page.names.unwrap_or_default().counts(&streams).unwrap();
+        }
+        all.tally.add(&tally);
         for group in page.groups.into_iter().flat_map(|groups| groups.values) {
             *all.groups.entry(group.value).or_default() += group.count;
         }

@@ -123,7 +123,7 @@ async fn list_of_a_principal_is_never_used_and_customers_see_only_their_own() {
     }
     let mut cursor = URL_SAFE_NO_PAD.decode(first["next"].as_str().unwrap()).unwrap();
     for index in [written.json()["index"].as_u64().unwrap(), elsewhere, 0] {
-        cursor.splice(56.., index.to_be_bytes());
+        cursor.splice(96..104, index.to_be_bytes());
         let reply =
             get(&birch, &format!("{page}&cursor={}", URL_SAFE_NO_PAD.encode(&cursor))).await;
         assert!(reply.status == 400 && reply.text().contains("cursor"), "{}", reply.text());

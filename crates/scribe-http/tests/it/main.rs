@@ -41,6 +41,7 @@ mod sign_in;
 mod signed_results;
 mod verified;
 mod verified_erasures;
+mod whole_person;
 mod witness_cluster;
 mod witness_proofs;
 mod witness_server;

@@ -269,8 +269,11 @@ async fn audit_names_an_event_that_two_voters_hid_and_accepts_a_later_erasure() 
         panic!("{text}")
     };
     let page: Value = serde_json::from_str(page).unwrap();
-    let honest =
-        ResultNote::parse(&Note::parse(page["result"].as_str().unwrap()).unwrap().text).unwrap();
+    let honest = ResultNote::parse(
+        &Note::parse(page["result"].as_str().unwrap()).unwrap().text,
+        page["details"].as_str(),
+    )
+    .unwrap();
     let key = |id: u64, name: &str| {
         SigningKey::parse(fs::read_to_string(cluster.node(id).key_dir().join(name)).unwrap().trim())
             .unwrap()
@@ -281,7 +284,7 @@ async fn audit_names_an_event_that_two_voters_hid_and_accepts_a_later_erasure() 
             cosignature::sign(&note.to_text(), &key(*id, &format!("node-{id}.key")), 1).unwrap()
         }));
         let mut file = format!("{first}\n{checkpoint}\n");
-        write_note(&signed.to_text(), &mut file);
+        write_note(&signed.to_text(), note.details().as_deref(), &mut file);
         fs::write(home.join("false"), format!("{file}{rows}{last}\n")).unwrap();
     };
     let mut hiding = honest.clone();

@@ -87,8 +87,9 @@ impl<'a> Findings<'a> {
     }
 
     fn accepts(self, lack: Lack, keys: &str) -> bool {
-        let covers = |log: &String| log == keys || *log == self.asked.prefix;
-        self.may_lack_in.iter().any(|(it, log)| *it == lack && log.as_ref().is_none_or(covers))
+        self.may_lack_in
+            .iter()
+            .any(|(it, log)| *it == lack && log.as_ref().is_none_or(|log| log == keys))
     }
 
     /// Of the `total` events or gaps with such a lack: how many the reader has not accepted, and where they are. `None` if all are.
@@ -102,7 +103,9 @@ impl<'a> Findings<'a> {
         let names = Vec::from_iter(open.iter().map(|(keys, _)| show_key(keys.as_bytes())));
         let place =
             if names.is_empty() { String::new() } else { format!(" in {}", names.join(", ")) };
-        (count > 0 && !self.accepts(lack, &self.asked.prefix)).then_some((count, place))
+        // A plain query has no logs but its prefix.
+        let whole = if self.asked.query.is_described() { "" } else { &self.asked.prefix };
+        (count > 0 && !self.accepts(lack, whole)).then_some((count, place))
     }
 
     /// Why fields or roles that the reader has not accepted make the result inconclusive.

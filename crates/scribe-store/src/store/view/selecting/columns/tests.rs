@@ -7,7 +7,7 @@ use scribe_proof::description::Descriptions;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Field, Filter, Version};
 use scribe_proof::leaf::Metadata;
-use scribe_proof::query::{Evaluator, Groups, Outcome, Query, Tally};
+use scribe_proof::query::{Evaluator, Groups, Outcome, Query, Session, Sessions, Tally};
 
 use super::build::TableBuilder;
 use super::evaluate::ColumnCounts;
@@ -21,7 +21,8 @@ const SCALARS: &[&str] = &[
     "1", "1.0", "1e0", "-2", "10", "true", "null", "[]", "{}", r#""""#, r#"" ""#, r#""1""#, r#""ann""#, r#""Ann""#, r#""\u0061nn""#,
     r#""role/ann""#, r#""joann""#, r#""a word, too""#, r#""ann@example.com""#, r#""{""#, r#""[bot]""#, r#""x\ny""#, r#""é""#,
     r#""2026-03-02T00:00:00Z""#, r#""2026-03-31 23:00:00""#, r#""2026-04-01""#, r#""2026-05-01T00:00:00+02:00""#, r#""2.3.2026""#,
-    "1772409600", r#""2099-01-01T00:00:00Z""#,
+    "1772409600", r#""2099-01-01T00:00:00Z""#, r#""2026-02-28T00:00:00Z""#,
+    r#""É""#, r#""e\u0301""#, r#"" ＡＮＮ""#, r#""CORP\\é""#, r#""x\\xC3\\x89""#, r#""s1""#, r#""s2""#, r#""::1""#,
 ];
 const FIELDS: &[&str] = &[
     "a",
@@ -38,10 +39,11 @@ const FIELDS: &[&str] = &[
     "@author",
     "@meta.note",
 ];
-const ROLES: &[&str] = &["@who", "@who", "@what", "@time"];
+const ROLES: &[&str] = &["@who", "@who", "@who", "@what", "@object", "@time"];
 #[rustfmt::skip]
 const TESTS: &[&str] = &[
     ":1", "=1", ":1.00", ":ann", "=Ann", ":*", ":*ann*", ":a*", ">0", "<=1", ":(ann OR 10)", r#":"""#, ":true", ":put", ":e/1", r#":"[bot]""#, ":2026*",
+    ":ann", r#":"é""#, r#":*"É""#, "~ann", r#"~("xé" OR word)"#,
 ];
 const WORDS: &[&str] = &[
     "ann",
@@ -56,8 +58,13 @@ const WORDS: &[&str] = &[
     "é",
     "a*n",
     "zzz",
+    "~ann",
+    r#"~"é""#,
+    r#""É""#,
 ];
-const STREAMS: &str = r#"[{"keys":"e/","time":"t","who":["a","@meta.note"],"what":["b"]},{"keys":"e/2","ignore":true},
+const STREAMS: &str = r#"[{"keys":"e/","time":"t","who":["a","@meta.note"],"what":["b"],"session":["b"],"opens_session":["t","0"]},
+    {"keys":"e/2","ignore":true},{"keys":"e/4","text":true,"format":"%d.%m.%Y"},
+    {"keys":"e/5","time":"t","other_times":["a.t"],"who":["b.a"],"who_if":[["a","-b:1"]],"no_actor":"t:*","object":["b"]},
     {"keys":"e/3","time":"b.t","format":"%d.%m.%Y","zone":{"name":"UTC","offsets":[[0,0]]},"who":["a.b","b"]}]"#;
 const MARCH_MS: (u64, u64) = (1_772_323_200_000, 1_775_001_600_000);
 
@@ -118,7 +125,7 @@ fn json(dice: &mut StdRng, depth: u32) -> String {
 fn row(dice: &mut StdRng) -> Row {
     let value = match dice.random_range(0..30) {
         0 => None,
-        1 => Some("ann has a word".to_owned()),
+        1 => Some("ann has a word on 2.3.2026".to_owned()),
         2 => Some(object(dice, 0).trim_end_matches('}').to_owned()),
         3 => Some(json(dice, 0)),
         _ => Some(object(dice, 0)),
@@ -132,7 +139,7 @@ fn row(dice: &mut StdRng) -> Row {
         _ => {}
     }
     Row {
-        key: pick(dice, &["e/1", "e/1", "e/2", "e/3", "f"]),
+        key: pick(dice, &["e/1", "e/1", "e/1", "e/2", "e/3", "e/4", "e/5", "e/5", "f"]),
         author: pick(dice, &["", "ann"]),
         ledger_ms: *[1, MARCH_MS.0, MARCH_MS.1].choose(dice).unwrap(),
         value,
@@ -162,6 +169,11 @@ fn query(dice: &mut StdRng) -> Option<Query> {
     );
     if is_described {
         query.streams = Descriptions::parse(STREAMS.as_bytes()).unwrap();
+        if query.follows_sessions() {
+            query.sessions =
+                Sessions::new(["s1", "10"].map(|it| Session::new(it.into(), 0)).into()).unwrap();
+            query = if dice.random_bool(0.2) { query.for_openers() } else { query };
+        }
     } else if dice.random_bool(0.5) {
         query.time = Field::parse(pick(dice, &["t", "b.t", "a.0", "@meta.note"])).ok();
     }
@@ -188,7 +200,7 @@ struct Answer {
     tally: Tally,
     groups: Groups,
     times: Vec<u64>,
-    with_longer_actor: Vec<usize>,
+    openers: Vec<usize>,
 }
 
 /// Evaluates the rows at these `positions`, and adds what the columns have `counted`.
@@ -202,12 +214,12 @@ fn answer(
         (Evaluator::new(query), Answer { times: counted.result_times, ..Answer::default() });
     for at in positions {
         let evaluated = evaluator.evaluate(&rows[at].version());
-        all.with_longer_actor.extend(evaluated.has_longer_actor.then_some(at));
+        all.openers.extend(evaluated.is_opener.then_some(at));
         if evaluated.outcome == Outcome::Result {
             all.listed.push(at);
             all.times.extend(evaluated.event_ms);
             query.count_by.iter().for_each(|field| {
-                all.groups.count(query.texts(field, &rows[at].version())).unwrap()
+                all.groups.count(query.group_texts(field, &rows[at].version())).unwrap()
             });
         }
     }
@@ -306,6 +318,32 @@ fn thinned_column_reads_only_equal_hashes_and_numbers() {
         ["id:ID-7", "id:*", "ann@example.com", "n=7.0", "n:7", "id:id-7*"].map(read),
         [1, 0, 0, 1, 1_000, 1_000]
     );
+}
+
+#[test]
+fn thinned_column_reads_only_the_rows_that_may_have_a_name() {
+    let values =
+        (0..1_000).map(|n| format!(r#"{{"t":1772409600,"a":"bob","url":"https://x/Ü{n}"}}"#));
+    let rows = Vec::from_iter(values.map(Row::of));
+    let mut table = table_of(&rows);
+    table.columns.iter_mut().filter(|it| it.name == b"vurl\x01").for_each(|it| it.thin());
+    let mut query = Query::new(Filter::parse_described(r#"@who:"ü7""#).unwrap());
+    query.streams = Descriptions::parse(STREAMS.as_bytes()).unwrap();
+    let bytes = encode(&table, SEGMENT, u64::MAX).unwrap();
+    assert_eq!(compare(&rows, &bytes, &Keys::of_name(""), &query, false), Some(1));
+}
+
+#[test]
+fn column_that_an_earlier_release_thinned_rules_out_no_row() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testdata/vectors/columns-form-1.bin");
+    let stored = std::fs::read(path).unwrap();
+    let rewritten =
+        encode(&with_reader(&stored, 3, |file| file.table()).unwrap(), SEGMENT, u64::MAX);
+    let query = Query::new(Filter::parse("id:other").unwrap());
+    for bytes in [stored, rewritten.unwrap()] {
+        assert_eq!(with_reader(&bytes, 3, |file| Some(file.is_outdated())), Some(true));
+        assert_eq!(evaluate(&bytes, 3, &Keys::of_name(""), &query, false).unwrap().0.len(), 2);
+    }
 }
 
 #[test]
