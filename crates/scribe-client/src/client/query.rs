@@ -347,6 +347,7 @@ impl QueryPages {
             (listed <= limit, "it has more entries than were asked for"),
             (limit == 0 || listed == counted, "its entries are not those that it counts"),
             (has_size, "it has another tree size"),
+            (self.report.as_of_ms.is_none_or(|ms| ms == page.as_of_ms), "it has another as_of_ms"),
             (
                 (page.from_ms.unwrap_or(0), page.until_ms)
                     == (query.from_ms.unwrap_or(0), query.until_ms),

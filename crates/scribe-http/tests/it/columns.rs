@@ -170,7 +170,8 @@ async fn fill(node: &Node) {
 async fn columns_change_no_answer_even_if_damaged_or_foreign() {
     let mut ledger = filled(|_| {}).await;
     let scanned = answers(&ledger.node).await;
-    assert!(scanned.iter().all(|answer| answer.tally.events > 0) && scanned[9].notes.len() > 2);
+    assert!(scanned.iter().all(|answer| answer.tally.events > 0) && scanned[9].notes.len() == 2);
+    assert_eq!(scanned[9].tally.names.last_part, 1);
     restart_with(&mut ledger, None).await;
     with_columns(&ledger.node, || ledger.node.sealed_segments()).await;
     assert_eq!(answers(&ledger.node).await, scanned);
@@ -224,7 +225,7 @@ async fn evicted_segments_are_counted_without_the_archive_also_after_an_erasure(
     let reads = || ledger.node.components().archiving.evicted().unwrap().1.reads.load(Relaxed);
     let (server, reads_before) = (TestServer::over(&ledger.node).await, reads());
     let counted =
-        ask(&server, "prefix=e/&described=true&filter=@who:u2&from=2026-03-02&limit=0").await;
+        ask(&server, "prefix=e/&described=true&filter=@who%3Du2&from=2026-03-02&limit=0").await;
     assert!(counted.tally.results > 1_000 && counted.tally.erased == 2);
     assert_eq!(reads(), reads_before);
     drop(server);

@@ -169,7 +169,7 @@ async fn summaries_eviction_and_compression_change_no_result_and_no_count() {
         for hundred in 0..30 {
             append_all(&ledger.node, (100 * hundred..100 * hundred + 100).map(event)).await;
         }
-        let question = "prefix=e/&filter=user:1&time=at&from=2026-03-07&until=2026-03-08";
+        let question = "prefix=e/&filter=user:1&time=at&zone=UTC&from=2026-03-07&until=2026-03-08";
         let both = async |node: &Node| {
             let server = TestServer::over(node).await;
             [
@@ -206,7 +206,8 @@ async fn summaries_eviction_and_compression_change_no_result_and_no_count() {
         );
         assert_eq!(both(&ledger.node).await, first);
         let (server, before) = (TestServer::over(&ledger.node).await, reads(&ledger.node));
-        let late = format!("prefix=e/&time=at&from=2026-03-30&since={}", undecided[0] + 400);
+        let late =
+            format!("prefix=e/&time=at&zone=UTC&from=2026-03-30&since={}", undecided[0] + 400);
         assert_eq!(ask(&server, &late).await.0.len(), 100);
         assert_eq!(reads(&ledger.node), before, "other days need no read of the archive");
         drop(server);

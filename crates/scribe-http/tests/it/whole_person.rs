@@ -174,7 +174,8 @@ async fn last_page_has_the_reasons_of_the_signed_result_whichever_page_has_their
     let values =
         [&good[..], "no JSON", &good, r#"{"at":"2026-03-02T00:00:00Z"}"#, &good, local, &good];
     append_all(&server.node, values.into_iter().map(|it| put("a/aws", it))).await;
-    let march = "prefix=a/&time=at&from=2026-03-01&until=2026-04-01&since=4";
+    let since = server.node.base().applied_size().get() - 5;
+    let march = format!("prefix=a/&time=at&from=2026-03-01&until=2026-04-01&since={since}");
     let mut seen = Vec::new();
     for question in [
         ANN.to_owned(),

@@ -150,7 +150,7 @@ impl Description {
                 (None, None, Some(_)) => format.is_some() || other_formats.is_none(),
                 _ => false,
             },
-            "a description needs a time field, or \"text\":true with only formats and a zone, or \"ignore\":true and nothing else",
+            "a description needs either a time field, or \"text\":true with only formats and a zone, or \"ignore\":true and nothing else",
         )?;
         let fields_max = if rules < Rules::V3 { RULES_2_ROLE_FIELDS_MAX } else { ROLE_FIELDS_MAX };
         let fields = |list| parse_list(None, list, (fields_max, FIELDS), parse_field);

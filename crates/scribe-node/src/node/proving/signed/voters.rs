@@ -62,6 +62,7 @@ impl Proofs {
         let mut refusals = Vec::new();
         while 2 * signers.len() <= voters.len() || !awaited.is_empty() {
             let Some((id, answer)) = answers.recv().await else {
+                refusals.sort_unstable();
                 let (count, refusals) = (voters.len(), refusals.join("; "));
                 let reason = format!(
                     "a signed result needs a majority of the {count} voters, found only nodes {signers:?}; {refusals}"
