@@ -57,6 +57,12 @@ forge cases="10000000" seed="random":
     SCRIBE_FORGE_CASES={{cases}} SCRIBE_FORGE_SEED={{seed}} \
       cargo test --release -p scribe-ledger-proof --test proof forge:: -- --nocapture
 
+# Signed results about invented people, compared with what each of them did (docs/testing.md)
+[group("check")]
+people *arguments="--seeds 200":
+    cargo build
+    tests/people/run target/debug/scribe {{arguments}}
+
 # The clients against a node that lies, then each without each of its rules (tests/clients/liar/README.md)
 [group("faults")]
 liar calls="20000" *scribe:
