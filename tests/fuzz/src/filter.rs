@@ -2,11 +2,11 @@
 
 use scribe_proof::Metadata;
 use scribe_proof::description::Descriptions;
-use scribe_proof::filter::{Content, EventTime, Field, Filter, LEVELS_MAX, Version, quoted};
+use scribe_proof::filter::{Content, EventTime, Field, Filter, LEVELS_MAX, Version, fold, quoted};
 use scribe_proof::query::{Evaluator, Outcome, Query};
 
 /// A line with a filter, and then a value. A mistake lies inside the filter. NOT turns a decided outcome round, and leaves
-/// an undecided one. Each text that a field has is found by its own term.
+/// an undecided one. Each text that a field has is found by its own term, also after folding, and as a whole word.
 pub fn filter(data: &[u8]) {
     let (line, value) = data.split_at(data.iter().position(|byte| *byte == b'\n').unwrap_or(0));
     let (text, metadata) = (String::from_utf8_lossy(line), Metadata::default());
@@ -45,12 +45,20 @@ pub fn filter(data: &[u8]) {
             let own = Filter::parse(&format!("{field}={}", quoted(found))).expect("a quoted text");
             assert!(own.doubts().is_empty());
             assert_eq!(outcome(own), Outcome::Result);
+            let folded = fold(found);
+            assert_eq!(fold(&folded), folded);
+            // A blank word is an error, and folding can make a text too long for a filter.
+            for operator in [':', '~'] {
+                if let Ok(loose) = Filter::parse(&format!("{field}{operator}{}", quoted(&folded))) {
+                    assert_eq!(outcome(loose), Outcome::Result);
+                }
+            }
         }
     }
 }
 
 /// A line with a list of descriptions, and then a value. The list reads back from its own JSON. Each actor that the value
-/// shows is found by its own term, and a time is never moved by more than 14 hours.
+/// shows is found by its own term, a time is never moved by more than 14 hours, and a result matches a name in one way.
 pub fn descriptions(data: &[u8]) {
     let (line, value) =
         data.split_at(data.iter().position(|byte| *byte == b'\n').unwrap_or(data.len()));
@@ -66,10 +74,14 @@ pub fn descriptions(data: &[u8]) {
         assert!(!description.in_words(None, Some(u64::MAX)).contains('\n'));
         let version =
             Version::new(description.keys().as_bytes(), b"", 0, Content::Value(value, &metadata));
+        if let Some((time, place)) = description.time_in_line(value) {
+            assert!(time.first_ms <= time.last_ms && value.get(place).is_some());
+        }
         for text in reader.texts(&Field::Time, &version) {
             let Some(time) = description.read_time(&text) else { continue };
             assert!(time.first_ms <= time.last_ms);
-            if let Some(plain) = EventTime::parse(&text).filter(|_| description.format().is_none())
+            if let Some(plain) =
+                EventTime::parse(&text).filter(|_| description.formats().is_empty())
             {
                 assert!(
                     time.first_ms + 14 * 3_600_000 >= plain.first_ms
@@ -83,5 +95,15 @@ pub fn descriptions(data: &[u8]) {
                 Evaluator::new(&query_of(&format!("@who={}", quoted(name)))).evaluate(&version);
             assert_eq!((evaluated.outcome, evaluated.lacking), (Outcome::Result, None));
         }
+        let mut evaluator = Evaluator::new(&query_of("@who:ann"));
+        let is_result = evaluator.evaluate(&version.at(0)).outcome == Outcome::Result;
+        let (names, coverage) = (&evaluator.tally().names, &evaluator.tally().coverage);
+        assert_eq!(
+            names.whole + names.last_part + names.session + names.text,
+            u64::from(is_result)
+        );
+        assert!(
+            coverage.logs().all(|(_, log)| log.results + log.others <= log.events + log.untimed)
+        );
     }
 }

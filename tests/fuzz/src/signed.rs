@@ -3,19 +3,25 @@
 use scribe_proof::evidence::signed::{
     ResultNote, SignedQuery, Statement, Verifier, begins_signed_file,
 };
-use scribe_proof::{Checkpoint, Policy};
+use scribe_proof::{Checkpoint, Policy, sha256};
 
 use super::{LEDGER, key};
 
-/// Bytes as the text that voters sign.
+/// Bytes as the text that voters sign. With rules 3, an empty line and the details follow it. Their hash takes the place of
+/// `HASH`, which a fuzzer could not guess.
 pub fn result_note(data: &[u8]) {
-    let Some(note) = str::from_utf8(data).ok().and_then(ResultNote::parse) else {
-        return;
+    let Ok(data) = str::from_utf8(data) else { return };
+    let (text, details) = match data.split_once("\n\n") {
+        Some((text, details)) => {
+            (text.replace("HASH", &sha256(details.as_bytes()).to_base64()) + "\n", Some(details))
+        }
+        None => (data.to_owned(), None),
     };
-    let text = note.to_text();
-    assert_eq!(text.as_bytes(), data, "a second form");
+    let Some(note) = ResultNote::parse(&text, details) else { return };
+    assert_eq!((&note.to_text(), note.details().as_deref()), (&text, details), "a second form");
     assert!(Checkpoint::parse(&text).is_err(), "it passes for a checkpoint");
-    assert_eq!(ResultNote::parse(&(text + "\n")), None, "something follows it");
+    assert_eq!(ResultNote::parse(&(text + "\n"), details), None, "something follows it");
+    note.tally.clone().add(&note.tally);
 }
 
 /// Bytes as a signed result, or as the file of one value.
@@ -54,7 +60,7 @@ pub fn signed_result(data: &[u8]) {
     };
     let asked = &result.asked;
     let listed = if asked.undecided { result.tally.undecided() } else { result.tally.results };
-    assert_eq!(listed, rows.len() as u64);
+    assert_eq!(if asked.limit == Some(0) { 0 } else { listed }, rows.len() as u64);
     assert!(!result.is_partial || asked.limit == Some(listed));
     assert!(
         rows.iter().all(|row| asked.keys().has(&row.entry.key)
@@ -64,5 +70,6 @@ pub fn signed_result(data: &[u8]) {
         rows.reverse();
     }
     assert!(rows.is_sorted_by(|one, next| one.entry.index() < next.entry.index()));
-    assert_eq!(result.sentences()[1].starts_with("No others"), result.gaps().is_empty());
+    let claims_all = result.sentences().iter().any(|line| line.starts_with("No others"));
+    assert_eq!(claims_all, result.gaps().is_empty());
 }

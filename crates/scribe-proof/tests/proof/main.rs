@@ -12,6 +12,7 @@ mod policy_update;
 mod receipts;
 mod results;
 mod rotation;
+mod rules3;
 mod shown;
 mod tiles;
 mod tree;

@@ -281,5 +281,25 @@ flaws! {
         AnyIndex,
         /// The one value may have another code than 0.
         ValueWithheld,
+        /// The details need not match their hash. This flaw and the following ones concern only rules 3.
+        DetailsUnbound,
+        /// A page need not have its details.
+        DetailsOptional,
+        /// A note may answer the same question with other sessions.
+        SessionsUnbound,
+        /// A listed session need not be confirmed.
+        SessionsUnconfirmed,
+        /// A session's index may lie where no note can confirm it.
+        SessionsAnywhere,
+        /// A file that ends before a session's opener does not say so.
+        UnconfirmedUnsaid,
+        /// An unlisted session does not make the result inconclusive.
+        UnlistedIgnored,
+        /// A recorded gap does not make the result inconclusive.
+        RecordedGapsIgnored,
+        /// With the limit 0, the last pages may be missing.
+        CountsEndEarly,
+        /// With the limit 0, a page may be followed by an entry.
+        CountsWithEntries,
     }
 }

@@ -264,7 +264,12 @@ fn evidence() {
 
 #[test]
 fn results() {
-    run::<results::Results>();
+    run::<results::Results<false>>();
+}
+
+#[test]
+fn people() {
+    run::<results::Results<true>>();
 }
 
 #[test]
@@ -309,7 +314,12 @@ fn control_evidence() {
 
 #[test]
 fn control_results() {
-    control::<results::Results>();
+    control::<results::Results<false>>();
+}
+
+#[test]
+fn control_people() {
+    control::<results::Results<true>>();
 }
 
 #[test]
@@ -323,7 +333,8 @@ fn shares_add_up_to_100() {
         receipts::Receipts::SHARE,
         answers::Answers::SHARE,
         evidence::Evidence::SHARE,
-        results::Results::SHARE,
+        results::Results::<false>::SHARE,
+        results::Results::<true>::SHARE,
     ];
     assert_eq!(shares.iter().sum::<u64>(), 100);
 }

@@ -435,7 +435,7 @@ impl Consistency {
 
 impl Forger for Consistency {
     const KIND: &'static str = "consistency";
-    const SHARE: u64 = 34;
+    const SHARE: u64 = 33;
     type Case = ConsistencyCase;
     type Claim = ();
     type Flaw = ConsistencyFlaw;

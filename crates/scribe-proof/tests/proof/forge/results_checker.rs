@@ -1,8 +1,13 @@
 //! The plain checker of signed results. It compares lines as data. Without a flaw, what it accepts must be what one scan finds.
 
+use std::ops::Range;
+
 use crate::forge::flaws::ResultFlaw::{self, *};
 use crate::forge::results::Case;
 use crate::results::*;
+
+/// The reasons that rules 3 add to a verdict.
+pub const NEW_REASONS: [&str; 2] = ["recorded_gap", "unlisted_session"];
 
 #[derive(Debug, PartialEq)]
 pub enum Claim {
@@ -11,6 +16,10 @@ pub enum Claim {
         entries: Vec<ListedEntry>,
         counts: [u64; 10],
         is_partial: bool,
+        /// With rules 3: [`Additions::to_json`].
+        additions: Option<String>,
+        reasons: Vec<&'static str>,
+        says_unconfirmed: bool,
     },
     /// Key, leaf index and value.
     OneValue(Vec<u8>, u64, Option<Vec<u8>>),
@@ -93,6 +102,9 @@ impl Checker<'_> {
         let Line::Page(page) = self.lines.split_off_first()? else { return None };
         self.signers(page)?;
         self.demand(page.note.head == head, AnyTree)?;
+        let details = (page.note.question.rules == 3).then(|| page.note.more.details_text());
+        self.demand(page.details.is_some() == details.is_some(), DetailsOptional)?;
+        self.demand(page.details.is_none() || page.details == details, DetailsUnbound)?;
         for (index, code) in &page.note.listed {
             if !matches!(self.lines, [Line::Entry(_), ..]) {
                 self.demand(false, EntriesOptional)?;
@@ -103,6 +115,10 @@ impl Checker<'_> {
             self.demand(entry.1 == *code, CodesUnbound)?;
             entries.push(entry);
         }
+        if page.note.question.has_only_counts() && matches!(self.lines, [Line::Entry(_), ..]) {
+            self.demand(false, CountsWithEntries)?;
+            entries.push(self.entry()?);
+        }
         Some(page.note.clone())
     }
 
@@ -111,11 +127,24 @@ impl Checker<'_> {
         let mut rest = all.clone();
         let mut entries = Vec::new();
         let mut counts = [0; 10];
-        let limit = question.limit.map_or(usize::MAX, |limit| limit as usize);
+        let mut additions = Additions::default();
+        let limit = question.limit.filter(|limit| *limit > 0).map_or(usize::MAX, |it| it as usize);
+        let sessions_in = |range: &Range<u64>| {
+            question.listed_sessions().filter(|(_, index)| range.contains(index)).count()
+        };
+        let session_count = question.listed_sessions().count();
+        (session_count == 0 || !question.filter.is_empty()).then_some(())?;
+        self.demand(sessions_in(&all) == session_count, SessionsAnywhere)?;
         loop {
-            let PlainNote { question: answered, range, counts: more, .. } =
+            let PlainNote { question: answered, range, counts: more, more: added, .. } =
                 self.page(&mut entries)?;
-            self.demand(answered == question, AnyQuestion)?;
+            self.demand(
+                Question { sessions: question.sessions, ..answered } == question,
+                AnyQuestion,
+            )?;
+            self.demand(answered.sessions == question.sessions, SessionsUnbound)?;
+            self.demand(added.names[CONFIRMED] == sessions_in(&range) as u64, SessionsUnconfirmed)?;
+            additions.add(&added);
             let is_inside = !range.is_empty() && rest.start <= range.start && range.end <= rest.end;
             ((is_inside || range == rest) && entries.len() <= limit).then_some(())?;
             if question.oldest_first {
@@ -126,27 +155,69 @@ impl Checker<'_> {
                 rest.end = range.start;
             }
             counts = std::array::from_fn(|at| counts[at] + more[at]);
+            let flaw = if question.has_only_counts() { CountsEndEarly } else { EndsEarly };
             if rest.is_empty()
                 || entries.len() == limit
-                || self.flaw == Some(EndsEarly) && self.lines == [Line::End]
+                || self.flaw == Some(flaw) && self.lines == [Line::End]
             {
                 break;
             }
         }
         if self.flaw.is_none() {
-            let listed = question.scan(HEAD, all.clone()).listed.into_iter().take(limit);
-            let truth =
-                listed.map(|(index, code)| (index, code, EntryLine::new(HEAD, index, code).value));
-            assert_eq!(entries, Vec::from_iter(truth), "false results of {question:?}");
             let covered =
                 if question.oldest_first { all.start..rest.start } else { rest.end..all.end };
-            assert_eq!(counts, question.scan(HEAD, covered).counts, "false counts of {question:?}");
+            assert_true(question, covered, &entries, counts, &additions);
         }
+        let applies =
+            [(additions.gaps, RecordedGapsIgnored), (additions.names[UNLISTED], UnlistedIgnored)]
+                .map(|(count, flaw)| count > 0 && self.flaw != Some(flaw));
         Some(Claim::Query {
             question: question.to_line(),
             entries,
             counts,
             is_partial: !rest.is_empty(),
+            says_unconfirmed: sessions_in(&rest) > 0 && self.flaw != Some(UnconfirmedUnsaid),
+            additions: (question.rules == 3).then(|| additions.to_json().to_string()),
+            reasons: NEW_REASONS
+                .into_iter()
+                .zip(applies)
+                .filter_map(|(name, applies)| applies.then_some(name))
+                .collect(),
         })
+    }
+}
+
+/// Compares an accepted file with one scan of the leaves that it covers.
+fn assert_true(
+    question: Question,
+    covered: Range<u64>,
+    entries: &[ListedEntry],
+    counts: [u64; 10],
+    additions: &Additions,
+) {
+    let head = question.head();
+    let scan = question.scan(head, covered.clone());
+    let truth = scan
+        .listed
+        .iter()
+        .map(|(index, code)| (*index, *code, EntryLine::new(head, *index, *code).value));
+    assert_eq!(entries, Vec::from_iter(truth), "false results of {question:?}");
+    assert_eq!(
+        (counts, additions.to_json()),
+        (scan.counts, scan.more.to_json()),
+        "false counts of {question:?}"
+    );
+    if question.rules == 3 && question.listed_sessions().all(|(_, index)| covered.contains(&index))
+    {
+        // The asker never chose the sessions, so the file must also be true of the real ones.
+        let real = question.with_true_sessions().scan(head, covered.clone());
+        let is_own = scan.listed.iter().all(|entry| real.listed.contains(entry));
+        assert!(
+            is_own && counts[RESULTS] <= real.counts[RESULTS],
+            "another person's session in {question:?}"
+        );
+        if covered == question.leaves() && additions.names[UNLISTED] == 0 {
+            assert_eq!(counts, real.counts, "a hidden session in {question:?}");
+        }
     }
 }

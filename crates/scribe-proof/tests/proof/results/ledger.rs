@@ -5,6 +5,9 @@ use std::ops::Range;
 use scribe_proof::field::show_time;
 use scribe_proof::{Hash, Leaf, LeafKind, Metadata, commitment, leaf_hash};
 
+use super::people::{
+    self, Additions, FIRST_PERSON, LEDGER_SIZE, PEOPLE_HEAD, PEOPLE_STREAMS, Sessions,
+};
 use crate::common::{ORIGIN, bare_leaf, encode};
 use crate::events::MARCH;
 
@@ -19,8 +22,8 @@ enum Content {
     Erased,
 }
 
-/// Each entry was appended on the [`day`] of its leaf index.
-const ENTRIES: [(&str, Content); 18] = [
+/// Each entry was appended on the [`day`] of its leaf index. The later ones are in [`people`].
+const ENTRIES: [(&str, Content); FIRST_PERSON as usize] = [
     ("", Content::System),
     ("old/1", Content::Erased),
     ("old/1", Content::Lost),
@@ -59,14 +62,14 @@ pub const EVENTS: usize = 1;
 pub const ERASED: usize = 3;
 const IN_NAMES: usize = 7;
 pub const EARLY: usize = 8;
-const AHEAD: usize = 9;
+pub const AHEAD: usize = 9;
 
 pub const fn day(number: u64) -> u64 {
     MARCH + number * 86_400_000
 }
 
 pub const fn key_of(index: u64) -> &'static str {
-    ENTRIES[index as usize].0
+    if index < FIRST_PERSON { ENTRIES[index as usize].0 } else { people::key(index) }
 }
 
 /// The first entries of the ledger, or of a fork in which each event has another value.
@@ -81,6 +84,9 @@ pub const HEAD: Head = Head { origin: ORIGIN, size: 16, is_fork: false };
 
 impl Head {
     pub fn value(self, index: u64) -> Vec<u8> {
+        if index >= FIRST_PERSON {
+            return people::value(index, self.is_fork).into();
+        }
         match ENTRIES[index as usize].1 {
             Content::Event(user, time) => {
                 let time = time.map_or("null".into(), |time| format!("{:?}", show_time(day(time))));
@@ -97,9 +103,9 @@ impl Head {
     }
 
     pub fn leaf(self, index: u64) -> Vec<u8> {
-        let kind = match ENTRIES[index as usize].1 {
-            Content::System => return bare_leaf(LeafKind::System, 1, b"", b""),
-            Content::Delete => LeafKind::Delete,
+        let kind = match ENTRIES.get(index as usize).map(|entry| entry.1) {
+            Some(Content::System) => return bare_leaf(LeafKind::System, 1, b"", b""),
+            Some(Content::Delete) => LeafKind::Delete,
             _ => LeafKind::Put,
         };
         encode(&Leaf {
@@ -117,7 +123,7 @@ impl Head {
     }
 
     pub fn hashes(self) -> &'static [Hash] {
-        static BOTH: std::sync::LazyLock<[[Hash; ENTRIES.len()]; 2]> =
+        static BOTH: std::sync::LazyLock<[[Hash; LEDGER_SIZE as usize]; 2]> =
             std::sync::LazyLock::new(|| {
                 [false, true].map(|is_fork| {
                     std::array::from_fn(|index| {
@@ -129,13 +135,15 @@ impl Head {
     }
 }
 
-/// The descriptions of a question with rules 2.
+/// The descriptions of a question.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Streams {
     /// All keys have their actor in `user`.
     Right,
     /// `log/2` names another field as the actor, `old/` is ignored, and `bad/` has no description.
     Mixed,
+    /// The logs under `org/`, which need rules 3.
+    People,
 }
 
 impl Streams {
@@ -147,6 +155,7 @@ impl Streams {
             Streams::Mixed => {
                 r#"[{"keys":"log/","time":"t","who":["user"]},{"keys":"log/2","time":"t","who":["usr"]},{"keys":"old/","ignore":true}]"#
             }
+            Streams::People => PEOPLE_STREAMS,
         }
     }
 }
@@ -168,7 +177,10 @@ pub struct Question {
     pub limit: Option<u64>,
     pub oldest_first: bool,
     pub undecided: bool,
+    /// Whether it has the zone UTC.
+    pub has_zone: bool,
     pub streams: Option<Streams>,
+    pub sessions: Sessions,
 }
 
 /// Its results are 13, 7, 5 and 3.
@@ -187,7 +199,9 @@ pub const ANN: Question = Question {
     limit: None,
     oldest_first: false,
     undecided: false,
+    has_zone: false,
     streams: None,
+    sessions: people::sessions(&[]),
 };
 
 /// It has the same results.
@@ -213,6 +227,8 @@ pub struct PlainNote {
     pub is_empty: bool,
     /// Events, objects and name.
     pub fields: Vec<(u64, u64, &'static str)>,
+    /// Only a note with rules 3 has these.
+    pub more: Additions,
 }
 
 impl Question {
@@ -220,11 +236,22 @@ impl Question {
         self.since.unwrap_or(0).min(self.at)..self.at
     }
 
-    fn covers(&self, index: u64) -> bool {
+    /// The smallest tree that suits all questions like this one.
+    pub fn head(&self) -> Head {
+        if self.streams == Some(Streams::People) { PEOPLE_HEAD } else { HEAD }
+    }
+
+    pub fn has_only_counts(&self) -> bool {
+        self.rules == 3 && self.limit == Some(0)
+    }
+
+    pub(super) fn has_key(&self, key: &str) -> bool {
         let is_directory = self.prefix.is_empty() || self.prefix.ends_with('/');
-        index > 0
-            && (key_of(index) == self.prefix
-                || is_directory && key_of(index).starts_with(self.prefix))
+        key == self.prefix || is_directory && key.starts_with(self.prefix)
+    }
+
+    pub(super) fn covers(&self, index: u64) -> bool {
+        index > 0 && self.has_key(key_of(index))
     }
 
     /// The true note about these leaves.
@@ -240,11 +267,14 @@ impl Question {
             erased: [0; 2],
             is_empty: !(0..self.at).any(|index| self.covers(index) && day(index) < end_ms),
             fields: names.map(|name| (0, 0, name)).collect(),
+            more: Additions::default(),
         };
-        for index in
-            range.filter(|index| self.covers(*index) && Some(day(*index)) >= self.appended_since_ms)
-        {
-            self.count(index, &mut note);
+        if self.streams == Some(Streams::People) {
+            self.count_people(&mut note);
+        } else {
+            range
+                .filter(|index| self.covers(*index) && Some(day(*index)) >= self.appended_since_ms)
+                .for_each(|index| self.count(index, &mut note));
         }
         if !self.oldest_first {
             note.listed.reverse();
@@ -308,10 +338,23 @@ impl Question {
             _ => 0,
         };
         note.erased[usize::from(!key_of(index).starts_with("old/"))] += u64::from(code == 2);
-        let is_undecided = matches.and(in_period).is_none();
-        note.counts[if is_undecided { EVENTS + usize::from(code) } else { RESULTS }] += 1;
-        note.counts[EARLY] += u64::from(is_undecided && Some(day(index + 1)) < self.from_ms);
-        if is_undecided == self.undecided {
+        let is_early = Some(day(index + 1)) < self.from_ms;
+        self.list(index, code, matches.and(in_period).is_some(), is_early, note);
+    }
+
+    /// Counts a result or an undecided version, and lists it if the question asks for those.
+    pub(super) fn list(
+        &self,
+        index: u64,
+        code: u8,
+        is_result: bool,
+        is_early: bool,
+        note: &mut PlainNote,
+    ) {
+        note.counts[if is_result { RESULTS } else { EVENTS + usize::from(code) }] += 1;
+        note.counts[EARLY] += u64::from(!is_result && is_early);
+        note.more.erased_results += u64::from(self.rules == 3 && is_result && code > 0);
+        if is_result != self.undecided && !self.has_only_counts() {
             note.listed.push((index, code));
         }
     }

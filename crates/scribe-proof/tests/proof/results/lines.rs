@@ -9,7 +9,7 @@ use scribe_proof::{
 };
 use serde_json::{Value, json};
 
-use super::ledger::{HEAD, Head, PlainNote, Question, key_of};
+use super::ledger::{Head, PlainNote, Question, key_of};
 use crate::common::{ORIGIN, ledger_key, naive_consistency, naive_inclusion, naive_root, node_key};
 
 /// Signers have numbers. 1 to 3 are the nodes, and 4 and 5 are external witnesses.
@@ -49,12 +49,15 @@ pub struct Page {
     pub note: PlainNote,
     /// Who has signed which note.
     pub signatures: Vec<(usize, PlainNote)>,
+    /// The line's member of this name.
+    pub details: Option<String>,
 }
 
 impl Page {
     pub fn signed(note: PlainNote, signers: &[usize]) -> Box<Page> {
         Box::new(Page {
             signatures: signers.iter().map(|signer| (*signer, note.clone())).collect(),
+            details: (note.question.rules == 3).then(|| note.more.details_text()),
             note,
         })
     }
@@ -135,8 +138,16 @@ impl Question {
         ];
         let streams =
             self.streams.map(|it| format!(",\"streams\":{}", it.to_json())).unwrap_or_default();
+        let last = match (self.rules, self.streams, self.has_zone) {
+            (3, Some(_), _) => {
+                format!(",\"sessions\":{}", json!(Vec::from_iter(self.listed_sessions())))
+            }
+            (3, None, true) => r#","zone":{"name":"UTC","offsets":[[0,0]]}"#.into(),
+            (3, None, false) => r#","zone":null"#.into(),
+            _ => String::new(),
+        };
         format!(
-            "{{{}{streams}}}",
+            "{{{}{streams}{last}}}",
             fields.map(|(name, value)| format!("\"{name}\":{value}")).join(",")
         )
     }
@@ -144,13 +155,13 @@ impl Question {
     /// The true notes between these leaf indexes, which are in the file's order.
     pub fn notes(self, cuts: &[u64]) -> Vec<PlainNote> {
         cuts.windows(2)
-            .map(|ends| self.scan(HEAD, ends[0].min(ends[1])..ends[0].max(ends[1])))
+            .map(|ends| self.scan(self.head(), ends[0].min(ends[1])..ends[0].max(ends[1])))
             .collect()
     }
 }
 
 impl PlainNote {
-    fn to_text(&self) -> String {
+    pub fn to_text(&self) -> String {
         let listed = self
             .listed
             .iter()
@@ -166,6 +177,13 @@ impl PlainNote {
             format!("erased {} {}", self.erased[0], self.erased[1]),
             format!("empty {}", u8::from(self.is_empty)),
         ];
+        if self.question.rules == 3 {
+            lines.extend([
+                format!("totals {} {}", self.more.erased_results, self.more.gaps),
+                format!("names {}", self.more.names.map(|count| count.to_string()).join(" ")),
+                format!("details {}", sha256(self.more.details_text().as_bytes()).to_base64()),
+            ]);
+        }
         lines.extend(
             self.fields
                 .iter()
@@ -236,12 +254,14 @@ pub fn text_of(lines: &[Line]) -> String {
             json!({ "checkpoint": format!("{text}\n{block}"), "consistency": proof }).to_string()
         }
         Line::Page(page) => {
-            let Page { note, signatures } = &**page;
+            let Page { note, signatures, details } = &**page;
             let block: String = signatures
                 .iter()
                 .map(|(signer, note)| signature_line(*signer, &note.to_text()))
                 .collect();
-            json!({ "result": format!("{}\n{block}", note.to_text()) }).to_string()
+            let details = details.as_ref().map(|text| format!(",\"details\":{}", json!(text)));
+            let result = json!(format!("{}\n{block}", note.to_text()));
+            format!("{{\"result\":{result}{}}}", details.unwrap_or_default())
         }
         Line::Entry(entry) => entry.to_json().to_string(),
         Line::End => r#"{"end":true}"#.into(),

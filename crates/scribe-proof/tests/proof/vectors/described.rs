@@ -7,7 +7,7 @@
 use scribe_proof::Metadata;
 use scribe_proof::description::Descriptions;
 use scribe_proof::field::{parse_time, show_time};
-use scribe_proof::filter::{Content, Filter, Version};
+use scribe_proof::filter::{Content, Filter, Rules, Version};
 use scribe_proof::query::{Evaluator, Outcome, Query};
 use serde_json::{Value, json};
 
@@ -204,14 +204,15 @@ pub fn described_cases() -> Vec<Value> {
 pub fn check_described(case: &Value) -> Result<(), String> {
     let (name, text) = (&case["name"], |member: &str| case[member].as_str());
     let list = text("streams").map_or_else(|| case["streams"].to_string(), String::from);
-    let streams = Descriptions::parse(list.as_bytes()).map_err(|error| error.to_string())?;
+    let streams =
+        Descriptions::parse_by(list.as_bytes(), Rules::V2).map_err(|error| error.to_string())?;
     assert_eq!(Descriptions::parse(streams.to_json().as_bytes()).as_ref(), Ok(&streams));
     if let Some(time) = text("text") {
         let span = streams[0].read_time(time).map(|time| [time.first_ms, time.last_ms]);
         assert_eq!(json!(span), case["span"], "{name}: {:?}", span.map(|it| it.map(show_time)));
     }
     if let Some(filter) = text("filter") {
-        let mut query = Query::new(Filter::parse_described(filter).unwrap());
+        let mut query = Query::new(Filter::parse_by(filter, Rules::V2, true).unwrap());
         (query.from_ms, query.until_ms) = (case["from_ms"].as_u64(), case["until_ms"].as_u64());
         query.streams = streams;
         let (metadata, mut evaluator) = (Metadata::default(), Evaluator::new(&query));

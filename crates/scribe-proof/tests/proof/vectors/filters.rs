@@ -1,16 +1,16 @@
 //! `filter.json`, whose outcomes follow from the rules and not from this crate; and the sentences of a summary.
 
-use scribe_proof::filter::{Content, Field, Filter, RULES, Version, parse_moment, quoted};
+use scribe_proof::filter::{Content, Field, Filter, Rules, Version, parse_moment, quoted};
 use scribe_proof::query::{Evaluator, GROUPS_MAX, Groups, Outcome, Query, Report};
 use scribe_proof::{Metadata, sha256};
 use serde_json::{Value, json};
 
 use crate::results::{COUNTS, counts_of};
 
-/// The rules, a number of valid cases from the beginning of `filter.json`, and the hash of their inputs, outcomes, times and counts.
-/// New cases go after the last valid one, and get a new row. Change a row only together with `RULES`.
-const PINS: [(u64, usize, &str); 1] =
-    [(1, 137, "b5172389ffa6bf2bdfd0cc3c36ad148c70a00d1a66925ab7979c3fb42ec09930")];
+/// A number of valid cases from the beginning of `filter.json`, and the hash of their inputs, outcomes, times and counts.
+/// New cases go after the last valid one, and get a new row. Never change a row: signed files with rules 1 rely on it.
+const PINS: [(usize, &str); 1] =
+    [(137, "b5172389ffa6bf2bdfd0cc3c36ad148c70a00d1a66925ab7979c3fb42ec09930")];
 
 pub fn name_of(outcome: Outcome) -> &'static str {
     match outcome {
@@ -27,7 +27,7 @@ fn check_cases(check: fn(&Value, &str, Value)) -> Vec<String> {
         serde_json::from_slice(&std::fs::read(crate::vectors::path("filter")).unwrap()).unwrap();
     for case in file["cases"].as_array().unwrap() {
         let (text, name) = (|member: &str| case[member].as_str(), &case["name"]);
-        let filter = Filter::parse(text("filter").unwrap());
+        let filter = Filter::parse_by(text("filter").unwrap(), Rules::V1, false);
         if case["valid"] == false {
             let error = filter.expect_err(text("name").unwrap());
             assert_eq!(serde_json::json!([error.at.start, error.at.end]), case["at"], "{name}");
@@ -93,19 +93,19 @@ fn filter_vectors_hold() {
 fn outcomes_and_counts_change_only_with_the_number_of_the_rules() {
     let lines = check_cases(|_, _, _| ());
     let hash = |count: usize| sha256(lines[..count.min(lines.len())].concat().as_bytes()).to_hex();
-    for (rules, count, pinned) in PINS {
+    for (count, pinned) in PINS {
         assert_eq!(
-            (RULES, &*hash(count)),
-            (rules, pinned),
+            hash(count),
+            pinned,
             "an outcome, time or count of filter.json has changed, so voters of two versions would disagree; \
-             hint: raise filter::RULES, and then update PINS. If a text that was a time gets another one, \
+             hint: add a version to filter::Rules instead. If a text that was a time gets another one, \
              also raise the summaries' MAGIC in crates/scribe-store/src/store/view/selecting/summary.rs"
         );
     }
-    let row = (RULES, lines.len(), hash(lines.len()));
+    let row = (lines.len(), hash(lines.len()));
     assert!(
-        PINS.iter().any(|pin| pin.1 == row.1),
-        "filter.json has new cases; hint: add {row:?} to PINS. Raise filter::RULES if the last release decides or counts one differently"
+        PINS.iter().any(|pin| pin.0 == row.0),
+        "filter.json has new cases; hint: add {row:?} to PINS. The last release must decide and count them in the same way"
     );
 }
 
@@ -137,13 +137,14 @@ fn word_that_is_only_in_metadata_is_counted() {
 
 #[test]
 fn summary_counts_what_is_open_and_names_a_mistyped_field() {
+    let by_rules_1 = |text: &str| Filter::parse_by(text, Rules::V1, false).unwrap();
     let values = [
         r#"{"user":"ann","at":"2026-03-02 10:00:00","org":{"id":1}}"#,
         r#"{"user":"ann"}"#,
         r#"{"at":1772323200}"#,
         r#"{"usr":"ann","at":"2026-04-02"}"#,
     ];
-    let mut query = Query::new(Filter::parse("user:ann").unwrap());
+    let mut query = Query::new(by_rules_1("user:ann"));
     query.time = Some(Field::parse("at").unwrap());
     [query.from_ms, query.until_ms] =
         ["2026-03-01", "2026-04-01"].map(|day| parse_moment(day, 0).ok());
@@ -156,11 +157,14 @@ fn summary_counts_what_is_open_and_names_a_mistyped_field() {
     ];
     assert_eq!(summary(&query, &values), expected);
     query.filter = Filter::parse("user:\"özil\"").unwrap();
+    let today = summary(&query, &values).concat();
+    assert!(today.contains("--zone") && !today.contains("as UTC") && !today.contains("differ"));
+    query.filter = by_rules_1("user:\"özil\"");
     assert!(summary(&query, &values).iter().any(|line| line.contains("Ö and ö differ")));
     for (word, is_in_names) in
         [("org", true), (r#""\"id\":1""#, true), ("ann", false), ("usr", false)]
     {
-        query.filter = Filter::parse(word).unwrap();
+        query.filter = by_rules_1(word);
         assert_eq!(
             summary(&query, &values).iter().any(|line| line.contains("only at values")),
             is_in_names,
@@ -173,7 +177,7 @@ fn summary_counts_what_is_open_and_names_a_mistyped_field() {
             .unwrap()
             .contains("count as UTC")
     );
-    query.filter = Filter::parse("usr:ann OR org:1").unwrap();
+    query.filter = by_rules_1("usr:ann OR org:1");
     let found = summary(&query, &values);
     assert_eq!(found[2], "No event of this period has “usr”. Field names are case-sensitive.");
     assert!(found[3].contains("“org”. In 1 event it is an object"), "{found:?}");

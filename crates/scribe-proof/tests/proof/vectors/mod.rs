@@ -15,7 +15,9 @@ mod notes;
 mod random_filters;
 mod receipts;
 mod results;
+mod results3;
 mod rotations;
+mod rules3;
 mod signatures;
 mod trees;
 mod witnesses;
@@ -45,7 +47,7 @@ use crate::common::*;
 /// A file's name, the function that makes its cases, and the one that checks a case.
 type File = (&'static str, fn() -> Vec<Value>, fn(&Value) -> Result<(), String>);
 
-const FILES: [File; 18] = [
+const FILES: [File; 20] = [
     ("leaf", leaf_cases, check_leaf),
     ("commitment", commitment_cases, check_commitment),
     ("tree", tree_cases, check_tree),
@@ -61,6 +63,8 @@ const FILES: [File; 18] = [
     ("evidence", evidence_cases, check_evidence),
     ("result", results::result_cases, results::check_result),
     ("described", described::described_cases, described::check_described),
+    ("result3", results3::result_cases, results::check_result),
+    ("rules3", rules3::rules3_cases, rules3::check_rules3),
     ("rotation", rotation_cases, check_rotation),
     ("witness-request", request_cases, check_request),
     ("witness-answer", answer_cases, check_answer),
@@ -76,6 +80,7 @@ fn vectors_hold() {
     if std::env::var_os("REGENERATE").is_some() {
         return;
     }
+    let mut faults = Vec::new();
     for (name, _, check) in FILES {
         let text = std::fs::read_to_string(path(name)).unwrap();
         let file: Value = serde_json::from_str(&text).unwrap();
@@ -83,18 +88,22 @@ fn vectors_hold() {
         assert!(cases.iter().any(|case| case["valid"] == true), "{name} has no valid case");
         assert!(cases.iter().any(|case| case["valid"] == false), "{name} has no wrong case");
         for case in cases {
-            let title = &case["name"];
-            match (case["valid"].as_bool().unwrap(), check(case)) {
-                (true, Ok(())) => (),
-                (true, Err(error)) => panic!("{name}: {title} is refused: {error}"),
-                (false, Ok(())) => panic!("{name}: {title} is accepted: {}", case["reason"]),
-                (false, Err(error)) => {
-                    let expected = case["error"].as_str().unwrap();
-                    assert!(error.contains(expected), "{name}: {title}: {error}");
+            let fault = match (
+                case["error"].as_str().filter(|_| case["valid"] == false),
+                std::panic::catch_unwind(|| check(case)),
+            ) {
+                (_, Err(_)) => "panics".into(),
+                (None, Ok(Err(error))) => format!("is refused: {error}"),
+                (Some(_), Ok(Ok(()))) => format!("is accepted: {}", case["reason"]),
+                (Some(expected), Ok(Err(error))) if !error.contains(expected) => {
+                    format!("has another error: {error}")
                 }
-            }
+                _ => continue,
+            };
+            faults.push(format!("{name}: {} {fault}", case["name"]));
         }
     }
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
 #[test]

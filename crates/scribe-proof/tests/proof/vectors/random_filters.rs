@@ -1,10 +1,10 @@
-//! Random filters and values, evaluated by the crate and by a slow evaluator that shares no code with it. The evaluator
+//! Random filters with rules 1 and random values, evaluated by the crate and by a slow evaluator that shares no code with it. The evaluator
 //! never sees their texts: it works on the trees from which they were written.
 
 use std::collections::BTreeMap;
 
 use scribe_proof::Metadata;
-use scribe_proof::filter::{Content, Field, Filter, Version};
+use scribe_proof::filter::{Content, Field, Filter, Rules, Version};
 use scribe_proof::query::{Evaluator, Query};
 
 use crate::vectors::filters::name_of;
@@ -268,8 +268,10 @@ fn random_filters_agree_with_a_plain_evaluator() {
     for _ in 0..3_000 {
         let (tree, time) = (tree(&mut dice, 0), (dice.below(3) == 0).then(|| dice.pick(&PATHS)));
         let text = typed(&mut dice, &tree);
-        let mut query =
-            Query::new(Filter::parse(&text).unwrap_or_else(|error| panic!("{text}: {error}")));
+        let mut query = Query::new(
+            Filter::parse_by(&text, Rules::V1, false)
+                .unwrap_or_else(|error| panic!("{text}: {error}")),
+        );
         if let Some(time) = time {
             query.time = Some(Field::parse(time).unwrap());
             (query.from_ms, query.until_ms) = (Some(1_772_323_200_000), Some(1_775_001_600_000));

@@ -5,7 +5,7 @@
 
 use scribe_proof::Policy;
 use scribe_proof::evidence::Reason;
-use scribe_proof::evidence::signed::Statement;
+use scribe_proof::evidence::signed::{Lack, Statement};
 use serde_json::{Value, json};
 
 use super::{hex, merge, valid, wrong};
@@ -13,18 +13,18 @@ use crate::results::*;
 
 const TOO_FEW: &str = "too few of the policy's nodes";
 const NEWER: &str = "needs a newer version";
-const FIELDS: &str = "its fields are not those";
-const OTHER_QUESTION: &str = "answers another question";
+pub const FIELDS: &str = "its fields are not those";
+pub const OTHER_QUESTION: &str = "answers another question";
 const OTHER_TREE: &str = "not of the checkpoint before it";
-const BAD_SIGNATURE: &str = "a signature does not fit";
+pub const BAD_SIGNATURE: &str = "a signature does not fit";
 const BAD_RANGE: &str = "its range does not join";
-const BAD_COUNTS: &str = "the counts of its note do not fit";
+pub const BAD_COUNTS: &str = "the counts of its note do not fit";
 const BAD_LIST: &str = "not those that their note lists";
 const BAD_PLACE: &str = "outside its note's range";
-const NOT_ASKED: &str = "the question does not list this entry";
+pub const NOT_ASKED: &str = "the question does not list this entry";
 const NOT_NAMED: &str = "not the one entry";
 const NOT_REDACTED: &str = "must be a put, and be redacted";
-const MISSING: &str = "results are missing";
+pub const MISSING: &str = "results are missing";
 
 const FORK: Head = Head { is_fork: true, ..HEAD };
 const FOREIGN: Head = Head { origin: "example.com/other", ..HEAD };
@@ -33,7 +33,7 @@ const TIMED: Question =
 /// It lists 11, 10, 9 and 8, with the codes 1, 2, 4 and 3.
 const UNDECIDED: Question = Question { prefix: "", since: Some(8), undecided: true, ..TIMED };
 
-fn with(mut case: Value, members: Value) -> Value {
+pub fn with(mut case: Value, members: Value) -> Value {
     merge(&mut case, members);
     case
 }
@@ -46,7 +46,7 @@ fn entry_json((index, code, value): ListedEntry) -> Value {
     json!({ "index": index, "code": code, "value": value.as_deref().map(hex) })
 }
 
-fn accepted(name: &str, lines: &[Line], open: &[&str]) -> Value {
+pub fn accepted(name: &str, lines: &[Line], open: &[&str]) -> Value {
     let mut entries = Vec::new();
     let mut counts = [0; 10];
     for line in lines {
@@ -68,12 +68,12 @@ fn accepted(name: &str, lines: &[Line], open: &[&str]) -> Value {
     case
 }
 
-fn refused(name: &str, line: u64, error: &str, lines: &[Line]) -> Value {
+pub fn refused(name: &str, line: u64, error: &str, lines: &[Line]) -> Value {
     let members = json!({ "line": line, "needs_newer_version": error == NEWER, "too_few_signers": error == TOO_FEW });
     wrong(name, name, error, &file(lines), members)
 }
 
-fn needs_filter(case: Value) -> Value {
+pub fn needs_filter(case: Value) -> Value {
     with(case, json!({ "needs_filter": true }))
 }
 
@@ -81,28 +81,28 @@ fn under_policy(needed: usize, witnesses: usize, case: Value) -> Value {
     with(case, json!({ "policy": policy_of(needed, witnesses) }))
 }
 
-fn replaced(old: &str, new: &str, mut case: Value) -> Value {
+pub fn replaced(old: &str, new: &str, mut case: Value) -> Value {
     let text = case["evidence"].as_str().unwrap();
     assert!(text.contains(old), "{old}");
     case["evidence"] = text.replace(old, new).into();
     case
 }
 
-fn changed<T>(mut it: T, change: impl FnOnce(&mut T)) -> T {
+pub fn changed<T>(mut it: T, change: impl FnOnce(&mut T)) -> T {
     change(&mut it);
     it
 }
 
 /// One page, in line 3. A majority signs it after the change.
-fn lying(question: Question, change: fn(&mut PlainNote)) -> Vec<Line> {
-    result_lines(&[changed(question.scan(HEAD, question.leaves()), change)])
+pub fn lying(question: Question, change: fn(&mut PlainNote)) -> Vec<Line> {
+    result_lines(&[changed(question.scan(question.head(), question.leaves()), change)])
 }
 
-fn one_page(question: Question) -> Vec<Line> {
+pub fn one_page(question: Question) -> Vec<Line> {
     lying(question, |_| ())
 }
 
-fn paged(question: Question, cuts: &[u64]) -> Vec<Line> {
+pub fn paged(question: Question, cuts: &[u64]) -> Vec<Line> {
     result_lines(&question.notes(cuts))
 }
 
@@ -384,7 +384,7 @@ fn wrong_notes() -> Vec<Value> {
     let forked = [ANN.scan(HEAD, 8..16), ANN.scan(Head { size: 17, ..FORK }, 0..8)];
     vec![
         refused("a newer version", 1, NEWER, &one_page(Question { version: 3, ..ANN })),
-        refused("newer rules", 1, NEWER, &one_page(Question { rules: 3, ..ANN })),
+        refused("newer rules", 1, NEWER, &one_page(Question { rules: 4, ..ANN })),
         refused("rules 0", 1, FIELDS, &one_page(Question { rules: 0, ..ANN })),
         refused("limit 0", 1, FIELDS, &one_page(Question { limit: Some(0), ..ANN })),
         refused(
@@ -635,6 +635,14 @@ pub fn check_result(case: &Value) -> Result<(), String> {
         let may_lack =
             case["may_lack"].as_str().map(|name| result.asked.query.parse_field(name).unwrap());
         result.may_lack.extend(may_lack);
+        for pair in case["may_lack_in"].as_array().into_iter().flatten() {
+            let lack = Lack::ALL.into_iter().find(|lack| pair[0] == format!("@{}", lack.name()));
+            result.may_lack_in.push((lack.unwrap(), pair[1].as_str().map(String::from)));
+        }
+        if case.get("details").is_some() {
+            let found = additions_of(&result.asked.query, &result.tally).to_json();
+            ["details", "names", "totals"].into_iter().for_each(|it| expect(it, found[it].clone()));
+        }
         expect("counts", COUNTS.into_iter().zip(counts_of(&result.tally)).collect());
         expect("open", result.gaps().iter().map(|gap| gap.name()).collect());
         let text = result.sentences().join("\n");
