@@ -612,7 +612,7 @@ def picture(browser: Browser, told: dict[str, str], file: Path) -> None:
     browser.chromium("Emulation.setDeviceMetricsOverride", width=PICTURE_WIDTH, height=PICTURE_HEIGHT, deviceScaleFactor=1,
                      mobile=False)
     asked = f"@who:{told['value']} -@what:(get OR list OR create OR update OR patch)"
-    page.open(address(prefix="audit/", filter=asked, described="true", count_by="@key", **MARCH))
+    page.open(address(prefix="audit/", filter=asked, described="true", count_by="@what", **MARCH))
     # On a layer of its own, text has no coloured edges, so 256 colours are enough.
     browser.run("Object.assign(document.body.style, {fontFamily: 'Inter, system-ui', willChange: 'transform'})")
     counted(page)
