@@ -540,7 +540,7 @@
     // The logs stand between the two parts of the verdict.
     const isSplit = signed.coverage.logs.length > 0;
     at("verdict-text").replaceChildren(...spans(isSplit ? signed.head : [...signed.head, ...signed.tail]));
-    at("remarks").querySelector("div").replaceChildren(...spans(isSplit ? signed.tail : []));
+    at("remarks").querySelector("div").replaceChildren(...spans(isSplit ? withDescriptionsLast(signed.tail) : []));
     at("remarks").hidden = !isSplit;
   }
   async function showOneValue({ entry, metadata }, hasKey, valueFile, valueHint, run) {

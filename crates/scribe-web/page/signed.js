@@ -82,6 +82,12 @@ export function showBasis(ofLogs, ofNames, { coverage, names }) {
   fill(ofNames, namesInBrief(names), nameLists(names));
 }
 
+/** A thousand descriptions must not bury the sentences after them. Their heading precedes the first. @param {string[]} sentences */
+export function withDescriptionsLast(sentences) {
+  const isOfList = (/** @type {number} */ at) => sentences.slice(at, at + 2).some((text) => text.startsWith("- "));
+  return [...sentences.filter((_, at) => !isOfList(at)), ...sentences.filter((_, at) => isOfList(at))];
+}
+
 /** @type {(lack: Lack) => Offer} */
 export const fieldOffer = ({ name, shown, count, log }) => ({ name,
   label: count ? `Accept ${counted(count, "event")} without “${shown}” in ${log ?? "all logs"}` : `“${shown}” is spelled right` });

@@ -12,10 +12,10 @@ from evidence_page import ROOT, ROWS, saved_bytes, saved_table
 
 
 class Auditor:
-    def __init__(self, page: Any, directory: pathlib.Path) -> None:
+    def __init__(self, page: Any, directory: pathlib.Path, vectors: str = "result.json") -> None:
         self.page = page
         self.directory = directory
-        self.cases = {case["name"]: case for case in json.loads((ROOT / "testdata/vectors/result.json").read_text())["cases"]}
+        self.cases = {case["name"]: case for case in json.loads((ROOT / "testdata/vectors" / vectors).read_text())["cases"]}
 
     def give(self, name: str, verdict: str, *says: str) -> str:
         case = self.cases[name]
@@ -91,10 +91,20 @@ def check_described(auditor: Auditor, shots: Callable[[str], None]) -> None:
     expect("the order of the saved times", times, sorted(times))
     expect("the order of the rows", page.browser.run(ROWS), [int(row[0]) for row in table])
     expect("the saved actors", {row[head.index("who")].lower() for row in table}, {"ann"})
+    expect("coverage in a file with rules 2", auditor.sees("coverage"), False)
     give("described: a stream without a description", "open")
     give("described: an event lacks the role", "open", "@who")
     page.browser.run("document.querySelector('#absent input').click()")
     page.expect("an accepted role", "valid", ["@who"])
+
+
+def check_rules_3(auditor: Auditor) -> None:
+    for name, case in auditor.cases.items():
+        if case["valid"] and "may_lack_in" not in case:
+            auditor.give(name, "open" if case["open"] else "valid")
+            # The pages that a limit has left out could fill any silence.
+            has_logs = name.startswith("described") and "partial" not in case["open"]
+            expect(f"{name}: coverage", auditor.sees("coverage"), has_logs)
 
 
 def check_one_value(auditor: Auditor, shots: Callable[[str], None]) -> None:
@@ -117,4 +127,5 @@ def check(page: Any, directory: pathlib.Path, shots: Callable[[str], None]) -> N
     check_queries(auditor, shots)
     check_described(auditor, shots)
     check_one_value(auditor, shots)
+    check_rules_3(Auditor(page, directory, "result3.json"))
     print("browser: a signed result is green only if it is conclusive; the page saves its table, and one value")

@@ -16,6 +16,8 @@ use crate::json::Json;
 
 type Members = Vec<(&'static str, Json)>;
 
+const ALL_GAPS: (Lack, Option<String>) = (Lack::Events, None);
+
 /// A file that is being read. The page shows and saves nothing of it before the whole file is valid.
 #[derive(Debug)]
 pub(super) struct SignedFile {
@@ -97,7 +99,7 @@ impl Session {
                     .filter_map(|name| result.asked.query.parse_field(name).ok())
                     .collect();
                 let accepted = BTreeSet::from_iter(names.lines());
-                result.may_lack_in = (offered_lacks(&result).into_iter())
+                result.may_lack_in = (result.acceptable_lacks().into_iter().chain([ALL_GAPS]))
                     .filter(|(lack, keys)| {
                         accepted.contains(&*name_of_lack(*lack, keys.as_deref()))
                     })
@@ -146,10 +148,10 @@ fn describe_query(result: &SignedResult, policy: &Policy) -> Members {
 
 /// What the reader can accept in one log, and before several logs' gaps, all gaps at once.
 fn offered_lacks(result: &SignedResult) -> Vec<(Lack, Option<String>)> {
-    let (mut lacks, all_gaps) = (result.acceptable_lacks(), (Lack::Events, None));
+    let mut lacks = result.acceptable_lacks();
     if lacks.iter().filter(|(lack, _)| *lack == Lack::Events).count() > 1 {
-        lacks.retain(|lack| *lack != all_gaps);
-        lacks.insert(0, all_gaps);
+        lacks.retain(|lack| *lack != ALL_GAPS);
+        lacks.insert(0, ALL_GAPS);
     }
     lacks
 }
@@ -280,7 +282,12 @@ mod tests {
         put(&mut session, Input::Trust, case["policy"].as_str().unwrap().as_bytes());
         session.read_trust();
         put(&mut session, Input::EntryKey, key.unwrap_or_default().as_bytes());
-        put(&mut session, Input::MayLack, case["may_lack"].as_str().unwrap_or("").as_bytes());
+        let mut accepted = case["may_lack"].as_str().unwrap_or("").to_owned();
+        for lack in case["may_lack_in"].as_array().into_iter().flatten() {
+            let parts = lack.as_array().unwrap().iter().filter_map(Value::as_str);
+            accepted += &format!("\n{}", Vec::from_iter(parts).join(":"));
+        }
+        put(&mut session, Input::MayLack, accepted.as_bytes());
         session.evidence_begin(false);
         for piece in case["evidence"].as_str().unwrap().as_bytes().chunks(piece_length) {
             put(&mut session, Input::Piece, piece);
@@ -296,9 +303,8 @@ mod tests {
 
     #[test]
     fn vectors_get_their_verdict_in_pieces_of_any_length() {
-        for (case, piece_length) in
-            read_cases("result.json").iter().zip([7, 500, 1 << 20].into_iter().cycle())
-        {
+        let cases = [read_cases("result.json"), read_cases("result3.json")].concat();
+        for (case, piece_length) in cases.iter().zip([7, 500, 1 << 20].into_iter().cycle()) {
             let found = read(case, piece_length, None);
             let name = &case["name"];
             assert_eq!(found["ok"], case["valid"], "{name}: {found}");
