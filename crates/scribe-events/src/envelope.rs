@@ -37,8 +37,32 @@ pub fn value_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
     }
 }
 
+/// As [`value_at`], but a path such as `id|properties.id` stands for the first of its alternatives that the object has.
+pub fn value_at_any<'a>(object: &'a [u8], paths: &str) -> Option<&'a [u8]> {
+    // A column's name may contain the separator.
+    let mut alternatives = paths.split('|').filter(|path| path.len() < paths.len());
+    value_at(object, paths).or_else(|| alternatives.find_map(|path| value_at(object, path)))
+}
+
+/// The JSON object in the string at a path.
+pub fn embedded_object(object: &[u8], path: &str) -> Option<String> {
+    let inner: String = serde_json::from_slice(value_at(object, path)?).ok()?;
+    (inner.starts_with('{') && is_json(inner.as_bytes())).then_some(inner)
+}
+
+/// The first element of a JSON array.
+pub fn first_element(array: &[u8]) -> Option<&[u8]> {
+    let mut first = None;
+    // The error ends the walk.
+    let _ = each_element(array, |element| {
+        first = Some(element);
+        Err(Malformed)
+    });
+    first
+}
+
 /// The list at a path. `null` is an empty list.
-pub(super) fn list_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
+pub fn list_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
     let value = value_at(object, path)?;
     if value == b"null" { Some(b"[]") } else { value.starts_with(b"[").then_some(value) }
 }

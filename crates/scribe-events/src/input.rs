@@ -11,11 +11,12 @@ use scribe_convert::input::{Decoder, ENCODING_HINT, Encoding, without_mark};
 use scribe_convert::rows;
 use scribe_convert::rows::CsvObjects;
 
-use super::envelope::omits_list;
+use super::envelope::{embedded_object, list_at, omits_list};
 use super::extent::Text;
 use super::found::{CAPACITY_MAX, Found};
 use super::reader::{self, Doubt, Layout, Sink};
 use super::review::InputWarning;
+use super::vendor::{Inspection, Vendor};
 
 /// An event and its line ends fit into a request.
 const EVENT_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX - 8;
@@ -44,6 +45,8 @@ pub struct InputFormat {
     pub keeps_bad_rows: bool,
     /// The fields that identify a row, sorted by name. Empty without `--row-key`.
     pub row_key: Vec<String>,
+    /// `None` without `--kind`.
+    pub vendor: Option<&'static dyn Vendor>,
 }
 
 #[derive(Debug)]
@@ -87,8 +90,17 @@ pub fn read(
 ) -> Result<(), Fault> {
     let (error, has_ended) = (&Cell::new(None), &Cell::new(false));
     let undecoded = &Cell::new(None);
-    let mut events =
-        Fitter { is_strict, take, warn, error, undecoded, has_ended, lists: Lists::Unknown };
+    let mut events = Fitter {
+        is_strict,
+        take,
+        warn,
+        error,
+        undecoded,
+        has_ended,
+        lists: Lists::Unknown,
+        vendor: format.vendor,
+        has_vendor_event: false,
+    };
     if let Some(options) = &format.csv {
         let header =
             format.csv_header.as_ref().map(|names| format!("{names}\n")).unwrap_or_default();
@@ -166,7 +178,10 @@ fn read_rows(
         }
         objects.take_notes().into_iter().map(InputWarning::new).for_each(&mut *events.warn);
         let Some(object) = object else { return Ok(()) };
-        events.event(object.as_bytes())?;
+        // A row whose JSON was truncated is stored whole.
+        let column = format.layout.events_in.as_deref();
+        let inner = column.and_then(|column| embedded_object(object.as_bytes(), column));
+        events.event(inner.as_ref().map_or(object.as_bytes(), String::as_bytes))?;
     }
 }
 
@@ -263,6 +278,8 @@ struct Fitter<'a> {
     undecoded: &'a Cell<Option<io::Error>>,
     has_ended: &'a Cell<bool>,
     lists: Lists,
+    vendor: Option<&'static dyn Vendor>,
+    has_vendor_event: bool,
 }
 
 impl Fitter<'_> {
@@ -290,15 +307,9 @@ impl Fitter<'_> {
         (self.warn)(InputWarning { instead: Some(instead), ..InputWarning::new(rule).hint(hint) });
         Ok(())
     }
-}
 
-impl Sink for Fitter<'_> {
-    type Error = Fault;
-
-    fn event(&mut self, event: &[u8]) -> Result<(), Fault> {
-        self.check_input()?;
-        // Files that were joined keep their later byte order marks.
-        let event = without_mark(event);
+    /// Hands over an event, in a form that a request can carry.
+    fn fit(&mut self, event: &[u8]) -> Result<(), Fault> {
         if event.len() > EVENT_LENGTH_MAX {
             self.refuse_or_warn(
                 format!("an event has at most {EVENT_LENGTH_MAX} bytes, found more"),
@@ -321,6 +332,42 @@ impl Sink for Fitter<'_> {
         }
         Ok(())
     }
+}
+
+impl Sink for Fitter<'_> {
+    type Error = Fault;
+
+    fn event(&mut self, event: &[u8]) -> Result<(), Fault> {
+        self.check_input()?;
+        // Files that were joined keep their later byte order marks.
+        let event = without_mark(event);
+        let Some(vendor) = self.vendor else { return self.fit(event) };
+        match vendor.inspect(event) {
+            Inspection::NoEvent => {
+                (self.warn)(InputWarning::new("a digest or an empty page is passed over"));
+                return Ok(());
+            }
+            Inspection::Unknown => {}
+            Inspection::Event => self.has_vendor_event = true,
+            Inspection::Wrapper(inner) => {
+                self.has_vendor_event = true;
+                return self.fit(inner.as_bytes());
+            }
+            // A pipe may never end, so only its first event can reject it.
+            Inspection::Foreign { rule, hint } if self.has_vendor_event => {
+                self.refuse_or_warn(rule, &hint, "it is stored as an event")?;
+            }
+            Inspection::Foreign { rule, hint } => return Err(Fault::Content { rule, hint }),
+        }
+        self.fit(event)
+    }
+
+    fn list_in<'a>(&self, value: &'a [u8], path: &str) -> Option<&'a [u8]> {
+        match self.vendor {
+            Some(vendor) => vendor.list_in(value, path),
+            None => list_at(value, path),
+        }
+    }
 
     fn otlp(&mut self, object: &[u8]) -> Result<bool, Fault> {
         let mut found = Found::new(object, CAPACITY_MAX);
@@ -339,6 +386,9 @@ impl Sink for Fitter<'_> {
     }
 
     fn without_list(&mut self, value: &[u8], path: &str) -> Result<(), Fault> {
+        if self.vendor.is_some() {
+            return self.event(value);
+        }
         match (&self.lists, omits_list(value, path)) {
             (Lists::Present, true) => return Ok(()),
             (Lists::Unknown, true) => {
@@ -358,6 +408,7 @@ impl Sink for Fitter<'_> {
     fn doubt(&mut self, doubt: Doubt) -> Result<(), Fault> {
         self.check_input()?;
         match doubt {
+            Doubt::Unopened(_) if self.vendor.is_some() => Ok(()),
             Doubt::Unopened(path) => {
                 let hint = format!(
                     "--events-in {path} opens such a list, and drops all fields around it: not if they say who acted, or when"

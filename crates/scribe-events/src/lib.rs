@@ -5,6 +5,7 @@
 //! input.rs     the events of a file or a pipe, of any length; text.rs decompresses and decodes it first
 //! reader.rs    what both share: lines, arrays and envelopes
 //! review.rs    what a user should know about an input before it is stored
+//! vendor.rs    the rules that `--kind` adds to the reader
 //! ```
 //!
 //! This is an inner part of the crate `scribe-ledger`. Depend on that crate: only its paths are promised.
@@ -24,3 +25,4 @@ mod otlp;
 pub mod reader;
 pub mod review;
 pub mod text;
+pub mod vendor;

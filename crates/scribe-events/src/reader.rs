@@ -21,7 +21,7 @@ const TAG_LENGTH: usize = 64;
 pub struct Layout {
     /// No value has several lines, and only `events_in` opens one.
     pub only_lines: bool,
-    /// The path of the list in each envelope.
+    /// The path of the list in each envelope. In a table, the column that has each row's event as JSON.
     pub events_in: Option<String>,
     /// The text came to the address of OTLP logs.
     pub is_otlp: bool,
@@ -50,6 +50,10 @@ pub trait Sink {
     /// Takes the records of OTLP logs in JSON. `false` if the object is none.
     fn otlp(&mut self, object: &[u8]) -> Result<bool, Self::Error>;
     fn doubt(&mut self, doubt: Doubt) -> Result<(), Self::Error>;
+    /// The list that the sender named, if the value has it.
+    fn list_in<'a>(&self, value: &'a [u8], path: &str) -> Option<&'a [u8]> {
+        envelope::list_at(value, path)
+    }
     /// The next events are from the list that the sender named.
     fn list(&mut self) {}
     /// Takes a value that lacks the list at `path`.
@@ -336,7 +340,7 @@ impl<S: Sink> Reader<'_, S> {
         if (self.layout.is_otlp || envelope::is_like_otlp(value)) && self.sink.otlp(value)? {
             return Ok(true);
         }
-        let named = self.layout.events_in.as_ref().and_then(|path| envelope::list_at(value, path));
+        let named = self.layout.events_in.as_ref().and_then(|path| self.sink.list_in(value, path));
         let Some(mut list) = named.or_else(|| envelope::kubernetes_items(value)) else {
             return Ok(false);
         };

@@ -97,6 +97,8 @@ targets! {
     appended_file => crate::cli::fuzzing::appended_file,
     /// A source's position, and the lines of its file.
     source_input => scribe_ship::sources::fuzzing::source_input,
+    /// A file that is read as each kind.
+    kind_input => scribe_ship::kinds::fuzzing::kind_input,
     /// The openings beside an exported bundle.
     openings => scribe_audit::export::fuzzing::openings,
     /// A file of another system.

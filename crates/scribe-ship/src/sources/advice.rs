@@ -13,6 +13,7 @@ use super::listing::{is_stream, pattern};
 use super::position::{Header, NAME_LENGTH_MAX};
 use super::source::Source;
 use super::status::Status;
+use crate::kinds::Kind;
 
 pub struct Advice {
     pub name: String,
@@ -53,6 +54,7 @@ impl Advice {
         ledger: &dyn Ledger,
         stream: &[u8],
         format: InputFormat,
+        kind: Option<&'static Kind>,
         files: Vec<PathBuf>,
     ) -> Result<Advice, Error> {
         let mut advice = Advice::for_stream(stream);
@@ -70,7 +72,7 @@ impl Advice {
         let header = Header { name: advice.name.clone(), ..header };
         let source = Source::new(ledger, header, format, files, Status::new(|_| ()));
         if let Err(Error::NeedsRowKey { hints, fields, .. }) =
-            source.and_then(Source::with_settled_format)
+            source.and_then(|source| source.with_kind(kind).with_settled_format())
         {
             (advice.row_key, advice.hints) = (Some(fields), hints);
         }

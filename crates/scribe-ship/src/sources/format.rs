@@ -1,10 +1,10 @@
-//! How a source splits its files: as its flags say; else as it has recorded; else by the files' names; else as JSON.
+//! How a source splits its files: as its flags say; else as it has recorded; else by its kind and the files' names; else as JSON.
 
 use std::collections::HashSet;
 use std::io::BufRead as _;
 
 use scribe_client::ErrorCode;
-use scribe_convert::rows;
+use scribe_convert::{rows, shell_word};
 use scribe_events::envelope::is_path;
 use scribe_events::input::InputFormat;
 use scribe_events::text::{self, Scrutiny};
@@ -21,6 +21,7 @@ use super::row_keys::fields_of;
 use super::snapshot::Snapshot;
 use super::source::Source;
 use super::survey::Depth;
+use crate::kinds::Form;
 
 /// The value of `--row-key` for files that never overlap.
 const NO_ROW_KEY: &str = "none";
@@ -33,7 +34,7 @@ pub(super) struct SourceSettings {
     pub(super) stream: String,
     splitting: String,
     #[serde(default)]
-    row_key: Vec<String>,
+    pub(super) row_key: Vec<String>,
 }
 
 impl SourceSettings {
@@ -51,14 +52,12 @@ impl SourceSettings {
         Ok(None)
     }
 
-    /// Refuses rows for a stream whose source has another row key: they would double its rows, and bring erased ones back.
-    ///
-    /// # Errors
-    /// Such a source exists, or the ledger is unreachable. Sources that this token cannot read are ignored.
-    pub(super) fn expect_row_key_of_stream(
+    /// The names and settings of the sources that send to a stream, except for those that this token cannot read.
+    pub(super) fn of_stream(
         ledger: &dyn Ledger,
         header: &Header,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<(String, SourceSettings)>, Error> {
+        let mut sources = Vec::new();
         for name in ledger.source_names()? {
             let other = match SourceSettings::of(
                 ledger,
@@ -67,12 +66,24 @@ impl SourceSettings {
                 Err(Error::Ledger(error)) if error.code() == Some(ErrorCode::Forbidden) => None,
                 other => other?,
             };
-            if let Some(SourceSettings { stream, row_key, .. }) = other
-                && stream == header.stream
-                && !row_key.is_empty()
-                && row_key != header.row_key
-            {
-                let fields = scribe_proof::readable::line(&row_key.join(","));
+            sources.extend(other.filter(|it| it.stream == header.stream).map(|it| (name, it)));
+        }
+        Ok(sources)
+    }
+
+    /// Refuses rows for a stream whose source has another row key: they would double its rows, and bring erased ones back.
+    ///
+    /// # Errors
+    /// Such a source exists, or the ledger is unreachable.
+    pub(super) fn expect_row_key_of_stream(
+        ledger: &dyn Ledger,
+        header: &Header,
+    ) -> Result<(), Error> {
+        for (name, SourceSettings { stream, row_key, .. }) in
+            SourceSettings::of_stream(ledger, header)?
+        {
+            if !row_key.is_empty() && row_key != header.row_key {
+                let fields = shell_word(scribe_proof::readable::line(&row_key.join(",")));
                 return Err(Error::refused(
                     format!(
                         "the source {name} sends rows to {stream} with --row-key {fields}, so no others may come with another key or none; nothing was written"
@@ -94,6 +105,9 @@ impl SourceSettings {
             }
             let header = rest.strip_prefix(" --header ").map(str::to_owned);
             format.csv_header = format.csv_header.take().or(header);
+            if format.csv.is_some() && format.csv_header.is_none() {
+                format.layout.events_in = rest.strip_prefix(" --events-in ").map(str::to_owned);
+            }
             return;
         }
         let (flag, encoding) =
@@ -127,7 +141,7 @@ impl<'a> Source<'a> {
     /// The ledger refuses, or the files are tables or lists and `--row-key` is missing.
     pub fn with_settled_format(mut self) -> Result<Source<'a>, Error> {
         let recorded = SourceSettings::of(self.ledger, &self.header)?;
-        let has_row_key_flag = self.has_row_key();
+        let mut is_row_key_chosen = self.has_row_key();
         // A source of an earlier release may have a field of that name as its key.
         if self.format.row_key == [NO_ROW_KEY]
             && recorded.as_ref().is_none_or(|recorded| recorded.row_key != [NO_ROW_KEY])
@@ -141,13 +155,19 @@ impl<'a> Source<'a> {
             None if has_flag(&self.format) => self.first_depth = Depth::Text,
             None => self.take_format_of_files(),
         }
+        if let Some(kind) = self.kind.filter(|_| recorded.is_none()) {
+            kind.complete(&mut self.format);
+        }
+        if let Some(kind) = self.kind.filter(|_| !is_row_key_chosen) {
+            is_row_key_chosen = self.take_row_key_of_kind(kind, recorded.as_ref())?;
+        }
         self.header.splitting = splitting(&self.format);
         self.header.row_key.clone_from(&self.format.row_key);
         if recorded.is_none() {
             SourceSettings::expect_row_key_of_stream(self.ledger, &self.header)?;
         }
         match recorded {
-            _ if has_row_key_flag => Ok(self),
+            _ if is_row_key_chosen => Ok(self),
             // Loading the source says what differs.
             Some(it)
                 if it.stream != self.header.stream || it.splitting != self.header.splitting =>
@@ -173,6 +193,8 @@ impl<'a> Source<'a> {
         };
         if are_tables {
             self.format.csv = Some(rows::Options::default());
+        } else if self.kind.is_some_and(|kind| kind.form != Form::JsonLog) {
+            // The kind decides.
         } else if files.iter().any(|file| is_one_array(file, &self.format)) {
             self.format.layout.events_in = Some(".".to_owned());
         } else {

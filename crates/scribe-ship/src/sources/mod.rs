@@ -12,6 +12,7 @@
 //!
 //! ```text
 //! format.rs     how the files are split, and whether they need a row key; advice.rs is for a command without a source
+//! kind_rules.rs what --kind adds to that
 //! sender.rs     one pass over the files: in which order, and which gaps; verdicts.rs has the files that it leaves alone
 //! transfer.rs   sends one file; batches.rs makes its transactions
 //! check.rs      --check
@@ -48,6 +49,7 @@ mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod handmade;
+mod kind_rules;
 pub mod ledger;
 mod lines;
 mod listing;

@@ -32,7 +32,7 @@ impl Source<'_> {
     /// Looks for the rows of these files in the other sources of the same stream and row key. Two shops can have the same IDs.
     ///
     /// # Errors
-    /// A row equals a stored one, or the keys are known and no row shows that they are another table's.
+    /// A row equals a stored one, or cannot be compared with a stored row of its key.
     pub(super) fn expect_no_keys_of_others(&self, listing: &FileListing) -> Result<(), Error> {
         if !self.has_row_key() || self.is_from_end {
             return Ok(());
@@ -40,22 +40,16 @@ impl Source<'_> {
         self.ask_others(|other| {
             let (name, mut keys) = (&other.name, KnownKeys::default());
             keys.load(self.ledger, other)?;
-            let is_unclear = match self.compare_rows(&keys, listing) {
-                Ok(RowCounts { equal: 1.., .. } | RowCounts { differing: 0, uncompared: 1.., .. }) => {
-                    return Ok(Some(format!("a row is sent once, found that the source {name} has sent rows of these files")));
+            Ok(match self.compare_rows(&keys, listing) {
+                Ok(RowCounts { equal: 1.., .. }) => {
+                    Some(format!("a row is sent once, found that the source {name} has sent rows of these files"))
                 }
-                // Some keys are known, but this token may not fetch the receipts of their rows.
-                Err(Error::Refused { .. }) => true,
-                counts => counts?.uncompared > 0,
-            };
-            if is_unclear {
-                self.status.say_once(format_args!("keys of {name}"), format_args!(
-                    "warning: the source {name} has sent rows with the same keys to {}, and some cannot be compared; if it is the same table, erased rows may return\n\
-                     hint: for the same table, use --source {name}",
-                    self.header.stream
-                ));
-            }
-            Ok(None)
+                // The rows are erased, or this token may not fetch their receipts.
+                Ok(RowCounts { uncompared: 1.., .. }) | Err(Error::Refused { .. }) => Some(format!(
+                    "some rows cannot be compared, and may be erased ones: the source {name} has sent rows with their keys"
+                )),
+                counts => counts.map(|_| None)?,
+            })
         })
     }
 
@@ -72,7 +66,9 @@ impl Source<'_> {
                         format!("{found} to {stream}, and {own} is a new source"),
                         match self.has_row_key() {
                             // With --from-end, the new rows of this export would never be sent.
-                            true => format!("use --source {name}"),
+                            true => format!(
+                                "use --source {name}; send another table to a separate stream"
+                            ),
                             false => format!(
                                 "use --source {name}; or continue under the new name with --from-end"
                             ),

@@ -37,7 +37,8 @@ pub(super) fn splitting(format: &InputFormat) -> String {
     let encoding = format.encoding.map(|encoding| encoding.name()).filter(|name| *name != "UTF-8");
     let encoding = encoding.map(|name| format!(" --encoding {name}")).unwrap_or_default();
     match &format.layout.events_in {
-        _ if format.csv.is_some() => format
+        Some(column) if format.csv.is_some() => format!("--csv --events-in {column}"),
+        None if format.csv.is_some() => format
             .csv_header
             .as_ref()
             .map_or_else(|| "--csv".to_owned(), |names| format!("--csv --header {names}")),

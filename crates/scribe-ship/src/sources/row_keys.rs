@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use scribe_client::wire::{MEDIA_JSON, event_content_type};
-use scribe_events::envelope::value_at;
+use scribe_events::envelope::value_at_any;
 use serde::{Deserialize, Serialize};
 
 use super::error::Error;
@@ -32,7 +32,7 @@ pub(super) type KeyHash = [u8; 16];
 
 /// The texts of a row's key. Returns `None` if the row is not a JSON object, lacks a field, or has only empty or null ones.
 pub(super) fn fields_of(row: &[u8], names: &[String]) -> Option<Vec<String>> {
-    let text_of = |name: &String| match value_at(row.trim_ascii(), name)? {
+    let text_of = |name: &String| match value_at_any(row.trim_ascii(), name)? {
         [b'{' | b'[', ..] => None,
         b"null" => Some(String::new()),
         string @ [b'"', ..] => super::equality::text_of(string),

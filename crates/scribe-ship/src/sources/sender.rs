@@ -331,6 +331,14 @@ impl<'a> Sender<'a> {
                     .map_or_else(has_position, |reason| matches!(reason, Reason::Copy { .. }))
         };
         counts.known_files = listing.files.iter().filter(is_known).count() as u64;
+        let is_eventless = |file: &&ListedFile| {
+            matches!(
+                self.skipped_files.get(file),
+                Some(Reason::NothingNew { has_unfinished_line: false })
+            ) && self.source.kind.is_some()
+                && self.source.catalog.of_file(file).is_none()
+        };
+        counts.eventless_files = listing.files.iter().filter(is_eventless).count() as u64;
         counts.unfinished_lines = unfinished_lines;
         counts.held_files = held as u64;
         counts.incomplete_files = (problems.len() - held) as u64;

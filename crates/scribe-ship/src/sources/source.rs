@@ -25,11 +25,16 @@ use super::samples::{SampleCache, Walker};
 use super::snapshot::Snapshot;
 use super::status::{Status, count_of};
 use super::survey::{Depth, FileLength, SurveyedFile};
+use crate::kinds::Kind;
 
 pub struct Source<'a> {
     pub(super) ledger: &'a dyn Ledger,
     pub(super) header: Header,
     pub(super) format: InputFormat,
+    /// `None` without `--kind`.
+    pub(super) kind: Option<&'static Kind>,
+    /// If the kind does without its row key, a part of the name of each file that cannot overlap another.
+    pub(super) required_name: Option<&'static str>,
     pub(super) catalog: Catalog,
     pub(super) keys: KnownKeys,
     pub(super) status: Status,
@@ -101,6 +106,8 @@ impl<'a> Source<'a> {
                 ..header
             },
             format: InputFormat { keeps_bad_rows: true, ..format },
+            kind: None,
+            required_name: None,
             catalog: Catalog::default(),
             keys: KnownKeys::default(),
             status,
@@ -262,7 +269,14 @@ impl<'a> Source<'a> {
     }
 
     pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<SurveyedFile, Error> {
-        SurveyedFile::new(snapshot, &self.format, depth, !self.is_following)
+        let mut file = SurveyedFile::new(snapshot, &self.format, depth, !self.is_following)?;
+        if let Some(kind) = self.kind.filter(|_| file.whole.is_some())
+            && let Some(objection) = self.objection_of_kind(kind, &file)?
+            && let Some(whole) = &mut file.whole
+        {
+            whole.objection = Some(objection);
+        }
+        Ok(file)
     }
 
     pub(super) fn walker(&self) -> Walker<'_> {

@@ -33,10 +33,13 @@ pub struct Counts {
     #[serde(skip_serializing_if = "is_zero")]
     pub erased_rows: u64,
     pub files: u64,
-    /// Files that had nothing new. This and the next three are of the last whole pass.
+    /// Files that had nothing new. This and the next four are of the last whole pass.
     pub known_files: u64,
     pub unfinished_lines: u64,
     pub incomplete_files: u64,
+    /// Files of a kind that have no events, such as digests and empty pages.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub eventless_files: u64,
     /// Files and directories that are not sent before a person acts.
     pub held_files: u64,
     /// Bytes of files that this pass has to read, and those that are left.

@@ -1,6 +1,7 @@
 //! `scribe append`: appends the events of files or a pipe to a stream.
 
 mod advice;
+mod description;
 mod inputs;
 mod plain;
 mod runs;
@@ -15,6 +16,7 @@ use scribe_convert::rows;
 use scribe_events::envelope::{PATH_STEPS_MAX, is_path};
 use scribe_events::input::InputFormat;
 use scribe_events::reader::Layout;
+use scribe_ship::kinds::{KINDS, Kind};
 use scribe_ship::sources::advice::needs_source;
 use scribe_ship::sources::preview::{FilePreview, Preview};
 use scribe_ship::sources::status::count_of;
@@ -27,6 +29,22 @@ use super::output::{Failure, Output};
 /// A dry run names the files that have nothing new only if they are few.
 const KNOWN_FILES_SHOWN_MAX: usize = 20;
 
+const EXAMPLES: &str = "Example: send two vendors' logs and a text log, and ask what a person did
+  $ scribe append audit/aws /srv/cloudtrail/ --kind cloudtrail --source aws
+  $ scribe append audit/okta okta/ --kind okta --source okta
+  $ scribe append audit/auth '/var/log/auth.log*' --kind syslog --source db1
+  $ scribe query audit/ --who ann@example.com --who ann --from 2026-03-01 --until 2026-04-01
+
+Example: preview a log and its rotated files, follow them, then check that nothing is missing
+  $ scribe append audit/app '/var/log/app/audit.log*' --source web1 --dry-run
+  $ scribe append audit/app '/var/log/app/audit.log*' --source web1 --follow
+  $ scribe append audit/app '/var/log/app/audit.log*' --source web1 --check
+
+Example: read overlapping exports whose rows are identified by the id column
+  $ scribe append audit/hr 'exports/*.csv' --source hr --row-key id
+
+To send events directly from a log shipper, see docs/shippers.md.";
+
 /// Append events, such as log lines, to a stream (a key with one version per event)
 ///
 /// A file needs --source, and each of its events is then delivered exactly once. The ledger records how far each file
@@ -34,7 +52,10 @@ const KNOWN_FILES_SHOWN_MAX: usize = 20;
 /// FILE may be a directory or a quoted glob pattern. If a file is truncated or removed before it has been fully read,
 /// the gap is recorded and the command exits with code 3. If a last line still awaits its newline, it exits with code 2.
 ///
-/// Files named *.csv or *.tsv are tables. Other files must be JSON: one event per line, or one array. Plain text needs
+/// For a common vendor's log, add --kind. It splits the files into events, skips those that are already stored, and
+/// describes the stream, so that `scribe query --who` can search it. A file of another kind is rejected.
+///
+/// Without --kind, files named *.csv or *.tsv are tables. Other files must be JSON: one event per line, or one array. Plain text needs
 /// --lines. Tables and lists of events need --row-key. A new source stores nothing unless all of its files parse, and
 /// keeps its format from then on.
 ///
@@ -48,20 +69,7 @@ const KNOWN_FILES_SHOWN_MAX: usize = 20;
 /// failure, a leader change, a full disk or a rate limit, the command retries without duplicating events. With
 /// --proved, it verifies that every event is in the ledger.
 #[derive(Debug, clap::Args)]
-#[command(
-    after_help = "Example: preview a log and its rotated files, follow them, then check that nothing is missing
-  $ scribe append audit/app '/var/log/app/audit.log*' --source web1 --dry-run
-  $ scribe append audit/app '/var/log/app/audit.log*' --source web1 --follow
-  $ scribe append audit/app '/var/log/app/audit.log*' --source web1 --check
-
-Example: read a directory of AWS CloudTrail files
-  $ scribe append audit/aws /srv/cloudtrail/ --events-in Records --source aws --row-key eventID
-
-Example: read overlapping exports whose rows are identified by the id column
-  $ scribe append audit/hr 'exports/*.csv' --source hr --row-key id
-
-To send events directly from a log shipper, see docs/shippers.md."
-)]
+#[command(after_help = format!("{}\n{EXAMPLES}", kinds_in_help()))]
 pub(crate) struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
@@ -73,11 +81,17 @@ pub(crate) struct Arguments {
     /// The positions are stored under sources/NAME/.
     #[arg(long, value_name = "NAME", conflicts_with = "idempotency_key")]
     source: Option<String>,
-    /// Fields that identify a row of an export, such as id, or `none` if the files never overlap. Required for tables and lists of events
+    /// The vendor's log that the input is, such as cloudtrail or okta; the kinds are listed below. Other flags override it
+    ///
+    /// The stream is described unless it already has a description. If you are not an operator, the command sends the
+    /// events, and prints the command for an operator.
+    #[arg(long, value_name = "KIND", value_parser = Kind::named)]
+    kind: Option<&'static Kind>,
+    /// Fields that identify a row of an export, such as id, or `none` if the files never overlap. Required for tables and lists of events, unless --kind supplies it
     ///
     /// A row is skipped only if the ledger has an equal row with its key, or an erased one. A changed row is a new
     /// event, and equal rows are stored as often as any one file has them. Comparing a changed row requires read
-    /// permission on the stream.
+    /// permission on the stream. A field such as 'id|uuid' stands for the first of these that a row has.
     ///
     /// The ledger keeps a hash of each key permanently. Use IDs rather than names or email addresses, because the hash
     /// can be used to confirm a guess. A source is limited to 50 million rows.
@@ -140,7 +154,28 @@ pub(crate) struct Arguments {
     client: ClientArgs,
 }
 
+fn kinds_in_help() -> String {
+    let kinds = KINDS.iter().filter(|kind| !kind.is_connector());
+    kinds.fold("Kinds:\n".to_owned(), |text, kind| {
+        format!("{text}  {:15}{}\n", kind.name, kind.summary)
+    })
+}
+
 impl Arguments {
+    fn expect_usable_kind(&self, key: &[u8]) -> Result<(), Failure> {
+        match self.kind {
+            Some(kind) if kind.is_connector() => {
+                Err(Failure::user(format!("the kind {} has no files to append", kind.name)).hint(
+                    "`scribe postgres follow` appends the changes; then run `scribe describe NAME/ --kind postgres`",
+                ))
+            }
+            Some(_) if str::from_utf8(key).is_err() => {
+                Err(Failure::user("the stream's name is not valid UTF-8, so --kind cannot describe it"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn writes(&self) -> bool {
         !self.check && !self.dry_run
     }
@@ -179,6 +214,7 @@ impl Arguments {
             csv_header: self.header.clone(),
             keeps_bad_rows: false,
             row_key,
+            vendor: None,
         })
     }
 }
@@ -187,13 +223,17 @@ impl Arguments {
 /// Input that is cut off or no text, a missing permission, a ledger that takes no events for `--retry-for`, a gap.
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = arguments.key.bytes()?;
-    let format = arguments.format()?;
+    arguments.expect_usable_kind(&key)?;
+    let mut format = arguments.format()?;
     match arguments.source.clone() {
         Some(name) => source::run(arguments, &name, key, format).await,
         None if arguments.files.iter().any(|file| needs_source(file)) => {
             Err(advice::without_source(&arguments, &key, format).await)
         }
         None => {
+            if let Some(kind) = arguments.kind {
+                kind.complete(&mut format);
+            }
             if arguments.writes() && (format.csv.is_some() || format.layout.events_in.is_some()) {
                 advice::expect_no_keyed_source(&arguments, &key).await?;
             }

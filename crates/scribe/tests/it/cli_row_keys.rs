@@ -53,6 +53,16 @@ fn each_row_arrives_once_and_a_forgotten_one_stays_away() {
 }
 
 #[test]
+fn mistyped_source_brings_no_erased_row_back_although_every_row_has_changed() {
+    let node = Served::start();
+    step(&node, 0, "20 events", "x 20 >day-1; s --row-key id");
+    step(&node, 0, "", "scribe forget T-1 --in hr --filter user=u-3 --yes");
+    let other =
+        "x 20 | sed 's/$/,new/' >wider.csv; scribe append hr wider.csv --source rh --row-key id";
+    step(&node, 1, "may be erased ones", other);
+}
+
+#[test]
 fn changed_row_waits_for_a_token_that_may_read_the_stream() {
     let node = Served::start();
     let permissions = "hr --write hr --write sources/hr/ --read sources/hr/";

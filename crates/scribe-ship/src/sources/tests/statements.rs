@@ -78,9 +78,6 @@ fn play(seed: u64) -> &'static str {
         // The next statement comes much later.
         file.set_modified(UNIX_EPOCH).unwrap();
         if command.name != "web1" {
-            if said.contains("erased rows may return") {
-                return "a second source, with a warning";
-            }
             // No row has overlapped, so nothing tells this name from a new account's.
             let known = counts(charges.iter().map(as_event));
             assert!(

@@ -46,7 +46,11 @@ pub(super) async fn without_source(
     let failure = failure
         .hint(format!("run: {}", command_with(&flags)))
         .hint(format!("{origin}; each machine needs a source name of its own"));
-    let read = if row_key.is_some() { format!(" --read {stream}") } else { String::new() };
+    let read = if row_key.is_some() || arguments.kind.is_some() {
+        format!(" --read {stream}")
+    } else {
+        String::new()
+    };
     hints.into_iter().fold(failure, Failure::hint).hint(format!(
         "with authentication, the token needs --write {stream}{read} --write {PREFIX}{name}/ --read {PREFIX}{name}/"
     ))
@@ -67,7 +71,10 @@ pub(super) async fn expect_no_keyed_source(
 /// `None` if the ledger does not answer at once. The refusal stands either way.
 async fn ask(arguments: &Arguments, key: &[u8], format: InputFormat) -> Option<Advice> {
     let (remote, files) = (impatient(arguments, key)?, arguments.files.clone());
-    blocking::run(move || Advice::ask(&remote, &remote.stream, format, files).ok()).await.ok()?
+    let kind = arguments.kind;
+    blocking::run(move || Advice::ask(&remote, &remote.stream, format, kind, files).ok())
+        .await
+        .ok()?
 }
 
 fn impatient(arguments: &Arguments, key: &[u8]) -> Option<Remote> {

@@ -182,7 +182,11 @@ impl Inputs {
         warn: &mut dyn FnMut(InputWarning),
     ) -> Result<(), Failure> {
         let read = self.open(input, bar).map_err(Fault::Io).and_then(|mut text| {
-            if self.format.csv.is_none() && !self.format.layout.only_lines {
+            // A kind checks the first event itself, and can name the kind of other text.
+            if self.format.csv.is_none()
+                && !self.format.layout.only_lines
+                && self.format.vendor.is_none()
+            {
                 let start = text.fill_buf().map_err(Fault::Io)?;
                 input::expect_json(start)?;
             }

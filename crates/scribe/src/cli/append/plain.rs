@@ -17,6 +17,7 @@ use scribe_ship::sources::status::count_of;
 use serde::Serialize;
 
 use super::Arguments;
+use super::description::describe;
 use super::inputs::Inputs;
 use super::runs::RunName;
 use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
@@ -122,6 +123,9 @@ pub(super) async fn run(
             bar.set_message(format!("{} events", summary.events));
             if number == 1 {
                 name.record(&client, key, summary.first_index).await;
+                if let Some(kind) = arguments.kind {
+                    describe(&client, kind, key).await;
+                }
             }
         }
         Ok(())

@@ -17,9 +17,11 @@ use scribe_ship::sources::row_keys::KeylessRows;
 use scribe_ship::sources::sender::Sender;
 use scribe_ship::sources::source::Source;
 use scribe_ship::sources::status::{Counts, Status, count_of};
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::advice::command_with;
+use super::description::describe;
 use super::{Arguments, print_preview};
 use crate::cli::common::erasure::erasures::in_words;
 use crate::cli::common::serving::metrics::serve_metrics_at;
@@ -40,6 +42,7 @@ struct Job {
     remote: Remote,
     bar: ProgressBar,
     stop: mpsc::Receiver<()>,
+    runtime: Handle,
 }
 
 /// # Errors
@@ -84,7 +87,15 @@ pub(super) async fn run(
     let (stop_sender, stop) = mpsc::channel();
     let (ended_sender, mut ended) = tokio::sync::oneshot::channel();
     let stream = header.stream.clone();
-    let job = Job { arguments, header, format, remote, bar: bar.clone(), stop };
+    let job = Job {
+        arguments,
+        header,
+        format,
+        remote,
+        bar: bar.clone(),
+        stop,
+        runtime: Handle::current(),
+    };
     // Not of the runtime's pool: after a signal, the program must not wait for a slow file system.
     let thread = std::thread::Builder::new().spawn(move || ended_sender.send(job.run()));
     thread.map_err(Failure::caused("cannot start a thread"))?;
@@ -196,7 +207,10 @@ impl Job {
         };
         let sent = if arguments.follow {
             // A closed stdout must not end a follower.
-            sender.follow(&self.stop, || drop(print_summary(true)))
+            sender.follow(&self.stop, || {
+                drop(print_summary(true));
+                self.describe();
+            })
         } else {
             sender.catch_up().and_then(|()| self.wait_for(wait, &mut sender))
         };
@@ -205,6 +219,7 @@ impl Job {
         if arguments.follow {
             return Ok(());
         }
+        self.describe();
         if counts.gaps > 0 {
             let message = format!(
                 "lines may be missing: {} recorded in {}",
@@ -237,6 +252,15 @@ impl Job {
             arguments.files.clone(),
             remote.status.clone(),
         )
+        .map(|source| source.with_kind(arguments.kind))
+    }
+
+    /// Follows the first pass, so that rejected files leave no description behind.
+    fn describe(&self) {
+        let Remote { client, stream, abort, .. } = &self.remote;
+        if let Some(kind) = self.arguments.kind {
+            self.runtime.block_on(abort.run_until_cancelled(describe(client, kind, stream)));
+        }
     }
 
     fn check(&self, mut source: Source<'_>) -> Result<(), Failure> {
@@ -349,6 +373,12 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
         );
         add(counts.known_files, "file", "already sent", "already sent");
     }
+    add(
+        counts.eventless_files,
+        "file",
+        "has no events (a digest or an empty page)",
+        "have no events (digests or empty pages)",
+    );
     let pending = "pending until a newline or 5 minutes of inactivity";
     add(counts.unfinished_lines, "incomplete line", pending, pending);
     add(counts.incomplete_files, "incomplete file", "waits", "wait");

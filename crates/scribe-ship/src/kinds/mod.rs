@@ -1,0 +1,124 @@
+//! Kinds: the logs of common vendors, as data (`docs/recipes.md`).
+//!
+//! A kind supplies defaults for the flags of `append` and `describe`. Neither a source's records nor a description
+//! contains its name, so changing a kind changes no stored result.
+//!
+//! ```text
+//! table.rs        the kinds
+//! recognition.rs  whether a value is an event of a kind, and which kind it resembles otherwise
+//! ```
+
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
+mod recognition;
+mod table;
+
+use scribe_client::wire::StreamDescription;
+use scribe_events::input::InputFormat;
+use scribe_proof::readable;
+
+pub use self::recognition::Mismatch;
+pub use self::table::KINDS;
+
+/// How one vendor's files are split, which fields identify an event, and where it has its time and its roles.
+#[derive(Debug)]
+pub struct Kind {
+    pub name: &'static str,
+    /// One line, for help.
+    pub summary: &'static str,
+    pub(crate) form: Form,
+    /// The fields that identify an event of a download, sorted by name. Empty if the files never overlap.
+    pub(crate) row_key: &'static [&'static str],
+    /// A part of the name of each file that the vendor delivers only once. A source of such files needs no row key.
+    pub(crate) delivered_name: Option<&'static str>,
+    /// Every event has all of these, and no other kind's event does.
+    marks: &'static [Mark],
+    /// A value with one of these has no events, and is not an error.
+    eventless: &'static [Mark],
+    /// The field or column in which one of the vendor's tools puts each event, as a string.
+    wrapper: Option<&'static str>,
+    /// A description without `keys`, in JSON.
+    description: &'static str,
+    /// The names, under the described prefix, of keys that hold no events.
+    ignored_keys: &'static [&'static str],
+}
+
+/// How the events of a kind arrive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// Saved responses with a list at one of these paths, arrays, or JSON lines. The first path is the source's splitting.
+    Documents(&'static [&'static str]),
+    /// A growing file with a JSON object in each line.
+    JsonLog,
+    /// A growing file of plain text.
+    TextLog,
+    /// `scribe postgres follow` appends them.
+    Connector,
+}
+
+/// A property of a JSON object or a line. A path may have alternatives, as in `id|properties.id`.
+#[derive(Debug, Clone, Copy)]
+enum Mark {
+    /// The object has this field.
+    Field(&'static str),
+    /// The object has this JSON text in this field.
+    Value(&'static str, &'static str),
+    /// The line begins with one of these patterns, in which `0` stands for a digit and `a` for a letter.
+    Start(&'static [&'static str]),
+    /// The line contains this pattern.
+    Part(&'static str),
+}
+
+/// No kind has this name.
+#[derive(Debug, thiserror::Error)]
+#[error("unknown kind `{}`; the kinds are {}", readable::line(.0), names())]
+pub struct UnknownKind(String);
+
+fn names() -> String {
+    Vec::from_iter(KINDS.iter().map(|kind| kind.name)).join(", ")
+}
+
+impl Kind {
+    /// # Errors
+    /// No kind has this name, in any case.
+    pub fn named(name: &str) -> Result<&'static Kind, UnknownKind> {
+        let found = KINDS.iter().find(|kind| kind.name.eq_ignore_ascii_case(name));
+        found.ok_or_else(|| UnknownKind(name.to_owned()))
+    }
+
+    /// Whether the events are under a prefix, and come from `scribe postgres follow` instead of from files.
+    pub fn is_connector(&self) -> bool {
+        self.form == Form::Connector
+    }
+
+    /// Fills in how the input is split, unless a flag says so, and has the reader check its events.
+    pub fn complete(&'static self, format: &mut InputFormat) {
+        format.vendor = Some(self);
+        let layout = &mut format.layout;
+        if format.csv.is_some() && format.csv_header.is_none() {
+            // The other columns repeat the event, or differ from one export to the next.
+            layout.events_in = self.wrapper.map(str::to_owned);
+        } else if format.csv.is_none() && layout.events_in.is_none() && !layout.only_lines {
+            layout.only_lines = self.form == Form::TextLog;
+            if let Form::Documents([path, ..]) = self.form {
+                layout.events_in = Some((*path).to_owned());
+            }
+        }
+    }
+
+    /// The description of `keys`, followed by those of the keys under it that hold no events.
+    /// For the connector, `keys` is taken as a prefix even without its final slash.
+    pub fn descriptions(&self, keys: &str) -> Vec<StreamDescription> {
+        let slash = if self.is_connector() && !keys.ends_with('/') { "/" } else { "" };
+        let parsed = serde_json::from_str(&self.description.replacen('{', r#"{"keys":"","#, 1));
+        debug_assert!(parsed.is_ok(), "the description of {} is malformed", self.name);
+        let mut own: StreamDescription = parsed.unwrap_or_default();
+        own.keys = format!("{keys}{slash}");
+        let ignored = self.ignored_keys.iter().map(|name| {
+            let mut ignored = StreamDescription::default();
+            (ignored.keys, ignored.ignore) = (format!("{keys}{slash}{name}"), true);
+            ignored
+        });
+        std::iter::once(own).chain(ignored).collect()
+    }
+}
