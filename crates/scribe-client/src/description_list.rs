@@ -1,7 +1,9 @@
 //! Reads and updates the ledger's list of descriptions.
 
+use std::collections::BTreeMap;
+
 use scribe_proof::author::Author;
-use scribe_proof::description::{Description, DescriptionError, Descriptions, LIST_KEY};
+use scribe_proof::description::{DescriptionError, Descriptions, LIST_KEY};
 use scribe_proof::readable::show_key;
 
 use crate::wire::{Kind, StreamDescription, Version};
@@ -37,6 +39,34 @@ pub enum ListDefect {
     WrittenByPrincipal,
     /// That version was erased. The change starts from an empty list.
     Erased,
+}
+
+/// A change to the description of one key or prefix.
+#[derive(Debug, Clone, Copy)]
+pub enum ListEdit<'a> {
+    /// Stores the description, replacing any that its keys have.
+    Set(&'a StreamDescription),
+    /// Stores the description unless its keys have their own.
+    Add(&'a StreamDescription),
+    /// Removes the description of these keys, which must have their own.
+    Remove(&'a str),
+}
+
+/// The list before and after a write.
+#[derive(Debug)]
+pub struct ListChange {
+    /// The list that the edits were applied to.
+    pub before: Descriptions,
+    /// The list that queries now use.
+    pub after: Descriptions,
+}
+
+impl ListChange {
+    /// Whether queries now use exactly this description. They do not if [`ListEdit::Add`] found a different one.
+    pub fn has(&self, wanted: &StreamDescription) -> bool {
+        StreamDescription::validate(std::slice::from_ref(wanted))
+            .is_ok_and(|one| self.after.of(wanted.keys.as_bytes()) == one.first())
+    }
 }
 
 /// The last version of the list that no principal wrote.
@@ -91,37 +121,39 @@ impl StoredList {
         Ok(StoredList { list, current, is_in_use })
     }
 
-    /// The list with the description of `keys` replaced, or removed if `new` is `None`.
-    pub fn with(
-        &self,
-        keys: &str,
-        new: Option<&StreamDescription>,
-    ) -> Result<Descriptions, DescriptionListError> {
-        let mut all = StreamDescription::list_of(&self.list);
-        all.retain(|it| it.keys != keys);
-        all.extend(new.cloned());
-        StreamDescription::validate(&all)
+    /// The list after these edits. Nothing is stored.
+    pub fn edited(&self, edits: &[ListEdit<'_>]) -> Result<Descriptions, DescriptionListError> {
+        let all = StreamDescription::list_of(&self.list);
+        let mut all = BTreeMap::from_iter(all.into_iter().map(|it| (it.keys.clone(), it)));
+        for edit in edits {
+            match *edit {
+                ListEdit::Set(new) => drop(all.insert(new.keys.clone(), new.clone())),
+                ListEdit::Add(new) => {
+                    all.entry(new.keys.clone()).or_insert_with(|| new.clone());
+                }
+                ListEdit::Remove(keys) => {
+                    all.remove(keys)
+                        .ok_or_else(|| DescriptionListError::NotDescribed(keys.to_owned()))?;
+                }
+            }
+        }
+        StreamDescription::validate(&Vec::from_iter(all.into_values()))
             .map_err(|error| DescriptionListError::Invalid(error.to_string()))
     }
 
-    /// Stores that list. Returns the former description of `keys`, and the new list.
-    pub async fn replace(
+    /// Applies all edits in one write, or in none if they change nothing.
+    pub async fn store(
         mut self,
         client: &Client,
-        keys: &str,
-        new: Option<&StreamDescription>,
+        edits: &[ListEdit<'_>],
         warn: fn(ListDefect),
-    ) -> Result<(Option<Description>, Descriptions), DescriptionListError> {
+    ) -> Result<ListChange, DescriptionListError> {
         for _ in 0..ATTEMPTS_MAX {
-            let (former, list) =
-                (self.list.iter().find(|it| it.keys() == keys).cloned(), self.with(keys, new)?);
-            if former.is_none() && new.is_none() {
-                return Err(DescriptionListError::NotDescribed(keys.to_owned()));
+            let change = ListChange { before: self.list.clone(), after: self.edited(edits)? };
+            if change.after == change.before && self.is_in_use {
+                return Ok(change);
             }
-            if list == self.list && self.is_in_use {
-                return Ok((former, list));
-            }
-            let put = client.put(LIST_KEY, list.to_json()).content_type("application/json");
+            let put = client.put(LIST_KEY, change.after.to_json()).content_type("application/json");
             let put = match self.current {
                 Some(index) => put.if_index(index),
                 None => put.if_absent(),
@@ -130,7 +162,7 @@ impl StoredList {
                 Err(error) if error.code() == Some(ErrorCode::ConditionFailed) => {
                     self = StoredList::read(client, warn).await?
                 }
-                written => return Ok(written.map(|_| (former, list))?),
+                written => return Ok(written.map(|_| change)?),
             }
         }
         Err(DescriptionListError::Contended)

@@ -61,7 +61,7 @@ const MAIN_COMMANDS: [MainCommand; 13] = [
     },
     MainCommand {
         name: "describe",
-        flags: "time format zone who what object ignore remove",
+        flags: "kind time format zone who what object ignore remove",
         examples: &["describe audit/app", "describe audit/app --time at --who user --what action"],
     },
     MainCommand {

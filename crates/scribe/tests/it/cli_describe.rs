@@ -95,7 +95,7 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
     for (code, text, flags) in [
         (
             0,
-            "- audit/bank: 1 result; time “Posted” as “%m/%d/%Y %I:%M %p” in America/New_York (-05:00 or -04:00)",
+            "- audit/bank: time “Posted” as “%m/%d/%Y %I:%M %p” in America/New_York (-05:00 or -04:00)",
             &format!("{question} --descriptions list --csv b")[..],
         ),
         (3, "without --descriptions", &question),
@@ -109,7 +109,7 @@ fn four_logs_form_one_conclusive_file_in_the_order_of_their_times() {
         (3, "does not match --descriptions", "--descriptions <(sed s/actor.id/type/ list)"),
         (3, "differ for audit/okta", "--descriptions <(sed s/actor.id/type/ list)"),
         (1, "not a list of descriptions", "--descriptions policy"),
-        (0, "3\tann\n", "--count-by @who"),
+        (0, "2\tann\n", "--count-by @who"),
     ] {
         expect(&node, code, text, &format!("{verify} file {flags}"));
     }
@@ -193,7 +193,7 @@ fn each_gap_makes_the_result_inconclusive_and_names_its_stream() {
 }
 
 #[test]
-fn blank_actor_is_missing_and_a_longer_actor_is_named() {
+fn blank_actor_is_missing_and_a_last_part_is_named() {
     let node = with_four_logs();
     describe_all(&node);
     let event = |ts: u64, by: &str| json!({"ts": ts, "by": by});
@@ -204,15 +204,9 @@ fn blank_actor_is_missing_and_a_longer_actor_is_named() {
         [event(march, "role/Ann"), event(march, "joann"), event(may, "x:ann")],
     );
     for flags in ["", "--out file"] {
-        let told = format!("scribe query audit/ {ANN} {flags} 2>&1 | grep 'events by' > told");
-        expect(&node, 0, "", &told);
-        let told = fs::read_to_string(node.path("told")).unwrap();
-        assert!(
-            told.starts_with("audit/app has events by “role/Ann”") && told.lines().count() == 1,
-            "{told}"
-        );
+        expect(&node, 0, "“role/Ann” (1)", &format!("scribe query audit/ {ANN} {flags}"));
+        expect(&node, 0, "5 events", &format!("scribe query audit/ {ANN} {flags}"));
     }
-    expect(&node, 0, "5 events", &format!("scribe query audit/ {ANN} --who role/ann"));
     expect(&node, 0, "repeat --who", "scribe query audit/ --who ann,bob");
     expect(&node, 0, "1 event", "scribe query audit/ --who ann '\"Transfer\"' --until 2026-04-01");
 
@@ -247,7 +241,7 @@ fn describe_teaches_and_stores_only_what_fits() {
         (1, "other order", &format!("{BANK} --format '%d/%m/%Y %I:%M %p' --zone UTC")),
         (1, "a directive other than", &format!("{BANK} --format %D")),
         (1, "unknown zone “EST”", &format!("{BANK} {FORMAT} --zone EST")),
-        (1, "limit 4", &format!("{BANK} --who a --who b --who c --who d")),
+        (1, "found 9, limit 8", &format!("{BANK}{}", " --who a".repeat(8))),
         (1, "no description of its own", "scribe describe audit/bank --remove"),
         (1, "no stream has a description", "scribe query audit/ --who ann"),
         (
@@ -263,7 +257,7 @@ fn describe_teaches_and_stores_only_what_fits() {
         (
             0,
             "scribe hold add",
-            "scribe retention set scribe/ --after 90d --yes && scribe describe sources/ --ignore",
+            "scribe retention set scribe/ --after 90d --yes && scribe describe settings/ --ignore",
         ),
     ] {
         expect(&node, code, text, line);
@@ -284,7 +278,7 @@ fn renamed_field_can_be_described_although_only_old_events_have_it() {
 #[test]
 fn names_are_literal() {
     let node = Served::start();
-    let names = ["CORP\\tom", "Ann \"A\" Lee", "svc-*", "O'Neil OR x"];
+    let names = ["CORP\\tom", "Ann \"A\" Lee", "svc-?", "O'Neil OR x"];
     append(
         &node,
         "log",
@@ -305,7 +299,7 @@ fn plain_queries_and_erasures_do_not_change() {
     expect(&node, 0, "", &format!("{plain} | cat > before"));
     describe_all(&node);
     expect(&node, 0, "", &format!("{plain} | diff before - && grep -q 'pass --described' before"));
-    expect(&node, 1, "--in audit/bank --filter User:ann", "scribe forget T-1 --who ann --yes");
+    expect(&node, 1, "--in audit/bank --filter User=Ann", "scribe forget T-1 --who ann --yes");
     expect(&node, 0, "pass --described or --time", "scribe query audit/ --until 2026-04-01");
 }
 

@@ -2,30 +2,78 @@
 
 use scribe_client::wire::StreamDescription;
 use scribe_client::{Client, QueryRequest};
-use scribe_proof::description::{Description, Descriptions};
-use scribe_proof::filter::{EventTime, Field, Role};
-use scribe_proof::query::{Evaluator, counted, grouped};
+use scribe_proof::description::Descriptions;
+use scribe_proof::filter::{Field, Filter};
+use scribe_proof::query::{Evaluator, Query, Tally, counted, grouped};
 use scribe_proof::readable::line;
 
 use super::fields::path_reader;
-use super::formats::{CommonFormats, as_flags, count_read, with_day_and_month_swapped};
 use super::sample::{Sample, name_of, no_events, shown, slash_hint};
+use super::times;
 use crate::cli::common::searching::described::descriptions_for;
-use crate::cli::common::searching::filter::ScanBar;
+use crate::cli::common::searching::filter::{ScanBar, parse_filter};
 use crate::cli::output::{Failure, shell_word};
 
 const SIMILAR_FIELDS_MAX: usize = 3;
+const NOT_JSON_HINT: &str = "the events are not JSON; use --text for lines of text, and `scribe append --csv` for the rows of a table";
 
-/// Gives each field that no event has the spelling of the one field that differs from it only in case.
+/// A field that a description names.
+pub(super) struct NamedField {
+    flag: &'static str,
+    pub(super) field: Field,
+    /// It is in the flag's filter, instead of being the flag's field.
+    is_condition: bool,
+}
+
+pub(super) fn named_fields(own: &StreamDescription) -> Vec<NamedField> {
+    let mut all = Vec::new();
+    for (flag, names) in [
+        ("time", Vec::from_iter(own.time.iter().chain(&own.other_times))),
+        ("who", own.who.iter().collect()),
+        ("who-if", own.who_if.iter().map(|(field, _)| field).collect()),
+        ("what", own.what.iter().collect()),
+        ("object", own.object.iter().collect()),
+        ("session", own.session.iter().collect()),
+        ("opens-session", own.opens_session.iter().collect()),
+    ] {
+        let fields = names.into_iter().filter_map(|name| Field::parse(name).ok());
+        all.extend(fields.map(|field| NamedField { flag, field, is_condition: false }));
+    }
+    for (flag, filter) in conditions(own) {
+        let fields = Filter::parse(filter).map(|it| it.fields().to_vec()).unwrap_or_default();
+        all.extend(fields.into_iter().map(|field| NamedField { flag, field, is_condition: true }));
+    }
+    all
+}
+
+/// The filters of a description, each after its flag.
+fn conditions(own: &StreamDescription) -> impl Iterator<Item = (&'static str, &String)> {
+    let of_fields = own.who_if.iter().map(|(_, filter)| ("who-if", filter));
+    of_fields.chain(own.no_actor.iter().map(|filter| ("no-actor", filter)))
+}
+
+/// Gives each typed field that no event has the spelling of the one field that differs from it only in case.
 pub(super) async fn respell(
     client: &Client,
     new: &mut StreamDescription,
+    optional: &[Field],
     sample: &Sample,
 ) -> Result<(), Failure> {
     let names = Vec::from_iter(sample.fields().iter().map(|it| name_of(&it.field)));
-    let roles = new.who.iter_mut().chain(&mut new.what).chain(&mut new.object);
-    for typed in new.time.iter_mut().chain(roles) {
-        let Ok(field) = Field::parse(typed) else { continue };
+    let lists = [
+        &mut new.other_times,
+        &mut new.who,
+        &mut new.what,
+        &mut new.object,
+        &mut new.session,
+        &mut new.opens_session,
+    ];
+    let mut all = Vec::from_iter(lists.into_iter().flatten().chain(&mut new.time));
+    all.extend(new.who_if.iter_mut().map(|(field, _)| field));
+    for typed in all {
+        let Some(field) = Field::parse(typed).ok().filter(|it| !optional.contains(it)) else {
+            continue;
+        };
         let wanted = name_of(&field);
         let similar = names.iter().filter(|name| name.to_lowercase() == wanted.to_lowercase());
         // The typed name may be the one that older events have.
@@ -39,61 +87,106 @@ pub(super) async fn respell(
     Ok(())
 }
 
-/// Rejects the description of `keys` in `list` if it does not fit the events. Otherwise returns what to tell the user.
+/// Rejects `new`, which is in `list`, if it does not fit the events. Otherwise returns what to tell the user.
 pub(super) async fn check(
     client: &Client,
-    keys: &str,
+    new: &StreamDescription,
+    optional: &[Field],
     list: &Descriptions,
     sample: &Sample,
 ) -> Result<Vec<String>, Failure> {
-    let Some((description, time)) =
-        list.of(keys.as_bytes()).and_then(|it| Some((it, it.times().first()?)))
-    else {
-        return Ok(Vec::new());
-    };
+    let Some(description) = list.of(new.keys.as_bytes()) else { return Ok(Vec::new()) };
+    let mut notes = check_conditions(new, sample)?;
     if sample.is_empty() {
-        return Ok(vec![format!(
+        notes.push(format!(
             "warning: {}, so the description was not checked\nhint: {}",
-            no_events(keys),
-            slash_hint(keys)
-        )]);
+            no_events(&new.keys),
+            slash_hint(&new.keys)
+        ));
+        return Ok(notes);
     }
-    let mut query = path_reader();
-    query.streams = list.clone();
-    let texts_of = |field: &Field| sample.map(|event| query.texts(field, event));
-    let roles = Role::ALL
-        .iter()
-        .flat_map(|role| description.fields(*role).iter().map(|field| (role.name(), field)));
+    if new.text {
+        return times::check_lines(description, sample);
+    }
+    let mut reader = path_reader();
+    reader.streams = list.clone();
+    let mut of_fields = check_fields(client, new, optional, &reader, sample).await?;
+    of_fields.append(&mut notes);
+    of_fields.extend(times::check(description, &sample.map(|it| reader.texts(&Field::Time, it)))?);
+    of_fields.extend(check_actors(new, list, sample)?);
+    Ok(of_fields)
+}
+
+async fn check_fields(
+    client: &Client,
+    new: &StreamDescription,
+    optional: &[Field],
+    reader: &Query,
+    sample: &Sample,
+) -> Result<Vec<String>, Failure> {
+    let texts_of = |field: &Field| sample.map(|event| reader.texts(field, event));
     let mut notes = Vec::new();
-    for (flag, field) in std::iter::once(("time", time)).chain(roles) {
-        let texts = texts_of(field);
+    for NamedField { flag, field, is_condition } in named_fields(new) {
+        let (texts, name) = (texts_of(&field), shell_word(line(&name_of(&field))));
         let is_filled =
             |texts: &&Vec<String>| texts.iter().any(|text| !text.trim_ascii().is_empty());
-        let count = texts.iter().filter(is_filled).count() as u64;
-        let Some(example) = texts.iter().flatten().min_by_key(|text| text.is_empty()) else {
-            // A role's former field, or a rare one, may occur only in older events.
-            let has_other = Field::parse_described(&format!("@{flag}"))
-                .is_ok_and(|role| texts_of(&role).iter().any(|it| !it.is_empty()));
-            if !has_other || !occurs_anywhere(client, keys, field).await? {
-                return Err(unknown_field(flag, field, sample));
+        match texts.iter().flatten().min_by_key(|text| text.is_empty()) {
+            Some(_) if is_condition => {}
+            Some(example) => notes.push(format!(
+                "--{flag} {name} is in {} of the newest {}, such as “{}”.",
+                grouped(texts.iter().filter(is_filled).count() as u64),
+                counted(sample.len(), "event"),
+                shown(example)
+            )),
+            None => {
+                // A role's former field, or a rare one, may occur only in older events. But some field must hold the role now.
+                let is_lacking = match Field::parse_described(&format!("@{flag}")) {
+                    Ok(role @ (Field::Role(_) | Field::Time)) => {
+                        texts_of(&role).iter().all(Vec::is_empty)
+                    }
+                    _ => false,
+                };
+                if optional.contains(&field) && !(is_lacking && flag == "time") {
+                    continue;
+                }
+                if is_lacking || !occurs_anywhere(client, &new.keys, &field).await? {
+                    return Err(unknown_field(flag, &field, sample));
+                }
+                notes.extend(
+                    (!is_condition).then(|| format!("--{flag} {name} is only in older events.")),
+                );
             }
-            notes.push(format!(
-                "--{flag} {} is only in older events.",
-                shell_word(line(&name_of(field)))
-            ));
-            continue;
-        };
-        notes.push(format!(
-            "--{flag} {} is in {} of the newest {}, such as “{}”.",
-            shell_word(line(&name_of(field))),
-            grouped(count),
-            counted(sample.len(), "event"),
-            shown(example)
-        ));
+        }
     }
-    notes.extend(check_times(description, &texts_of(time))?);
-    notes.extend(check_actors(description, list, sample)?);
     Ok(notes)
+}
+
+/// Rejects a doubtful filter, and says how many sampled events match each of the others.
+fn check_conditions(new: &StreamDescription, sample: &Sample) -> Result<Vec<String>, Failure> {
+    let mut notes = Vec::new();
+    for (flag, text) in conditions(new) {
+        let filter = parse_filter(text)?;
+        if filter.may_mean_more() {
+            let failure =
+                Failure::user(format!("the filter of --{flag} may not mean what it says"));
+            return Err(filter.notes().into_iter().fold(failure, Failure::hint));
+        }
+        let matching = tally_of(&Query::new(filter), sample).results;
+        notes.extend((matching > 0).then(|| {
+            format!(
+                "The filter of --{flag} matches {} of the newest {}.",
+                grouped(matching),
+                counted(sample.len(), "event")
+            )
+        }));
+    }
+    Ok(notes)
+}
+
+fn tally_of(query: &Query, sample: &Sample) -> Tally {
+    let mut evaluator = Evaluator::new(query);
+    sample.map(|event| evaluator.evaluate(event));
+    evaluator.tally().clone()
 }
 
 /// Searches the whole stream. Only a described query enters strings, but it needs a stored list.
@@ -113,32 +206,33 @@ async fn occurs_anywhere(client: &Client, keys: &str, field: &Field) -> Result<b
 
 /// Warns of the sampled events that would make a `--who` query inconclusive.
 fn check_actors(
-    description: &Description,
+    new: &StreamDescription,
     list: &Descriptions,
     sample: &Sample,
 ) -> Result<Vec<String>, Failure> {
-    if description.fields(Role::Who).is_empty() {
+    if new.who.is_empty() && new.who_if.is_empty() && new.no_actor.is_none() {
         return Ok(vec![
-            "warning: without --who, every --who query that covers these events is inconclusive"
+            "warning: without --who, every --who query that covers these events is inconclusive\nhint: if they have no actor, add --no-actor"
                 .to_owned(),
         ]);
     }
-    let mut query = QueryRequest::described("", "-@who:*")?.query;
+    let mut query = QueryRequest::described("", "@who:*")?.query;
     query.streams = list.clone();
-    let mut evaluator = Evaluator::new(&query);
-    sample.map(|event| evaluator.evaluate(event));
-    let command =
-        format!("scribe query {} --described --filter=-@who:*", shell_word(description.keys()));
+    let tally = tally_of(&query, sample);
+    let exempt = new.no_actor.iter().filter(|it| !it.is_empty()).map(|it| format!(" -({it})"));
+    let filter = shell_word(line(&format!("--filter=-@who:*{}", String::from_iter(exempt))));
+    let command = format!("scribe query {} --described {filter}", shell_word(line(&new.keys)));
     let causes = [
         (
-            evaluator.tally().results,
+            // For a role, this counts the events that lack it.
+            tally.fields.first().map_or(0, |who| who.objects),
             "no actor was found",
             format!(
-                "`{command} --output json` shows them; if they name the actor in another field, repeat --who"
+                "`{command} --output json` shows them. If they name the actor in another field, repeat --who; if they have none, use --no-actor FILTER"
             ),
         ),
         (
-            evaluator.tally().unreadable,
+            tally.unreadable,
             "the actor cannot be read",
             format!("`{command} --undecided` shows them"),
         ),
@@ -169,90 +263,7 @@ fn unknown_field(flag: &str, field: &Field, sample: &Sample) -> Failure {
         .take(SIMILAR_FIELDS_MAX)
         .map(|it| format!("{} (“{}”)", line(&name_of(&it.field)), shown(&it.example)));
     match Vec::from_iter(similar).join(", ") {
-        similar if similar.is_empty() => failure
-            .hint("the events are not JSON; `scribe append --csv` converts the rows of a table"),
+        similar if similar.is_empty() => failure.hint(NOT_JSON_HINT),
         similar => failure.hint(format!("the closest are {similar}")),
-    }
-}
-
-/// `by_event` has each event's scalars in the time field.
-fn check_times(
-    description: &Description,
-    by_event: &[Vec<String>],
-) -> Result<Vec<String>, Failure> {
-    let texts = by_event.concat();
-    let unreadable = texts
-        .iter()
-        .filter(|text| description.read_time(text).is_none())
-        .max_by_key(|text| !text.is_empty());
-    let times =
-        Vec::from_iter(texts.iter().filter_map(|text| Some((text, description.read_time(text)?))));
-    let Some((example, time)) = times.first() else {
-        return Err(unreadable_time(description, unreadable.map_or("", String::as_str), &texts));
-    };
-    // With day and month confused, the first twelve days of each month would get wrong times without any error.
-    if let Some(swapped) = description.formats().first().and_then(with_day_and_month_swapped)
-        && count_read(&swapped, &texts) > times.len()
-    {
-        let is_proof =
-            |text: &&String| description.read_time(text).is_none() && swapped.read(text).is_some();
-        let proof = texts.iter().find(is_proof).map_or("", String::as_str);
-        return Err(Failure::user(format!(
-            "the time “{}” has its day and month in the other order than --format",
-            shown(proof)
-        ))
-        .hint(format!("use {}", as_flags(&[&swapped]))));
-    }
-    let mut notes = vec![format!("“{}” is read as {}.", shown(example), in_words(*time))];
-    if let Some((text, _)) = times.iter().find(|(_, time)| time.is_zoneless) {
-        if description.zone().is_none() {
-            return Err(Failure::user(format!("the time “{}” has no zone", shown(text))).hint(
-                "say where the log was written, such as --zone UTC or --zone America/New_York",
-            ));
-        }
-        notes.push(format!("warning: the zone's offsets cover 2000 to 2059, so “{}” is known only to within 26 hours", shown(text)));
-    }
-    let is_timed = |texts: &&Vec<String>| {
-        !texts.is_empty() && texts.iter().all(|text| description.read_time(text).is_some())
-    };
-    let untimed = (by_event.len() - by_event.iter().filter(is_timed).count()) as u64;
-    if untimed > 0 {
-        let example =
-            unreadable.map(|text| format!(", such as “{}”", shown(text))).unwrap_or_default();
-        notes.push(format!(
-            "warning: the time is missing or unreadable in {} of these events{example}. If one of them matches a query with a time range, the result is inconclusive",
-            grouped(untimed)
-        ));
-    }
-    Ok(notes)
-}
-
-fn unreadable_time(description: &Description, example: &str, texts: &[String]) -> Failure {
-    let expected = match description.formats().first() {
-        Some(format) => format!("does not match --format “{}”", line(format.as_str())),
-        None => "is not RFC 3339, a date such as 2026-03-01, or a Unix time".to_owned(),
-    };
-    let formats = CommonFormats::new();
-    Failure::user(format!("the time “{}” {expected}", shown(example))).hint(match &formats.best(example, texts)[..] {
-        _ if EventTime::parse(example).is_some() => "omit --format: this time needs none".to_owned(),
-        [] => "if this is the right field, state its --format; `scribe describe --help` lists the directives".to_owned(),
-        best => format!("use {}", as_flags(best)),
-    })
-}
-
-/// With the month's name, so that the user sees whether day and month were confused.
-fn in_words(time: EventTime) -> String {
-    let shown = |ms: u64| {
-        let pattern =
-            if ms.is_multiple_of(60_000) { "%-d %B %Y, %H:%M" } else { "%-d %B %Y, %H:%M:%S" };
-        jiff::Timestamp::from_millisecond(ms as i64)
-            .map(|time| time.strftime(pattern).to_string())
-            .unwrap_or_default()
-    };
-    match time.last_ms - time.first_ms {
-        ..60_000 => format!("{} UTC", shown(time.first_ms)),
-        _ => {
-            format!("some time from {} until {} UTC", shown(time.first_ms), shown(time.last_ms + 1))
-        }
     }
 }

@@ -1,11 +1,13 @@
 //! Lists the fields of a stream that has no description.
 
 use scribe_proof::description::TimeFormat;
-use scribe_proof::filter::{EventTime, Filter};
+use scribe_proof::filter::{EventTime, Field, Filter};
 use scribe_proof::query::{Query, counted, grouped};
+use scribe_ship::kinds::KINDS;
 
 use super::formats::{CommonFormats, as_flags};
 use super::sample::{Sample, SampledField, name_of, shown};
+use super::times::expect_year;
 use crate::cli::output::{Failure, Output, say, shell_word, show_key};
 
 const FIELDS_SHOWN_MAX: usize = 100;
@@ -25,7 +27,21 @@ struct TimeFlags<'a> {
     needs_zone: bool,
 }
 
-impl TimeFlags<'_> {
+impl<'a> TimeFlags<'a> {
+    /// `None` unless the formats read the example.
+    fn of(formats: Vec<&'a TimeFormat>, example: &str) -> Option<TimeFlags<'a>> {
+        let needs_zone = formats.first()?.read(example)?.is_zoneless;
+        Some(TimeFlags { formats, needs_zone })
+    }
+
+    /// Where two formats fit, only the user knows which is meant.
+    fn for_command(&self) -> String {
+        match self.formats.len() > 1 {
+            true => format!(" --format FORMAT{}", self.zone()),
+            false => self.in_words(),
+        }
+    }
+
     fn zone(&self) -> &'static str {
         if self.needs_zone { " --zone ZONE" } else { "" }
     }
@@ -52,16 +68,34 @@ fn time_flags<'a>(
     let reader = path_reader();
     let best = formats
         .best(&field.example, &sample.map(|event| reader.texts(&field.field, event)).concat());
-    let needs_zone = best.first()?.read(&field.example)?.is_zoneless;
-    Some(TimeFlags { formats: best, needs_zone })
+    TimeFlags::of(best, &field.example)
 }
 
 pub(super) fn show(keys: &str, sample: &Sample, output: Output) -> Result<(), Failure> {
     let (mut fields, formats) = (sample.fields(), CommonFormats::new());
     let (name, events) = (show_key(keys.as_bytes()), counted(sample.len(), "event"));
-    if fields.is_empty() {
-        return Err(Failure::user(format!("the newest {events} of {name} have no JSON fields"))
-            .hint("a description needs JSON events; `scribe append --csv` converts the rows of a table"));
+    let command = format!("scribe describe {}", shell_word(&name));
+    let values = sample.values();
+    // Only a connector's kind fits any event.
+    let mut kinds = KINDS.iter().filter(|kind| !kind.is_connector());
+    let kind = kinds.find(|kind| kind.expect_events(values.first().map(Vec::as_slice)).is_ok());
+    let of_kind = kind.map(|kind| format!("hint: {command} --kind {}", kind.name));
+    if fields.iter().all(|it| matches!(it.field, Field::Metadata(_))) {
+        let newest = values.first().map_or(&[][..], Vec::as_slice);
+        let found = formats.best_in_lines(&values);
+        if found.as_ref().is_none_or(|(time, _)| !newest.starts_with(time.as_bytes())) {
+            expect_year(newest)?;
+        }
+        output.print(shown(&String::from_utf8_lossy(newest)), &())?;
+        say(format_args!(
+            "{name} has no description. Its newest {events} are text, like this one."
+        ));
+        let flags = found.and_then(|(time, best)| TimeFlags::of(best, &time));
+        let flags = flags.map_or(" --format FORMAT".to_owned(), |flags| flags.for_command());
+        say(of_kind.unwrap_or_else(|| {
+            format!("hint: {command} --text{flags}\nhint: if they are the rows of a table, send it again with `scribe append --csv`")
+        }));
+        return Ok(());
     }
     // The sort is stable, so equally common fields keep the order of the events.
     fields.sort_by_key(|field| std::cmp::Reverse(field.events));
@@ -103,14 +137,9 @@ pub(super) fn show(keys: &str, sample: &Sample, output: Output) -> Result<(), Fa
         ));
     }
     let (time, flags) = first_time.unwrap_or(("FIELD".to_owned(), TimeFlags::default()));
-    // Where two formats fit, only the user knows which is meant.
-    let flags = match flags.formats.len() > 1 {
-        true => format!(" --format FORMAT{}", flags.zone()),
-        false => flags.in_words(),
-    };
-    say(format_args!(
-        "hint: scribe describe {} --time {time}{flags} --who FIELD --what FIELD --object FIELD",
-        shell_word(name)
-    ));
+    let flags = flags.for_command();
+    say(of_kind.unwrap_or_else(|| {
+        format!("hint: {command} --time {time}{flags} --who FIELD --what FIELD --object FIELD")
+    }));
     Ok(())
 }

@@ -23,7 +23,11 @@ const EXAMPLE_LENGTH_MAX: usize = 60;
 const KEYS_NAMED_MAX: usize = 10;
 
 /// Puts with a value, newest first.
-pub(super) struct Sample(Vec<QueryEntry>);
+pub(super) struct Sample {
+    events: Vec<QueryEntry>,
+    /// Whether the search reached the oldest version.
+    pub(super) has_read_all: bool,
+}
 
 /// A field of the sampled events.
 pub(super) struct SampledField {
@@ -40,10 +44,24 @@ impl Sample {
         keys: &str,
         is_wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<Sample, Failure> {
+        Sample::newest(client, keys, EVENTS_MAX, is_wanted).await
+    }
+
+    /// At most `count` events.
+    pub(super) async fn newest(
+        client: &Client,
+        keys: &str,
+        count: usize,
+        is_wanted: impl Fn(&[u8]) -> bool,
+    ) -> Result<Sample, Failure> {
         let mut pages = client.query(&QueryRequest::new(keys, "@kind:put")?);
         let (mut events, mut read, mut bytes) = (Vec::new(), 0, 0);
-        while events.len() < EVENTS_MAX && read < VERSIONS_READ_MAX && bytes < BYTES_MAX {
-            let Some(page) = pages.next(EVENTS_MAX as u64).await? else { break };
+        let mut has_read_all = false;
+        while events.len() < count && read < VERSIONS_READ_MAX && bytes < BYTES_MAX {
+            let Some(page) = pages.next(read.clamp(count, EVENTS_MAX) as u64).await? else {
+                has_read_all = true;
+                break;
+            };
             read += page.entries.len();
             for entry in page.entries {
                 let decoded = Decoded::new(&entry)?;
@@ -55,25 +73,29 @@ impl Sample {
                 }
             }
         }
-        events.truncate(EVENTS_MAX);
-        Ok(Sample(events))
+        events.truncate(count);
+        Ok(Sample { events, has_read_all })
     }
 
     pub(super) fn len(&self) -> u64 {
-        self.0.len() as u64
+        self.events.len() as u64
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.events.is_empty()
     }
 
     /// Calls `visit` with each event.
     pub(super) fn map<T>(&self, mut visit: impl FnMut(&Version<'_>) -> T) -> Vec<T> {
         // Each was decoded once already.
-        self.0
+        self.events
             .iter()
             .filter_map(|entry| Some(visit(&Decoded::new(entry).ok()?.version())))
             .collect()
+    }
+
+    pub(super) fn values(&self) -> Vec<Vec<u8>> {
+        self.events.iter().filter_map(|event| event.entry.value_bytes().ok()).collect()
     }
 
     pub(super) fn keys(&self) -> BTreeSet<String> {

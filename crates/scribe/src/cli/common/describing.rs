@@ -1,6 +1,8 @@
-//! The checks, warnings and hints around a change of the ledger's list of descriptions.
+//! Changes the ledger's list of descriptions for `scribe describe` and `scribe append --kind`, with the warnings and hints.
 
-use scribe_client::description_list::{DescriptionListError, ListDefect};
+use scribe_client::description_list::{
+    DescriptionListError, ListChange, ListDefect, ListEdit, StoredList,
+};
 use scribe_client::erasure_list::{entries, is_open, overlaps};
 use scribe_client::metric_values::column_evicted_bytes;
 use scribe_client::{Client, Keys};
@@ -8,18 +10,39 @@ use scribe_proof::description::LIST_KEY;
 
 use crate::cli::output::{Failure, say};
 
-/// A list that a principal writes would stop all described queries.
-pub(super) async fn expect_operator(client: &Client) -> Result<(), Failure> {
-    let caller = client.access_self().await?;
-    if caller.operator || caller.principal.is_none() && !caller.closed {
-        return Ok(());
+/// The stored list, read by a caller who may change it.
+pub(crate) struct ListEditor<'a> {
+    client: &'a Client,
+    pub(crate) stored: StoredList,
+}
+
+impl ListEditor<'_> {
+    /// `None` if the caller is not an operator. A list that a principal wrote would stop all described queries.
+    pub(crate) async fn open(client: &Client) -> Result<Option<ListEditor<'_>>, Failure> {
+        let caller = client.access_self().await?;
+        if !caller.operator && (caller.principal.is_some() || caller.closed) {
+            return Ok(None);
+        }
+        Ok(Some(ListEditor { client, stored: StoredList::read(client, warn_of).await? }))
     }
-    Err(Failure::user("only operators can change descriptions")
-        .hint("run the command on a member's machine, with --key-dir DIR or --server unix:KEY_DIR/operator.sock"))
+
+    /// Applies all edits in one write. `ListEdit::Add` leaves an existing description alone.
+    pub(crate) async fn store(self, edits: &[ListEdit<'_>]) -> Result<ListChange, Failure> {
+        let change = self.stored.store(self.client, edits, warn_of).await?;
+        if change
+            .after
+            .iter()
+            .any(|it| !it.is_ignored() && change.before.of(it.keys().as_bytes()) != Some(it))
+        {
+            note_archive_reads(self.client).await;
+        }
+        warn_of_retention(self.client).await;
+        Ok(change)
+    }
 }
 
 /// Prints what is wrong with the stored list.
-pub(super) fn warn_of(defect: ListDefect) {
+fn warn_of(defect: ListDefect) {
     match defect {
         ListDefect::WrittenByPrincipal => say(format_args!(
             "warning: a principal wrote the newest version of {LIST_KEY}; continuing from the last version that no principal wrote"
@@ -47,7 +70,7 @@ impl From<DescriptionListError> for Failure {
 }
 
 /// Retention erases current values too.
-pub(super) async fn warn_of_retention(client: &Client) {
+async fn warn_of_retention(client: &Client) {
     let covering = async |action| {
         let (mut all, _) = entries(client, Some(action)).await.ok()?;
         all.retain(|rule| is_open(rule) && overlaps(rule, &Keys::one(LIST_KEY.as_bytes())));
@@ -66,7 +89,7 @@ pub(super) async fn warn_of_retention(client: &Client) {
 }
 
 /// Says what the nodes may fetch for a new description, because reading an archive can cost money.
-pub(super) async fn note_archive_reads(client: &Client) {
+async fn note_archive_reads(client: &Client) {
     let evicted = column_evicted_bytes(client).await;
     if let Some(bytes) = evicted.filter(|bytes| *bytes > 0) {
         say(format_args!(
