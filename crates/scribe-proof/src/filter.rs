@@ -217,11 +217,14 @@ impl Filter {
             .any(|term| !term.looks_below() && term.of_text(text.as_bytes(), false) == Some(true))
     }
 
-    /// The same filter, but `ann` and `a:*ann*` find neither `joanna` nor `ann.lee`. Its text stays the same, so do not send it to a node.
+    /// The same filter, but `ann`, `~ann` and `a:*ann*` find neither `joanna` nor `ann.lee`. Its text stays the same, so do not send it to a node.
     #[must_use]
     pub fn with_whole_words(&self) -> Filter {
         let mut filter = self.clone();
         for test in filter.terms.iter_mut().flat_map(|term| &mut term.tests) {
+            if let Test::Word(word) = test {
+                *test = Test::Like(word.anywhere());
+            }
             if let Test::Like(pattern) = test {
                 pattern.is_whole_word = matches!(pattern.parts(), [first, _, last] if first.is_empty() && last.is_empty());
             }

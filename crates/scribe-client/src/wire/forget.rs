@@ -84,6 +84,10 @@ pub struct ForgetSearch {
     /// The field with the event's time. Without it, the ledger's time counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
+    /// The zone of times in that field that do not have their own: a name such as `Europe/Berlin`, `UTC`, or an offset.
+    /// Without it, such a time is undecided near an edge of the period.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
     /// The first millisecond of the period.
     #[serde(
         default,

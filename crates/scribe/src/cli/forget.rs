@@ -74,6 +74,10 @@ pub(crate) struct Arguments {
     /// Field that holds the event's timestamp, such as @timestamp [default: the time the event was appended]
     #[arg(long, value_name = "FIELD", value_parser = Field::parse)]
     time: Option<Field>,
+    /// Zone of timestamps in that field that do not have their own: a name such as Europe/Berlin, UTC, or an offset such as
+    /// +05:30. Without it, such events are not erased if some zone would put them outside the time range
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, requires = "time")]
+    zone: Option<String>,
     /// Only events at or after this date, time or age. A time range can be used only with --in
     #[arg(long, value_name = "TIME", value_parser = parse_period_end)]
     from: Option<u64>,
@@ -132,6 +136,7 @@ impl Arguments {
         }
         for search in &mut request.searches {
             search.time = self.time.as_ref().map(ToString::to_string);
+            search.zone.clone_from(&self.zone);
             search.from_ms = self.from;
             search.until_ms = self.until;
         }
@@ -251,7 +256,11 @@ fn show_plan(request: &ForgetRequest, plan: &ForgetPlan) -> String {
         let ends = [(" from ", search.from_ms), (" before ", search.until_ms)];
         let ends =
             ends.iter().filter_map(|(word, ms)| Some(format!("{word}{}", show_time((*ms)?))));
-        lines.push(format!("only: events{}", ends.collect::<String>()));
+        let zone = search
+            .zone
+            .iter()
+            .map(|zone| format!(", with local times in {}", readable::line(zone)));
+        lines.push(format!("only: events{}", ends.chain(zone).collect::<String>()));
     }
     let mut goes =
         format!("to erase: {} in {}", counted(plan.values, "value"), counted(plan.keys, "key"));

@@ -24,7 +24,7 @@ pub(super) struct EvaluationMismatch(u64);
 #[derive(Debug)]
 pub(super) struct FilterEvaluator {
     evaluator: Evaluator,
-    /// Respects case, and evaluates only results.
+    /// Neither folds nor trims, and evaluates only results.
     exact: Evaluator,
     /// The same with whole words, if the filter has words.
     of_words: Option<Evaluator>,
@@ -53,7 +53,7 @@ pub(super) struct Matches {
     pub found: Found,
     /// Those that stay, though they could match.
     pub undecided: Undecided,
-    /// Results that fit only by ignoring case. The caller must then erase nothing: `Ann` may be another person than `ann`.
+    /// Results that fit only after folding. The caller must then erase nothing: `Ann` may be another person than `ann`.
     pub other_case: Option<FilterRefusal>,
     /// Set if a result matches only through an empty string in an OR or a list. The caller must then erase nothing.
     pub only_blank: Option<FilterRefusal>,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use scribe_proof::filter::{Field, Filter, Version, quoted};
+use scribe_proof::filter::{Field, Filter, Version, fold, quoted};
 use scribe_proof::query::{Query, Report, Tally, counted, grouped};
 use scribe_proof::readable::{self, value_on_one_line};
 
@@ -74,13 +74,14 @@ pub(super) fn expect_names(report: &Report) -> Result<(), FilterRefusal> {
     Err(FilterRefusal { rule: format!("nothing was erased: {rule}"), hints })
 }
 
-/// Results that a filter takes in passing: in another letter case, or because they lack a field.
+/// Results that a filter takes in passing: in another spelling, or because they lack a field.
 #[derive(Debug)]
 pub(super) struct Spellings {
     fields: Vec<Field>,
-    /// What the filter's texts have between stars and spaces. Only the message depends on them.
-    parts: Vec<String>,
-    /// Results that fit only by ignoring case.
+    /// The filter's whole strings, and what its texts have between stars and spaces, each before its folded form.
+    /// Only the message depends on them.
+    parts: Vec<(String, String)>,
+    /// Results that fit only after folding.
     inexact: u64,
     /// Terms with `=` for their texts; one more than are listed.
     terms: BTreeSet<String>,
@@ -88,18 +89,19 @@ pub(super) struct Spellings {
 
 impl Spellings {
     pub(super) fn new(query: &Query) -> Spellings {
-        let is_sign = |letter: char| letter.is_whitespace() || "()*\":=<>".contains(letter);
+        let is_sign = |letter: char| letter.is_whitespace() || "()*\":=<>~".contains(letter);
         let is_keyword =
             |part: &str| ["and", "or", "not"].iter().any(|word| part.eq_ignore_ascii_case(word));
         let fields = query.filter.fields().to_vec();
         let is_name = |part: &str| fields.iter().any(|field| field.to_string() == part);
         let parts = query.filter.as_str().split(is_sign).map(|part| part.trim_start_matches('-'));
-        let parts = parts.filter(|part| !is_keyword(part) && !is_name(part)).map(str::to_owned);
-        let parts = parts.collect();
+        let parts = parts.filter(|part| !part.is_empty() && !is_keyword(part) && !is_name(part));
+        let whole = fields.iter().flat_map(|field| query.filter.literals(field));
+        let parts = parts.chain(whole).map(|part| (part.to_owned(), fold(part))).collect();
         Spellings { fields, parts, inexact: 0, terms: BTreeSet::new() }
     }
 
-    /// Takes a result that fits only by ignoring case.
+    /// Takes a result that fits only after folding.
     pub(super) fn add(&mut self, version: &Version<'_>) {
         self.inexact += 1;
         let mut terms = Vec::new();
@@ -117,11 +119,15 @@ impl Spellings {
         self.terms.extend(terms.into_iter().take(capacity));
     }
 
-    /// The term for a text, if it has a part of the filter only in another case.
+    /// The term for a text, if it has a part of the filter only in another spelling.
     fn term(&self, field: &Field, text: &str) -> Option<String> {
-        let lower = text.to_ascii_lowercase();
-        let differs =
-            |part: &String| lower.contains(&part.to_ascii_lowercase()) && !text.contains(part);
+        let folded = fold(text);
+        let differs = |(part, folded_part): &(String, String)| match folded == *folded_part {
+            true => text != part,
+            false => {
+                folded.contains(folded_part) && (!text.contains(part) || text != text.trim_ascii())
+            }
+        };
         self.parts.iter().any(differs).then(|| {
             let term = value_on_one_line(format!("{field}={}", quoted(text)).as_bytes());
             match term.char_indices().nth(SHOWN_MAX) {
@@ -131,7 +137,7 @@ impl Spellings {
         })
     }
 
-    /// Refuses results that fit only by ignoring case.
+    /// Refuses results that fit only after folding.
     pub(super) fn expect_none(&self) -> Result<(), FilterRefusal> {
         if self.inexact == 0 {
             return Ok(());
@@ -139,7 +145,7 @@ impl Spellings {
         let listed: Vec<_> = self.terms.iter().take(LISTED_MAX).map(String::as_str).collect();
         let more = if self.terms.len() > LISTED_MAX { " and more" } else { "" };
         let rule = format!(
-            "nothing was erased: erasure is case-sensitive, and the filter matches {} in a different case",
+            "nothing was erased: erasure compares text exactly, and the filter matches {} only in a different case, spacing or Unicode form",
             counted(self.inexact, "result")
         );
         let mut hints = Vec::from_iter(

@@ -69,6 +69,8 @@ pub(super) fn check_search(
     notes.extend((tally.in_names > 0).then(|| format!("warning: not erased: {}", Tally::IN_NAMES)));
     let plain = r#"hint: a term with a field cannot rule out plain text; to do so, add its value as a word: user=u-1042 "u-1042""#;
     notes.extend((tally.unreadable > 0).then(|| plain.to_owned()));
+    let zone = "hint: a time without a zone is undecided near an edge of the period; to decide it, pass --zone, or `zone` in a client";
+    notes.extend((tally.zoneless > 0 && tally.untimed > 0).then(|| zone.to_owned()));
     // The ledger keeps no filter, so it cannot tell a rerun from a new filter with a mistake.
     let cause = if is_rerun {
         "unless an earlier run had this very filter, it may be mistyped"

@@ -2,6 +2,7 @@
 
 use scribe_client::wire::bytes::from_base64;
 use scribe_client::wire::{FORGET_PLACES_MAX, ForgetRequest, ForgetSearch};
+use scribe_client::zones;
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::filter::{Field, Filter, FilterError};
 use scribe_proof::index::TreeSize;
@@ -142,6 +143,13 @@ fn query_of(search: &ForgetSearch) -> Result<Query, OrderError> {
     // The search then finds `Ann` for `ann`, and the plan makes the user choose.
     query.filter = query.filter.ignoring_case();
     query.time = search.time.as_deref().map(Field::parse).transpose().map_err(wrong)?;
+    if let Some(zone) = &search.zone {
+        if search.time.is_none() {
+            let hint = "specify the field with the event's time, or omit the zone";
+            return Err(invalid("a zone has no effect without a time field", Some(hint)));
+        }
+        query.zone = Some(zones::expand(zone).map_err(|error| invalid(&error, Some(&error.hint)))?);
+    }
     query.from_ms = search.from_ms;
     query.until_ms = search.until_ms;
     if search.time.is_some() && !query.has_period() {
