@@ -9,6 +9,8 @@ promtool check config prometheus.yml
 @type 'scribe access add prometheus'
 @save credentials_file prometheus.yml
 promtool check config prometheus.yml
+@save LogIsSilent logs.rules.yml
+promtool check rules logs.rules.yml
 touch scribe.toml
 @replace 'sudo ' ''
 @replace /etc/scribe/ ''

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use axum::Extension;
 use axum::extract::State;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
@@ -10,6 +11,7 @@ use scribe_client::metrics::{MEDIA_METRICS, Scrape};
 use crate::http::app::App;
 use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::Reply;
+use crate::http::request::caller::{Caller, Needs};
 use crate::world::blocking;
 use crate::world::process::Usage;
 
@@ -37,6 +39,18 @@ async fn add_tokens(out: &mut Scrape, app: &App) {
     out.add_each(head, "principal", ends);
 }
 
+/// When each described log last received an event. The label is a key, so the permission to read metrics is not enough.
+async fn add_newest_events(out: &mut Scrape, app: &App, caller: &Caller) {
+    let sees_all = caller.check(Needs::Names).is_ok();
+    if !sees_all && caller.check(Needs::Read).is_err() {
+        return;
+    }
+    let logs = app.node.components().reading.newest_events().await.into_iter();
+    let visible = logs.filter(|log| sees_all || caller.reads_name(&log.keys).is_ok());
+    let head = "scribe_newest_event_timestamp_seconds When a described log's newest event was appended; 0 if it has none";
+    out.add_each(head, "keys", visible.map(|log| (log.keys, log.appended_ms / 1_000)));
+}
+
 /// The version, and the metrics of the process under the names that all Prometheus libraries use.
 async fn add_process(out: &mut Scrape) {
     let version = [(env!("CARGO_PKG_VERSION"), 1_u64)];
@@ -59,11 +73,12 @@ async fn add_process(out: &mut Scrape) {
     out.add("process_cpu_seconds_total Processor time", usage.cpu_s);
 }
 
-pub(crate) async fn metrics(State(app): State<App>) -> Reply {
+pub(crate) async fn metrics(State(app): State<App>, Extension(caller): Extension<Caller>) -> Reply {
     let mut scrape = crate::node::metrics::scrape(&app.node);
     app.metrics.add_to(&mut scrape);
     add_certificates(&mut scrape, &app);
     add_tokens(&mut scrape, &app).await;
+    add_newest_events(&mut scrape, &app, &caller).await;
     add_process(&mut scrape).await;
     Ok(metrics_reply(scrape.into_text()))
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod columns;
 pub mod descriptions;
+pub mod newest_events;
 mod past_time;
 pub mod query;
 mod receipts;
@@ -66,6 +67,7 @@ pub struct Reading {
     time_searches: Arc<Semaphore>,
     /// The newest list of descriptions that a query has used, and its entry. That entry may have been evicted.
     descriptions: Arc<Mutex<Option<(LeafIndex, Descriptions)>>>,
+    newest_events: Arc<tokio::sync::Mutex<newest_events::NewestEvents>>,
     collections: Arc<Mutex<sessions::Collections>>,
 }
 
@@ -76,6 +78,7 @@ impl Reading {
             members,
             time_searches: Arc::new(Semaphore::new(TIME_SEARCHES_MAX)),
             descriptions: Arc::default(),
+            newest_events: Arc::default(),
             collections: Arc::default(),
         }
     }
