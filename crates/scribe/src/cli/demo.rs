@@ -1,14 +1,17 @@
 //! `scribe demo`: a temporary ledger with invented audit events.
 
+mod cloud_trail;
 mod events;
 mod other_logs;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use scribe_client::description_list::{ListEdit, StoredList};
 use scribe_http::http::options::HttpOptions;
 use scribe_http::http::{self, Listener};
 use scribe_proof::description::LIST_KEY;
+use scribe_ship::kinds::Kind;
 use serde::Serialize;
 
 use super::args::OutputArgs;
@@ -20,14 +23,15 @@ use crate::node::Node;
 use crate::node::options::NodeOptions;
 
 const STREAM: &str = "audit/k8s";
+const CLOUD_STREAM: &str = "audit/aws";
 const FIELD: &str = "user.username";
 const TIME_FIELD: &str = "stageTimestamp";
 const USER: &str = "u-1042";
 
 /// Start a temporary ledger with sample audit events and the web console
 ///
-/// The ledger contains fictitious events from February to April 2026 in three described logs: Kubernetes, a sign-in
-/// service and a payment system. The command prints the console's
+/// The ledger contains fictitious events from February to April 2026 in four described logs: Kubernetes, CloudTrail,
+/// a sign-in service and a payment system. The command prints the console's
 /// URL, some queries to try, and the commands that export one user's events for an auditor. Press Ctrl-C to stop it and
 /// remove the ledger. The demo ignores all settings and accepts only local connections.
 #[derive(Debug, clap::Args)]
@@ -120,6 +124,11 @@ async fn fill(node: &Node, server: String, directory: &Path) -> Result<Started, 
         client.append(stream, events).send().await?;
     }
     client.put(LIST_KEY, other_logs::DESCRIPTIONS).content_type("application/json").send().await?;
+    client.append(CLOUD_STREAM, cloud_trail::invent()).send().await?;
+    let of_kind =
+        Kind::named("cloudtrail").map_err(Failure::unexpected)?.descriptions(CLOUD_STREAM);
+    let edits = Vec::from_iter(of_kind.iter().map(ListEdit::Set));
+    StoredList::read(&client, drop).await?.store(&client, &edits, drop).await?;
     let ledger = node.ledger();
     let (vkey, policy) = (directory.join("ledger.vkey"), directory.join("policy.txt"));
     for (path, text) in [
@@ -147,7 +156,7 @@ async fn fill(node: &Node, server: String, directory: &Path) -> Result<Started, 
 fn welcome(started: &Started) -> String {
     let Started { console, server, policy, events, .. } = started;
     format!(
-        "A temporary ledger runs, with {} invented audit events in the stream {STREAM}, and two more logs of other shapes under audit/.
+        "A temporary ledger runs, with {} invented audit events in the stream {STREAM}, and three more logs of other shapes under audit/.
 
 What did {USER} do in March? Open the console:
   {console}
@@ -160,7 +169,13 @@ Or ask in another terminal. A query needs no index:
   scribe query {STREAM} 'responseStatus.code>=400' --count-by {FIELD}
   scribe query {STREAM} '-sourceIPs:192.0.2.*' --time {TIME_FIELD} --column {FIELD} --column verb --column objectRef.resource
 
-Then hand an auditor all that {USER} did in March, in all three logs, as a signed file:
+On 15 March, {USER} opened a role session under another name. The query follows it:
+  scribe query {CLOUD_STREAM} --who {USER} --from 2026-03-15 --until 2026-03-16
+
+That session stopped the logging. The coverage of March shows the silent week:
+  scribe query audit/ --described --from 2026-03-01 --until 2026-04-01 --limit 0 --out coverage.evidence
+
+Then hand an auditor all that {USER} did in March, in all four logs, as a signed file:
   scribe query audit/ --who {USER} --from 2026-03-01 --until 2026-04-01 --out march.evidence
 
 The auditor verifies it, offline:

@@ -219,8 +219,11 @@ fn demo_prints_commands_that_work_and_leaves_nothing() {
     signal(demo.id(), "INT");
     assert_eq!(demo.wait().unwrap().code(), Some(0));
     let said = said.unwrap();
-    let verdict = "432 events under audit/ match “@who:u-1042”, with an event time in March 2026 UTC. \
-                   Each is recorded in the ledger.\nNo others match among entries appended up to ";
+    for shown in ["assumed-role/Admin/maintenance\tStopLogging", "7 days: 16 to 22 March 2026"] {
+        assert!(said.contains(shown), "{shown}: {said}");
+    }
+    assert!(said.contains("439 events under audit/ are under the name “u-1042”"), "{said}");
+    let verdict = "Each is recorded in the ledger.\nNo others match among entries appended up to ";
     let (_, rest) = said.split_once(verdict).expect(&said);
     let signers = rest.lines().next().unwrap().split_once(" UTC").unwrap().1;
     assert_eq!(signers, ", according to one node's signed statement, which you have to trust.");

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::events::{DAYS, FIRST_DAY_MS, HOUR_MS, STRANGE_WEEK_MS};
 
-/// What `scribe describe` would store for the three logs.
+/// What `scribe describe` would store for these two logs and that of Kubernetes.
 pub(super) const DESCRIPTIONS: &str = r#"[
 {"keys":"audit/k8s","time":"stageTimestamp","who":["user.username"],"what":["verb"],"object":["objectRef.resource"]},
 {"keys":"audit/payments","time":"Posted","format":"%m/%d/%Y %I:%M %p","zone":{"name":"UTC","offsets":[[0,0]]},"who":["Approver"],"what":["Type"],"object":["Account"]},
