@@ -45,6 +45,8 @@ CALENDAR_MAX, LISTED_MAX = 100_000, 101
 EPOCH = datetime.date(1970, 1, 1)
 # The calendar repeats after so many days, which are 400 years. Python has no dates after 9999.
 CYCLE_DAYS = 146_097
+# 2 January 10000.
+LAST_DAY = 2_932_898
 LINES: list[dict[str, type]] = [
     {"checkpoint": str, "consistency": str},
     {"result": str},
@@ -270,7 +272,8 @@ class Details:
         self.logs[position].update(dict(zip(LOG_COUNTS, counts, strict=True)))
         runs = [] if calendar == "-" else read_numbers(calendar, ",")
         total, events = sum(runs[1::2]), self.logs[position]["events"]
-        check(len(runs) % 2 == 0 and all(runs[1:]) and total <= room, "the details have a malformed calendar")
+        is_in_time = sum(runs) - 1 <= (LAST_DAY if self.unit == "day" else month_of(LAST_DAY))
+        check(len(runs) % 2 == 0 and all(runs[1:]) and total <= room and is_in_time, "the details have a malformed calendar")
         check(
             total <= events and bool(total) == (events > 0 and self.unit != "none"), "a log's calendar does not fit its events"
         )
@@ -551,16 +554,13 @@ class SignedFile:
 
     def coverage(self) -> Iterator[str]:
         unit = self.details.unit
-        yield "what each log had in the period" + (
-            ", as far as the file goes:" if self.is_partial else ", whatever the filter:"
-        )
+        yield "what each log had in the period, whatever the filter:"
         for position, keys in self.logs.items():
             counts = self.details.logs[position]
             parts = [f"{name}: {counts[name]}" for name in ("results", "events")]
             parts += [f"{name}: {counts[name]}" for name in ("untimed", "erased", "gaps") if counts[name]]
             parts += [f"without {role}: {counts[role]}" for role in self.roles if counts[role]]
-            # The pages that a partial file leaves out would look like a silence.
-            if unit == "none" or self.is_partial:
+            if unit == "none":
                 silence = "unknown"
             elif run := self.silence(position):
                 silence = f"{len(run)} {unit}{'s' * (len(run) > 1)}, {show_unit(run[0], unit)} to {show_unit(run[-1], unit)}"
@@ -629,15 +629,16 @@ class SignedFile:
         if self.is_described:
             yield from self.descriptions()
         if self.is_described and self.rules == 3:
-            yield from self.coverage()
+            # The pages that a partial file leaves out would look like a silence.
+            yield from ["no coverage: the file stops at its limit"] if self.is_partial else self.coverage()
             yield from self.names()
         if any(self.erased.values()):
             yield f"erased: {self.erased['by_retention']} by a rule of retention, {self.erased['by_order']} on someone's order"
         gaps = self.gaps(may_lack, accepted)
         from_ms = asked["appended_since_ms"] or 0
         if self.counts["early"] and not self.counts["ahead"] and not gaps:
-            # Only the filter says whether a query without sessions would follow them. The shorter bound is true in either case.
-            from_ms = max(from_ms, (asked["from_ms"] or 0) - (60 if self.sessions else 24) * DAY_MS // 24)
+            # A query that follows sessions has a bound of 60 hours, but only its filter says so. This one claims less.
+            from_ms = max(from_ms, (asked["from_ms"] or 0) - DAY_MS)
         scope = f" from index {asked['since']} on," if asked["since"] else ""
         scope += f" appended from {show_time(from_ms)}" if from_ms else " appended"
         exceptions = f", except at most {count} erased," if (count := self.exceptions(accepted)) else ""
@@ -656,4 +657,6 @@ class SignedFile:
         if (size := self.evidence.largest.size) > asked["at"]:
             yield f"note: the file covers the first {asked['at']} of the {size} entries that the ledger had when it was signed"
         yield "not checked: this program does not apply filter and period again, and cannot see whether the filter is doubtful"
+        if any("who_if" in stream or "no_actor" in stream for stream in self.streams):
+            yield "not checked: the filters in the descriptions"
         yield "hint: `scribe verify` and verify.html do both"

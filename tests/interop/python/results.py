@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Run examples/verify_evidence.py over signed results and files of one value. Exit 1 if it differs.
 
-results.py                    over testdata/vectors/result.json
+results.py                    over testdata/vectors/result.json and result3.json
 results.py SCRIBE WORK URL    over new files of a ledger with the policy WORK/policy;
                           adds them to WORK/cases.json for the web page
 results.py SCRIBE             over described results of a node of its own
@@ -35,8 +35,11 @@ def check_vector(case: dict[str, Any]) -> None:
     rows = [{"index": it.leaf_index, "code": it.code, "value": None if it.value is None else it.value.hex()} for it in results]
     expect(case, {"valid": True, "entries": rows})
     if "open" in case:
-        may_lack = [case.get("may_lack")]
+        may_lack = [case.get("may_lack"), *(":".join(filter(None, pair)) for pair in case.get("may_lack_in", []))]
         expect(case, {"counts": dict(file.signed.counts), "open": list(file.signed.gaps(may_lack))})
+        if "totals" in case:
+            totals = [file.signed.totals[name] for name in sys.modules["signed_result"].TOTALS]
+            expect(case, {"totals": totals[:2], "names": totals[2:]})
         expect(case, {"acceptable_erasures": file.signed.exceptions(2**64) or None})
         if count := case.get("acceptable_erasures"):
             expect(case, {"open": list(file.signed.gaps(may_lack, count - 1))})
@@ -59,8 +62,10 @@ def command(file: str, policy: str, code: int, says: str, *flags: str) -> list[d
 
 def vectors() -> None:
     named = {case["name"]: case for case in cases("result.json")}
-    for case in named.values():
-        check_vector(case)
+    every = [*named.values(), *cases("result3.json")]
+    for case in every:
+        # Only the filter shows this fault in the first line. Without it, the note shows that nobody confirms the sessions.
+        check_vector(case | ({"line": 3} if case["name"] == "sessions without a name in the filter" else {}))
     for name, code, says in [
         ("only early versions", 0, "No others among the entries appended from 2026-03-05T00:00:00Z up to 2026-03-16"),
         ("a doubtful filter", 0, "does not apply filter and period again, and cannot see whether the filter is doubtful"),
@@ -71,8 +76,8 @@ def vectors() -> None:
         ("newer rules", 2, "needs a newer version"),
     ]:
         command(named[name]["evidence"], named[name]["policy"], code, says, "--may-lack", "usr")
-    unseen = sum("needs_filter" in case for case in named.values())
-    print(f"python: examples/verify_evidence.py agrees on {len(named) - unseen} signed files; {unseen} more need the filter")
+    unseen = sum("needs_filter" in case for case in every)
+    print(f"python: examples/verify_evidence.py agrees on {len(every) - unseen} signed files; {unseen} more need the filter")
 
 
 def real_files(scribe: str, work: pathlib.Path, url: str) -> None:
@@ -187,7 +192,7 @@ def whole_person_files(scribe: str, node: Serving, home: pathlib.Path) -> None:
         (["audit/aws", "--object=payroll"], ["@object:audit/aws"], [], ["accepted: @object is missing in 3"]),
         (["local", "--time=at"], [], ["undecided"], ["1 untimed"]),
         (["local", "--time=at", "--zone=-02:00"], [], [], ["without their own: -02:00"]),
-        (["audit/", "--who=ann", "--limit=1"], [], ["partial"], ["longest silence: unknown"]),
+        (["audit/", "--who=ann", "--limit=1"], [], ["partial"], ["no coverage: the file stops"]),
         (["audit/", "--who=ann", "--limit=0"], [], [], [*ann, "lists no event"]),
         (["audit/", "--who=ann"], [], [], ann),
     ]
