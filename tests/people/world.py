@@ -10,7 +10,7 @@ from typing import Any, Literal
 HOUR_S, DAY_S = 3_600, 86_400
 SESSION_MAX_S = 36 * HOUR_S
 # Each group has names that a careless comparison confuses. A person is known by the first spelling.
-NAMESAKES = [
+NAMESAKES: list[list[tuple[str, ...]]] = [
     [("noor", "Noor", "NOOR", "ｎｏｏｒ", "no\u00ador"), ("noora", "NOORA"), ("anoor", "Anoor")],
     [("zoë", "ZOË", "Zoë"), ("zoe", "ZOE")],
     [("strauß", "STRAUSS", "STRAUẞ"), ("straus", "Straus")],
