@@ -258,7 +258,9 @@ class World:
     def add_line(self, time_s: int) -> None:
         rng, person, target = self.rng, self.anyone(), self.anyone()
         event, name, named = self.add("auth", time_s, person), self.spell(person), {person}
-        escaped = "".join(chr(byte) if byte < 128 else f"\\x{byte:02X}" for byte in name.encode())
+        # Composed, because a line is also searched as it is written, and `zoe\xCC\x88` has the whole word `zoe`.
+        composed = unicodedata.normalize("NFC", name).encode()
+        escaped = "".join(chr(byte) if byte < 128 else f"\\x{byte:02X}" for byte in composed)
         message = rng.choice([f"sshd[41]: Accepted publickey for {name} from 203.0.113.7", f'web: - {escaped} "GET /"', ""])
         if not message:
             message = f"sudo: {name} : USER={self.spell(target)} ; COMMAND=/bin/ls"
