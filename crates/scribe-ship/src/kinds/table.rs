@@ -193,8 +193,11 @@ pub static KINDS: &[Kind] = &[
         name: "cloudflare",
         summary: "Cloudflare: account audit logs, from the API or Logpush",
         form: Form::Documents(&["result"]),
-        row_key: &["id|ID|AuditLogID"],
-        marks: &[Field("when|action.time|When|ActionTimestamp"), Field("action.type|ActionType")],
+        row_key: &["id|ID|AuditLogID|When|ActionTimestamp"],
+        marks: &[
+            Field("when|action.time|When|ActionTimestamp|AuditLogID"),
+            Field("action.type|ActionType"),
+        ],
         description: r#"{
             "time": "when", "other_times": ["action.time", "When", "ActionTimestamp"],
             "who": ["actor.email", "ActorEmail", "actor.id", "ActorID"],

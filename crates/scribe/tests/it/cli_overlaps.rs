@@ -31,7 +31,7 @@ fn stream_with_a_row_key_takes_no_rows_under_another() {
     ] {
         expect(&node, 1, "use --source a --row-key id", &format!("scribe append s {rest}"));
     }
-    expect(&node, 1, "hint: use --source a\n", "scribe append s 2.csv --source b --row-key id");
+    expect(&node, 1, "hint: use --source a;", "scribe append s 2.csv --source b --row-key id");
     assert_eq!(stored(&node.url, "s").len(), 1);
 }
 
