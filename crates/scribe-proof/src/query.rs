@@ -32,6 +32,7 @@ mod sessions;
 mod table;
 mod tally;
 mod timeline;
+mod token;
 
 pub use coverage::{CALENDAR_CELLS_MAX, CalendarUnit, Coverage, LogCounts};
 pub use evaluator::{EvaluatedVersion, Evaluator, Outcome};
@@ -48,7 +49,7 @@ pub use timeline::Timeline;
 #[doc(hidden)]
 pub use {
     column_name::{ColumnName, TokenKind, each_token},
-    evaluator::columns::{
-        ByteSet, Clues, ColumnEvaluator, Reach, RowShape, RowTimes, Token, hashed_forms,
-    },
+    evaluator::columns::{Clues, ColumnEvaluator, Reach, RowShape, Sought},
+    evaluator::seen::TokenTime,
+    token::{ByteSet, Token, hashed_forms},
 };

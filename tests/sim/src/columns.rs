@@ -14,7 +14,8 @@ use scribe_store::store::view::selecting::page::ColumnsDisagree;
 use crate::searches::{FIELD, MARCH_S, PREFIX};
 
 /// Each filter, with the field to count by and the most results on a page.
-const QUESTIONS: [(&str, Option<&str>, usize); 9] = [
+const QUESTIONS: [(&str, Option<&str>, usize); 10] = [
+    ("43200 OR write:1*", None, 0),
     ("write>0", Some(FIELD), 0),
     ("client:1 OR write<20", None, 0),
     ("client=0", None, 10),

@@ -8,7 +8,7 @@ use crate::real_time::RealTime;
 use crate::{Outcome, PlantedArgs};
 
 /// Name and effect of each bug in `planted/bugs.patch`.
-const BUGS: [(&str, &str); 70] = [
+const BUGS: [(&str, &str); 73] = [
     ("steps-down-for-any-voter", "a faulty leader hands over to a voter with a worse fault"),
     ("vote-not-synced", "a vote is given before it is on disk"),
     ("ack-before-sync", "entries are acknowledged before they are on disk"),
@@ -83,6 +83,9 @@ const BUGS: [(&str, &str); 70] = [
     ("erased-rows-kept", "an erasure leaves the columns of its values as they are"),
     ("stale-columns-believed", "a query counts erased values until their columns are rewritten"),
     ("codes-shifted", "a rewritten column drops its last rows instead of the erased ones"),
+    ("block-outlives-erasure", "an erasure leaves the open segment's columns as they are"),
+    ("divided-times-skipped", "columns ignore the times of a half day that the period divides"),
+    ("first-token-only", "a word is sought only up to the first token of a column that has it"),
     (
         "repeat-without-barrier",
         "a deposed leader acknowledges a plain write that equals its own newest version",
@@ -116,7 +119,8 @@ const OF_ARCHIVE: [&str; 4] = [
     "done-before-the-archive",
 ];
 /// Bugs that need an erasure.
-const OF_ERASURE: [&str; 10] = [
+const OF_ERASURE: [&str; 11] = [
+    "block-outlives-erasure",
     "erased-rows-kept",
     "stale-columns-believed",
     "codes-shifted",

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use scribe_client::wire::{QueryPage, StreamDescription};
 use scribe_node::node::{AppendError, Change, Node, NodeOptions, metrics};
 use scribe_proof::description::LIST_KEY;
-use scribe_proof::erasure::Action;
+use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::query::Tally;
 use scribe_store::archive::keyring::{ArchiveKey, Keyring};
 use scribe_store::store::view::index::IndexKind;
@@ -20,7 +20,7 @@ use serde_json::json;
 use crate::archive_erasure_support::{archive_all, erase, start_copy, wait_done};
 use crate::archive_support::{archive, store};
 use crate::clocks::{DAY_MS, move_clock, with_clock};
-use crate::erasure_support::{files_in, files_with, set_rule};
+use crate::erasure_support::{self, erasure_of, files_in, files_with, order, set_rule};
 use crate::signed_results::{all_announced, signed};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
@@ -129,8 +129,13 @@ async fn filled(change: impl FnOnce(&mut NodeOptions)) -> TestLedger {
     ledger
 }
 
-/// Three logs and a few odd events, in five sealed segments or more.
 async fn fill(node: &Node) {
+    append_events(node).await;
+    eventually("five segments are sealed", async || node.sealed_segments() >= 5).await;
+}
+
+/// Three logs and a few odd events.
+async fn append_events(node: &Node) {
     let list = json!([
         { "keys": "e/", "time": "at", "who": ["user"] },
         { "keys": "e/inner", "time": "data.at", "format": "%d.%m.%Y", "zone": { "name": "UTC", "offsets": [[0, 0]] }, "who": ["data.user"] },
@@ -163,7 +168,6 @@ async fn fill(node: &Node) {
     for hundred in 0..36 {
         append_all(node, (100 * hundred..100 * hundred + 100).map(event)).await;
     }
-    eventually("five segments are sealed", async || node.sealed_segments() >= 5).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -281,6 +285,34 @@ async fn binary_values_get_no_columns() {
     };
     eventually("each segment is looked at", is_settled).await;
     assert_eq!(column_metric(&ledger.node, "bytes"), 0);
+    assert!(column_metric(&ledger.node, "unsuited_segments") >= 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn open_segment_gets_columns_once_it_is_queried_and_loses_them_in_an_erasure() {
+    let mut ledger = TestLedger::start_with(|options| {
+        (options.segment_leaves_max, options.segment_bytes_max) = (10_000, 4 << 20);
+    })
+    .await;
+    append_events(&ledger.node).await;
+    let scanned = answers(&ledger.node).await;
+    restart_with(&mut ledger, None).await;
+    let open_bytes = |ledger: &TestLedger| column_metric(&ledger.node, "open_bytes");
+    assert_eq!((ledger.node.sealed_segments(), open_bytes(&ledger)), (0, 0));
+    assert_eq!(answers(&ledger.node).await, scanned);
+    eventually("the open segment has columns", async || open_bytes(&ledger) > 0).await;
+    assert_eq!(answers(&ledger.node).await, scanned);
+
+    let ordered = order(&ledger.node, erasure_of(Keys::one(b"e/secret"))).await.unwrap();
+    erasure_support::wait_done(&ledger.node, ordered.entries[0]).await;
+    assert_eq!(open_bytes(&ledger), 0);
+    answers(&ledger.node).await;
+    eventually("the open segment has columns again", async || open_bytes(&ledger) > 0).await;
+    ledger.node.append(put("e/a", r#"{"user":"rare","at":"2026-03-12"}"#)).await.unwrap();
+    let by_columns = answers(&ledger.node).await;
+    assert_eq!(by_columns[0].tally.results, scanned[0].tally.results + 1);
+    restart_with(&mut ledger, Some(false)).await;
+    assert_eq!(answers(&ledger.node).await, by_columns);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -96,6 +96,12 @@ pub fn scrape(node: &Node) -> Scrape {
     out.add("scribe_column_missing_segments Sealed segments that have no columns yet, so that queries scan them",
         columns.missing,
     );
+    out.add("scribe_column_unsuited_segments Sealed segments whose values do not suit columns, so that queries scan them", columns.unsuited);
+    out.add("scribe_column_overflowed_rows Events with more members than their segment's columns hold, so that queries read them", columns.overflowed_rows);
+    out.add(
+        "scribe_column_open_bytes Size of the columns that are in memory for the open segment",
+        columns.open_bytes,
+    );
     out.add("scribe_column_evicted_bytes Size of the evicted segments that building columns may have to read from the archive",
         node.base().store.evicted_bytes_for_columns(),
     );

@@ -2,7 +2,7 @@
 
 pub(crate) mod columns;
 mod person;
-mod seen;
+pub(crate) mod seen;
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! Builds the columns of sealed segments in the background, and removes those that must give way.
+//! Builds the columns of segments in the background, and removes those that must give way.
 
 use std::time::Duration;
 
@@ -99,6 +99,11 @@ impl Duty<Reading> for KeepColumns {
         });
         let next = next.await?;
         let must_rest = self.is_busy(base.applied_size().get()) && Instant::now() < self.rested_at;
+        if base.store.wants_block() && !must_rest {
+            let began = Instant::now();
+            base.slowly(|store| store.build_block()).await?;
+            self.rested_at = Instant::now() + REST_FACTOR * began.elapsed();
+        }
         let Some(segment) = next.filter(|_| !must_rest) else {
             return Ok(Wake::after(IDLE_PAUSE));
         };

@@ -26,7 +26,7 @@ use crate::limits;
 use crate::node::error::unavailable;
 use crate::node::{Entry, ReadError};
 use crate::store::Store;
-use crate::store::view::selecting::columns::evaluate::ColumnCounts;
+use crate::store::view::selecting::columns::decision::ColumnCounts;
 use crate::store::view::selecting::page::{ColumnsDisagree, Selected, Selection, Visitor};
 use crate::store::view::selecting::picker::Stretch;
 
@@ -443,10 +443,6 @@ impl Visitor for PageBuilder<'_> {
                 .map(str::to_owned),
         );
         self.refusal.is_none()
-    }
-
-    fn listed(&self) -> usize {
-        self.page.listed.len()
     }
 
     fn fork(&self) -> Self {

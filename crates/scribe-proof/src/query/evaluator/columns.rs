@@ -4,103 +4,28 @@
 //! of its tokens. A store can therefore test each distinct token once, and conclude once for all versions with equal clues.
 //! Whatever the clues cannot decide exactly as [`Evaluator::evaluate`] would, the store must read.
 
-use alloc::borrow::Cow;
-use alloc::string::String;
+use alloc::format;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
-use super::seen::{Seen, SeenTimes, members};
+use super::seen::{Seen, SeenTimes, TokenTime, members};
 use super::{EvaluatedVersion, Evaluator, VersionProperties, layout_of};
 use crate::commitment::Metadata;
-use crate::filter::fold::{folded, fully_folded, last_part, trimmed};
+use crate::description::{Description, Zone};
 use crate::filter::number::Number;
-use crate::filter::paths::{Found, PathSet, is_blank};
-use crate::filter::pattern::WRAPPINGS_MAX;
+use crate::filter::paths::{Found, PathSet};
 use crate::filter::term::{TermSet, Test};
-use crate::filter::words::unescaped;
 use crate::filter::{Content, DAY_MS, Field};
-use crate::json::decode;
+use crate::hash::{Hash, sha256};
 use crate::query::column_name::{ColumnName, SHARED_POSITION, TokenKind};
 use crate::query::layout::Subject;
 use crate::query::question::Query;
+use crate::query::sessions::SESSION_LEAD_MS;
 use crate::query::tally::Tally;
-
-/// One entry of a column.
-#[derive(Clone, Debug)]
-pub struct Token<'a> {
-    /// Its kind.
-    pub kind: TokenKind,
-    /// What terms are tested against.
-    pub text: Cow<'a, [u8]>,
-    written: &'a [u8],
-}
-
-impl<'a> Token<'a> {
-    /// A token of a JSON value, as it is written, with so many strings around it.
-    pub fn of_json(written: &'a [u8], strings: usize) -> Token<'a> {
-        let (kind, text) = TokenKind::of(str::from_utf8(written).unwrap_or_default(), strings);
-        let text = match text {
-            Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
-            Cow::Owned(text) => Cow::Owned(text.into_bytes()),
-        };
-        Token { kind, text, written }
-    }
-
-    /// A key, an author, a kind, or a value of the metadata.
-    pub fn of_entry(text: &'a [u8]) -> Token<'a> {
-        let kind = if is_blank(text) { TokenKind::Blank } else { TokenKind::String };
-        Token { kind, text: text.into(), written: text }
-    }
-}
-
-/// The texts whose hashes a thinned column keeps of a token: the folded text, and its last part if it has one. Two texts that a
-/// term finds equal have the same forms.
-pub fn hashed_forms(text: &[u8]) -> (Vec<u8>, Option<Vec<u8>>) {
-    let whole = trimmed(&fully_folded(text)).to_vec();
-    let part = last_part(&whole).map(Vec::from);
-    (whole, part)
-}
-
-/// The byte values that occur in some tokens, with letters in lower case.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ByteSet(pub [u8; 32]);
-
-impl ByteSet {
-    /// Stands for bytes that are not known. No tokens give this set, because it has capitals.
-    pub const UNKNOWN: ByteSet = ByteSet([u8::MAX; 32]);
-
-    /// Adds every byte that a pattern could match in this token: as it is written, after each decoding of escapes, and folded.
-    pub fn add(&mut self, token: &Token<'_>) {
-        self.add_bytes(token.written);
-        if token.written.contains(&b'\\') {
-            let mut text = String::from_utf8_lossy(&token.text).into_owned();
-            for _ in 0..=WRAPPINGS_MAX {
-                self.add_bytes(text.as_bytes());
-                text = decode(&text).into_owned();
-            }
-            for text in [token.written, &token.text] {
-                let decodings = core::iter::successors(unescaped(text), |text| unescaped(text));
-                decodings.take(WRAPPINGS_MAX).for_each(|text| self.add_bytes(&text));
-            }
-        }
-    }
-
-    fn add_bytes(&mut self, bytes: &[u8]) {
-        let other = if bytes.is_ascii() { Cow::default() } else { folded(bytes) };
-        for byte in bytes.iter().chain(&*other).map(u8::to_ascii_lowercase) {
-            self.0[usize::from(byte / 8)] |= 1 << (byte % 8);
-        }
-    }
-
-    fn has_all(&self, bytes: &[u8]) -> bool {
-        bytes
-            .iter()
-            .map(u8::to_ascii_lowercase)
-            .all(|byte| self.0[usize::from(byte / 8)] >> (byte % 8) & 1 == 1)
-    }
-}
+use crate::query::token::Token;
 
 /// What a query wants of one column, in the versions of one stream.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Reach {
     /// The fields that end at the column, that end above it, and that would continue into its strings.
     at: PathSet,
@@ -115,7 +40,7 @@ pub struct Reach {
     is_embedded: bool,
     /// The column mixes array positions that a path tells apart.
     is_ambiguous: bool,
-    /// The description that reads its times, if it holds the time field.
+    /// The first description that reads its times as its own does, if it holds the time field.
     time_stream: Option<usize>,
 }
 
@@ -137,10 +62,45 @@ pub struct Clues {
     /// Without the time itself, so that versions with different times can have equal clues.
     times: SeenTimes,
     has_embedded_time: bool,
+    /// Whether one of its times is not [ahead](TokenTime::is_ahead_of).
+    has_past_time: bool,
     must_read: bool,
 }
 
+/// What can make a token of a column show more than [any other of its kind](ColumnEvaluator::clues_of_other).
+#[derive(Clone, Debug, Default)]
+pub struct Sought {
+    /// Its having the [hashed form](super::super::hashed_forms) of one of these strings, or with `true`, that as its last part.
+    pub literals: Vec<(Vec<u8>, bool)>,
+    /// One of [its forms](Token::each_form) containing all parts of one of these patterns, ignoring the case of A to Z.
+    pub patterns: Vec<Vec<Vec<u8>>>,
+    /// Its being a number, which also equals its other spellings.
+    pub has_number: bool,
+    /// Anything.
+    pub has_comparison: bool,
+}
+
 impl Clues {
+    const NONE: Clues = Clues {
+        true_terms: 0,
+        unknown_terms: 0,
+        raw_words: 0,
+        possible_terms: 0,
+        conditional_terms: 0,
+        concerns_name: false,
+        at: 0,
+        below: 0,
+        in_string: 0,
+        times: SeenTimes::NONE,
+        has_embedded_time: false,
+        has_past_time: false,
+        must_read: false,
+    };
+    /// Those of a version that must be read.
+    pub const UNDECIDABLE: Clues = Clues { must_read: true, ..Clues::NONE };
+    /// Those of a time that is not [ahead](TokenTime::is_ahead_of) of its version's ledger time.
+    pub const PAST_TIME: Clues = Clues { has_past_time: true, ..Clues::NONE };
+
     /// The clues of both.
     #[must_use]
     pub fn with(&self, other: &Clues) -> Clues {
@@ -165,6 +125,7 @@ impl Clues {
                 has_outer: own.has_outer | more.has_outer,
             },
             has_embedded_time: self.has_embedded_time | other.has_embedded_time,
+            has_past_time: self.has_past_time | other.has_past_time,
             must_read: self.must_read | other.must_read,
         }
     }
@@ -179,15 +140,6 @@ pub enum RowShape {
     Opaque,
     /// Nothing.
     Delete,
-}
-
-/// The times of a version.
-#[derive(Clone, Copy, Debug)]
-pub struct RowTimes {
-    /// When it was appended.
-    pub ledger_ms: u64,
-    /// The earliest time that one of its tokens has returned.
-    pub event_ms: Option<u64>,
 }
 
 /// Applies one query to tokens, and counts versions by their clues.
@@ -209,9 +161,6 @@ fn may_span_tokens(word: &[u8]) -> bool {
 }
 
 impl ColumnEvaluator {
-    /// The number of values that [`Self::time_class`] returns.
-    pub const TIME_CLASSES: usize = 8;
-
     /// `None` if tokens cannot decide this query.
     pub fn new(query: &Query) -> Option<ColumnEvaluator> {
         let evaluator = Evaluator::new(query);
@@ -254,10 +203,15 @@ impl ColumnEvaluator {
             || reach.has_names
             || reach.raw_words != 0
             || reach.is_ambiguous;
-        is_wanted.then_some(Reach {
-            time_stream: stream.filter(|_| reach.at & self.evaluator.sets.time != 0),
-            ..reach
-        })
+        let first_alike = |own: usize| {
+            let way = |it: &'_ Description| {
+                (it.formats() == query.streams[own].formats())
+                    && it.zone() == query.streams[own].zone()
+            };
+            query.streams.iter().position(way)
+        };
+        let time_stream = stream.filter(|_| reach.at & sets.time != 0).and_then(first_alike);
+        is_wanted.then_some(Reach { time_stream, ..reach })
     }
 
     /// What the query wants of a column of the value, if anything. `stream` is the position of a description.
@@ -329,90 +283,140 @@ impl ColumnEvaluator {
         )
     }
 
-    /// What a token shows, and its time if it is in the time field.
-    pub fn clues_of(&self, reach: &Reach, token: &Token<'_>) -> (Clues, Option<u64>) {
+    /// What a token shows, apart from its time.
+    pub fn clues_of(&self, reach: &Reach, token: &Token<'_>) -> Clues {
         let (mut clues, terms) = self.clues_of_kind(reach, token.kind);
-        let (query, mut seen) = (&self.evaluator.query, Seen::default());
+        let (Evaluator { query, slots, sets, names, .. }, mut seen) =
+            (&self.evaluator, Seen::default());
         seen.text(&query.filter.terms, terms, &token.text, token.kind == TokenKind::Bare);
-        if clues.at & self.evaluator.sets.time != 0 {
-            let description = reach.time_stream.map(|at| &query.streams[at]);
-            seen.times.add(
-                query,
-                description,
-                str::from_utf8(&token.text).unwrap_or_default(),
-                reach.is_embedded,
-            );
-            clues.has_embedded_time = reach.is_embedded;
-        }
-        let Evaluator { slots, sets, names, .. } = &self.evaluator;
         sets.look_at_actor(query, slots, clues.at, &token.text, &mut seen);
         clues.conditional_terms = seen.conditional_terms;
         clues.concerns_name =
             seen.is_in_session || reach.has_names && names.terms_matching(&token.text) != 0;
         (clues.true_terms, clues.unknown_terms) = (seen.true_terms, seen.unknown_terms);
         clues.raw_words |= self.words_in(reach.raw_words & !seen.true_terms, token.written);
-        let event_ms = seen.times.event_ms.take();
-        (Clues { times: seen.times, ..clues }, event_ms)
+        clues
     }
 
-    /// The whole strings that this column is compared with, each with whether it also matches as a last part.
-    pub fn literals(&self, reach: &Reach) -> Vec<(&[u8], bool)> {
-        let Evaluator { query, slots, sets, names, .. } = &self.evaluator;
-        let terms = members(reach.at).fold(0, |terms, at| terms | slots[at].terms);
-        let tests = members(terms.into()).flat_map(|term| &query.filter.terms[term].tests);
-        let of_terms = tests.filter_map(|test| match test {
-            Test::Like(pattern) => Some((pattern.written_literal()?, pattern.matches_last_part)),
-            Test::Equal(text) => Some((&text[..], false)),
-            _ => None,
-        });
-        let of_names =
-            names.all.iter().filter(|_| reach.has_names).map(|name| (name.folded(), true));
+    /// The terms on `@who`, if these slots have a conditional actor.
+    fn conditional_terms(&self, at: PathSet) -> TermSet {
+        if at & self.evaluator.sets.conditional != 0 { self.evaluator.who_terms() } else { 0 }
+    }
+
+    /// Those of these terms that have such a test.
+    fn terms_with(&self, terms: TermSet, is_wanted: impl Fn(&Test) -> bool) -> TermSet {
+        let has_test =
+            |term: &usize| self.evaluator.query.filter.terms[*term].tests.iter().any(&is_wanted);
+        members(terms.into()).filter(has_test).fold(0, |set, term| set | 1 << term)
+    }
+
+    /// What the query seeks in a column.
+    pub fn sought(&self, reach: &Reach) -> Sought {
+        let (Evaluator { query, slots, sets, names, .. }, mut all) =
+            (&self.evaluator, Sought::default());
+        let words = reach.words | reach.raw_words | self.conditional_terms(reach.at);
+        let terms = members(reach.at).fold(words, |terms, at| terms | slots[at].terms);
+        for test in members(terms.into()).flat_map(|term| &query.filter.terms[term].tests) {
+            match test {
+                Test::Like(pattern) if let Some(text) = pattern.written_literal() => {
+                    all.literals.push((text.into(), pattern.matches_last_part));
+                    all.has_number |= pattern.literal().and_then(Number::parse).is_some();
+                }
+                Test::Like(pattern) | Test::Word(pattern) => all
+                    .patterns
+                    .push(pattern.parts().iter().map(|it| it.to_ascii_lowercase()).collect()),
+                Test::Equal(text) => all.literals.push((text.clone(), false)),
+                Test::Compare { .. } => all.has_comparison = true,
+                Test::Exists => {}
+            }
+        }
+        all.literals.extend(
+            names.all.iter().filter(|_| reach.has_names).map(|it| (it.folded().into(), true)),
+        );
         let sessions = if reach.at & sets.session != 0 { &query.sessions[..] } else { &[] };
-        of_terms
-            .chain(of_names)
-            .chain(sessions.iter().map(|it| (it.name.as_bytes(), false)))
-            .collect()
+        all.literals.extend(sessions.iter().map(|it| (it.name.as_bytes().into(), false)));
+        all
     }
 
-    /// What a token shows whose text is not known. It consists of `bytes`. Unless it `may_be_literal`, it has the
-    /// [hashed forms](hashed_forms) of none of [`Self::literals`].
+    /// What a token shows, apart from its time, if it has nothing that is [sought](Self::sought). Any other shows at least that.
+    pub fn clues_of_other(&self, reach: &Reach, kind: TokenKind) -> Clues {
+        let (mut clues, terms) = self.clues_of_kind(reach, kind);
+        let true_of_any = |terms| self.terms_with(terms, |test| *test == Test::Exists);
+        clues.true_terms = true_of_any(terms);
+        clues.conditional_terms = true_of_any(self.conditional_terms(clues.at));
+        clues
+    }
+
+    /// What a token shows whose text is not known. It contains only texts that it `may_have`, and is one of the
+    /// [sought strings](Sought::literals) only if it `may_be_literal`.
     pub fn clues_of_thinned(
         &self,
         reach: &Reach,
         kind: TokenKind,
-        bytes: &ByteSet,
+        may_have: &dyn Fn(&[u8]) -> bool,
         may_be_literal: bool,
     ) -> Clues {
         let (mut clues, terms) = self.clues_of_kind(reach, kind);
-        clues.must_read |= clues.at & (self.evaluator.sets.time | self.evaluator.sets.who) != 0;
+        let is_possible = |test: &Test| match test {
+            Test::Exists => false,
+            Test::Equal(_) => may_be_literal,
+            Test::Like(pattern) if let Some(text) = pattern.literal() => {
+                may_be_literal || kind == TokenKind::Bare && Number::parse(text).is_some()
+            }
+            Test::Like(pattern) | Test::Word(pattern) => {
+                pattern.parts().iter().all(|part| may_have(part))
+            }
+            Test::Compare { .. } => true,
+        };
+        clues.must_read |= clues.at & self.evaluator.sets.time != 0;
         clues.concerns_name =
             may_be_literal && (reach.has_names || clues.at & self.evaluator.sets.session != 0);
-        if clues.at & self.evaluator.sets.conditional != 0 {
-            clues.conditional_terms = self.evaluator.who_terms();
-        }
-        for term in members((terms | reach.raw_words).into()) {
-            for test in &self.evaluator.query.filter.terms[term].tests {
-                let is_possible = match test {
-                    Test::Exists => {
-                        clues.true_terms |= 1 << term;
-                        false
-                    }
-                    Test::Equal(_) => may_be_literal,
-                    Test::Like(pattern) => match pattern.literal() {
-                        // A number also equals its other spellings.
-                        Some(text) => {
-                            may_be_literal
-                                || kind == TokenKind::Bare && Number::parse(text).is_some()
-                        }
-                        None => pattern.parts().iter().all(|part| bytes.has_all(part)),
-                    },
-                    Test::Word(word) => bytes.has_all(&word.parts()[0]),
-                    Test::Compare { .. } => true,
-                };
-                clues.possible_terms |= TermSet::from(is_possible) << term;
-            }
-        }
+        clues.possible_terms = self.terms_with(terms | reach.raw_words, is_possible);
+        clues.conditional_terms = self.terms_with(self.conditional_terms(clues.at), is_possible);
         clues
+    }
+
+    /// If a column holds the time: a hash of all that [`Self::read_time`] depends on besides the token.
+    pub fn time_reader(&self, reach: &Reach) -> Option<Hash> {
+        let query = &self.evaluator.query;
+        (reach.at & self.evaluator.sets.time != 0).then(|| {
+            let description = reach.time_stream.map(|at| &query.streams[at]);
+            let formats =
+                description.map(|it| Vec::from_iter(it.formats().iter().map(|it| it.as_str())));
+            let zone =
+                description.map_or(query.zone.as_ref(), Description::zone).map(Zone::to_json);
+            sha256(format!("{:?} {formats:?} {zone:?}", query.filter.rules()).as_bytes())
+        })
+    }
+
+    /// The time in a token of such a column.
+    pub fn read_time(&self, reach: &Reach, token: &Token<'_>) -> Option<TokenTime> {
+        let query = &self.evaluator.query;
+        TokenTime::read(
+            query,
+            reach.time_stream.map(|at| &query.streams[at]),
+            str::from_utf8(&token.text).ok()?,
+        )
+    }
+
+    /// What a scalar of such a column shows by its time, or by being none.
+    pub fn clues_of_time(&self, reach: &Reach, time: Option<TokenTime>) -> Clues {
+        let mut times = SeenTimes::NONE;
+        times.add_time(&self.evaluator.query, time, reach.is_embedded);
+        Clues {
+            times: SeenTimes { event_ms: None, ..times },
+            has_embedded_time: reach.is_embedded,
+            ..Clues::NONE
+        }
+    }
+
+    /// The times at which something changes for the query, if some of these times are before them and some are not.
+    pub fn edges_within(&self, times: &RangeInclusive<u64>) -> impl Iterator<Item = u64> + use<> {
+        let Query { from_ms, until_ms, .. } = self.evaluator.query;
+        let (first, last) = times.clone().into_inner();
+        let lead_ms = from_ms.map(|ms| ms.saturating_sub(SESSION_LEAD_MS));
+        let edges = [Some(self.evaluator.early_before_ms), lead_ms, from_ms, until_ms];
+        edges.into_iter().flatten().filter(move |edge| first < *edge && *edge <= last)
     }
 
     /// Whether a token with these clues is a value of the field `count_by`.
@@ -420,23 +424,14 @@ impl ColumnEvaluator {
         clues.at & self.counted_by != 0
     }
 
-    /// Versions with equal clues, shapes, streams and time classes are counted alike.
-    #[inline]
-    pub fn time_class(&self, RowTimes { ledger_ms, event_ms }: RowTimes) -> usize {
-        let query = &self.evaluator.query;
-        let is_early = ledger_ms < self.evaluator.early_before_ms;
-        let is_ahead = event_ms > Some(ledger_ms.saturating_add(DAY_MS));
-        let is_outside = query.period_has(ledger_ms, ledger_ms) == Some(false);
-        usize::from(is_early) | usize::from(is_ahead) << 1 | usize::from(is_outside) << 2
-    }
-
-    /// Decides a version, and counts it `count` times. `None` if it must be read; learn that with a `count` of 0.
+    /// Decides a version, and counts it `count` times. `None` if it must be read; learn that with a `count` of 0. The time in the
+    /// result only stands for the real one.
     pub fn conclude(
         &mut self,
         stream: Option<usize>,
         shape: RowShape,
         clues: &Clues,
-        times: RowTimes,
+        ledger_ms: u64,
         count: u64,
     ) -> Option<EvaluatedVersion> {
         let Evaluator { query, slots, layouts, words, sets, .. } = &mut self.evaluator;
@@ -452,7 +447,12 @@ impl ColumnEvaluator {
             conditional_terms: clues.conditional_terms,
             ..Seen::default()
         };
-        seen.times = SeenTimes { event_ms: times.event_ms, ..clues.times };
+        // Of its time, the counts need only whether there is one, and whether that is ahead.
+        let event_ms = ledger_ms.saturating_add(if clues.has_past_time { 0 } else { DAY_MS + 1 });
+        seen.times = SeenTimes {
+            event_ms: (clues.times.inside || clues.times.outside).then_some(event_ms),
+            ..clues.times
+        };
         if shape == RowShape::Delete {
             seen.unknown_terms |= *words;
         }
@@ -473,7 +473,7 @@ impl ColumnEvaluator {
             (query.filter.logic.value(seen.true_terms, open) == Some(false)).then_some(())?;
         }
         let evaluator = &self.evaluator;
-        let is_outside = evaluator.period_of(&seen.times, times.ledger_ms) == Some(false);
+        let is_outside = evaluator.period_of(&seen.times, ledger_ms) == Some(false);
         let may_open = found.at & evaluator.sets.opened != 0 && seen.times.may_be_near();
         // Only the version itself shows how it has a name, and what the filters of its description make of it.
         if clues.concerns_name && (may_open || !is_outside)
@@ -488,12 +488,8 @@ impl ColumnEvaluator {
         } else {
             Content::Value(&[], &self.no_metadata)
         };
-        let properties = VersionProperties {
-            stream,
-            content,
-            is_whole: shape == RowShape::Json,
-            ledger_ms: times.ledger_ms,
-        };
+        let properties =
+            VersionProperties { stream, content, is_whole: shape == RowShape::Json, ledger_ms };
         let in_raw_text = |_: &Query, words| words & clues.raw_words;
         Some(self.evaluator.conclude(&seen, found, properties, count, in_raw_text))
     }

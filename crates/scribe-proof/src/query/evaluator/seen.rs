@@ -7,7 +7,7 @@ use crate::description::Description;
 use crate::description::zone::to_utc;
 use crate::filter::paths::{Found, PathSet};
 use crate::filter::term::{Term, TermSet};
-use crate::filter::{EventTime, Rules};
+use crate::filter::{DAY_MS, EventTime, Rules};
 
 /// The numbers in a set.
 pub(super) fn members(mut set: u128) -> impl Iterator<Item = usize> {
@@ -104,7 +104,49 @@ impl Seen {
     }
 }
 
+/// One scalar of a time field, as a query reads it.
+#[derive(Clone, Copy, Debug)]
+pub struct TokenTime {
+    /// When it may have been.
+    pub span: EventTime,
+    /// The time that is reported for it.
+    pub shown_ms: u64,
+}
+
+impl TokenTime {
+    pub(super) fn read(
+        query: &Query,
+        description: Option<&Description>,
+        text: &str,
+    ) -> Option<TokenTime> {
+        let written =
+            description.map_or_else(|| EventTime::parse(text), |it| it.read_time(text))?;
+        let needs_zone =
+            written.is_zoneless && description.is_none() && query.filter.rules() >= Rules::V3;
+        let span = if needs_zone { to_utc(written, query.zone.as_ref()) } else { written };
+        Some(TokenTime {
+            span,
+            shown_ms: if span.is_zoneless { written.first_ms } else { span.first_ms },
+        })
+    }
+
+    /// Whether it is over a day after this ledger time.
+    pub fn is_ahead_of(&self, ledger_ms: u64) -> bool {
+        self.shown_ms > ledger_ms.saturating_add(DAY_MS)
+    }
+}
+
 impl SeenTimes {
+    pub(super) const NONE: SeenTimes = SeenTimes {
+        event_ms: None,
+        no_time: false,
+        inside: false,
+        outside: false,
+        is_near: false,
+        is_zoneless: false,
+        has_outer: false,
+    };
+
     pub(super) fn add(
         &mut self,
         query: &Query,
@@ -112,27 +154,26 @@ impl SeenTimes {
         text: &str,
         is_embedded: bool,
     ) {
+        self.add_time(query, TokenTime::read(query, description, text), is_embedded);
+    }
+
+    /// `time` is `None` for a text that is no time.
+    pub(super) fn add_time(&mut self, query: &Query, time: Option<TokenTime>, is_embedded: bool) {
         match (is_embedded, self.has_outer) {
             (true, true) => return,
             (false, false) => *self = SeenTimes { has_outer: true, ..SeenTimes::default() },
             _ => {}
         }
-        let time = description.map_or_else(|| EventTime::parse(text), |it| it.read_time(text));
-        let Some(mut time) = time else {
+        let Some(TokenTime { span: time, shown_ms }) = time else {
             self.no_time = true;
             return;
         };
-        let mut shown_ms = time.first_ms;
-        if time.is_zoneless && description.is_none() && query.filter.rules() >= Rules::V3 {
-            time = to_utc(time, query.zone.as_ref());
-            shown_ms = if time.is_zoneless { shown_ms } else { time.first_ms };
-        }
         let is_inside = query.period_has(time.first_ms, time.last_ms);
         self.inside |= is_inside != Some(false);
         self.outside |= is_inside != Some(true);
         self.is_near |=
             query.period_has(time.first_ms, time.last_ms + SESSION_LEAD_MS) != Some(false);
-        self.is_zoneless |= time.is_zoneless && description.is_none();
+        self.is_zoneless |= time.is_zoneless && !query.is_described();
         self.event_ms = Some(self.event_ms.map_or(shown_ms, |ms| ms.min(shown_ms)));
     }
 

@@ -4,6 +4,7 @@
 //! and the oldest are removed once they take more than all of it, or when other work needs their bytes.
 
 use std::io;
+use std::ops::Range;
 
 use scribe_proof::filter::Field;
 
@@ -11,7 +12,7 @@ use super::columns::build::{TableBuilder, is_whole_field};
 use super::columns::days::days_of;
 use super::columns::format;
 use super::columns::inventory::{ColumnPolicy, ColumnState, ColumnStats};
-use super::columns::table::Status;
+use super::columns::table::{Status, Table};
 use super::summaries::{SummaryEntry, about, summary_name};
 use crate::store::segment::format::SealedSegment;
 use crate::store::view::Store;
@@ -35,7 +36,8 @@ impl Store {
 
     /// What is known of the columns. [`Self::tidy_columns`] completes it.
     pub fn column_stats(&self) -> ColumnStats {
-        self.0.summaries.inventory.lock().stats()
+        let open_bytes = self.0.summaries.blocks.lock().byte_length() as u64;
+        ColumnStats { open_bytes, ..self.0.summaries.inventory.lock().stats() }
     }
 
     /// The size of the evicted segments that may have columns, which is the most that building them reads from the archive.
@@ -64,6 +66,7 @@ impl Store {
                 self.drop_columns(segment)?;
             }
         }
+        self.drop_replaced_blocks();
         self.drop_columns_while(|bytes| bytes > self.log().free_bytes().saturating_sub(free_min))?;
         self.refresh_summaries()
     }
@@ -153,7 +156,8 @@ impl Store {
 
     /// A damaged file may hold values too, so it counts as having columns until it is replaced or removed.
     fn read_state(&self, segment: &SealedSegment, whole_fields: &[Field]) -> ColumnState {
-        let damaged = |bytes| ColumnState::Present { bytes, needs_rebuild: true };
+        let damaged =
+            |bytes| ColumnState::Present { bytes, needs_rebuild: true, overflowed_rows: 0 };
         let Some(file) = self.open_summary(segment, Open::READ) else {
             return self.summary_length(segment).map_or(ColumnState::Missing, damaged);
         };
@@ -165,18 +169,25 @@ impl Store {
             let needs_rebuild = columns.is_outdated()
                 || columns.thinned_fields().any(|field| is_whole_field(&field, whole_fields));
             Some(match columns.has_columns() {
-                true => ColumnState::Present { bytes, needs_rebuild },
+                true => {
+                    let overflowed =
+                        columns.statuses()?.into_iter().filter(|it| *it == Status::Overflow);
+                    ColumnState::Present {
+                        bytes,
+                        needs_rebuild,
+                        overflowed_rows: overflowed.count() as u64,
+                    }
+                }
                 false => ColumnState::Unsuited,
             })
         });
         state.unwrap_or(damaged(bytes))
     }
 
-    fn write_columns(&self, segment: &SealedSegment) -> io::Result<()> {
-        let (began, about, mut builder) =
-            (self.applied_size(), about(segment), TableBuilder::default());
-        let mut is_known = true;
-        self.each_summarized(segment, &mut |_, entry| match entry {
+    /// The table of these leaves, and whether their values suit columns. Blocks.
+    pub(super) fn table_of(&self, leaves: Range<u64>) -> io::Result<(Table, bool)> {
+        let (mut builder, mut is_known) = (TableBuilder::default(), true);
+        self.each_summarized(leaves, &mut |_, entry| match entry {
             SummaryEntry::System(ledger_ms) => builder.add_keyless(Status::System, ledger_ms),
             SummaryEntry::Version(version) => builder.add(&version),
             SummaryEntry::Unknown => {
@@ -185,7 +196,12 @@ impl Store {
             }
         })?;
         let suits_columns = is_known && builder.has_events();
-        let mut table = builder.finish();
+        Ok((builder.finish(), suits_columns))
+    }
+
+    fn write_columns(&self, segment: &SealedSegment) -> io::Result<()> {
+        let (began, about) = (self.applied_size(), about(segment));
+        let (mut table, suits_columns) = self.table_of(about.leaves.clone())?;
         let mut bytes = days_of(&table, &about);
         let columns = suits_columns.then(|| {
             let whole_fields = self.0.summaries.inventory.lock().whole_fields().to_vec();
@@ -248,6 +264,7 @@ impl Store {
             "removing the columns of a segment; queries scan it until they are rebuilt"
         );
         let _writing = self.0.summaries.writing.lock();
+        self.forget_columns_in_memory();
         if let Err(error) = self.remove_summary(&summary_name(segment)) {
             tracing::warn!(segment = segment.number, %error, "cannot remove the columns of a segment");
         }

@@ -7,6 +7,7 @@ mod counting;
 pub(crate) mod keeping;
 pub mod page;
 pub mod picker;
+mod recent;
 pub(crate) mod select;
 pub(super) mod summaries;
 pub mod summary;

@@ -8,7 +8,7 @@ use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::query::{Outcome, Query};
 
-use super::columns::evaluate::ColumnCounts;
+use super::columns::decision::ColumnCounts;
 use super::picker::Picked;
 use crate::limits::MIB;
 use crate::store::damage::corrupt;
@@ -87,9 +87,6 @@ pub trait Visitor: Send + Sized {
 
     /// Takes the counts of versions that were not read. Returns `false` if the page ends with them.
     fn add_counts(&mut self, counted: ColumnCounts) -> bool;
-
-    /// The number of versions that it has listed.
-    fn listed(&self) -> usize;
 
     /// A visitor that has seen nothing, for later versions on another core.
     fn fork(&self) -> Self;

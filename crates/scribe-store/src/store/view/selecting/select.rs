@@ -1,12 +1,12 @@
 //! Reads one page of a query: the versions of some keys, in the order of the ledger. The picker names them, the summaries
-//! rule out those of other days, and [`PageReader`] reads the rest. Where a segment has columns and enough of these versions,
+//! rule out those of other days, and [`PageReader`] reads the rest. Where leaves have columns and enough of these versions,
 //! [`ColumnCounter`] takes it over.
 
 use std::io;
 
 use scribe_proof::index::LeafIndex;
 
-use super::counting::ColumnCounter;
+use super::counting::{ColumnCounter, TableSource};
 use super::page::{BATCH_MAX, Candidate, PageReader, Selection, Used, Visitor};
 use super::picker::{Picked, Picker, Stretch};
 use super::summaries::Sieved;
@@ -19,8 +19,6 @@ use crate::store::view::types::Covered;
 /// Columns take over a segment that has so many versions of the keys. Reading fewer is cheaper, unless they are evicted.
 const COLUMNS_FROM: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 256 };
 const EVICTED_COLUMNS_FROM: usize = if cfg!(any(test, feature = "simulation")) { 1 } else { 8 };
-/// A page keeps scanning local segments while it lists one of so many versions.
-const PRODUCTIVE: usize = 8;
 /// A query makes the missing summary of a segment if it wants one of so many entries there.
 const DENSE: u64 = 8;
 
@@ -96,49 +94,47 @@ fn leaves_of(segment: &SealedSegment) -> std::ops::Range<u64> {
     segment.footer.start_size.get()..segment.footer.end_size.get()
 }
 
-/// Decides for each segment whether its columns or its entries are read.
+/// Decides for each table whether its columns or its entries are read.
 struct Switch<'a> {
     store: &'a Store,
     counter: ColumnCounter<'a>,
-    /// Whether the page lists enough of what it reads for columns to save little. It is assumed of a listing's first batch.
-    is_scan_productive: bool,
-    /// Whether the last segment had many versions of the keys. The next one then needs no search of the key index.
+    /// Whether the last table had many versions of the keys. The next one then needs no search of the key index.
     is_dense: bool,
-    /// A segment whose columns have proved unusable in this page.
-    failed: Option<u32>,
+    /// The first leaf of a table whose columns have proved unusable in this page.
+    failed: Option<u64>,
 }
 
 enum Choice {
-    Columns(Box<SealedSegment>),
+    Columns(TableSource),
     /// It depends on leaves that are not searched yet.
     Search,
     Entries,
 }
 
 impl Switch<'_> {
-    /// The segment of a leaf, if its columns may be used, and how many versions that takes.
-    fn served(&self, index: u64) -> Option<(SealedSegment, usize)> {
-        let segment = self.store.0.sealed_segment_of(LeafIndex::new(index))?;
-        let is_evicted = self.store.log().is_evicted(segment.number);
-        let is_usable =
-            (is_evicted || !self.is_scan_productive) && self.failed != Some(segment.number);
-        (is_usable && self.counter.serves(&segment))
-            .then_some((segment, if is_evicted { EVICTED_COLUMNS_FROM } else { COLUMNS_FROM }))
+    /// The table of a leaf, if its columns may be used, and how many versions that takes.
+    fn served(&self, index: u64) -> Option<(TableSource, usize)> {
+        let table = self
+            .counter
+            .table_of(index)
+            .ok()
+            .filter(|it| self.failed != Some(it.leaves().start))?;
+        let is_evicted =
+            matches!(&table, TableSource::Segment(it) if self.store.log().is_evicted(it.number));
+        Some((table, if is_evicted { EVICTED_COLUMNS_FROM } else { COLUMNS_FROM }))
     }
 
     fn choose(&self, picker: &Picker<'_>) -> Choice {
         let Some(front) = picker.found.front() else {
-            let served = picker
-                .unsearched
-                .front()
-                .filter(|_| self.is_dense)
-                .and_then(|index| self.served(index));
-            return served.map_or(Choice::Search, |(segment, _)| Choice::Columns(segment.into()));
+            let next = picker.unsearched.front().filter(|_| self.is_dense);
+            return next
+                .and_then(|index| self.served(index))
+                .map_or(Choice::Search, |it| Choice::Columns(it.0));
         };
-        let Some((segment, least)) = self.served(front.index.get()) else { return Choice::Entries };
-        let is_inside = |index: u64| leaves_of(&segment).contains(&index);
+        let Some((table, least)) = self.served(front.index.get()) else { return Choice::Entries };
+        let is_inside = |index: u64| table.leaves().contains(&index);
         match picker.found.get(least - 1) {
-            Some(last) if is_inside(last.index.get()) => Choice::Columns(segment.into()),
+            Some(last) if is_inside(last.index.get()) => Choice::Columns(table),
             None if picker.unsearched.front().is_some_and(is_inside) => Choice::Search,
             _ => Choice::Entries,
         }
@@ -157,7 +153,7 @@ impl Store {
         left: &mut Stretch,
         visitor: &mut impl Visitor,
     ) -> io::Result<()> {
-        let Selection { keys, query, expected, .. } = *selection;
+        let Selection { keys, query, .. } = *selection;
         let reader = PageReader::new(self, selection);
         let _own_core = self.0.scan_cores.take_one();
         let stale = self.stale_leaves().ok();
@@ -172,13 +168,8 @@ impl Store {
         };
         let counter =
             stale.as_deref().and_then(|stale| ColumnCounter::new(self, selection, &tags, stale));
-        let mut switch = counter.map(|counter| Switch {
-            store: self,
-            counter,
-            is_scan_productive: expected != usize::MAX,
-            is_dense: false,
-            failed: None,
-        });
+        let mut switch =
+            counter.map(|counter| Switch { store: self, counter, is_dense: false, failed: None });
         let (mut picker, mut used) =
             (Picker::new(self, keys, &tags, left.clone()), Used::default());
         // A long search of the key index is wasted if columns take over.
@@ -187,6 +178,7 @@ impl Store {
         } else {
             BATCH_MAX
         });
+        let mut open_versions = 0;
         loop {
             if picker.found.is_empty() {
                 sieve.trim(&mut picker.unsearched);
@@ -201,11 +193,11 @@ impl Store {
                     picker.search(count as u64)?;
                     continue;
                 }
-                (Choice::Columns(segment), Some(switch)) => {
+                (Choice::Columns(table), Some(switch)) => {
                     let Some(passed) =
-                        switch.counter.pass(&segment, left, &reader, used, visitor)?
+                        switch.counter.pass(&table, left, (&reader, used, visitor))?
                     else {
-                        switch.failed = Some(segment.number);
+                        switch.failed = Some(table.leaves().start);
                         continue;
                     };
                     (used, switch.is_dense) = (passed.used, passed.versions >= COLUMNS_FROM as u64);
@@ -219,20 +211,16 @@ impl Store {
                 _ => {}
             }
             let (mut batch, mut has_summarized) = (Vec::new(), false);
-            let mut segment_leaves = 0..0;
+            let mut table_leaves = 0..0;
             while let Some(next) = picker.found.front().copied().filter(|_| batch.len() < count) {
                 if let Some(switch) =
-                    switch.as_ref().filter(|_| !segment_leaves.contains(&next.index.get()))
+                    switch.as_ref().filter(|_| !table_leaves.contains(&next.index.get()))
                 {
                     if !batch.is_empty() && !matches!(switch.choose(&picker), Choice::Entries) {
                         break;
                     }
-                    segment_leaves = self
-                        .0
-                        .sealed_segment_of(next.index)
-                        .map_or(self.sealed_applied().tree_size.get()..u64::MAX, |it| {
-                            leaves_of(&it)
-                        });
+                    let table = switch.counter.table_of(next.index.get());
+                    table_leaves = table.map_or_else(|around| around, |table| table.leaves());
                 }
                 if has_summarized && matches!(sieve.of_picked(&next), Some((_, Sieved::Missing))) {
                     break;
@@ -246,9 +234,16 @@ impl Store {
                 });
                 picker.found.pop_front();
             }
-            let listed = visitor.listed();
             let visited = reader.visit_in_parallel(&batch, used, visitor)?;
             used = visited.used;
+            let sealed = self.sealed_applied().tree_size;
+            open_versions += batch[..visited.count]
+                .iter()
+                .filter(|it| !sealed.contains(it.picked.index))
+                .count();
+            if switch.is_some() && open_versions >= COLUMNS_FROM {
+                self.0.summaries.blocks.lock().is_wanted = true;
+            }
             visited.were_wanted.iter().for_each(|was_wanted| picker.has_read(*was_wanted));
             if let Some(last) = batch[..visited.count].last().map(|it| it.picked.index.get()) {
                 left.pass(last..last + 1);
@@ -256,10 +251,6 @@ impl Store {
             // A summary is a page's work.
             if visited.has_ended_page || has_summarized {
                 return Ok(());
-            }
-            if let Some(switch) = &mut switch {
-                switch.is_scan_productive =
-                    (visitor.listed() - listed) * PRODUCTIVE >= visited.count;
             }
             count = (4 * count).min(BATCH_MAX);
         }

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -16,9 +17,11 @@ use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
+use super::columns::cache::ColumnCache;
 use super::columns::days::days_of;
 use super::columns::format::{self, ColumnReader};
 use super::columns::inventory::{ColumnState, Inventory};
+use super::recent::Blocks;
 use super::summary::{About, Builder, HEAD_LENGTH_MAX, LeafSet, PathTag, Row, length_of};
 use crate::limits::MIB;
 use crate::store::damage::corrupt;
@@ -37,10 +40,12 @@ const NEW_NAME: &str = "new";
 
 #[derive(Debug, Default)]
 pub(crate) struct Summaries {
-    /// Held while files are written or removed, which can take seconds. The two other locks are held only briefly.
+    /// Held while files are written or removed, which can take seconds. The other locks are held only briefly.
     pub(super) writing: Mutex<()>,
     state: Mutex<State>,
     pub(super) inventory: Mutex<Inventory>,
+    pub(super) cache: Mutex<Arc<ColumnCache>>,
+    pub(super) blocks: Mutex<Blocks>,
 }
 
 #[derive(Debug, Default)]
@@ -63,14 +68,16 @@ pub(super) struct SummaryFile {
 }
 
 impl SummaryFile {
+    pub(super) fn read_columns(&self) -> impl Fn(&mut [u8], u64) -> Option<()> {
+        |buffer, offset| self.file.read_exact_at(buffer, self.days_length + offset).ok()
+    }
+
     /// Passes the columns to `read`. `None` if there are none, or if their directory is damaged.
     pub(super) fn with_columns<T>(
         &self,
         read: impl FnOnce(&ColumnReader<'_>) -> Option<T>,
     ) -> Option<T> {
-        let read_at = |buffer: &mut [u8], offset| {
-            self.file.read_exact_at(buffer, self.days_length + offset).ok()
-        };
+        let read_at = self.read_columns();
         let rows = self.about.leaves.end - self.about.leaves.start;
         read(&ColumnReader::open(&read_at, self.columns_length, &self.about.encode(), rows)?)
     }
@@ -219,9 +226,17 @@ impl Store {
             // On a full disk an older `checked` stays, which only costs time.
             let _ = self.write_checked(size);
         }
+        self.forget_columns_in_memory();
         let mut state = self.0.summaries.state.lock();
         (state.checked, state.stale) = (Some(size), None);
         Ok(())
+    }
+
+    /// Later queries decode the files again, and ask for new blocks.
+    pub(super) fn forget_columns_in_memory(&self) {
+        // In this order, no query fills the new cache from an old block.
+        self.0.summaries.blocks.lock().all.clear();
+        *self.0.summaries.cache.lock() = Arc::default();
     }
 
     /// Rewrites a file from its own columns, without the erased rows. `None` if that is not possible.
@@ -319,7 +334,7 @@ impl Store {
 
     fn summarize(&self, segment: &SealedSegment) -> io::Result<()> {
         let (began, mut builder) = (self.applied_size(), Builder::new(about(segment)));
-        self.each_summarized(segment, &mut |index, entry| match entry {
+        self.each_summarized(about(segment).leaves, &mut |index, entry| match entry {
             SummaryEntry::System(_) => builder.add_system(index),
             SummaryEntry::Version(version @ Version { content: Content::Value(..), .. }) => {
                 builder.add(index, &version)
@@ -330,13 +345,12 @@ impl Store {
         self.keep_summary(segment, began, &builder.finish())
     }
 
-    /// Passes each entry of a segment to `visit`, with its leaf index. Blocks.
+    /// Passes each of these entries to `visit`, with its leaf index. Blocks.
     pub(super) fn each_summarized(
         &self,
-        segment: &SealedSegment,
+        leaves: Range<u64>,
         visit: &mut dyn FnMut(u64, SummaryEntry<'_>),
     ) -> io::Result<()> {
-        let leaves = about(segment).leaves;
         let mut next = leaves.start;
         while next < leaves.end {
             // Not through the mask, for which a value is damaged if its erase entry is still to come.

@@ -131,6 +131,11 @@ impl LeafSet {
         self.leaves.contains(&index) && bit(index - self.leaves.start)
     }
 
+    /// One for each leaf, the lowest bit of a byte first.
+    pub(super) fn bits(&self) -> &[u8] {
+        &self.bits
+    }
+
     fn count(&self) -> u64 {
         self.bits.iter().map(|byte| u64::from(byte.count_ones())).sum()
     }

@@ -12,6 +12,10 @@ use super::table::{
 
 /// A column that needs more bytes for each row of the segment is thinned.
 const BYTES_PER_ROW_MAX: usize = 4;
+/// If its tokens repeat so often on average, they are names rather than random IDs, and it may take twice as much.
+const REPEATS_OF_NAMES: usize = 4;
+/// So many JSON objects are worth their columns, whatever else a segment holds.
+const OBJECTS_ENOUGH: u64 = 256;
 /// So many entries of a dictionary decide whether it holds times.
 const TIME_SAMPLE: usize = 64;
 
@@ -35,6 +39,9 @@ pub(crate) struct TableBuilder {
     hasher: ahash::RandomState,
     tokens: usize,
     name: Vec<u8>,
+    /// The code of the key of the next row, and for each code, the number of columns that its rows have begun.
+    key_code: usize,
+    begun_by_key: Vec<usize>,
     /// The number of puts with a value, and of those whose value is a JSON object.
     values: u64,
     objects: u64,
@@ -71,17 +78,34 @@ impl TableBuilder {
 
     /// Adds a token to the next row. Returns `false` if it does not fit.
     fn push(&mut self, source: ColumnOrigin<'_>, token: &[u8]) -> bool {
-        let TableBuilder { table, columns, positions, hasher, tokens, name, .. } = self;
+        if matches!(source, ColumnOrigin::Value(steps) if steps.0.len() >= NAME_LENGTH_MAX) {
+            return false;
+        }
+        let TableBuilder {
+            table,
+            columns,
+            positions,
+            hasher,
+            tokens,
+            name,
+            key_code,
+            begun_by_key,
+            ..
+        } = self;
         name.clear();
         source.write(name);
         let hash = hasher.hash_one(&name[..]);
         let known = positions.find(hash, |at| columns[*at].name == *name).copied();
+        // No key begins more columns than it leaves, so a log with IDs as member names cannot crowd out the others.
+        let begun = begun_by_key.get(*key_code).copied().unwrap_or(0);
         let is_full = *tokens >= TOKENS_MAX
-            || known.is_none() && (columns.len() >= COLUMNS_MAX || name.len() > NAME_LENGTH_MAX);
+            || known.is_none()
+                && (columns.len() + begun >= COLUMNS_MAX || name.len() > NAME_LENGTH_MAX);
         if is_full && !source.is_of_leaf() {
             return false;
         }
         let at = known.unwrap_or_else(|| {
+            begun_by_key.get_mut(*key_code).into_iter().for_each(|begun| *begun += 1);
             columns.push(ColumnDraft { name: name.clone(), ..ColumnDraft::default() });
             positions.insert_unique(hash, columns.len() - 1, |at| {
                 hasher.hash_one(&columns[*at].name[..])
@@ -100,12 +124,16 @@ impl TableBuilder {
         }));
         rows.push(table.statuses.len() as u32);
         *tokens += 1;
+        if let (ColumnOrigin::Key, Some(code)) = (source, codes.last()) {
+            *key_code = *code as usize;
+            begun_by_key.resize(dictionary.len(), 0);
+        }
         true
     }
 
-    /// Whether most values are JSON objects. Otherwise, columns would decide little.
+    /// Whether many or most values are JSON objects. Otherwise, columns would decide little.
     pub(crate) fn has_events(&self) -> bool {
-        2 * self.objects >= self.values
+        self.objects >= OBJECTS_ENOUGH || 2 * self.objects >= self.values
     }
 
     /// The table, with no column thinned.
@@ -135,6 +163,8 @@ impl Table {
             if source.is_of_leaf() || is_whole_field || holds_times(source, dictionary) {
                 continue;
             }
+            let has_names = REPEATS_OF_NAMES * dictionary.len() <= column.rows.len();
+            let bytes_max = if has_names { 2 * bytes_max } else { bytes_max };
             // A very large dictionary is not worth compressing just to learn its size.
             if dictionary.bytes.len() > 64 * bytes_max || stored_length(column) > bytes_max {
                 column.thin();

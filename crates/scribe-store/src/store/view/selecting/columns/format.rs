@@ -3,9 +3,12 @@
 //! A directory names each column, and the lengths and CRCs of its sections, so that a query reads only the columns that it needs.
 //! The decoder checks every length and number before it is used, and returns `None` for anything else: the file is only a cache.
 
+use std::sync::Arc;
+
 use scribe_proof::filter::Field;
 use scribe_proof::query::{ByteSet, TokenKind};
 
+use super::grams::{self, GramFilter};
 use super::table::{
     COLUMNS_MAX, Column, ColumnOrigin, Dictionary, Mark, NAME_LENGTH_MAX, Status, TOKENS_MAX,
     Table, UNKNOWN_HASH, Values,
@@ -24,6 +27,13 @@ const ZSTD_LEVEL: i32 = 3;
 
 /// Fills a buffer from an offset within the columns' part of a file.
 pub(crate) type ReadAt<'a> = &'a dyn Fn(&mut [u8], u64) -> Option<()>;
+
+/// Reads columns that are in memory.
+pub(crate) fn read_from(bytes: &[u8]) -> impl Fn(&mut [u8], u64) -> Option<()> {
+    |buffer, offset| {
+        bytes.get(offset as usize..)?.get(..buffer.len()).map(|part| buffer.copy_from_slice(part))
+    }
+}
 
 fn push_number(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
@@ -74,8 +84,9 @@ fn plain_sections(column: &Column) -> [Vec<u8>; 3] {
                 next += u32::from(*code == next);
             }
         }
-        Values::Thinned { marks, .. } => {
+        Values::Thinned { marks, grams, .. } => {
             tokens.extend(marks.iter().map(|mark| mark.kind as u8));
+            tokens.extend_from_slice(&grams.0);
             values.extend(marks.iter().flat_map(|mark| mark.hash.to_be_bytes()));
             values.extend(marks.iter().flat_map(|mark| mark.last_part_hash.to_be_bytes()));
         }
@@ -144,10 +155,8 @@ pub(crate) fn encode(table: &Table, segment: &[u8], values_length_max: u64) -> O
         let start = entries.len();
         entries.extend((column.name.len() as u16).to_be_bytes());
         entries.extend_from_slice(&column.name);
-        match &column.values {
-            Values::Whole { .. } => entries.push(0),
-            Values::Thinned { bytes, .. } => entries.extend([2].iter().chain(&bytes.0)),
-        }
+        entries.push(if matches!(column.values, Values::Whole { .. }) { 3 } else { 2 });
+        entries.extend(column.bytes().0);
         let stored: usize = plain_sections(column)
             .iter()
             .map(|plain| add(&mut entries, plain))
@@ -170,9 +179,10 @@ struct Section {
 /// What the directory says of one column.
 #[derive(Debug)]
 pub(crate) struct ColumnEntry {
-    name: Vec<u8>,
-    /// Set if the column is thinned.
-    bytes: Option<ByteSet>,
+    pub(super) name: Vec<u8>,
+    pub(super) is_thinned: bool,
+    /// Those that occur in its tokens.
+    pub(super) bytes: ByteSet,
     sections: [Section; 3],
 }
 
@@ -183,13 +193,19 @@ impl ColumnEntry {
     }
 }
 
-/// The columns of one file, which are read on demand.
-pub(crate) struct ColumnReader<'a> {
-    read_at: ReadAt<'a>,
-    rows: usize,
+/// Where the columns of one file are.
+#[derive(Debug)]
+pub(crate) struct Directory {
+    pub(super) rows: usize,
     /// The statuses and the ledger times; `None` if the segment gets no columns.
     of_rows: Option<[Section; 2]>,
     pub(super) entries: Vec<ColumnEntry>,
+}
+
+/// The columns of one file, which are read on demand.
+pub(crate) struct ColumnReader<'a> {
+    pub(super) read_at: ReadAt<'a>,
+    pub(super) directory: Arc<Directory>,
 }
 
 thread_local! {
@@ -197,14 +213,27 @@ thread_local! {
     static DECOMPRESSOR: std::cell::RefCell<Option<zstd::bulk::Decompressor<'static>>> = const { std::cell::RefCell::new(None) };
 }
 
-impl<'a> ColumnReader<'a> {
+impl Directory {
+    /// The CRC that a file states for its directory, which covers those of all its sections.
+    pub(super) fn crc_in(read_at: ReadAt<'_>) -> Option<u32> {
+        let read = |offset: usize| {
+            let mut bytes = [0; 4];
+            read_at(&mut bytes, offset as u64).map(|()| u32::from_be_bytes(bytes))
+        };
+        read(START_LENGTH + read(MAGIC.len())? as usize)
+    }
+
+    pub(super) fn byte_length(&self) -> usize {
+        self.entries.iter().map(|entry| size_of_val(entry) + entry.name.len()).sum()
+    }
+
     /// Reads the directory of a part with `length` bytes, for a segment with so many `rows`.
-    pub(crate) fn open(
-        read_at: ReadAt<'a>,
+    pub(super) fn read(
+        read_at: ReadAt<'_>,
         length: u64,
         segment: &[u8],
         rows: u64,
-    ) -> Option<ColumnReader<'a>> {
+    ) -> Option<Directory> {
         let mut head = vec![0; START_LENGTH];
         read_at(&mut head, 0)?;
         let entries_length = u32::from_be_bytes(*head.strip_prefix(MAGIC)?.first_chunk()?) as usize;
@@ -229,15 +258,13 @@ impl<'a> ColumnReader<'a> {
         while !rest.is_empty() {
             let name_length = u16::from_be_bytes(*rest.split_off(..2)?.first_chunk()?);
             let name = rest.split_off(..usize::from(name_length))?.to_vec();
-            let bytes = match rest.split_off_first()? {
-                0 => None,
-                form @ (1 | 2) if !ColumnOrigin::of(&name)?.is_of_leaf() => {
-                    let bytes = ByteSet(*rest.split_off(..32)?.first_chunk()?);
-                    // Form 1 has the bytes and hashes of texts that were not folded.
-                    Some(if *form == 1 { ByteSet::UNKNOWN } else { bytes })
-                }
-                _ => return None,
-            };
+            let form = *rest.split_off_first()?;
+            let stated =
+                if form == 0 { None } else { Some(ByteSet(*rest.split_off(..32)?.first_chunk()?)) };
+            // Earlier releases wrote the forms 0 and 1. The latter has the bytes and hashes of texts that were not folded.
+            let (is_thinned, bytes) =
+                (matches!(form, 1 | 2), stated.filter(|_| form > 1).unwrap_or(ByteSet::UNKNOWN));
+            (form <= 3 && !(is_thinned && ColumnOrigin::of(&name)?.is_of_leaf())).then_some(())?;
             let is_valid = match ColumnOrigin::of(&name)? {
                 ColumnOrigin::Value(steps) => name.len() <= NAME_LENGTH_MAX && steps.strings() <= 3,
                 _ => true,
@@ -245,31 +272,46 @@ impl<'a> ColumnReader<'a> {
             (is_valid && entries.last().is_none_or(|last| last.name < name)).then_some(())?;
             entries.push(ColumnEntry {
                 name,
+                is_thinned,
                 bytes,
                 sections: [section(&mut rest)?, section(&mut rest)?, section(&mut rest)?],
             });
         }
-        (offset == length).then_some(ColumnReader {
+        (offset == length).then_some(Directory { rows: rows as usize, of_rows, entries })
+    }
+}
+
+impl<'a> ColumnReader<'a> {
+    /// As [`Directory::read`].
+    pub(crate) fn open(
+        read_at: ReadAt<'a>,
+        length: u64,
+        segment: &[u8],
+        rows: u64,
+    ) -> Option<ColumnReader<'a>> {
+        Some(ColumnReader {
             read_at,
-            rows: rows as usize,
-            of_rows,
-            entries,
+            directory: Arc::new(Directory::read(read_at, length, segment, rows)?),
         })
     }
 
     pub(crate) fn has_columns(&self) -> bool {
-        self.of_rows.is_some()
+        self.directory.of_rows.is_some()
     }
 
     /// Whether an earlier release has thinned a column, which can then rule out no row.
     pub(crate) fn is_outdated(&self) -> bool {
-        self.entries.iter().any(|entry| entry.bytes == Some(ByteSet::UNKNOWN))
+        self.directory
+            .entries
+            .iter()
+            .any(|entry| entry.is_thinned && entry.bytes == ByteSet::UNKNOWN)
     }
 
     pub(crate) fn thinned_fields(&self) -> impl Iterator<Item = Field> {
-        self.entries
+        self.directory
+            .entries
             .iter()
-            .filter(|entry| entry.bytes.is_some())
+            .filter(|entry| entry.is_thinned)
             .filter_map(|entry| entry.source().field())
     }
 
@@ -286,17 +328,17 @@ impl<'a> ColumnReader<'a> {
         plain.filter(|plain| plain.len() == section.plain_length as usize)
     }
 
-    pub(super) fn statuses(&self) -> Option<Vec<Status>> {
-        let numbers = self.section(self.of_rows?[0])?;
-        let is_valid = numbers.len() == self.rows
+    pub(crate) fn statuses(&self) -> Option<Vec<Status>> {
+        let numbers = self.section(self.directory.of_rows?[0])?;
+        let is_valid = numbers.len() == self.directory.rows
             && numbers.iter().max().is_none_or(|most| usize::from(*most) < Status::ALL.len());
         is_valid
             .then(|| numbers.into_iter().map(|number| Status::ALL[usize::from(number)]).collect())
     }
 
     pub(super) fn ledger_ms(&self) -> Option<Vec<u64>> {
-        let plain = self.section(self.of_rows?[1])?;
-        let (mut rest, mut all, mut ms) = (&plain[..], vec![0; self.rows], 0_u64);
+        let plain = self.section(self.directory.of_rows?[1])?;
+        let (mut rest, mut all, mut ms) = (&plain[..], vec![0; self.directory.rows], 0_u64);
         for slot in &mut all {
             ms = ms.wrapping_add(take_number(&mut rest)?);
             *slot = ms;
@@ -312,18 +354,21 @@ impl<'a> ColumnReader<'a> {
             row = row.saturating_add(take_number(&mut rest)?);
             rows.push(row as u32);
         }
-        (row < self.rows as u64).then_some(rows)
+        (row < self.directory.rows as u64).then_some(rows)
     }
 
     pub(super) fn column(&self, entry: &ColumnEntry) -> Option<Column> {
         let rows = self.rows_of(entry.sections[1])?;
         let (tokens, values) = (self.section(entry.sections[0])?, self.section(entry.sections[2])?);
-        let values = match entry.bytes {
+        let values = match entry.is_thinned.then_some(entry.bytes) {
             Some(bytes) => {
+                let (tokens, filter) = tokens.split_at_checked(rows.len())?;
+                (filter.is_empty()
+                    || filter.len().is_power_of_two() && filter.len() <= grams::BYTES_MAX)
+                    .then_some(())?;
                 let (hashes, []) = values.as_chunks() else { return None };
                 let is_known = bytes != ByteSet::UNKNOWN;
-                (tokens.len() == rows.len() && (hashes.len() == 2 * rows.len() || !is_known))
-                    .then_some(())?;
+                (hashes.len() == 2 * rows.len() || !is_known).then_some(())?;
                 let hash = |at: usize| {
                     if is_known { u16::from_be_bytes(hashes[at]) } else { UNKNOWN_HASH }
                 };
@@ -337,7 +382,11 @@ impl<'a> ColumnReader<'a> {
                     hash: hash(at),
                     last_part_hash: hash(rows.len() + at),
                 };
-                Values::Thinned { bytes, marks: tokens.iter().enumerate().map(mark).collect() }
+                Values::Thinned {
+                    bytes,
+                    grams: GramFilter(filter.to_vec()),
+                    marks: tokens.iter().enumerate().map(mark).collect(),
+                }
             }
             None => {
                 let dictionary = decode_dictionary(tokens, rows.len())?;
@@ -353,7 +402,7 @@ impl<'a> ColumnReader<'a> {
     /// All of it, for a rewrite.
     pub(crate) fn table(&self) -> Option<Table> {
         let mut tokens = 0;
-        let columns = self.entries.iter().map(|entry| {
+        let columns = self.directory.entries.iter().map(|entry| {
             let column = self.column(entry)?;
             tokens += column.rows.len();
             (tokens <= 2 * TOKENS_MAX).then_some(column)

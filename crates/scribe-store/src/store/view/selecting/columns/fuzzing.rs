@@ -2,12 +2,14 @@
 
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::{Content, Field, Filter, Version};
-use scribe_proof::query::ColumnEvaluator;
 use scribe_proof::query::{Outcome, Query};
 
 use super::build::TableBuilder;
-use super::evaluate::{ColumnCounts, Evaluation, Question, UncountedVersion};
-use super::format::{ColumnReader, encode, with_any_sections};
+use super::cache::{CachedTable, ColumnCache};
+use super::decision::{ColumnCounts, UncountedVersion};
+use super::evaluate::{Evaluation, Question};
+use super::format::{ColumnReader, encode, read_from, with_any_sections};
+use super::plan::Plan;
 use super::table::Table;
 
 pub(super) const SEGMENT: &[u8] = b"a segment";
@@ -18,10 +20,7 @@ pub(super) fn with_reader<T>(
     rows: usize,
     read: impl FnOnce(&ColumnReader<'_>) -> Option<T>,
 ) -> Option<T> {
-    let read_at = |buffer: &mut [u8], offset: u64| {
-        bytes.get(offset as usize..)?.get(..buffer.len()).map(|part| buffer.copy_from_slice(part))
-    };
-    read(&ColumnReader::open(&read_at, bytes.len() as u64, SEGMENT, rows as u64)?)
+    read(&ColumnReader::open(&read_from(bytes), bytes.len() as u64, SEGMENT, rows as u64)?)
 }
 
 /// Applies a query to all rows, and lists the results if `lists_results` is set.
@@ -37,19 +36,19 @@ pub(super) fn evaluate(
         query,
         first_leaf: 0,
         leaves: 0..rows as u64,
-        days_of_key: &|_| None,
-        is_outside: &|_, _| false,
+        outside: &[],
+        outside_of_key: &|_| None,
         erased_by: &|_, _| None,
         is_stale: false,
         lists: &|outcome| lists_results && outcome == Outcome::Result,
         wants_times: true,
         noted_metadata: Some("note"),
     };
-    let mut evaluator = ColumnEvaluator::new(query)?;
-    let evaluation =
-        with_reader(bytes, rows, |file| Evaluation::new(file, &question, &mut evaluator))?;
-    let decision = evaluation.decide();
-    Some((decision.uncounted, decision.countable.count(0..rows as u64)))
+    let (cache, read_at, mut plan) = (ColumnCache::default(), read_from(bytes), Plan::new(query)?);
+    let table =
+        CachedTable::open(&cache, (&read_at, bytes.len() as u64), SEGMENT, &question.leaves)?;
+    let decision = Evaluation::new(&table, &question, &mut plan)?.decide()?;
+    Some((decision.uncounted().collect(), decision.count(question.leaves.clone())))
 }
 
 fn check(bytes: &[u8], rows: usize) {

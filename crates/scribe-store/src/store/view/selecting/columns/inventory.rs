@@ -12,7 +12,7 @@ pub(crate) enum ColumnState {
     /// Its file records that its values do not suit columns.
     Unsuited,
     /// It has columns of so many bytes. `needs_rebuild` is set if they are damaged, or if a field that must be whole is thinned.
-    Present { bytes: u64, needs_rebuild: bool },
+    Present { bytes: u64, needs_rebuild: bool, overflowed_rows: u64 },
 }
 
 /// The setting `query_columns`, as it applies to one node.
@@ -33,6 +33,12 @@ pub struct ColumnStats {
     pub bytes: u64,
     /// The sealed segments that have none yet, although their values may suit them.
     pub missing: u64,
+    /// The sealed segments whose values do not suit columns.
+    pub unsuited: u64,
+    /// The rows that have more members than their segment's columns hold, so that each query reads them.
+    pub overflowed_rows: u64,
+    /// The size of the columns that are in memory for the open segment.
+    pub open_bytes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -87,11 +93,18 @@ impl Inventory {
     }
 
     pub(crate) fn stats(&self) -> ColumnStats {
-        ColumnStats {
-            segments: self.present().count() as u64,
-            bytes: self.present().map(|(_, bytes)| bytes).sum(),
-            missing: self.segments.values().filter(|state| **state == ColumnState::Missing).count()
-                as u64,
+        let mut stats = ColumnStats::default();
+        for state in self.segments.values() {
+            match state {
+                ColumnState::Missing => stats.missing += 1,
+                ColumnState::Unsuited => stats.unsuited += 1,
+                ColumnState::Present { bytes, overflowed_rows, .. } => {
+                    stats.segments += 1;
+                    stats.bytes += bytes;
+                    stats.overflowed_rows += overflowed_rows;
+                }
+            }
         }
+        stats
     }
 }

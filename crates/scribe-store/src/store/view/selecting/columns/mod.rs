@@ -1,7 +1,7 @@
-//! Columns: a cache from which a query can evaluate the versions of a sealed segment without reading them.
+//! Columns: a cache from which a query can evaluate the versions of a segment without reading them.
 //!
-//! A column holds the tokens of one JSON path for the whole segment, with each distinct token once. A query tests each distinct
-//! token once, and reads only the versions that it lists or cannot decide. The columns follow the [days](super::summary) in the
+//! A column holds the tokens of one JSON path for the whole segment, with each distinct token once. A query tests only the
+//! distinct tokens that may concern it, and reads only the versions that it lists or cannot decide. The columns follow the [days](super::summary) in the
 //! segment's file in `summaries/`. `docs/format-index.md` has the byte map, and decision 51 the reasons.
 //!
 //! | File | Job |
@@ -11,19 +11,31 @@
 //! | `format.rs` | between a table and its bytes |
 //! | `days.rs` | the days of a table |
 //! | `rewrite.rs` | takes erased rows out of a table |
-//! | `evaluate.rs` | applies a query to a file |
+//! | `grams.rs` | which words a thinned column may contain |
+//! | `inverted.rs`, `cache.rs` | a column as the rows of each token, and keeping that in memory |
+//! | `plan.rs` | what a query wants of each column |
+//! | `rows.rs`, `classes.rs` | sets of rows, and those that a query treats alike |
+//! | `evaluate.rs`, `decision.rs` | apply a query to a table, and count its classes |
 //! | `inventory.rs` | which segments have columns |
 //!
-//! `keeping.rs` in the directory above builds and removes the files, and `counting.rs` uses them for a page.
+//! `keeping.rs` in the directory above builds and removes the files, `recent.rs` does that for the open segment, and
+//! `counting.rs` uses them for a page.
 
 pub(super) mod build;
+pub(super) mod cache;
+mod classes;
 pub(super) mod days;
-pub mod evaluate;
+pub mod decision;
+pub(super) mod evaluate;
 pub(super) mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+mod grams;
 pub mod inventory;
+mod inverted;
+pub(super) mod plan;
 pub(super) mod rewrite;
+pub(super) mod rows;
 pub(super) mod table;
 #[cfg(test)]
 mod tests;

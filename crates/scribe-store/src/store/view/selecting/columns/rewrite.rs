@@ -38,7 +38,11 @@ impl Column {
         }
         let mut kept = self.rows.iter().map(|row| is_kept(*row));
         match &mut self.values {
-            Values::Thinned { marks, .. } => marks.retain(|_| kept.next() == Some(true)),
+            Values::Thinned { marks, grams, .. } => {
+                marks.retain(|_| kept.next() == Some(true));
+                // It would show whether a word was among the erased tokens.
+                *grams = Default::default();
+            }
             Values::Whole { dictionary, codes } => {
                 codes.retain(|_| kept.next() == Some(true));
                 let (mut used, mut new_codes) =

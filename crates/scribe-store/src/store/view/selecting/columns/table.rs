@@ -3,6 +3,8 @@
 use scribe_proof::filter::Field;
 use scribe_proof::query::{ByteSet, ColumnName, Token, TokenKind, hashed_forms};
 
+use super::grams::GramFilter;
+
 /// Beyond these three limits, a row overflows. Some logs use IDs as member names.
 pub(super) const COLUMNS_MAX: usize = 4_096;
 pub(super) const NAME_LENGTH_MAX: usize = 1_024;
@@ -84,17 +86,22 @@ impl<'a> ColumnOrigin<'a> {
         })
     }
 
+    /// The number of strings around its tokens, or `None` if they are not JSON.
+    pub(super) fn strings(self) -> Option<usize> {
+        if let ColumnOrigin::Value(steps) = self { Some(steps.strings()) } else { None }
+    }
+
     /// Returns a function that decodes an entry of the column's dictionary.
     pub(super) fn token_reader(self) -> impl for<'b> Fn(&'b [u8]) -> Token<'b> + use<> {
-        let strings =
-            if let ColumnOrigin::Value(steps) = self { Some(steps.strings()) } else { None };
-        move |written| {
-            strings.map_or_else(
-                || Token::of_entry(written),
-                |strings| Token::of_json(written, strings),
-            )
-        }
+        let strings = self.strings();
+        move |written| read_token(written, strings)
     }
+}
+
+/// `strings` is [that of its column](ColumnOrigin::strings).
+#[inline]
+pub(super) fn read_token(written: &[u8], strings: Option<usize>) -> Token<'_> {
+    strings.map_or_else(|| Token::of_entry(written), |strings| Token::of_json(written, strings))
 }
 
 /// Distinct tokens, numbered in the order in which they first occur.
@@ -139,10 +146,14 @@ pub(super) struct Mark {
 pub(super) const UNKNOWN_HASH: u16 = 0;
 
 impl Mark {
-    pub(super) fn new(kind: TokenKind, text: &[u8]) -> Mark {
+    pub(super) fn of(token: &Token<'_>, scratch: &mut Vec<u8>) -> Mark {
+        Mark::new(token.kind, &token.text, scratch)
+    }
+
+    pub(super) fn new(kind: TokenKind, text: &[u8], scratch: &mut Vec<u8>) -> Mark {
         let hash_of = |text: &[u8]| (xxhash_rust::xxh3::xxh3_64(text) as u16).max(1);
-        let (whole, last_part) = hashed_forms(text);
-        Mark { kind, hash: hash_of(&whole), last_part_hash: last_part.map_or(0, |it| hash_of(&it)) }
+        let (whole, last_part) = hashed_forms(text, scratch);
+        Mark { kind, hash: hash_of(whole), last_part_hash: last_part.map_or(0, hash_of) }
     }
 }
 
@@ -156,6 +167,7 @@ pub(super) enum Values {
     /// Random IDs and tokens would make the columns a second copy of the log.
     Thinned {
         bytes: ByteSet,
+        grams: GramFilter,
         marks: Vec<Mark>,
     },
 }
@@ -178,15 +190,23 @@ impl Column {
     /// Replaces the tokens by their marks.
     pub(super) fn thin(&mut self) {
         let Values::Whole { dictionary, codes } = &self.values else { return };
-        let (read, mut bytes) = (self.source().token_reader(), ByteSet::default());
-        let by_code = Vec::from_iter(dictionary.iter().map(read).map(|token| {
-            bytes.add(&token);
-            Mark::new(token.kind, &token.text)
-        }));
+        let (read, mut scratch) = (self.source().token_reader(), Vec::new());
+        let by_code = Vec::from_iter(dictionary.iter().map(|it| Mark::of(&read(it), &mut scratch)));
         self.values = Values::Thinned {
-            bytes,
+            bytes: self.bytes(),
+            grams: GramFilter::of(dictionary.iter().map(&read), codes.len()),
             marks: codes.iter().map(|code| by_code[*code as usize]).collect(),
         };
+    }
+
+    /// The bytes that occur in its tokens.
+    pub(super) fn bytes(&self) -> ByteSet {
+        match &self.values {
+            Values::Whole { dictionary, .. } => {
+                ByteSet::of(dictionary.iter().map(self.source().token_reader()))
+            }
+            Values::Thinned { bytes, .. } => *bytes,
+        }
     }
 }
 

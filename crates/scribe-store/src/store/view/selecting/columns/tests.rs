@@ -10,7 +10,7 @@ use scribe_proof::leaf::Metadata;
 use scribe_proof::query::{Evaluator, Groups, Outcome, Query, Session, Sessions, Tally};
 
 use super::build::TableBuilder;
-use super::evaluate::ColumnCounts;
+use super::decision::ColumnCounts;
 use super::format::encode;
 use super::fuzzing::{SEGMENT, evaluate, with_reader};
 use super::table::{COLUMNS_MAX, Status, Table, Values};
@@ -21,7 +21,7 @@ const SCALARS: &[&str] = &[
     "1", "1.0", "1e0", "-2", "10", "true", "null", "[]", "{}", r#""""#, r#"" ""#, r#""1""#, r#""ann""#, r#""Ann""#, r#""\u0061nn""#,
     r#""role/ann""#, r#""joann""#, r#""a word, too""#, r#""ann@example.com""#, r#""{""#, r#""[bot]""#, r#""x\ny""#, r#""é""#,
     r#""2026-03-02T00:00:00Z""#, r#""2026-03-31 23:00:00""#, r#""2026-04-01""#, r#""2026-05-01T00:00:00+02:00""#, r#""2.3.2026""#,
-    "1772409600", r#""2099-01-01T00:00:00Z""#, r#""2026-02-28T00:00:00Z""#,
+    "1772409600", r#""2099-01-01T00:00:00Z""#, r#""2026-02-28T00:00:00Z""#, r#""2026-03-02T12:30:00Z""#, r#""2026-03-02T14:00:00Z""#,
     r#""É""#, r#""e\u0301""#, r#"" ＡＮＮ""#, r#""CORP\\é""#, r#""x\\xC3\\x89""#, r#""s1""#, r#""s2""#, r#""::1""#,
 ];
 const FIELDS: &[&str] = &[
@@ -178,7 +178,9 @@ fn query(dice: &mut StdRng) -> Option<Query> {
         query.time = Field::parse(pick(dice, &["t", "b.t", "a.0", "@meta.note"])).ok();
     }
     if dice.random_bool(0.5) {
-        (query.from_ms, query.until_ms) = (Some(MARCH_MS.0), Some(MARCH_MS.1));
+        // An edge at 13:00 divides the times of an afternoon.
+        let shift_ms = *[0, 0, 37 * 3_600_000].choose(dice).unwrap();
+        (query.from_ms, query.until_ms) = (Some(MARCH_MS.0 + shift_ms), Some(MARCH_MS.1));
     }
     if dice.random_bool(0.3) {
         let fields = if is_described && dice.random_bool(0.5) { ROLES } else { FIELDS };
@@ -360,6 +362,57 @@ fn row_with_too_many_members_is_read() {
 }
 
 #[test]
+fn log_with_ids_as_names_leaves_columns_for_the_others() {
+    let members =
+        |row: usize| Vec::from_iter((0..100).map(|n| format!(r#""m{row}-{n}":1"#))).join(",");
+    let mut rows = Vec::from_iter((0..100).map(|row| Row::of(format!("{{{}}}", members(row)))));
+    rows.push(Row { key: "e/2", ..Row::of(r#"{"user":"ann"}"#.to_owned()) });
+    assert_eq!(table_of(&rows).statuses[99..], [Status::Overflow, Status::Json]);
+}
+
+#[test]
+fn events_get_columns_beside_a_longer_text_log() {
+    let has_events = |events: usize| {
+        let mut builder = TableBuilder::default();
+        let values =
+            std::iter::repeat_n(r#"{"a":1}"#, events).chain(std::iter::repeat_n("a line", 1_000));
+        values.for_each(|value| builder.add(&Row::of(value.to_owned()).version()));
+        builder.has_events()
+    };
+    assert_eq!([3, 300].map(has_events), [false, true]);
+}
+
+#[test]
+fn word_rules_out_a_thinned_column_only_while_all_its_rows_may_be_seen() {
+    let dice = &mut StdRng::seed_from_u64(1);
+    let mut token = || String::from_iter((0..20).map(|_| dice.random_range('a'..='z')));
+    let mut rows =
+        Vec::from_iter((0..1_000).map(|_| Row::of(format!(r#"{{"id":"{}"}}"#, token()))));
+    (rows[0].key, rows[1].value) = ("f", Some(r#"{"id":"xxALDERBANKxx"}"#.to_owned()));
+    let mut table = table_of(&rows);
+    table.columns.iter_mut().filter(|it| !it.source().is_of_leaf()).for_each(|it| it.thin());
+    let read = |table: &Table, rows: &[Row], prefix, word| {
+        let query = Query::new(Filter::parse(word).unwrap());
+        compare(
+            rows,
+            &encode(table, SEGMENT, u64::MAX).unwrap(),
+            &Keys::of_name(prefix),
+            &query,
+            false,
+        )
+        .unwrap()
+    };
+    assert_eq!(read(&table, &rows, "", "quarrington"), 0);
+    assert_eq!(read(&table, &rows, "", "alderbank"), 1_000);
+    assert_eq!(read(&table, &rows, "e/", "quarrington"), 999);
+
+    assert!(table.erase(|_, row| row == 1));
+    assert!(
+        matches!(&table.columns[1].values, Values::Thinned { grams, .. } if grams.0.is_empty())
+    );
+}
+
+#[test]
 fn erased_rows_leave_the_table_that_never_had_their_values() {
     for seed in 0..50 {
         let dice = &mut StdRng::seed_from_u64(seed);
@@ -384,8 +437,8 @@ fn erased_rows_leave_the_table_that_never_had_their_values() {
         assert!(table.erase(is_erased));
         // A thinned column keeps its set of bytes.
         for column in table.columns.iter_mut().chain(&mut expected.columns) {
-            if let Values::Thinned { bytes, .. } = &mut column.values {
-                *bytes = Default::default();
+            if let Values::Thinned { bytes, grams, .. } = &mut column.values {
+                (*bytes, *grams) = Default::default();
             }
         }
         assert_eq!(table, expected);
