@@ -1,13 +1,14 @@
-"""The part `columns` of `queries`: what columns gain over a release that scans, and beside DuckDB and ClickHouse."""
+"""The part `columns` of `queries`: queries on a live ledger, beside an earlier release, DuckDB and ClickHouse."""
 
 import argparse
 import contextlib
 import itertools
 import json
-import os
 import statistics
+import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -25,6 +26,7 @@ PERSON, ADDRESS = "odile.quarrington@tenant-7.example", "198.18.250.77"
 BATCH = 400
 # One event in so many has another key.
 FEW_EVERY = 5_000
+WRITES_A_SECOND = 20
 
 
 @dataclass
@@ -60,10 +62,16 @@ SHAPES = {
 def questions(shape: Shape, unique_id: str) -> dict[str, tuple[dict[str, str], str]]:
     """Each with its parameters, and the same in SQL if the peers are asked. `{}` there stands for a field as text."""
     start, other, first, second = shape.wildcard
-    period = {"from": "2026-01-01", "until": "2027-01-01"}
+    period = {"from": "2026-01-02", "until": "2026-04-01"}
     counting = "SELECT count(*) FROM events WHERE "
+    own = f"{counting}{{{shape.actor}}} = '{PERSON}'"
+    in_period = f"{own} AND {{{shape.time}}} >= '{period['from']}' AND {{{shape.time}}} < '{period['until']}'"
+
+    def word(text: str) -> tuple[dict[str, str], str]:
+        return {"filter": text}, f"SELECT count(*) FROM lines WHERE line ILIKE '%{text}%'"
+
     return {
-        "a rare value": ({"filter": f"{shape.actor}={PERSON}"}, f"{counting}{{{shape.actor}}} = '{PERSON}'"),
+        "a rare value": ({"filter": f"{shape.actor}={PERSON}"}, own),
         "a 1 % value": ({"filter": f"{shape.reason}=rate_limited"}, f"{counting}{{{shape.reason}}} = 'rate_limited'"),
         "count-by": (
             {"count_by": shape.action},
@@ -74,23 +82,21 @@ def questions(shape: Shape, unique_id: str) -> dict[str, tuple[dict[str, str], s
             f"{counting}{{{shape.action}}} LIKE '{start}%' AND {{{other}}} NOT IN ('{first}', '{second}')",
         ),
         "one unique ID": ({"filter": f"{shape.id}={unique_id}"}, f"{counting}{{{shape.id}}} = '{unique_id}'"),
-        "a rare value with an event time": ({"filter": f"{shape.actor}={PERSON}", "time": shape.time} | period, ""),
-        "--who": ({"filter": f"@who:{PERSON}", "described": "true"} | period, ""),
-        "an email address as a word": ({"filter": PERSON}, ""),
-        "an IP address as a word": ({"filter": ADDRESS}, ""),
-        "a word of letters": ({"filter": "quarrington"}, ""),
+        "--who in a period": ({"filter": f"@who:{PERSON}", "described": "true"} | period, in_period),
+        "an email address as a word": word(PERSON),
+        "an IP address as a word": word(ADDRESS),
+        "a word of letters": word("quarrington"),
         "the console's first page": ({"limit": "50"}, ""),
         "a prefix with few events": ({"prefix": "few", "filter": f"{shape.action}:*"}, ""),
-        "binary values": ({"prefix": "binary", "filter": "a:1"}, ""),
     }
 
 
 def count(ledger: Ledger, parameters: dict[str, str]) -> int:
-    """The results of all pages, or of the first one if it lists them."""
+    """The results of all pages, or of the first one if it lists them. With `count_by`, only those that have the field."""
     parameters, results = {"prefix": STREAM, "limit": "0"} | parameters, 0
     while True:
         page = json.loads(ledger.ask("GET", f"/v1/query?{urlencode(parameters)}"))
-        results += int(page["counts"]["results"])
+        results += int(page["counts"]["results"] - page.get("groups", {}).get("without", 0))
         if not page.get("next") or parameters["limit"] != "0":
             return results
         parameters["cursor"] = page["next"]
@@ -118,6 +124,8 @@ def peers(lines: Path) -> Iterator[dict[str, tuple[Callable[[str], int], int]]]:
         f"COPY (FROM read_json('{lines}', sample_size = -1, map_inference_threshold = -1)) TO '{parquet}' (COMPRESSION zstd)"
     )
     duck.sql(f"CREATE VIEW events AS FROM '{parquet}'")
+    duck.sql(f"COPY (SELECT json::TEXT line FROM read_ndjson_objects('{lines}')) TO '{parquet}.lines' (FORMAT parquet, COMPRESSION zstd)")
+    duck.sql(f"CREATE VIEW lines AS FROM read_parquet('{parquet}.lines')")
 
     def ask_duckdb(sql: str) -> int:
         return int(duck.sql(sql.replace("{", "").replace("}", "")).fetchall()[0][0])
@@ -127,6 +135,8 @@ def peers(lines: Path) -> Iterator[dict[str, tuple[Callable[[str], int], int]]]:
         house.query("CREATE TABLE events (e JSON CODEC(ZSTD)) ENGINE = MergeTree ORDER BY ()")
         house.query(f"INSERT INTO events SELECT json FROM file('{lines}', JSONAsObject)")
         house.query("OPTIMIZE TABLE events FINAL")
+        house.query("CREATE TABLE lines (line String) ENGINE = MergeTree ORDER BY ()")
+        house.query(f"INSERT INTO lines FROM INFILE '{lines}' FORMAT LineAsString")
 
         def ask_clickhouse(sql: str) -> int:
             return int(str(house.query(sql.replace("{", "e.").replace("}", "::String"))))
@@ -135,11 +145,40 @@ def peers(lines: Path) -> Iterator[dict[str, tuple[Callable[[str], int], int]]]:
         yield {"DuckDB": (ask_duckdb, parquet.stat().st_size), "ClickHouse": (ask_clickhouse, stored)}
 
 
-def send(ledger: Ledger, lines: list[bytes]) -> None:
-    for first in range(0, len(lines), BATCH):
-        ledger.ask("POST", f"/v1/streams/{STREAM}", b"".join(lines[first : first + BATCH]))
-        if first % FEW_EVERY < BATCH:
-            ledger.ask("PUT", "/v1/keys/few", lines[first])
+def load(ledgers: list[Ledger], lines: Iterator[bytes], least: int, copy: Path) -> int:
+    """Sends at least so many events, and more until the open segment is nine tenths full. Returns their number."""
+    sent, seals = 0, [0]
+    with copy.open("wb") as file:
+        while sent < least or len(seals) < 2 or sent - seals[-1] < 0.9 * seals[1]:
+            batch = list(itertools.islice(lines, BATCH))
+            file.writelines(batch)
+            for ledger in ledgers:
+                ledger.ask("POST", f"/v1/streams/{STREAM}", b"".join(batch))
+                if sent % FEW_EVERY < BATCH:
+                    ledger.ask("PUT", "/v1/keys/few", batch[0])
+            sent += BATCH
+            if ledgers[0].metric("sealed_segments") >= len(seals):
+                seals.append(sent)
+    return sent
+
+
+@contextlib.contextmanager
+def writing(ledgers: list[Ledger], lines: Iterator[bytes]) -> Iterator[None]:
+    stop = threading.Event()
+
+    def write() -> None:
+        while not stop.wait(1 / WRITES_A_SECOND):
+            line = next(lines)
+            for ledger in ledgers:
+                ledger.ask("POST", f"/v1/streams/{STREAM}", line)
+
+    with ThreadPoolExecutor(1) as pool:
+        done = pool.submit(write)
+        try:
+            yield
+        finally:
+            stop.set()
+        done.result()
 
 
 def wait_for_columns(ledger: Ledger) -> None:
@@ -154,50 +193,38 @@ def compare(rounds: int, workers: dict[str, Worker]) -> str:
         raise Failed(f"the numbers of results differ: {turns}")
     ours, *others = ((name, statistics.median(turn[name][0] for turn in turns)) for name in workers)
     ratios = (f"{name} {1_000 * seconds:.1f} ms ({seconds / ours[1]:.2f} times ours)" for name, seconds in others)
-    return f"{turns[0][ours[0]][1]:,} results in {1_000 * ours[1]:.1f} ms; " + ", ".join(ratios)
+    first_s, results = turns[0][ours[0]]
+    return f"{results:,} results in {1_000 * ours[1]:.2f} ms (the first time {1_000 * first_s:.1f}); " + ", ".join(ratios)
 
 
-def measure_shape(
-    options: argparse.Namespace, shape: Shape, open_ledger: OpenLedger, settle: Callable[[Ledger], None]
-) -> Iterator[str]:
-    # The last events nearly fill the open segment.
-    events = map(shape.convert, itertools.islice(invented.events(1, 30_000), options.events + 50_000))
-    lines = [json.dumps(event, separators=(",", ":")).encode() + b"\n" for event in events]
-    lines, later = lines[: options.events], lines[options.events :]
-    asked = questions(shape, json.loads(lines[len(lines) // 2])[shape.id])
+def measure_shape(options: argparse.Namespace, shape: Shape, open_ledger: OpenLedger) -> Iterator[str]:
+    def line_of(event: invented.Json) -> bytes:
+        return json.dumps(event, separators=(",", ":")).encode() + b"\n"
+
+    events = map(shape.convert, invented.events(options.seed, 30_000))
+    first = next(events)
+    asked = questions(shape, first[shape.id])
+    # The peers lack the writer's events, so those have nothing that a question counts.
+    counted = {shape.action, shape.reason.split(".")[0]}
+    later = (line_of({name: value for name, value in event.items() if name not in counted}) for event in events)
     with contextlib.ExitStack() as stack:
         path = Path(stack.enter_context(TemporaryDirectory(dir=options.dir))) / "events.jsonl"
-        path.write_bytes(b"".join(lines))
-        others = stack.enter_context(peers(path))
-        new, old = (stack.enter_context(open_ledger({}, program)) for program in ("", options.old))
-        new.run("describe", STREAM, f"--time={shape.time}", f"--who={shape.actor}")
-        for ledger in (new, old):
-            send(ledger, lines)
-            for _ in range(70):
-                ledger.ask(
-                    "POST", "/v1/streams/binary", b"".join(b"\0" + os.urandom(500).hex().encode() + b"\n" for _ in range(1_000))
-                )
-            settle(ledger)
-        wait_for_columns(new)
-        sizes = {"columns": new.metric("column_bytes")} | {name: stored for name, (_, stored) in others.items()}
-        stored_sizes = ", ".join(f"{name} {size / len(lines):.1f}" for name, size in sizes.items())
-        yield f"{sum(map(len, lines)) / len(lines):.0f} bytes an event; stored: {stored_sizes}"
-
-        def row(name: str) -> str:
-            parameters, sql = asked[name]
-            # The release has no descriptions, and gets the plain form of that question.
-            plain = asked["a rare value with an event time"][0] if name == "--who" else parameters
-            workers: dict[str, Worker] = {
-                "this build": (clock_of(new), partial(count, new, parameters)),
-                "--old": (clock_of(old), partial(count, old, plain)),
-            }
+        ledgers = {name: stack.enter_context(open_ledger({}, it)) for name, it in (("this build", ""), ("--old", options.old))}
+        for ledger in ledgers.values():
+            ledger.run("describe", STREAM, f"--time={shape.time}", f"--who={shape.actor}")
+        sent = load([*ledgers.values()], map(line_of, itertools.chain([first], events)), options.events, path)
+        others, new = stack.enter_context(peers(path)), ledgers["this build"]
+        for ledger in ledgers.values():
+            wait_for_columns(ledger)
+        cold_s, _ = timed(clock_of(new), lambda: (count(new, asked["a rare value"][0]), new.rest())[0])
+        sizes = {"columns": new.metric("column_bytes") + new.metric("column_open_bytes")}
+        sizes |= {name: stored for name, (_, stored) in others.items()}
+        stored_sizes = ", ".join(f"{name} {size / sent:.1f}" for name, size in sizes.items())
+        yield f"{sent:,} events of {path.stat().st_size / sent:.0f} bytes; stored for each: {stored_sizes}"
+        open_mib = new.metric("column_open_bytes") / 2**20
+        yield f"the first query, with building {open_mib:.1f} MiB of columns for the open segment: {1_000 * cold_s:.0f} ms"
+        stack.enter_context(writing([*ledgers.values()], (line for line in later if b"quarrington" not in line)))
+        for name, (parameters, sql) in asked.items():
+            workers: dict[str, Worker] = {who: (clock_of(it), partial(count, it, parameters)) for who, it in ledgers.items()}
             workers |= {peer: (time.process_time, partial(ask, sql)) for peer, (ask, _) in others.items() if sql}
-            return f"{name}: {compare(options.rounds, workers)}"
-
-        yield from map(row, asked)
-        for ledger in (new, old):
-            send(ledger, later)
-        wait_for_columns(new)
-        # The peers do not have these events.
-        others.clear()
-        yield f"with {len(later):,} more events, mostly in the open segment, {row('a rare value')}"
+            yield f"{name}: {compare(options.rounds, workers)}"
