@@ -124,7 +124,8 @@ def peers(lines: Path) -> Iterator[dict[str, tuple[Callable[[str], int], int]]]:
         f"COPY (FROM read_json('{lines}', sample_size = -1, map_inference_threshold = -1)) TO '{parquet}' (COMPRESSION zstd)"
     )
     duck.sql(f"CREATE VIEW events AS FROM '{parquet}'")
-    duck.sql(f"COPY (SELECT json::TEXT line FROM read_ndjson_objects('{lines}')) TO '{parquet}.lines' (FORMAT parquet, COMPRESSION zstd)")
+    whole = f"SELECT json::TEXT line FROM read_ndjson_objects('{lines}')"
+    duck.sql(f"COPY ({whole}) TO '{parquet}.lines' (FORMAT parquet, COMPRESSION zstd)")
     duck.sql(f"CREATE VIEW lines AS FROM read_parquet('{parquet}.lines')")
 
     def ask_duckdb(sql: str) -> int:
@@ -145,8 +146,11 @@ def peers(lines: Path) -> Iterator[dict[str, tuple[Callable[[str], int], int]]]:
         yield {"DuckDB": (ask_duckdb, parquet.stat().st_size), "ClickHouse": (ask_clickhouse, stored)}
 
 
-def load(ledgers: list[Ledger], lines: Iterator[bytes], least: int, copy: Path) -> int:
-    """Sends at least so many events, and more until the open segment is nine tenths full. Returns their number."""
+def load(ledgers: list[Ledger], lines: Iterator[bytes], least: int, copy: Path) -> tuple[int, int]:
+    """Sends at least so many events, and more until the open segment is nine tenths full.
+
+    Returns the number of all, and of those in sealed segments.
+    """
     sent, seals = 0, [0]
     with copy.open("wb") as file:
         while sent < least or len(seals) < 2 or sent - seals[-1] < 0.9 * seals[1]:
@@ -159,7 +163,7 @@ def load(ledgers: list[Ledger], lines: Iterator[bytes], least: int, copy: Path) 
             sent += BATCH
             if ledgers[0].metric("sealed_segments") >= len(seals):
                 seals.append(sent)
-    return sent
+    return sent, seals[-1]
 
 
 @contextlib.contextmanager
@@ -212,14 +216,13 @@ def measure_shape(options: argparse.Namespace, shape: Shape, open_ledger: OpenLe
         ledgers = {name: stack.enter_context(open_ledger({}, it)) for name, it in (("this build", ""), ("--old", options.old))}
         for ledger in ledgers.values():
             ledger.run("describe", STREAM, f"--time={shape.time}", f"--who={shape.actor}")
-        sent = load([*ledgers.values()], map(line_of, itertools.chain([first], events)), options.events, path)
+        sent, sealed = load([*ledgers.values()], map(line_of, itertools.chain([first], events)), options.events, path)
         others, new = stack.enter_context(peers(path)), ledgers["this build"]
         for ledger in ledgers.values():
             wait_for_columns(ledger)
         cold_s, _ = timed(clock_of(new), lambda: (count(new, asked["a rare value"][0]), new.rest())[0])
-        sizes = {"columns": new.metric("column_bytes") + new.metric("column_open_bytes")}
-        sizes |= {name: stored for name, (_, stored) in others.items()}
-        stored_sizes = ", ".join(f"{name} {size / sent:.1f}" for name, size in sizes.items())
+        sizes = {"columns": new.metric("column_bytes") / sealed} | {name: stored / sent for name, (_, stored) in others.items()}
+        stored_sizes = ", ".join(f"{name} {size:.1f}" for name, size in sizes.items())
         yield f"{sent:,} events of {path.stat().st_size / sent:.0f} bytes; stored for each: {stored_sizes}"
         open_mib = new.metric("column_open_bytes") / 2**20
         yield f"the first query, with building {open_mib:.1f} MiB of columns for the open segment: {1_000 * cold_s:.0f} ms"
