@@ -7,9 +7,10 @@ use std::io::{BufRead, Cursor, Read as _};
 use std::ops::Range;
 
 use csv_core::ReadFieldResult;
+use serde::Serializer as _;
 
 use crate::error::{Error, Result};
-use crate::text::{self, RECORD_LENGTH_MAX, json_object, json_string, shown};
+use crate::text::{self, RECORD_LENGTH_MAX, shown};
 
 /// The width of a spreadsheet.
 const COLUMNS_MAX: usize = 16_384;
@@ -241,7 +242,10 @@ impl<'a> Table<'a> {
     /// A row as a JSON object of texts.
     pub(crate) fn object(&self, row: &Row) -> String {
         let named = self.names.iter().zip(&row.cells).filter(|(name, _)| !name.is_empty());
-        json_object(named.map(|(name, cell)| (name.as_str(), json_string(cell))))
+        let mut json = serde_json::Serializer::new(Vec::with_capacity(2 * self.raw_row.len()));
+        // Neither step can fail for strings in memory.
+        _ = json.collect_map(named);
+        String::from_utf8(json.into_inner()).unwrap_or_default()
     }
 
     pub(crate) fn cell<'r>(&self, row: &'r Row, name: &str) -> Result<&'r str> {
@@ -287,13 +291,17 @@ impl<'a> Table<'a> {
             if length > RECORD_LENGTH_MAX {
                 return Err(text::record_too_long());
             }
-            for &byte in &input[..read] {
-                if first_line.is_some() || !matches!(byte, b'\r' | b'\n') {
+            let mut rest = &input[..read];
+            while !rest.is_empty() {
+                // Either one line end, or the bytes before the next.
+                let until_end = memchr::memchr2(b'\r', b'\n', rest).unwrap_or(rest.len());
+                let (part, later) = rest.split_at(until_end.max(1));
+                if first_line.is_some() || until_end > 0 {
                     first_line.get_or_insert(self.line);
-                    raw.push(byte);
+                    raw.extend_from_slice(part);
                 }
-                self.line += u64::from(text::ends_line(self.previous_byte, byte));
-                self.previous_byte = byte;
+                self.line += u64::from(text::ends_line(self.previous_byte, part[0]));
+                (self.previous_byte, rest) = (part[part.len() - 1], later);
             }
             self.raw_row.extend_from_slice(&input[..read]);
             self.input.consume(read);
@@ -308,7 +316,7 @@ impl<'a> Table<'a> {
                     }
                     if self.quotes != Some(false) && raw.starts_with(b"\"") {
                         check_quotes(&raw, &cell)?;
-                        let on_one_line = !cell.iter().any(|byte| matches!(byte, b'\r' | b'\n'));
+                        let on_one_line = memchr::memchr2(b'\r', b'\n', &cell).is_none();
                         if on_one_line && (self.names.is_empty() || cell.contains(&self.delimiter))
                         {
                             self.quotes = Some(true);
@@ -332,7 +340,7 @@ impl<'a> Table<'a> {
 }
 
 fn check_quotes(raw: &[u8], cell: &[u8]) -> Result<()> {
-    let quotes = cell.iter().filter(|byte| **byte == b'"').count();
+    let quotes = memchr::memchr_iter(b'"', cell).count();
     if raw.ends_with(b"\"") && raw.len() == cell.len() + quotes + 2 {
         return Ok(());
     }

@@ -25,7 +25,7 @@ pub(crate) fn ends_line(previous: u8, byte: u8) -> bool {
 }
 
 pub(crate) fn utf8(bytes: Vec<u8>) -> Result<String> {
-    input::utf8(&bytes).map(str::to_owned)
+    String::from_utf8(bytes).or_else(|error| input::utf8(error.as_bytes()).map(str::to_owned))
 }
 
 pub(crate) fn from_base64(text: &str) -> Result<Vec<u8>> {
@@ -39,7 +39,7 @@ pub(crate) fn to_base64(bytes: &[u8]) -> String {
 }
 
 pub(crate) fn json_string(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
+    serde_json::to_string(text).unwrap_or_default()
 }
 
 /// A JSON object of names and JSON texts, in the order given.
