@@ -9,6 +9,9 @@ pub trait Vendor: Debug + Sync {
 
     /// Says what an element of a list, a row, a line or a value without a list is.
     fn inspect(&self, value: &[u8]) -> Inspection;
+
+    /// Whether an event has the ID that the vendor gives each one. An equal event is then the same one.
+    fn has_event_id(&self, event: &[u8]) -> bool;
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -28,6 +28,7 @@ pub struct Kind {
     pub summary: &'static str,
     pub(crate) form: Form,
     /// The fields that identify an event of a download, sorted by name. Empty if the files never overlap.
+    /// The first alternatives are the vendor's ID of the event.
     pub(crate) row_key: &'static [&'static str],
     /// A part of the name of each file that the vendor delivers only once. A source of such files needs no row key.
     pub(crate) delivered_name: Option<&'static str>,

@@ -143,6 +143,15 @@ impl Kind {
 }
 
 impl Vendor for Kind {
+    fn has_event_id(&self, event: &[u8]) -> bool {
+        let has = |paths: &&str| {
+            let id =
+                paths.split('|').next().and_then(|path| value_at_any(event.trim_ascii(), path));
+            id.is_some_and(|id| !matches!(id, b"null" | b"\"\""))
+        };
+        !self.row_key.is_empty() && self.row_key.iter().all(has)
+    }
+
     fn list_in<'a>(&self, value: &'a [u8], path: &str) -> Option<&'a [u8]> {
         let list = list_at(value, path).or_else(|| self.own_list_in(value))?;
         (first_element(list).is_some() || !FAILED_PAGE.is_on(value)).then_some(list)

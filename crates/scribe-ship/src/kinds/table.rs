@@ -128,6 +128,7 @@ pub static KINDS: &[Kind] = &[
         description: r#"{
             "time": "@timestamp", "other_times": ["created_at"],
             "who": ["actor", "external_identity_nameid", "external_identity_username"],
+            "no_actor": "action:git.* repository_public=true",
             "what": ["action"],
             "object": ["repo", "user", "team", "org", "business"]}"#,
         ..DEFAULTS

@@ -243,12 +243,12 @@ impl Source<'_> {
         while let Some(row) = events.read()?.filter(|row| !file.is_unfinished(row)) {
             let ((fate, _), digest) = (matches.of(file, &row)?, digest_of(&row.bytes));
             let number = *equal_rows.entry(digest).and_modify(|count| *count += 1).or_insert(1_u32);
-            if !counted.insert(private_hash((digest, number, fate))) {
+            if fate == Fate::Duplicate || !counted.insert(private_hash((digest, number, fate))) {
                 continue;
             }
             report.events += 1;
             *match fate {
-                Fate::Stored => &mut report.once,
+                Fate::Stored | Fate::Duplicate => &mut report.once,
                 Fate::Erased => &mut report.erased,
                 Fate::Skipped => &mut report.skipped,
                 Fate::New => &mut missing,

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use scribe_convert::rows::is_rounded;
+use scribe_events::input::InputFormat;
 use scribe_events::review::excerpt;
 
 use super::error::{Error, FileProblem, ProblemKind};
@@ -21,6 +22,10 @@ pub(super) struct FileKeys {
     row_hashes: Vec<u64>,
     /// The keys that have several rows.
     pub(super) repeated: HashSet<KeyHash>,
+    /// Whether each row has its vendor's event ID.
+    has_ids: Vec<bool>,
+    /// The rows with such an ID that have the bytes of an earlier row.
+    pub(super) duplicates: HashSet<RowIndex>,
     /// The rows with a key field such as `1.23457E+11`.
     pub(super) rounded: Vec<RowIndex>,
     /// That field in the first of those rows.
@@ -45,7 +50,8 @@ fn whole_number_in(field: &str) -> Option<&str> {
 }
 
 impl FileKeys {
-    pub(super) fn add(&mut self, row: &[u8], names: &[String]) {
+    pub(super) fn add(&mut self, row: &[u8], format: &InputFormat) {
+        let names = &format.row_key;
         if names.is_empty() || self.problem.is_some() {
             return;
         }
@@ -67,6 +73,7 @@ impl FileKeys {
                     self.other_spellings.extend((other != fields).then(|| (row, hash_of(&other))));
                 }
                 self.keys.push(hash_of(&fields));
+                self.has_ids.push(format.vendor.is_some_and(|vendor| vendor.has_event_id(row)));
                 return self.row_hashes.push(private_hash(row));
             }
             Some(_) => (
@@ -86,12 +93,20 @@ impl FileKeys {
         self.problem = Some(FileProblem::new(ProblemKind::Unfit, rule, hint));
     }
 
-    /// Finds the repeated keys. Returns the problem of a row that has no key.
+    /// Finds the repeated keys and the duplicates. Returns the problem of a row that has no key.
     pub(super) fn finish(&mut self) -> Option<FileProblem> {
         let mut sorted = Vec::from_iter(self.keys.iter().copied().map(u128::from_be_bytes));
         sorted.sort_unstable();
         let groups = sorted.chunk_by(u128::eq).filter(|group| group.len() > 1);
         self.repeated = groups.map(|group| group[0].to_be_bytes()).collect();
+        let mut seen = HashSet::new();
+        let is_duplicate = |row: &RowIndex| {
+            let key = self.keys[*row];
+            self.has_ids[*row]
+                && self.repeated.contains(&key)
+                && !seen.insert((key, self.row_hashes[*row]))
+        };
+        self.duplicates = (0..self.keys.len()).filter(is_duplicate).collect();
         self.problem.clone()
     }
 

@@ -1,7 +1,7 @@
 //! Which rows of a file the ledger has. A row is skipped only for an equal row with its key, or for an erased one.
 //!
 //! Each stored row of a key is an *occurrence*, with a number and a hash of its own. An occurrence stands for one row of a
-//! file, so equal rows are stored as often as any one file has them. The run, `--dry-run` and `--check` all ask
+//! file, so equal rows are stored as often as any one file has them, unless they have a vendor's event ID. The run, `--dry-run` and `--check` all ask
 //! [`Source::match_rows`].
 //!
 //! Receipts show which rows have the stored bytes. Only the other rows are compared with the stored values, which needs
@@ -33,6 +33,8 @@ pub(super) enum Fate {
     Erased,
     /// `--from-end` has left out a row with its key.
     Skipped,
+    /// It repeats an earlier row of its file, with the same event ID.
+    Duplicate,
 }
 
 /// What the ledger has of one file's rows.
@@ -106,6 +108,7 @@ impl Source<'_> {
             ..RowMatches::default()
         };
         let mut matcher = Matcher { source: self, keys, open: HashMap::new(), found };
+        keys.duplicates.iter().for_each(|row| matcher.found.fates[*row] = Fate::Duplicate);
         if keys.keys.iter().any(|key| self.keys.place_of(key).is_some()) {
             matcher.match_bytes(file, settled)?;
             matcher.match_values()?;
@@ -121,7 +124,9 @@ impl Matcher<'_, '_> {
         let (mut rows, mut length) = (Vec::new(), 0);
         while let Some(row) = events.read()?.filter(|row| !file.is_unfinished(row)) {
             let key = self.keys.key_of(&row)?;
-            if self.source.keys.place_of(&key).is_none() {
+            if self.source.keys.place_of(&key).is_none()
+                || self.keys.duplicates.contains(&index_of(&row))
+            {
                 continue;
             }
             // The rows of a repeated key must claim their occurrences again, or a later one would.

@@ -29,6 +29,9 @@ pub struct Counts {
     /// Rows that were not sent because the ledger has equal ones.
     #[serde(skip_serializing_if = "is_zero")]
     pub known_rows: u64,
+    /// Rows that repeat an earlier row of their file, with the same event ID.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub duplicate_rows: u64,
     /// Rows that were not sent because a row with their key is erased.
     #[serde(skip_serializing_if = "is_zero")]
     pub erased_rows: u64,

@@ -191,7 +191,7 @@ LINE_END_HINT,
             });
             whole.unterminated_row = csv.is_some().then_some(event.after.cursor().events);
         }
-        whole.keys.add(&event.bytes, row_key);
+        whole.keys.add(&event.bytes, format);
         has_good_row |= event.bytes.starts_with(b"{\"");
         whole.end = event.after;
     }
@@ -268,7 +268,7 @@ fn read_lines(
             break;
         }
         whole.end = event.after;
-        whole.keys.add(&event.bytes, &format.row_key);
+        whole.keys.add(&event.bytes, format);
         list.take_if(|_| list_in_line(&event.bytes).is_none());
         if event.ending == EventEnd::Limit && whole.warnings.is_empty() {
             let rule = format!(

@@ -175,6 +175,7 @@ impl Transfer<'_, '_> {
                 *match fate {
                     Fate::Erased => &mut counts.erased_rows,
                     Fate::Skipped => &mut counts.skipped,
+                    Fate::Duplicate => &mut counts.duplicate_rows,
                     Fate::Stored | Fate::New => &mut counts.known_rows,
                 } += 1;
                 queue.after_known = event.after;

@@ -366,6 +366,12 @@ fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
     if !is_following {
         add(counts.known_rows, "row", "was already in the ledger", "were already in the ledger");
         add(
+            counts.duplicate_rows,
+            "row",
+            "repeats an earlier one with the same event ID",
+            "repeat earlier ones with the same event IDs",
+        );
+        add(
             counts.erased_rows,
             "row",
             "was skipped because a row with its key is erased",
