@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::coverage::{CalendarUnit, LogCounts};
-use super::names::{NameCounts, SHOWN_NAMES_MAX};
+use super::names::{AskedNames, NameCounts, SHOWN_LENGTH_MAX, SHOWN_NAMES_MAX};
 use super::report::{MONTHS, Report, counted, grouped};
 use super::sessions::SESSION_LEAD_MS;
 use crate::field::date_of;
@@ -182,6 +182,24 @@ impl Report {
         Some(format!("{found} -({})", self.query.filter))
     }
 
+    /// Points out a mistyped name among several, which the results of the others would hide.
+    fn unused_names(&self) -> Option<String> {
+        let NameCounts { actors, session, text, .. } = &self.tally.names;
+        let is_whole =
+            |(actor, _): (&String, u64)| actor.len() + char::MAX_LEN_UTF8 < SHOWN_LENGTH_MAX;
+        let has_all_actors = !self.is_partial && !actors.has_more() && actors.iter().all(is_whole);
+        self.person().filter(|_| has_all_actors && actors.iter().len() > 0)?;
+        let asked = AskedNames::of(&self.query.filter).all.into_iter();
+        let unused = asked.filter(|name| !actors.iter().any(|it| name.matches(it.0.as_bytes())));
+        let unused = Vec::from_iter(unused.map(|name| format!("“{}”", line(&name.written()))));
+        let (adds, its) = if unused.len() == 1 { ("adds", "its") } else { ("add", "their") };
+        let except =
+            if session | text > 0 { ", except perhaps in sessions or lines of text" } else { "" };
+        (!unused.is_empty()).then(|| {
+            format!("{} {adds} no result{except}; check {its} spelling.", listed(unused, "and"))
+        })
+    }
+
     /// What a reader must know to trust the names: whom they found, which sessions were followed, and where else they occur.
     pub(super) fn name_sentences(&self) -> Vec<String> {
         let (query, names) = (&self.query, &self.tally.names);
@@ -199,6 +217,7 @@ impl Report {
                 more(names.actors.has_more())
             ));
         }
+        all.extend(self.unused_names());
         if names.last_part > 0 {
             all.push("A caller can choose the last part of a name, such as that of an AWS role session, so check these for namesakes.".into());
         }

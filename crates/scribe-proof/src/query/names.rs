@@ -31,6 +31,28 @@ impl AskedName {
     pub(crate) fn written(&self) -> String {
         String::from_utf8_lossy(self.pattern.written_literal().unwrap_or_default()).into()
     }
+
+    /// Whether a scalar equals the name, or has it as its last part.
+    pub(crate) fn matches(&self, text: &[u8]) -> bool {
+        self.matches_folded(trimmed(&folded(text)))
+    }
+
+    fn matches_folded(&self, text: &[u8]) -> bool {
+        self.folded().eq_ignore_ascii_case(text) || ends_with_name(text, self.folded())
+    }
+
+    /// The name as a line of text has it. `ann` is also a word of `ann.lee`, whose lines must not be shown as Ann's.
+    pub(crate) fn as_in_line(&self, line: &[u8]) -> Option<String> {
+        const JOINERS: [char; 4] = ['.', '-', '_', '@'];
+        self.pattern.is_word_of(line).then_some(())?;
+        let line = String::from_utf8_lossy(line);
+        let parts = line.split(|it: char| !it.is_alphanumeric() && !JOINERS.contains(&it));
+        let parts = parts.map(|part| part.trim_matches(JOINERS));
+        let all = Vec::from_iter(parts.filter(|part| self.pattern.is_word_of(part.as_bytes())));
+        let is_longer = |part: &&str| part.contains(JOINERS) && !self.matches(part.as_bytes());
+        let longer = all.first().filter(|_| all.iter().all(is_longer));
+        Some(longer.map_or_else(|| self.written(), |part| (*part).into()))
+    }
 }
 
 /// All names of a filter. Rules before 3 know none.
@@ -71,9 +93,7 @@ impl AskedNames {
     pub(crate) fn terms_matching(&self, text: &[u8]) -> TermSet {
         let text = folded(text);
         let text = trimmed(&text);
-        let matching = (self.all.iter()).filter(|it| {
-            it.folded().eq_ignore_ascii_case(text) || ends_with_name(text, it.folded())
-        });
+        let matching = self.all.iter().filter(|it| it.matches_folded(text));
         matching.fold(0, |set, name| set | 1 << name.term)
     }
 

@@ -68,8 +68,7 @@ impl Query {
             Field::Role(Role::What) => Vec::from([text(line)]),
             Field::Role(role) => {
                 let names = AskedNames::of(&self.filter);
-                let found = names.of_role(*role).filter(|name| name.pattern.is_word_of(line));
-                distinct(found.map(|name| name.written())).collect()
+                distinct(names.of_role(*role).filter_map(|name| name.as_in_line(line))).collect()
             }
             _ => {
                 Vec::from_iter(description.time_in_line(line).map(|(_, place)| text(&line[place])))

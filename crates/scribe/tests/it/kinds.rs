@@ -159,6 +159,32 @@ fn overlapping_download_in_another_form_stores_nothing_twice() {
 }
 
 #[test]
+fn event_that_one_download_repeats_with_its_id_is_stored_once() {
+    let node = Served::start();
+    for kind in ["m365", "okta"] {
+        save(
+            &node,
+            &format!("{kind}/1"),
+            lines(&[events(kind, 0..3), events(kind, 1..4)].concat()),
+        );
+        let summary = format!("4 events appended to audit/{kind}; 2 rows repeat earlier ones");
+        expect(&node, 0, &summary, &send(kind));
+        save(
+            &node,
+            &format!("{kind}/2"),
+            lines(&[events(kind, 3..5), events(kind, 3..5)].concat()),
+        );
+        expect(&node, 0, "1 event appended", &send(kind));
+        expect(&node, 0, "", &format!("{} --check", send(kind)));
+    }
+    // Without an ID, equal events may be separate ones.
+    let mut event = event("github", 0, "ann");
+    event.as_object_mut().unwrap().remove("_document_id");
+    save(&node, "github/1", lines(&[event.clone(), event]));
+    expect(&node, 0, "2 events appended", &send("github"));
+}
+
+#[test]
 fn file_of_another_kind_is_rejected_with_the_kind_that_it_resembles() {
     let node = Served::start();
     for found in file_kinds() {
@@ -324,6 +350,33 @@ fn syslog_needs_a_year() {
     );
     expect(&node, 0, "2 events appended", &send("syslog"));
     assert_eq!(count(&node, &format!("audit/syslog --who ann {MARCH}")), 1);
+}
+
+#[test]
+fn line_with_only_a_longer_name_is_shown_under_that_name() {
+    let node = Served::start();
+    let line = |text| format!("2026-03-02T10:00:00Z db1 sudo: {text}\n");
+    let texts = ["ann.lee : ls", "svc_ann : ls", "ann : chown ann.lee", "closed for ANN.", "joann"];
+    save(&node, "syslog/auth.log", texts.map(line).concat());
+    expect(&node, 0, "5 events appended", &send("syslog"));
+    let counts = node.ok(&["query", "audit/", "--who", "ann", "--count-by", "@who"]);
+    assert_eq!(counts, "2\tann\n1\tann.lee\n1\tsvc_ann\n");
+}
+
+#[test]
+fn verdict_names_a_mistyped_name_and_needs_no_actor_of_an_anonymous_clone() {
+    let node = Served::start();
+    let mut all = events("github", 0..4);
+    all.push(
+        json!({"@timestamp": UNIX_TIME * 1_000, "action": "git.clone", "repository_public": true}),
+    );
+    save(&node, "github/1", lines(&all));
+    expect(&node, 0, "5 events appended", &send("github"));
+    let sign = format!(
+        "scribe query audit/ --who ANN@example.com --who amn {MARCH} --out ann 2>/dev/null"
+    );
+    let verify = "scribe policy show >policy && scribe verify ann --policy policy";
+    expect(&node, 0, "\n“amn” adds no result; check its spelling.", &format!("{sign} && {verify}"));
 }
 
 #[test]
