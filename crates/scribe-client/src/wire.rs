@@ -46,7 +46,7 @@ pub use cluster::{
     Health, KeyRotated, Leader, LeaderRequest, Member, MemberLink, Members, ReplaceRequest,
 };
 pub use coverage::{
-    LackingRoles, LogCoverage, NameMention, QueryCoverage, QueryNames, QuerySession,
+    LackingRoles, LogCoverage, NameMention, QueryCoverage, QueryGroup, QueryNames, QuerySession,
 };
 pub use description::{EventRoles, StreamDescription, StreamZone};
 pub use erasure::{
@@ -64,8 +64,8 @@ pub use problem::{Outcome, Problem};
 pub(crate) use proof::WithProof;
 pub use proof::{HEADER_PROOF_LENGTH, HEADER_PROVE, Proof, ProofConsistency, ProofWanted};
 pub use query::{
-    HEADER_NOTE, QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroup, QueryGroups,
-    QueryNote, QueryPage, QueryProgress,
+    HEADER_NOTE, QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroups, QueryNote,
+    QueryPage, QueryProgress,
 };
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 pub use search::{

@@ -55,8 +55,10 @@ fn forget_and_the_senders_share_their_stored_names() {
         "crates/scribe-postgres/src",
         "crates/scribe-ship/src",
     ];
+    // A signed result counts the gaps of sources, so the verifier has their prefix.
+    let all = [&directories[..], &["crates/scribe-proof/src"]].concat();
+    only_in(rule, &all, &["\"sources/\""], &["scribe-proof/src/query/records.rs"]);
     let names = [
-        "sources/",
         "source-operation",
         "source-lsn",
         "source-migration",

@@ -5,7 +5,15 @@ use scribe_proof::query::{CalendarUnit, Coverage, LogCounts, NameCounts, Session
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::query::QueryGroup;
+/// One value of a field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryGroup {
+    /// Its text.
+    pub value: String,
+    /// The results that have it.
+    pub count: u64,
+}
 
 /// What each log holds in the time range, whatever the filter. A client adds up the counts of all pages, and unites their runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::EntryView;
-use super::coverage::{QueryCoverage, QueryNames, QuerySession};
+use super::coverage::{QueryCoverage, QueryGroup, QueryNames, QuerySession};
 use super::description::{EventRoles, StreamDescription, StreamZone};
 
 /// The header with the notes on one part of a signed result: percent-encoded UTF-8, with a line feed between two notes.
@@ -227,16 +227,6 @@ pub struct QueryGroups {
     pub values: Vec<QueryGroup>,
     /// Results without a text in the field.
     pub without: u64,
-}
-
-/// One value of a field.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct QueryGroup {
-    /// Its text.
-    pub value: String,
-    /// The results that have it.
-    pub count: u64,
 }
 
 impl From<&Groups> for QueryGroups {

@@ -10,7 +10,7 @@ use crate::server::{Response, Server};
 /// A page of a ledger with 100 entries that counts one result.
 fn page(done: u64, next: Option<&str>) -> Value {
     let mut page = serde_json::to_value(QueryPage::default()).unwrap();
-    (page["tree_size"], page["next"]) = (100.into(), next.into());
+    (page["tree_size"], page["next"], page["as_of_ms"]) = (100.into(), next.into(), 1.into());
     (page["progress"], page["counts"]["results"]) = (json!({"done": done, "total": 100}), 1.into());
     page
 }

@@ -306,11 +306,15 @@ async fn open_segment_gets_columns_once_it_is_queried_and_loses_them_in_an_erasu
     let ordered = order(&ledger.node, erasure_of(Keys::one(b"e/secret"))).await.unwrap();
     erasure_support::wait_done(&ledger.node, ordered.entries[0]).await;
     assert_eq!(open_bytes(&ledger), 0);
+
+    // The erasure has sealed that segment. A query now meets a file, a block and newer events.
+    append_events(&ledger.node).await;
     answers(&ledger.node).await;
-    eventually("the open segment has columns again", async || open_bytes(&ledger) > 0).await;
+    eventually("the next segment has columns", async || open_bytes(&ledger) > 0).await;
     ledger.node.append(put("e/a", r#"{"user":"rare","at":"2026-03-12"}"#)).await.unwrap();
     let by_columns = answers(&ledger.node).await;
-    assert_eq!(by_columns[0].tally.results, scanned[0].tally.results + 1);
+    assert_eq!(ledger.node.sealed_segments(), 1);
+    assert_eq!(by_columns[0].tally.results, 2 * scanned[0].tally.results + 1);
     restart_with(&mut ledger, Some(false)).await;
     assert_eq!(answers(&ledger.node).await, by_columns);
 }

@@ -85,6 +85,8 @@ fn each_form_of_time_gives_a_complete_march() {
     let warned = run(&served, &format!("{SEARCH} --from 2024-03-01 --until 2024-04-01")).2;
     let query = advised(&warned, "query");
     assert!(query.ends_with(MARCH), "{query}");
+    has(&run(&served, query).2, "--zone says in which they are");
+    let query = format!("{query} --zone UTC");
     assert_eq!(indexes(&out(&served, &format!("{query} --output json"))), march);
     has(&verify(&served, "search", 4).0, "`scribe query --time at --out FILE`");
     verify(&served, "search --conclusive=false", 0);
@@ -92,7 +94,7 @@ fn each_form_of_time_gives_a_complete_march() {
     out(&served, &format!("{query} --out signed"));
     let said = verify(&served, "signed --conclusive", 0).0;
     has(&said, "22 events in log match");
-    has(&said, "Times without a zone count as UTC.");
+    has(&said, "Times without a zone are read in UTC.");
 }
 
 #[test]

@@ -198,7 +198,9 @@ fn flags_narrow_a_query_and_the_summary_says_what_is_open() {
         "--limit leaves out 2. It is missing in 2 results",
     );
 
-    let march = ["t/", "u:ann", "--time", "at", "--from", "2026-03-01", "--until", "2026-04-01"];
+    let march = "t/ u:ann --time at --from 2026-03-01 --until 2026-04-01";
+    says(&node, 0, &format!("query {march}"), "--zone says in which they are");
+    let march = Vec::from_iter(march.split(' ').chain(["--zone", "UTC"]));
     let proved = ["--proved", "--vkey", &node.vkey];
     for flags in [&[][..], &proved] {
         let (found, summary) = query(&node, &[&march[..], flags].concat());

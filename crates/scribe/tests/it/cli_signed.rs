@@ -96,7 +96,7 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
         (3, "line 4", "sed 4s/7.5/9.5/ file"),
         (3, "line 5: results are missing", "sed 4d file"),
         (3, "line 6: the file is cut off", "head -n 5 file"),
-        (2, "newer version", "sed '1s/\"rules\":1/\"rules\":3/' file"),
+        (2, "newer version", "sed '1s/\"rules\":3/\"rules\":4/' file"),
         (1, "indented", "sed 's/^{/{\\n/' file"),
         (1, "zstd", "printf '\\x28\\xb5\\x2f\\xfd...'"),
     ] {

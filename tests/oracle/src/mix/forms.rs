@@ -11,6 +11,8 @@ const OPERATOR: &str = "the simulator's operator does it under faults, through t
 const WITNESSED: &str = "it only waits for outside witnesses; their own tests send it";
 const RULES: &str = "it shows rules of access; the simulator's outsiders check that these apply";
 
+const ZONE: &str = "it only decides how a time in a value is read, and the mix's times are numbers";
+
 /// Routes and arguments that the mix does not draw, each with the reason.
 const EXCUSED: &[(&str, &str)] = &[
     ("GET /v1/entries ?values_below", "it only leaves values out; `postgres compare` sends it"),
@@ -26,6 +28,8 @@ const EXCUSED: &[(&str, &str)] = &[
     ("GET /v1/erasures/{index}/receipt Scribe-Witnessed", WITNESSED),
     ("GET /v1/answer ?cursor", "it needs 1,000 matches; /v1/find has the same cursor"),
     ("GET /v1/find ?unsearched", "it reads an index as a search does, under a reserved tag"),
+    ("GET /v1/query ?zone", ZONE),
+    ("GET /v1/evidence ?zone", ZONE),
     ("GET /v1/evidence ?cursor", "the mix follows it, but its files seldom have a second part"),
     ("GET /tile/entries/{place} If-None-Match", "a bundle never changes"),
     ("POST /v1/erasures", "the simulator's eraser sends it, also for keys of the mix"),

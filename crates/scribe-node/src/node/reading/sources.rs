@@ -33,7 +33,7 @@ pub(crate) fn source_directories(store: &Store, size: TreeSize) -> io::Result<Ve
     Ok(directories)
 }
 
-/// The gaps among these leaves, whoever asks: the counts name no source and no file. Blocks.
+/// The gaps among these leaves, for any principal: the counts name no source and no file. Blocks.
 pub(crate) fn count_gaps(
     store: &Store,
     (prefix, query): (&str, &Query),

@@ -1,6 +1,6 @@
 //! Gives the leaves of the open segment [columns](super::columns) in memory, as *blocks*, until the segment has its own.
 //!
-//! A block is built only after a query has had to scan its leaves, so a ledger that nobody queries pays nothing. A new block
+//! A block is built only after a query has had to scan its leaves, so a ledger without queries pays nothing. A new block
 //! absorbs those before it that are no longer than it. A query thus meets few blocks, and a leaf is rebuilt a few times at most.
 
 use std::io;
