@@ -81,7 +81,7 @@ pub struct Known {
 pub struct Erasing(Mutex<Known>);
 
 fn marker(bytes: &[u8]) -> Option<&[u8]> {
-    Some(&bytes[..=bytes.iter().take(48).position(|byte| *byte == b'}')?])
+    Some(&bytes[..=bytes.iter().take(96).position(|byte| *byte == b'}')?])
 }
 
 impl Known {

@@ -94,7 +94,7 @@ fn each_form_of_time_gives_a_complete_march() {
     out(&served, &format!("{query} --out signed"));
     let said = verify(&served, "signed --conclusive", 0).0;
     has(&said, "22 events in log match");
-    has(&said, "Times without a zone are read in UTC.");
+    has(&said, "Times without a zone are read in UTC");
 }
 
 #[test]

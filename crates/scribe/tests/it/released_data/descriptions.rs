@@ -32,7 +32,7 @@ pub async fn described_results(commit: &str) {
     ledger.stop().await;
 }
 
-/// A node rebuilds columns that it cannot read, so files that remain untouched were understood.
+/// The release has hashed texts without folding them, so its columns are rebuilt.
 pub async fn columns(commit: &str) {
     let top = unpack(commit, &["described"]);
     let home = &top.path().join("described");
@@ -52,12 +52,16 @@ pub async fn columns(commit: &str) {
     })
     .await;
     compare_outputs(&ledger, home);
-    assert_eq!(written(), released);
+    eventually("both files are rebuilt", async || {
+        written().iter().zip(&released).all(|(today, released)| today != released)
+    })
+    .await;
+    compare_outputs(&ledger, home);
 
     let erasure = ledger.order(json!({"action": "erase", "key": "audit/payroll"})).await.json();
     ledger.wait_done(&erasure["entries"][0]).await;
     ledger.stop().await;
-    assert_eq!(count_with("kept-in-a-column"), 0, "an erasure reaches the release's columns");
+    assert_eq!(count_with("kept-in-a-column"), 0, "an erasure reaches the columns");
 }
 
 pub async fn repeats_and_pending_lines(commit: &str) {
