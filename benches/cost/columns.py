@@ -220,7 +220,10 @@ def measure_shape(options: argparse.Namespace, shape: Shape, open_ledger: OpenLe
         others, new = stack.enter_context(peers(path)), ledgers["this build"]
         for ledger in ledgers.values():
             wait_for_columns(ledger)
-        cold_s, _ = timed(clock_of(new), lambda: (count(new, asked["a rare value"][0]), new.rest())[0])
+        began_s = clock_of(new)()
+        count(new, asked["a rare value"][0])
+        new.rest()
+        cold_s = clock_of(new)() - began_s
         sizes = {"columns": new.metric("column_bytes") / sealed} | {name: stored / sent for name, (_, stored) in others.items()}
         stored_sizes = ", ".join(f"{name} {size:.1f}" for name, size in sizes.items())
         yield f"{sent:,} events of {path.stat().st_size / sent:.0f} bytes; stored for each: {stored_sizes}"
