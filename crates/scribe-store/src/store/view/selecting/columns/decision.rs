@@ -1,4 +1,4 @@
-//! Decides each class of an [`Evaluation`], and counts the rows that the caller need not read.
+//! Decides each class of an evaluation, and counts the rows that the caller need not read.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
