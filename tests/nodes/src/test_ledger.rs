@@ -72,6 +72,11 @@ pub fn from_level_2(options: &mut NodeOptions) {
     options.first_level = scribe_store::ledger::level::FormatLevel::BASE;
 }
 
+/// For a test that edits a sealed segment. One with a second copy would be compressed at any moment.
+pub fn uncompressed(options: &mut NodeOptions) {
+    options.pack_files = Some(false);
+}
+
 impl TestLedger {
     pub async fn start() -> Self {
         Self::start_with(|_| {}).await

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::files::segment_files;
 use crate::test_cluster::{TestCluster, eventually};
-use crate::test_ledger::{append_all, check_log, put};
+use crate::test_ledger::{append_all, check_log, put, uncompressed};
 
 /// Flips bits in the frames of a segment. A second call repairs them.
 fn flip(path: &Path) {
@@ -22,7 +22,7 @@ fn flip(path: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreadable_sealed_entry_is_sent_as_segment() {
-    let mut cluster = TestCluster::new(3).await;
+    let mut cluster = TestCluster::with(3, uncompressed).await;
     let away = cluster.follower().await;
     cluster.stop(away).await;
     let through = cluster.leader().await;

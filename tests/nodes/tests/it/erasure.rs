@@ -19,7 +19,7 @@ use crate::archive_support::in_directory;
 use crate::clocks::{DAY_MS, move_clock, with_clock};
 use crate::erasure_support::*;
 use crate::test_cluster::{TestCluster, eventually};
-use crate::test_ledger::{TestLedger, options, put};
+use crate::test_ledger::{TestLedger, options, put, uncompressed};
 
 const MARKER: &str = "MARKER-7f3a";
 
@@ -206,7 +206,7 @@ async fn old_file_rebuilt_index_and_lost_object_bring_nothing_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mark_without_an_erasure_is_damage_and_is_repaired() {
-    let mut cluster = TestCluster::new(3).await;
+    let mut cluster = TestCluster::with(3, uncompressed).await;
     let lone = cluster.node(1).append(put("carol", "a value of her own")).await.unwrap().index;
     fill(cluster.node(1), 1).await;
     wait_done(cluster.node(1), erase(cluster.node(1), "ada/").await).await;
