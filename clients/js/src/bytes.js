@@ -1,6 +1,6 @@
 // Keys and values on their way into requests, and out of answers.
 import { InvalidArgument } from './errors.js';
-import { encode, fromBase64, toBase64, toBytes as convert } from './verify.js';
+import { decoder, encode, fromBase64, toBase64, toBytes as convert } from './verify.js';
 
 export function toBytes(data, what) {
   try {
@@ -20,7 +20,7 @@ export function toKey(key) {
 /** Bytes as text if they are text, else as they are. */
 export function readable(bytes) {
   try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+    return decoder.decode(bytes);
   } catch {
     return bytes;
   }

@@ -16,7 +16,7 @@ import { checkCondition, checkOptions, checkWait, isRecord, wrong } from './opti
 import { label, newProgress, withOutcome } from './outcome.js';
 import { query } from './query.js';
 import { DOUBTED, Failure, notMissing, refusal } from './requests.js';
-import { follow, lines } from './stream.js';
+import { follow, gathered, lines } from './stream.js';
 import { Transaction } from './transaction.js';
 import { fetchVersion, Unverified, Version, WITHOUT_VALUE } from './unverified.js';
 import { checkItems, encodeValue, toMetadata } from './values.js';
@@ -489,7 +489,7 @@ export class Ledger {
 
   async *#watch(watch, known) {
     const { requests, end } = watch;
-    for await (const batch of follow(watch)) {
+    for await (const batch of follow(watch, gathered)) {
       const wanted = [];
       for (const entry of batch) {
         const key = fromMember(entry, 'key'), { index, kind } = entry;
@@ -890,7 +890,7 @@ export class Ledger {
    */
   #accept(requests, found, known, proof) {
     const tree = treeOf(found), isAccepted = () => found.size >= known && this.#accepted.has(tree);
-    if (isAccepted()) return requests.wait(Promise.resolve());
+    if (isAccepted()) return requests.ended ? Promise.reject(requests.ended) : Promise.resolve();
     const accepted = this.#turn.then(async () => {
       // A call that was ahead in the queue may have accepted the same tree.
       if (isAccepted()) return;

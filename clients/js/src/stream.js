@@ -2,6 +2,10 @@
 import { target } from './bytes.js';
 import { exact, parse, UnexpectedAnswer } from './errors.js';
 import { backoffMs, Failure, refusal } from './requests.js';
+import { concat } from './verify.js';
+
+const decoder = new TextDecoder();
+const AHEAD_LENGTH_MAX = 1024 * 1024, AHEAD_PIECES_MAX = 1000;
 
 /** Cuts pieces into lines. Yields the whole lines of each piece together; an unfinished last line is left out. */
 export async function* lines(pieces, lengthMax = 48 * 1024 * 1024) {
@@ -10,8 +14,8 @@ export async function* lines(pieces, lengthMax = 48 * 1024 * 1024) {
     const found = [];
     let from = 0;
     for (let end = piece.indexOf(10); end >= 0; end = piece.indexOf(10, from)) {
-      const decoder = new TextDecoder();
-      found.push(held.map((part) => decoder.decode(part, { stream: true })).join('') + decoder.decode(piece.subarray(from, end)));
+      const rest = piece.subarray(from, end);
+      found.push(decoder.decode(held.length ? concat(...held, rest) : rest));
       held = [];
       length = 0;
       from = end + 1;
@@ -20,6 +24,46 @@ export async function* lines(pieces, lengthMax = 48 * 1024 * 1024) {
     length += piece.length - from;
     if (length > lengthMax) throw new UnexpectedAnswer(`a line of an answer is longer than ${lengthMax} bytes`);
     if (found.length) yield found;
+  }
+}
+
+/**
+ * The pieces of an answer. Those that arrive while the caller works are yielded as one, and none waits for another. A watch
+ * that is behind therefore asks for the receipts of many entries at once.
+ */
+export async function* gathered(answer, idleMs) {
+  const pieces = answer.pieces(idleMs);
+  let held = [], length = 0, isReading = false, isOver = false, failure, wake;
+  const read = async () => {
+    isReading = true;
+    try {
+      while (!isOver && length < AHEAD_LENGTH_MAX && held.length < AHEAD_PIECES_MAX) {
+        const { done, value } = await pieces.next();
+        isOver ||= done;
+        if (!done) held.push(value);
+        length += value?.length ?? 0;
+        wake?.();
+      }
+    } catch (error) {
+      [isOver, failure] = [true, error];
+      wake?.();
+    }
+    isReading = false;
+  };
+  try {
+    while (held.length || !isOver) {
+      const ready = held;
+      [held, length] = [[], 0];
+      if (!isReading && !isOver) read();
+      if (ready.length) yield concat(...ready);
+      else await new Promise((done) => wake = done);
+    }
+    if (failure) throw failure;
+  } finally {
+    // `return` would wait for a pending read.
+    if (!isOver) answer.abort.abort();
+    isOver = true;
+    await pieces.return();
   }
 }
 
@@ -45,7 +89,7 @@ export async function* events(pieces) {
  * The entries of a watch as the node tells them, in order. Yields those that came together. After a lost connection it
  * continues after the last entry, at the next node.
  */
-export async function* follow(watch) {
+export async function* follow(watch, piecesOf = (answer, idleMs) => answer.pieces(idleMs)) {
   const { requests, end } = watch;
   let next = watch.nextIndex, lastId, failures = 0;
   while (next < end) {
@@ -55,7 +99,7 @@ export async function* follow(watch) {
     const at = requests.current;
     try {
       // A node breaks its silence every 15 s.
-      for await (const batch of events(answer.pieces(35_000))) {
+      for await (const batch of events(piecesOf(answer, 35_000))) {
         const entries = [];
         let ended;
         for (const { event, data, id } of batch) {

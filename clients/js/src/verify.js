@@ -48,9 +48,12 @@ export function during(step, read, what) {
   }
 }
 
-export const encode = (text) => new TextEncoder().encode(text);
+const encoder = new TextEncoder();
+export const encode = (text) => encoder.encode(text);
 export const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const readText = (text) => decoder.decode(typeof text === 'string' ? encode(text) : text);
+const readText = (text) => typeof text === 'string' ? text.toWellFormed() : decoder.decode(text);
+/** Whether a text has at most this many bytes of UTF-8. Each of its units takes at most three. */
+const fitsInto = (text, length) => text.length * 3 <= length || encode(text).length <= length;
 
 /** Undoes what mail, forms and `jq` do to the white space of a receipt or an answer. The signature still decides. */
 export function restore(proof) {
@@ -61,24 +64,24 @@ export function restore(proof) {
   return `${text.slice(start, end).replaceAll('\r\n', '\n')}\n`;
 }
 
-export function toBase64(bytes) {
-  let binary = '';
-  for (let i = 0; i < bytes.length; i += 8192) binary += String.fromCharCode(...bytes.subarray(i, i + 8192));
-  return btoa(binary);
-}
+export const toBase64 = (bytes) => Uint8Array.prototype.toBase64.call(bytes);
 
 /** Reads what `toBase64` writes, and only that. */
 export function fromBase64(text) {
-  const binary = atob(text), bytes = new Uint8Array(binary.length);
-  for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i);
-  check(btoa(binary) === text, 'text is not canonical base64');
+  const bytes = Uint8Array.fromBase64(text);
+  check(bytes.toBase64() === text, 'text is not canonical base64');
   return bytes;
 }
 
-export const toHex = (bytes) => Array.from(bytes, (byte) => (byte + 256).toString(16).slice(1)).join('');
+export const toHex = (bytes) => Uint8Array.prototype.toHex.call(bytes);
 
 const toNumber = (bytes) => BigInt('0x0' + toHex(bytes));
-const same = (a, b) => a.length === b.length && a.every((byte, i) => byte === b[i]);
+
+function same(a, b) {
+  let i = 0;
+  while (i < a.length && a[i] === b[i]) i++;
+  return i === a.length && i === b.length;
+}
 
 /** A key or value as bytes. Text becomes UTF-8 here: a typed array would read letters as zeros, and match a value of zeros. */
 export function toBytes(data, what) {
@@ -119,43 +122,91 @@ const ROUNDS = words('428a2f9871374491b5c0fbcfe9b5dba53956c25b59f111f1923f82a4ab
   + 'a2bfe8a1a81a664bc24b8b70c76c51a3d192e819d6990624f40e3585106aa07019a4c1161e376c082748774c34b0bcb5391c0cb34ed8aa4a'
   + '5b9cca4f682e6ff3748f82ee78a5636f84c878148cc7020890befffaa4506cebbef9a3f7c67178f2');
 
-/** SHA-256. WebCrypto's is asynchronous, and a proof needs dozens of small hashes, one after the other. */
-export function sha256(bytes) {
-  const padded = new Uint8Array(Math.ceil((bytes.length + 9) / 64) * 64), view = new DataView(padded.buffer);
-  padded.set(bytes);
-  padded[bytes.length] = 0x80;
-  view.setBigUint64(padded.length - 8, BigInt(bytes.length) * 8n);
-  const s = START.slice(), w = new Int32Array(64), turn = (x, by) => x >>> by | x << 32 - by;
-  for (let at = 0; at < padded.length; at += 64) {
+// Hashing never waits, so all hashes share these buffers. Allocating them would take longer than hashing a node of the tree.
+const state = new Int32Array(8), schedule = new Int32Array(64), pending = new Uint8Array(4096), pendingView = new DataView(pending.buffer);
+const turn = (x, by) => x >>> by | x << 32 - by;
+
+/** Adds the first blocks of `pending` to `state`. */
+function compress(length) {
+  const s = state, w = schedule;
+  for (let at = 0; at < length; at += 64) {
+    for (let i = 0; i < 16; i++) w[i] = pendingView.getInt32(at + 4 * i);
+    for (let i = 16; i < 64; i++) {
+      const x = w[i - 15], y = w[i - 2];
+      w[i] = w[i - 16] + w[i - 7] + (turn(x, 7) ^ turn(x, 18) ^ x >>> 3) + (turn(y, 17) ^ turn(y, 19) ^ y >>> 10);
+    }
     let a = s[0], b = s[1], c = s[2], d = s[3], e = s[4], f = s[5], g = s[6], h = s[7];
     for (let i = 0; i < 64; i++) {
-      const x = w[i - 15], y = w[i - 2];
-      w[i] = i < 16 ? view.getInt32(at + 4 * i)
-        : w[i - 16] + w[i - 7] + (turn(x, 7) ^ turn(x, 18) ^ x >>> 3) + (turn(y, 17) ^ turn(y, 19) ^ y >>> 10);
       const t = h + (turn(e, 6) ^ turn(e, 11) ^ turn(e, 25)) + (e & f ^ ~e & g) + ROUNDS[i] + w[i] | 0;
       const u = (turn(a, 2) ^ turn(a, 13) ^ turn(a, 22)) + (a & b ^ a & c ^ b & c) | 0;
       h = g; g = f; f = e; e = d + t | 0; d = c; c = b; b = a; a = t + u | 0;
     }
     s[0] += a; s[1] += b; s[2] += c; s[3] += d; s[4] += e; s[5] += f; s[6] += g; s[7] += h;
   }
-  s.forEach((word, i) => view.setInt32(4 * i, word));
-  return padded.slice(0, 32);
+}
+
+/** SHA-256 of the parts, one after the other. */
+function hashParts(...parts) {
+  let length = 0, at = 0;
+  state.set(START);
+  for (const part of parts) {
+    let from = 0;
+    while (at + part.length - from >= pending.length) {
+      pending.set(part.subarray(from, from += pending.length - at), at);
+      compress(pending.length);
+      at = 0;
+    }
+    pending.set(from ? part.subarray(from) : part, at);
+    at += part.length - from;
+    length += part.length;
+  }
+  pending[at++] = 0x80;
+  if (at + 8 > pending.length) {
+    pending.fill(0, at);
+    compress(pending.length);
+    at = 0;
+  }
+  const end = at + 8 + 63 & ~63, hash = new Uint8Array(32);
+  pending.fill(0, at, end);
+  pendingView.setUint32(end - 8, length / 2 ** 29);
+  pendingView.setUint32(end - 4, length * 8);
+  compress(end);
+  for (let i = 0; i < 32; i++) hash[i] = state[i >> 2] >>> 24 - 8 * (i & 3);
+  return hash;
+}
+
+/** SHA-256. WebCrypto's is asynchronous, and a proof needs dozens of small hashes, one after the other. */
+export const sha256 = (bytes) => hashParts(ArrayBuffer.isView(bytes) ? bytes : Uint8Array.from(bytes));
+
+const ENTRY_PREFIX = encode('scribe/entry/v1\n'), LEAF_PREFIX = Uint8Array.of(0), NODE_PREFIX = Uint8Array.of(1);
+
+function bigEndian(number, width) {
+  const bytes = new Uint8Array(width);
+  for (let at = width - 1; at >= 0; at--, number = Math.floor(number / 256)) bytes[at] = number;
+  return bytes;
 }
 
 /** What a leaf commits to: a salt, the encoded metadata and the value. */
 export function commitment(salt, metadataBytes, value) {
-  const lengths = new DataView(new ArrayBuffer(10)), at = (from, to) => new Uint8Array(lengths.buffer).subarray(from, to);
-  lengths.setUint16(0, metadataBytes.length);
-  lengths.setBigUint64(2, BigInt(value.length));
-  return sha256(concat(encode('scribe/entry/v1\n'), salt, at(0, 2), metadataBytes, at(2), value));
+  return hashParts(ENTRY_PREFIX, salt, bigEndian(metadataBytes.length, 2), metadataBytes, bigEndian(value.length, 8), value);
 }
 
 // Proofs. Sizes and indexes are BigInt inside: they go up to 2^64 - 1. Hashes are Uint8Arrays.
 
-export const hashLeaf = (leaf) => sha256(concat([0], leaf));
-export const node = (left, right) => sha256(concat([1], left, right));
+export const hashLeaf = (leaf) => hashParts(LEAF_PREFIX, leaf);
+export const node = (left, right) => hashParts(NODE_PREFIX, left, right);
 const bitLength = (number) => number ? number.toString(2).length : 0;
 const countOnes = (number) => number.toString(2).replaceAll('0', '').length;
+
+// The proofs of neighbouring entries differ only in their lowest nodes, so the last node of each height is kept.
+const lastNodes = [];
+
+/** As `node`. The caller must not change the result. */
+function nodeAt(height, left, right) {
+  const last = lastNodes[height];
+  if (last && same(last.left, left) && same(last.right, right)) return last.hash;
+  return (lastNodes[height] = { left: new Uint8Array(left), right: new Uint8Array(right), hash: node(left, right) }).hash;
+}
 
 /** Checks that a leaf is at this index of a tree. */
 export function verifyInclusion(leafHash, index, size, rootHash, hashes) {
@@ -166,7 +217,7 @@ export function verifyInclusion(leafHash, index, size, rootHash, hashes) {
   const meeting = bitLength(index ^ size - 1n), length = meeting + countOnes(index >> BigInt(meeting));
   check(hashes.length === length, `the proof has ${hashes.length} hashes, it must have ${length}`, 'inclusion');
   const found = hashes.reduce((hash, sibling, height) =>
-    height < meeting && !(index >> BigInt(height) & 1n) ? node(hash, sibling) : node(sibling, hash), leafHash);
+    height < meeting && !(index >> BigInt(height) & 1n) ? nodeAt(height, hash, sibling) : nodeAt(height, sibling, hash), leafHash);
   check(same(found, rootHash), 'the proof does not lead from this entry to the signed root hash', 'inclusion');
 }
 
@@ -217,7 +268,7 @@ function isOnCurve(bytes) {
   return power === 1n;
 }
 
-const isName = (name) => /^[^\p{White_Space}\p{Cc}+]+$/u.test(name) && encode(name).length <= 1024;
+const isName = (name) => /^[^\p{White_Space}\p{Cc}+]+$/u.test(name) && fitsInto(name, 1024);
 
 /** A verifier key. Type 1 signs as the ledger, type 4 cosigns as a node or witness. */
 export class Key {
@@ -311,7 +362,7 @@ export function parseTrust(text) {
 }
 
 function parsePolicy(text) {
-  check(encode(text).length <= 262144, 'the policy is too long');
+  check(fitsInto(text, 262144), 'the policy is too long');
   // A rule says whether the witnesses with these names are enough.
   const logs = [], witnesses = new Map(), rules = new Map([['none', () => true]]), grouped = new Set(['none']);
   let quorum, groups = 0;
@@ -363,9 +414,17 @@ function parseHash(text) {
   return hash;
 }
 
+const lastHashes = [];
+
+/** As `parseHash`, for a hash of a proof. The next receipt mostly has the same one at this height. */
+function parseSibling(text, height) {
+  if (lastHashes[height]?.text !== text) lastHashes[height] = { text, hash: parseHash(text) };
+  return new Uint8Array(lastHashes[height].hash);
+}
+
 /** Reads a text with signatures. None is checked. */
 export function parseNote(note) {
-  check(encode(note).length <= 131072 && !/[\0-\x09\x0b-\x1f]/.test(note), 'the checkpoint is too long, or not plain text');
+  check(fitsInto(note, 131072) && !/[\0-\x09\x0b-\x1f]/.test(note), 'the checkpoint is too long, or not plain text');
   // The last empty line separates text and signatures.
   const end = note.lastIndexOf('\n\n'), lines = note.slice(end + 2).split('\n');
   check(end >= 0 && lines.pop() === '' && lines.length > 0 && lines.length <= 128, 'a checkpoint ends in 1 to 128 signatures');
@@ -386,6 +445,14 @@ export function parseCheckpoint(text) {
   const checkpoint = { ...note, origin, size: parseDecimal(size), rootHash: parseHash(root) };
   check(checkpoint.size || same(checkpoint.rootHash, sha256([])), 'a tree without entries has another root hash');
   return checkpoint;
+}
+
+let lastCheckpoint;
+
+/** As `parseCheckpoint`, for a text that many receipts share. Callers pass the root hash on, so each gets a copy. */
+function parseSharedCheckpoint(text) {
+  if (lastCheckpoint?.note !== text) lastCheckpoint = parseCheckpoint(text);
+  return { ...lastCheckpoint, rootHash: new Uint8Array(lastCheckpoint.rootHash) };
 }
 
 /** Verifies a signed checkpoint. A malformed one fails in step `receipt`. */
@@ -410,7 +477,10 @@ export class Reader {
     return this.take(this.bytes.length - this.at);
   }
   number(width) {
-    return this.take(width).reduce((number, byte) => number * 256 + byte, 0);
+    check(this.at + width <= this.bytes.length, 'it is cut short', 'receipt');
+    let number = 0;
+    while (width--) number = number * 256 + this.bytes[this.at++];
+    return number;
   }
   /** Bytes behind their length, which is a number of `width` bytes. */
   sized(width) {
@@ -464,7 +534,7 @@ export function parseReceipt(text) {
     text = restore(text);
     checkVersion(text);
     const end = text.indexOf('\n\n'), [header, extra, index, ...hashes] = text.slice(0, Math.max(end, 0)).split('\n');
-    check(encode(text).length <= 196608 && header === 'c2sp.org/tlog-proof@v1' && extra?.startsWith('extra ')
+    check(fitsInto(text, 196608) && header === 'c2sp.org/tlog-proof@v1' && extra?.startsWith('extra ')
       && extra.length <= 32802 && index?.startsWith('index ') && hashes.length <= 64, 'this is no receipt of a ledger entry');
     const reader = new Reader(fromBase64(extra.slice(6)));
     check(reader.number(1) === 1, 'this is no receipt: it may be an answer');
@@ -476,8 +546,8 @@ export function parseReceipt(text) {
       opening = { salt, metadataBytes, ...parseMetadata(metadataBytes) };
       check(leaf?.kind !== 'system', 'an entry of the ledger itself has no value');
     }
-    return { index: parseDecimal(index.slice(6)), leafBytes, leaf, opening, hashes: hashes.map(parseHash),
-      checkpoint: parseCheckpoint(text.slice(end + 2)) };
+    return { index: parseDecimal(index.slice(6)), leafBytes, leaf, opening, hashes: hashes.map(parseSibling),
+      checkpoint: parseSharedCheckpoint(text.slice(end + 2)) };
   });
 }
 
