@@ -298,6 +298,31 @@ def test_watch_cut_at_every_byte(monkeypatch: pytest.MonkeyPatch) -> None:
         assert found == [3, 6, 9], cut
 
 
+@pytest.mark.parametrize(
+    ("end", "cut", "batches"), [(3, 3, [[0, 1, 2]]), (3, 2, [[0, 1], [2]]), (math.inf, 3, [[0], [1], [2]])]
+)
+def test_only_a_watch_until_now_holds_entries_back(
+    monkeypatch: pytest.MonkeyPatch, end: float, cut: int, batches: list[list[int]]
+) -> None:
+    """[READ-8] entries share a request for receipts, and a lost stream drops none of them"""
+    handed: list[list[int]] = []
+
+    def hand_over(_: Core, found: list[Any], verified: bool, watch: WatchState) -> Any:
+        handed.append([entry.index for entry in found])
+        yield from ()
+
+    monkeypatch.setattr(Core, "_hand_over", hand_over)
+    pieces = iter([*map(event, range(cut)), b"", *map(event, range(cut, 3)), FORBIDDEN])
+    steps = new().watch(WatchState(prefix="é"), (0, end), True)
+    with pytest.raises(scribe.Refused if end == math.inf else StopIteration):
+        step = next(steps)
+        while True:
+            step = steps.send(
+                next(pieces) if isinstance(step, Read) else Answer(200, {}, b"") if isinstance(step, Send) else None
+            )
+    assert handed == batches
+
+
 def _noting(steps: Any, found: list[int]) -> Any:
     """Passes steps on, and notes the entries."""
     reply = None

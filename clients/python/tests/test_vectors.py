@@ -45,6 +45,12 @@ def cases(name: str) -> Any:
     return pytest.mark.parametrize("case", found, ids=[case["name"] for case in found])
 
 
+def test_each_caller_gets_its_own_metadata() -> None:
+    encoded = encode_metadata("text/plain", {"by": "ann"})
+    parse_metadata(encoded)[1].clear()
+    assert parse_metadata(encoded) == ("text/plain", {"by": "ann"})
+
+
 def judged(case: Case, verify: Callable[[], object]) -> None:
     """The verdict must be the vector's."""
     try:

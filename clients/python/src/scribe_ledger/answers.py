@@ -182,20 +182,24 @@ def to_json(name: str, data: bytes) -> Json:
 
 
 def unverified(view: Json, key: bytes | None = None) -> Unverified:
+    return Unverified(**unverified_members(view, key))
+
+
+def unverified_members(view: Json, key: bytes | None = None) -> Json:
     metadata, erased_by = view.get("metadata") or {}, number(view, "erased_by")
     value = b"" if view.get("value_length") == 0 else json_bytes(view, "value")
-    return Unverified(
-        key_bytes=json_bytes(view, "key") or b"" if key is None else key,
-        index=member(view, "index", int),
-        kind=member(view, "kind", str),
-        timestamp_ms=member(view, "timestamp_ms", int),
-        value=value if erased_by is None else None,
-        erased_by=erased_by,
-        lost=view.get("lost") is True,
-        content_type=str(view.get("content_type") or ""),
-        metadata=metadata if isinstance(metadata, dict) else {},
-        author=(json_bytes(view, "author") or b"").decode("utf-8", "backslashreplace"),
-    )
+    return {
+        "key_bytes": json_bytes(view, "key") or b"" if key is None else key,
+        "index": member(view, "index", int),
+        "kind": member(view, "kind", str),
+        "timestamp_ms": member(view, "timestamp_ms", int),
+        "value": value if erased_by is None else None,
+        "erased_by": erased_by,
+        "lost": view.get("lost") is True,
+        "content_type": str(view.get("content_type") or ""),
+        "metadata": metadata if isinstance(metadata, dict) else {},
+        "author": (json_bytes(view, "author") or b"").decode("utf-8", "backslashreplace"),
+    }
 
 
 class Events:

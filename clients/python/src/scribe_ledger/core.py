@@ -86,6 +86,7 @@ At = int | datetime
 OnErased = Callable[[Erased], object]
 
 PAGE = 1_000
+HELD_MAX = 1024 * 1024  # bytes of a watch whose entries wait for one request for receipts
 ATTEMPT_TIMEOUT = 12.0
 
 
@@ -655,10 +656,11 @@ class Core:
             yield from watch.retrying(self.send, call, lambda answer: answer)
             watch.node_answered(self.deadline)
             server, events = self._current, Events()
-            ended = False
+            found: list[Unverified] = []
+            ended, length = False, 0
             while not ended and (piece := (yield Read())):
-                found: list[Unverified] = []
                 error: ScribeError | None = None
+                held = len(found)
                 for name, data, event_id in events.push(piece):
                     view = load(data)
                     if name == "error":
@@ -674,8 +676,12 @@ class Core:
                     is_wanted = name == "entry" or (name == "erased" and verified)
                     if index < end and is_wanted and view.get("kind") != "system" and json_bytes(view, "key"):
                         found.append(unverified(view))
-                for first in range(0, len(found), PAGE):
-                    yield from self._hand_over(found[first : first + PAGE], verified, watch)
+                # The entries before a known end exist already, so waiting for more of them saves requests for receipts.
+                length += len(piece)
+                if verified and at < end < math.inf and not ended and length < HELD_MAX and len(found) > held:
+                    continue
+                yield from self._hand_over_all(found, verified, watch)
+                length = 0
                 if at >= end:
                     if verified and not watch.is_filtered and watch.next_index < end:
                         # Beyond all that is signed or known, even the size was the node's word.
@@ -687,6 +693,7 @@ class Core:
                 # A node that stops, or has lost the majority, says so: another one goes on.
                 if isinstance(error, Refused) and not judge(error.status, error.code, error.from_node).retryable:
                     raise error
+            yield from self._hand_over_all(found, verified, watch)
             self._leave(server)
             failures += 1
             yield Pause(backoff(failures))
@@ -699,6 +706,12 @@ class Core:
                 raise VerificationFailed("complete", f"the node left entry {index} out of the watch")
             if leaf[:2] != b"\1\3":
                 raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", index=index)
+
+    def _hand_over_all(self, found: list[Unverified], verified: bool, watch: WatchState) -> Steps[None]:
+        """Empties the list."""
+        while found:
+            yield from self._hand_over(found[:PAGE], verified, watch)
+            del found[:PAGE]
 
     def _hand_over(self, found: list[Unverified], verified: bool, watch: WatchState) -> Steps[None]:
         if not verified:

@@ -150,9 +150,13 @@ def erased(proof: Proof, erasure: Erasure) -> Erased:
 
 
 def included_value(proof: Proof, value: bytes) -> IncludedValue:
+    return IncludedValue(**value_members(proof, value))
+
+
+def value_members(proof: Proof, value: bytes) -> dict[str, Any]:
     """The caller has checked the value: then the metadata is proved, too."""
     content_type, metadata = parse_metadata(proof.metadata or b"\0\0")
-    return IncludedValue(**_fields(proof), value=value, content_type=content_type, metadata=metadata)  # type: ignore[arg-type]
+    return _fields(proof) | {"value": value, "content_type": content_type, "metadata": metadata}
 
 
 def verify_receipt(receipt: str | bytes, trust: str, *, key: Key | None = None, value: Value | None = None) -> Included:

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
 from typing import Any, TypedDict
 
-from .answers import Json, json_object, member, number, unverified
+from .answers import Json, json_object, member, number, unverified_members
 from .core import PAGE, Core, get
 from .described import ROLES, roles_of
-from .entries import EPOCH, Entry, Included, Unverified, included_value, load_value, save_with_receipt, to_time
+from .entries import EPOCH, Entry, Included, Unverified, load_value, save_with_receipt, to_time, value_members
 from .errors import Erased, InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
 from .field import parse_time
 from .find import PART_MAX
@@ -293,7 +293,7 @@ class Scan:
         event_ms = leaf.timestamp_ms if self._has_ledger_time else told.event_ms
         if not isinstance(value, Erased):
             proof.check_content(value)
-            members = _members(included_value(proof, value))
+            members = value_members(proof, value)
             return QueryResult(**members, event_ms=event_ms, undecided=told.undecided, roles=told.roles)
         if told.erased_by is None and not self._undecided:
             self.tally.erased_meanwhile(value.lost)
@@ -305,13 +305,13 @@ class Scan:
 
 
 def _members(entry: Entry) -> dict[str, Any]:
-    return {each.name: getattr(entry, each.name) for each in fields(entry) if each.name != "replayed"}
+    return {each.name: getattr(entry, each.name) for each in fields(entry)}
 
 
 def _told(view: Json, is_described: bool) -> UnverifiedQueryResult:
     member(view, "index", int)  # so it is an object
     reason = member(view, "undecided", str) if view.get("undecided") is not None else None
-    members = _members(unverified(view))
+    members = unverified_members(view)
     members["lost"] |= reason == "lost"
     roles = roles_of(view) if is_described else None
     return UnverifiedQueryResult(**members, event_ms=number(view, "event_ms"), undecided=reason, roles=roles)

@@ -9,6 +9,7 @@ import re
 import struct
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache
 from hashlib import sha256
 from typing import NamedTuple
 
@@ -23,6 +24,7 @@ NOTE_MAX = 131_072
 POLICY_MAX = 262_144
 NOT_ASSERTED = 2**64 - 1
 NOTES_KEPT = 16  # the nodes of a cluster, and concurrent calls, show several checkpoints in turn
+NODES_KEPT = 256  # the proofs of neighbouring entries differ only in their lowest nodes
 KINDS = {1: "put", 2: "delete", 3: "system"}
 
 _DECIMAL = re.compile("0|[1-9][0-9]{0,19}")
@@ -49,6 +51,7 @@ def unbase64(text: str) -> bytes:
     return data
 
 
+@lru_cache(NODES_KEPT)
 def unbase64_hash(text: str) -> bytes:
     data = unbase64(text)
     check(len(data) == 32, "a hash has 32 bytes")
@@ -296,8 +299,12 @@ def parse_leaf(leaf: bytes) -> Leaf | None:
 
 def parse_metadata(data: bytes) -> tuple[str, dict[str, str]]:
     """Content type and pairs."""
-    if data == b"\0\0":
-        return "", {}
+    content_type, pairs = _parse_metadata(data)
+    return content_type, dict(pairs)
+
+
+@lru_cache(16)  # the events of a stream mostly have the same metadata
+def _parse_metadata(data: bytes) -> tuple[str, tuple[tuple[str, str], ...]]:
     at = 0
 
     def take(width: int) -> str:
@@ -310,10 +317,10 @@ def parse_metadata(data: bytes) -> tuple[str, dict[str, str]]:
     content_type = take(1)
     check(at < len(data) and data[at] <= 16, "metadata has at most 16 pairs")
     count, at = data[at], at + 1
-    pairs = [(take(1), take(2)) for _ in range(count)]
+    pairs = tuple((take(1), take(2)) for _ in range(count))
     check(at == len(data), "more follows the metadata")
     check(encode_metadata(content_type, dict(pairs)) == data, "metadata names are unique and in order")
-    return content_type, dict(pairs)
+    return content_type, pairs
 
 
 def encode_metadata(content_type: str, pairs: Mapping[str, str]) -> bytes:
@@ -342,6 +349,7 @@ def commitment(salt: bytes, metadata: bytes, value: bytes) -> bytes:
 # Trees (RFC 6962)
 
 
+@lru_cache(NODES_KEPT)
 def _parent(left: bytes, right: bytes) -> bytes:
     return sha256(b"\1" + left + right).digest()
 
@@ -490,7 +498,7 @@ def _parse(text: str, trust: Trust) -> tuple[int, bytes, Leaf | None, bytes, byt
     check(lines[1].startswith("extra ") and lines[2].startswith("index "), "it has no lines extra and index")
     check(len(lines) <= 67, "it has more than 64 hashes")
     extra, index = unbase64(lines[1][6:]), decimal(lines[2][6:])
-    path = [unbase64_hash(line) for line in lines[3:]]
+    path = list(map(unbase64_hash, lines[3:]))
     end = 3 + int.from_bytes(extra[1:3], "big")
     check(extra[:1] == b"\1" and 3 <= len(extra) >= end, "its extra data are cut short, or of another version")
     leaf = parse_leaf(extra[3:end])
@@ -501,5 +509,5 @@ def _parse(text: str, trust: Trust) -> tuple[int, bytes, Leaf | None, bytes, byt
         check(len(extra) >= end + 18 and len(metadata) == length, "its extra data are cut short, or too long")
         check(leaf is None or leaf.kind != 3, "a system entry has no metadata")
         check(length <= 8192, "metadata has at most 8192 bytes")
-        parse_metadata(metadata)
+        _parse_metadata(metadata)
     return index, extra[3:end], leaf, salt, metadata, path, trust.read(note)
