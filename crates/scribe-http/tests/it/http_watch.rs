@@ -138,6 +138,19 @@ async fn filtered_watch_reports_its_progress() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn filtered_watch_reports_the_end_of_its_backlog_before_any_new_entry() {
+    let server = TestServer::start().await;
+    server.must_put("a%2F1", b"x").await;
+    let skipped = server.must_put("b%2F1", b"x").await;
+    let mut watch = Watch::open(&server, "from=0&prefix=a/", &[]).await;
+    watch.entry().await;
+    server.must_put("a%2F2", b"x").await;
+    let (id, name, _) = watch.next().await.unwrap();
+    assert_eq!(name, "progress");
+    assert!(id.unwrap() >= skipped);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn watch_leaves_out_large_values() {
     let server = TestServer::start().await;
     let mut watch = Watch::open(&server, "", &[]).await;

@@ -44,7 +44,7 @@ use crate::node::{Applied, Entry, Purpose};
 
 /// After this silence a comment keeps proxies from closing the connection, and detects a client that is gone.
 const HEARTBEAT: Duration = Duration::from_secs(15);
-/// Shortest time between two progress events of a filtered watch.
+/// Shortest time between two progress events of a filtered watch, except for the one that ends its backlog.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) async fn watch(
@@ -354,7 +354,10 @@ impl Watcher {
         if let Some(matched) = matched {
             self.told = matched.next();
         }
-        if ends_unknown || self.told < self.next && self.last_event.elapsed() >= PROGRESS_INTERVAL {
+        // A client that reads until now cannot stop before it learns that the backlog is read.
+        let ends_backlog = self.backlog_end.contains(from) && !self.backlog_end.contains(self.next);
+        let is_due = ends_backlog || self.last_event.elapsed() >= PROGRESS_INTERVAL;
+        if ends_unknown || self.told < self.next && is_due {
             self.write_progress(&mut text);
         }
         Ok((text, share))
