@@ -1,16 +1,19 @@
 //! `scribe history`: the versions of a key.
 
+mod entries;
+
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 
 use futures::TryStreamExt as _;
+use scribe_client::VerifyingClient;
 use scribe_client::wire::bytes::{from_members, to_members};
 use scribe_client::wire::{At, Kind};
-use scribe_client::{Client, VerifyingClient};
 use scribe_proof::readable::value_on_one_line;
 use scribe_proof::{Entry, Included, LeafKind};
 use serde::Serialize;
 
+use self::entries::VersionEntries;
 use super::args::{ClientArgs, KeyArgs, parse_at};
 use super::common::searching::summary::show_gone;
 use super::common::verifying::proved::{
@@ -97,14 +100,14 @@ impl Printer<'_> {
     /// The content of a version. With `proved`, it is verified.
     async fn content(
         self,
-        client: &Client,
+        entries: &mut VersionEntries,
         index: u64,
         proved: Option<&Entry>,
     ) -> Result<VersionContent, Failure> {
         if self.names.is_empty() && !self.has_values || proved.is_some_and(Entry::is_redacted) {
             return Ok(VersionContent::default());
         }
-        let told = client.entry(index).send().await?;
+        let told = entries.get(index).await?;
         let value = told.value_bytes().ok();
         let Some(entry) = proved else {
             let value = value.filter(|_| told.kind == Kind::Put);
@@ -133,7 +136,7 @@ impl Printer<'_> {
         let pairs =
             self.names.iter().map(|name| metadata.get(name).map_or(&[][..], String::as_bytes));
         text.extend(author.into_iter().chain(pairs).map(|cell| format!("\t{}", show_key(cell))));
-        if self.has_values {
+        if self.has_values && !self.output.is_json() {
             text += &format!("\t{}", value.as_deref().map(value_on_one_line).unwrap_or_default());
         }
         let (value, value_base64) =
@@ -162,6 +165,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         None => (),
     }
     let with_author = arguments.author || std::io::stdout().is_terminal();
+    let mut entries = VersionEntries::new(&client, &key, arguments.at.clone(), left);
     let mut request = client.history(key);
     if let Some(at) = arguments.at {
         request = request.at(at);
@@ -187,7 +191,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 show_kind(version.kind),
                 show_hash(version.leaf_hash),
             );
-            let content = output.content(&client, version.index, None).await?;
+            let content = match version.erased_by {
+                // The value may have been fetched ahead, before it was erased.
+                Some(_) => VersionContent::default(),
+                None => output.content(&mut entries, version.index, None).await?,
+            };
             output.print(text, author.as_deref(), version, content)?;
         }
         request = match page.next {
@@ -217,9 +225,11 @@ async fn complete(
             "no such key: `{key}`; that is proved as of the first {as_of} entries"
         )));
     }
+    let at = Some(At::Size(found.at().get()));
+    let mut entries = VersionEntries::new(verifying.client(), key, at, limit);
     for versions in found.versions.chunks(PAGE_LIMIT_MAX) {
         for entry in verifying.entries_verified(versions).await? {
-            print_proved(verifying, &entry, output).await?;
+            print_proved(verifying, &entry, &mut entries, output).await?;
         }
     }
     let which = if found.has_more { "the newest" } else { "all" };
@@ -237,12 +247,13 @@ async fn included(
     output: Printer<'_>,
 ) -> Result<(), Failure> {
     let (mut versions, mut count) = (verifying.history_verified(key), 0);
+    let mut entries = VersionEntries::new(verifying.client(), key, None, limit);
     while let Some(entry) = versions.try_next().await? {
         if count == limit {
             say(MORE);
             return Ok(());
         }
-        print_proved(verifying, &entry, output).await?;
+        print_proved(verifying, &entry, &mut entries, output).await?;
         count += 1;
     }
     if count == 0 {
@@ -256,6 +267,7 @@ async fn included(
 async fn print_proved(
     verifying: &VerifyingClient,
     entry: &Included<Entry>,
+    entries: &mut VersionEntries,
     output: Printer<'_>,
 ) -> Result<(), Failure> {
     let (length, json) = match verifying.erasure_of(entry).await? {
@@ -271,7 +283,6 @@ async fn print_proved(
         show_kind(entry.kind.into()),
         show_hash(entry.leaf_hash.into()),
     );
-    let content =
-        output.content(verifying.client(), entry.index().get(), Some(entry.get())).await?;
+    let content = output.content(entries, entry.index().get(), Some(entry.get())).await?;
     output.print(text, Some(&entry.author), &json, content)
 }

@@ -2,13 +2,17 @@
 
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal as _, LineWriter, Write};
+use std::sync::LazyLock;
 
 use scribe_proof::readable;
+
+/// Finding this out takes a system call, which a listing must not repeat for each line.
+static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
 
 /// Writes text, or any bytes.
 pub(super) fn write(bytes: &[u8]) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
-    match stdout.is_terminal() {
+    match *IS_TERMINAL {
         true => stdout.write_all(escaped(bytes).as_bytes())?,
         false => stdout.write_all(bytes)?,
     }
@@ -22,7 +26,7 @@ pub(super) fn clear() -> io::Result<()> {
 
 /// Stdout for lines of JSON. On a terminal they stay JSON with the same meaning.
 pub(super) fn json_lines() -> Box<dyn Write + Send> {
-    match io::stdout().is_terminal() {
+    match *IS_TERMINAL {
         true => Box::new(EscapedJson { output: LineWriter::new(io::stdout()), rest: Vec::new() }),
         false => Box::new(io::stdout()),
     }
