@@ -105,6 +105,14 @@ def load(body: bytes | str) -> Any:
         return None
 
 
+def load_lines(body: bytes) -> list[Any]:
+    """The JSON values of a response with one in each line. A line that is cut off or damaged gives `None`."""
+    lines = [line for line in body.split(b"\n") if line]
+    # One call of the parser is several times as fast as one for each line.
+    found = load(b"[%b]" % b",".join(lines))
+    return found if isinstance(found, list) and len(found) == len(lines) else list(map(load, lines))
+
+
 def accepted(reply: Answer | Lost, call: Call, alone: bool) -> Answer:
     if isinstance(reply, Lost):
         if reply.kind in ("closed", "closed_unsent"):

@@ -36,6 +36,7 @@ from .answers import (
     json_object,
     judge,
     load,
+    load_lines,
     member,
     not_missing,
     problem,
@@ -78,7 +79,7 @@ from .files import FileStore, Pin, Store, read_vkey
 from .leaves import BUNDLE_MAX, WIDTH, bundle_path, verify_bundle
 from .sent import Sent
 from .steps import Answer, Call, Emit, Pause, Read, Run, Send, Steps
-from .verify import RECEIPT_MAX, Note, Proof, Trust, check, check_consistency, parse_leaf, verify
+from .verify import RECEIPT_MAX, Note, Proof, Trust, Verifier, check, check_consistency, parse_leaf, verify
 from .watching import WatchState
 
 T = TypeVar("T")
@@ -372,12 +373,14 @@ class Core:
             found = [{"receipt": text} for text in came.receipts]
         else:
             known = self.known()
-            asked = [{**to_json("key", key), "index": index} for key, index in wanted]
-            call = post("/v1/receipts", json.dumps({"entries": asked}).encode(), "application/json")
+            starts = {key: json.dumps(to_json("key", key)).removesuffix("}") for key in dict(wanted)}
+            asked = ",".join([f'{starts[key]},"index":{index}}}' for key, index in wanted])
+            call = post("/v1/receipts", f'{{"entries":[{asked}]}}'.encode(), "application/json")
             found = yield from self.send(call, lambda answer: member(json_object(answer), "receipts", list))
         if len(found) != len(wanted):
             raise UnexpectedAnswer(f"{len(wanted)} receipts were asked for, found {len(found)}")
         proofs: list[Proof] = []
+        verifier = Verifier(trust)
         for (key, index), item in zip(wanted, found, strict=True):
             error = item.get("error") if isinstance(item, dict) else None
             if isinstance(error, dict):
@@ -386,7 +389,7 @@ class Core:
             if len(text) > RECEIPT_MAX:
                 raise UnexpectedAnswer("a receipt is too long")
             try:
-                proof = verify(text, trust)
+                proof = verifier.verify(text)
             except NeedsNewerVersion as later:
                 if later.index in (None, index):
                     raise
@@ -394,8 +397,9 @@ class Core:
             if proof.leaf_index != index:
                 raise VerificationFailed("key", f"the receipt is for index {proof.leaf_index}, not for {index}", text)
             proof.check_key(key)
-            # The first receipt shows whether the response as a whole is outdated.
-            yield from self.accept(proof.note, 0 if proofs else known, came)
+            if not proofs or proof.note is not proofs[-1].note:
+                # The first receipt shows whether the response as a whole is outdated.
+                yield from self.accept(proof.note, 0 if proofs else known, came)
             proofs.append(proof)
         return proofs
 
@@ -804,18 +808,19 @@ class Core:
             proofs = yield from self.prove([(write.key, write.index) for write in sent], came, sent[0].known if sent else 0)
             newest: dict[bytes, int] = {}
             for position, (write, proof) in enumerate(zip(sent, proofs, strict=True)):
-                place = (proof.leaf.position, proof.leaf.length, write.index - sent[0].index)
-                if together and place != (position, len(sent), position):
+                if together and _place(proof, sent[0].index) != (position, len(sent), position):
                     raise VerificationFailed(
                         "sent", f"entry {write.index} is not write {position} of one transaction", proof.text
                     )
-                if write.is_new and write.index <= newest.get(write.key, -1):
+                if write.index > newest.get(write.key, -1):
+                    newest[write.key] = write.index
+                elif write.is_new:
                     raise VerificationFailed("sent", f"entry {write.index} is not after the key's earlier write", proof.text)
-                newest[write.key] = max(write.index, newest.get(write.key, -1))
             results: list[IncludedValue | Erased] = []
             for write, proof in zip(sent, proofs, strict=True):
                 write.check_leaf(proof)
-                results.append((yield from self.erased(proof, in_base64=write.is_event)) or write.check(proof))
+                gone = (yield from self.erased(proof, in_base64=write.is_event)) if proof.metadata is None else None
+                results.append(gone or write.check(proof))
             return results
         except VerificationFailed as error:
             if error.lacks_cosignature and self.wants_witnesses:
@@ -847,7 +852,7 @@ class Core:
 
         def read(answer: Answer) -> None:
             nonlocal pending
-            results = [load(line) for line in answer.body.split(b"\n") if line]
+            results = load_lines(answer.body)
             again: Failure | None = None
             refused: dict[int, Failure] = {}
             ending: Failure | None = None
@@ -898,6 +903,11 @@ def with_values(results: Sequence[IncludedValue | Erased]) -> list[IncludedValue
             raise result
         found.append(result)
     return found
+
+
+def _place(proof: Proof, first: int) -> tuple[int, int, int]:
+    """An entry's position in its transaction, the length of that, and the entry's distance from the index `first`."""
+    return proof.leaf.position, proof.leaf.length, proof.leaf_index - first
 
 
 def _asked(holds: bool, why: str, proof: Proof) -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable, Mapping
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass, field, fields
+from operator import attrgetter
 from typing import Any, Generic, SupportsBytes, TypedDict, TypeVar
 from uuid import UUID
 
@@ -123,40 +124,66 @@ def save_with_receipt(path: str | os.PathLike[str], value: bytes, receipt: str) 
         file.write(receipt)
 
 
-def _fields(proof: Proof) -> dict[str, object]:
-    leaf = proof.leaf
-    return {
-        "key_bytes": leaf.key,
-        "index": proof.leaf_index,
-        "kind": KINDS[leaf.kind],
-        "timestamp_ms": leaf.timestamp_ms,
-        "author": leaf.author.decode("utf-8", "backslashreplace"),
-        "previous": None if leaf.prev in (0, NOT_ASSERTED) else leaf.prev - 1,
-        "leaf_hash": proof.leaf_hash.hex(),
-        "tree_size": proof.note.size,
-        "origin": proof.note.origin,
-        "receipt": proof.text,
-    }
+def _unfrozen(record: type[Included]) -> type:
+    """A subclass whose fields can be assigned.
+
+    The constructor of a frozen dataclass calls `object.__setattr__` for each field, which takes longer than all the hashes
+    of a receipt. So a record is filled as this subclass, and then gets its own class.
+    """
+    return type(
+        record.__name__, (record,), {"__slots__": (), "__setattr__": object.__setattr__, "__delattr__": object.__delattr__}
+    )
 
 
-def included(proof: Proof) -> Included:
-    return Included(**_fields(proof))  # type: ignore[arg-type]
+_UNFROZEN = {record: _unfrozen(record) for record in (Included, IncludedValue)}
+
+
+def _draft(record: type[Included], proof: Proof, erasure: Erasure | None = None) -> Any:
+    """An unfrozen record with the fields of `Included`."""
+    found: Any = object.__new__(_UNFROZEN[record])
+    leaf, note = proof.leaf, proof.note
+    found.key_bytes = leaf.key
+    found.index = proof.leaf_index
+    found.kind = KINDS[leaf.kind]
+    found.timestamp_ms = leaf.timestamp_ms
+    found.author = leaf.author.decode("utf-8", "backslashreplace")
+    found.previous = None if leaf.prev == 0 or leaf.prev == NOT_ASSERTED else leaf.prev - 1
+    found.leaf_hash = proof.leaf_hash.hex()
+    found.tree_size = note.size
+    found.origin = note.origin
+    found.receipt = proof.text
+    found.erasure = erasure
+    return found
+
+
+def included(proof: Proof, erasure: Erasure | None = None) -> Included:
+    found: Included = _draft(Included, proof, erasure)
+    found.__class__ = Included
+    return found
 
 
 def erased(proof: Proof, erasure: Erasure) -> Erased:
     """The only place that makes this error: after the erasure is seen to cover the entry."""
     check_covers(erasure, proof.leaf, proof.leaf_index)
-    return Erased(Included(**_fields(proof), erasure=erasure), erasure)  # type: ignore[arg-type]
+    return Erased(included(proof, erasure), erasure)
 
 
 def included_value(proof: Proof, value: bytes) -> IncludedValue:
-    return IncludedValue(**value_members(proof, value))
+    """The caller has checked the value: then the metadata is proved, too."""
+    found = _draft(IncludedValue, proof)
+    found.value, found.replayed = value, False
+    found.content_type, found.metadata = parse_metadata(proof.metadata or b"\0\0")
+    found.__class__ = IncludedValue
+    return found  # type: ignore[no-any-return]
+
+
+_VALUE_MEMBERS = [each.name for each in fields(IncludedValue) if each.name != "replayed"]
+_get_value_members = attrgetter(*_VALUE_MEMBERS)
 
 
 def value_members(proof: Proof, value: bytes) -> dict[str, Any]:
-    """The caller has checked the value: then the metadata is proved, too."""
-    content_type, metadata = parse_metadata(proof.metadata or b"\0\0")
-    return _fields(proof) | {"value": value, "content_type": content_type, "metadata": metadata}
+    """The fields of `included_value`, for a record of another class."""
+    return dict(zip(_VALUE_MEMBERS, _get_value_members(included_value(proof, value)), strict=True))
 
 
 def verify_receipt(receipt: str | bytes, trust: str, *, key: Key | None = None, value: Value | None = None) -> Included:

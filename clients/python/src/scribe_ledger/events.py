@@ -42,15 +42,20 @@ def append(
     if len(shared) > 200:
         raise InvalidArgument("the idempotency key of append has 1 to 200 visible ASCII characters")
     writes = []
+    first_of_type: dict[str, Sent] = {}
     for at, event in enumerate(events):
         try:
             value, kind = encode_value(event)
-            sent = Sent.of(
-                Write(name, value, content_type=content_type or kind, metadata=metadata, idempotency_key=f"{shared}.{at}")
-            )
+            if first := first_of_type.get(kind):
+                sent = first.next_event(value, f"{shared}.{at}")
+            else:
+                write = Write(
+                    name, value, content_type=content_type or kind, metadata=metadata, idempotency_key=f"{shared}.{at}"
+                )
+                sent = first_of_type[kind] = Sent.of(write)
+                sent.is_new, sent.is_event = idempotency_key is None, True
         except InvalidArgument as error:
             raise InvalidArgument(f"event {at} cannot be sent: {visible(error)}") from None
-        sent.is_new, sent.is_event = idempotency_key is None, True
         writes.append(sent)
     return _with_outcome(_append(core, writes, shared), writes, shared)
 
@@ -111,20 +116,24 @@ def _append(core: Core, writes: list[Sent], idempotency_key: str) -> Steps[list[
     last = -1
     try:
         while len(results) < len(writes):
-            match steps.send(reply):
-                case Next():
-                    reply = next(source, END)
-                case Emit(ScribeError() as error) if not isinstance(error, Erased):
-                    raise error
-                case Emit(found):
-                    entry = found.entry if isinstance(found, Erased) else found
-                    if entry.index <= last:
-                        text = f"event {len(results)} is entry {entry.index}, not after the event before it"
-                        raise VerificationFailed("sent", text, entry.receipt)
-                    results.append(found)
-                    reply, last = None, entry.index
-                case step:
-                    reply = yield step
+            step = steps.send(reply)
+            if isinstance(step, Next):
+                reply = next(source, END)
+            elif isinstance(step, Emit):
+                entry = found = step.value
+                if isinstance(found, ScribeError):
+                    if not isinstance(found, Erased):
+                        raise found
+                    entry = found.entry
+                if entry.index <= last:
+                    text = f"event {len(results)} is entry {entry.index}, not after the event before it"
+                    raise VerificationFailed("sent", text, entry.receipt)
+                # The first write records that something was appended, so the memory of the others can be reused.
+                writes[len(results)] = writes[0]
+                results.append(found)
+                reply, last = None, entry.index
+            else:
+                reply = yield step
     # After the first event, no error may say that nothing was written.
     except Refused as error:
         error.operation = len(results)

@@ -114,10 +114,10 @@ def _progress_of(lines: list[Line]) -> WriteProgress:
 def _collect(waiting: Line | None) -> Steps[tuple[list[Line], Line | None]]:
     """The next part, and a line that did not fit into it."""
     part: list[Line] = []
-    length = 0
+    length, take = 0, Next()
     while len(part) < LINES_MAX:
         if waiting is None:
-            write = yield Next()
+            write = yield take
             if write is END:
                 break
             if isinstance(write, Raised):

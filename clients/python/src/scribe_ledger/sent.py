@@ -10,6 +10,7 @@ import warnings
 from base64 import b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from json.encoder import encode_basestring
 from typing import Any
 from uuid import UUID
 
@@ -37,7 +38,7 @@ def check_idempotency_key(key: str | UUID | None) -> str:
     return text
 
 
-@dataclass
+@dataclass(slots=True)
 class Sent:
     """A write, and what the node said of it."""
 
@@ -66,6 +67,8 @@ class Sent:
     """How often an upload sent it."""
     came: Along | None = None
     """The proof that came with the acknowledgement."""
+    line_start: str = ""
+    """The beginning of its line of an upload, once it is known: the key, the content type and the metadata."""
 
     @staticmethod
     def of_call(call: str, key: Key, value: Value | None, options: Mapping[str, Any]) -> Sent:
@@ -87,8 +90,7 @@ class Sent:
         value, content_type = (b"", "") if delete else encode_value(write.value)
         if write.content_type not in (None, ""):
             content_type = to_text(write.content_type, "content_type")
-        if len(value) > VALUE_MAX:
-            raise InvalidArgument(f"a value has {VALUE_MAX} bytes at most, found {len(value)}")
+        _check_length(value)
         metadata = to_metadata(write.metadata)
         try:
             encode_metadata(content_type, metadata)
@@ -97,6 +99,13 @@ class Sent:
         key = check_idempotency_key(write.idempotency_key)
         sent = Sent(key_bytes(write.key), value, delete, content_type, metadata, key, *to_condition(if_absent, if_index))
         sent.is_new = write.idempotency_key is None
+        return sent
+
+    def next_event(self, value: bytes, idempotency_key: str) -> Sent:
+        """An event like this one, whose key, content type and metadata are checked and encoded already."""
+        _check_length(value)
+        sent = Sent(self.key, value, False, self.content_type, self.metadata, idempotency_key)
+        sent.is_new, sent.is_event, sent.line_start = self.is_new, True, self.line_start or self._start_line()
         return sent
 
     @staticmethod
@@ -126,12 +135,13 @@ class Sent:
     def check_leaf(self, proof: Proof) -> None:
         """Compares the leaf with what was sent. Of an erased value, nothing else is left."""
         leaf = proof.leaf
-        parts = [("kind", leaf.kind == (2 if self.delete else 1)), ("leaf hash", proof.leaf_hash.hex() == self.leaf_hash)]
-        if self.if_absent:  # a previous version must be a tombstone; that it is one is not proved
-            parts.append(("condition", leaf.prev != 2**64 - 1))
-        if self.if_index is not None:
-            parts.append(("condition", leaf.prev == self.if_index + 1))
-        _check_parts(parts, proof)
+        if leaf.kind != (2 if self.delete else 1):
+            raise _differs("kind", proof)
+        if proof.leaf_hash.hex() != self.leaf_hash:
+            raise _differs("leaf hash", proof)
+        # With `if_absent`, a previous version must be a tombstone; that it is one is not proved.
+        if (self.if_absent and leaf.prev == 2**64 - 1) or (self.if_index is not None and leaf.prev != self.if_index + 1):
+            raise _differs("condition", proof)
         is_old = self.index < self.known
         if self.is_new and is_old:
             text = f"the node names entry {self.index} as the write, and the ledger had {self.known} entries before it"
@@ -140,35 +150,52 @@ class Sent:
     def check(self, proof: Proof) -> IncludedValue:
         """After `check_leaf`, compares value and metadata with what was sent."""
         found = included_value(proof, self.value)
-        default = ("", "application/octet-stream")  # a node may fill in HTTP's default type
-        has_type = found.content_type in ([self.content_type] if self.content_type else default)
-        _check_parts([("content type", has_type), ("metadata", found.metadata == self.metadata)], proof)
+        # A node may fill in HTTP's default type.
+        if found.content_type != self.content_type and (self.content_type or found.content_type != "application/octet-stream"):
+            raise _differs("content type", proof)
+        if found.metadata != self.metadata:
+            raise _differs("metadata", proof)
         proof.check_content(self.value)
         return replace(found, replayed=True) if not self.is_new and (self.index < self.known or self.replayed) else found
 
     def fields(self) -> dict[str, Any]:
         """Key, value and metadata, as uploads and transactions take them."""
-        found = to_json("key", self.key)
+        return self._fields_but_value() | self._value_field()
+
+    def _value_field(self) -> dict[str, str]:
         if len(self.value) > AS_TEXT_MAX:
-            found["value_base64"] = b64encode(self.value).decode()
-        elif not self.delete:
-            found |= to_json("value", self.value)
+            return {"value_base64": b64encode(self.value).decode()}
+        return {} if self.delete else to_json("value", self.value)
+
+    def _fields_but_value(self) -> dict[str, Any]:
+        found = to_json("key", self.key)
         if self.content_type:
             found["content_type"] = self.content_type
         if self.metadata:
             found["metadata"] = self.metadata
         return found
 
+    def _start_line(self) -> str:
+        fields = self._fields_but_value() | ({"delete": True} if self.delete else {})
+        self.line_start = json.dumps(fields, ensure_ascii=False, separators=(",", ":")).removesuffix("}")
+        return self.line_start
+
     def line(self) -> bytes:
         """The write as a line of a bulk upload."""
-        line = self.fields() | {"idempotency_key": self.idempotency_key} | ({"delete": True} if self.delete else {})
-        return json.dumps(line, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
+        start = self.line_start or self._start_line()
+        value = ""
+        for name, text in self._value_field().items():
+            value = f',"{name}":{encode_basestring(text)}'
+        return f'{start}{value},"idempotency_key":{encode_basestring(self.idempotency_key)}}}\n'.encode()
 
 
-def _check_parts(parts: list[tuple[str, bool]], proof: Proof) -> None:
-    for what, holds in parts:
-        if not holds:
-            raise VerificationFailed("sent", f"the entry in the ledger has another {what} than the write", proof.text)
+def _check_length(value: bytes) -> None:
+    if len(value) > VALUE_MAX:
+        raise InvalidArgument(f"a value has {VALUE_MAX} bytes at most, found {len(value)}")
+
+
+def _differs(what: str, proof: Proof) -> VerificationFailed:
+    return VerificationFailed("sent", f"the entry in the ledger has another {what} than the write", proof.text)
 
 
 def reopen_overtaken(writes: list[Sent]) -> list[tuple[Sent, bytes]]:

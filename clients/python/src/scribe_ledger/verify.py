@@ -34,6 +34,8 @@ _CONTROL = re.compile("[\0-\x1f\x7f-\x9f]")
 # Unicode's White_Space and control characters, and `+`.
 _NOT_IN_NAMES = re.compile("[\0-\x20\x7f-\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000+]")
 _SPACES = "\t\n\x0b\x0c\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
+# Takes half the time of a named tuple's constructor.
+_new_tuple = tuple.__new__
 
 
 def check(holds: object, message: str) -> None:
@@ -47,21 +49,24 @@ def hashed(*parts: bytes) -> bytes:
 
 def unbase64(text: str) -> bytes:
     data = a2b_base64(text)
-    check(b2a_base64(data, newline=False).decode() == text, "base64 is not canonical")
+    if b2a_base64(data, newline=False).decode() != text:
+        raise ValueError("base64 is not canonical")
     return data
 
 
 @lru_cache(NODES_KEPT)
 def unbase64_hash(text: str) -> bytes:
     data = unbase64(text)
-    check(len(data) == 32, "a hash has 32 bytes")
+    if len(data) != 32:
+        raise ValueError("a hash has 32 bytes")
     return data
 
 
 def decimal(text: str) -> int:
-    check(_DECIMAL.fullmatch(text), "a number has no sign and no leading zeros")
-    number = int(text)
-    check(number < 2**64, "a number is below 2^64")
+    if not _DECIMAL.fullmatch(text):
+        raise ValueError("a number has no sign and no leading zeros")
+    if (number := int(text)) >= 2**64:
+        raise ValueError("a number is below 2^64")
     return number
 
 
@@ -276,25 +281,26 @@ _FIXED = struct.Struct(">BBHQHHQ32sH")
 
 def parse_leaf(leaf: bytes) -> Leaf | None:
     """The leaf's fields; `None` if it is of a later format."""
-    check(0 < len(leaf) <= 16_384, "a leaf has 1 to 16384 bytes")
-    if leaf[0] != 1:
+    total = len(leaf)
+    if not 0 < total <= 16_384:
+        raise ValueError("a leaf has 1 to 16384 bytes")
+    if leaf[0] != 1 or (total > 1 and leaf[1] not in KINDS):
         return None
-    check(len(leaf) > 1, "the leaf is cut short")
-    if leaf[1] not in KINDS:
-        return None
-    check(len(leaf) >= 61, "the leaf is cut short")
+    if total < 61:
+        raise ValueError("the leaf is cut short")
     _, kind, subtype, time, position, length, prev, commitment, key_length = _FIXED.unpack_from(leaf)
     author_at = 59 + key_length
-    check(len(leaf) >= author_at, "the leaf is cut short")
-    body_at = author_at + leaf[author_at - 1] + 2
-    check(len(leaf) >= body_at, "the leaf is cut short")
+    if total < author_at or total < (body_at := author_at + leaf[author_at - 1] + 2):
+        raise ValueError("the leaf is cut short")
     key, author, body = leaf[58 : author_at - 1], leaf[author_at : body_at - 2], leaf[body_at:]
-    check(len(body) == int.from_bytes(leaf[body_at - 2 : body_at], "big"), "the leaf is cut short, or more follows it")
+    if total - body_at != leaf[body_at - 2] << 8 | leaf[body_at - 1]:
+        raise ValueError("the leaf is cut short, or more follows it")
     if subtype not in (range(1, 11) if kind == 3 else (0,)):
         return None
     rules = commitment == bytes(32) if kind == 3 else not body and key
-    check(rules and len(key) <= 1024 and len(author) <= 64 and position < length, "the leaf breaks a rule")
-    return Leaf(kind, subtype, time, position, length, prev, commitment, key, author, body)
+    if not (rules and key_length <= 1024 and len(author) <= 64 and position < length):
+        raise ValueError("the leaf breaks a rule")
+    return _new_tuple(Leaf, (kind, subtype, time, position, length, prev, commitment, key, author, body))
 
 
 def parse_metadata(data: bytes) -> tuple[str, dict[str, str]]:
@@ -342,8 +348,8 @@ def encode_metadata(content_type: str, pairs: Mapping[str, str]) -> bytes:
 
 
 def commitment(salt: bytes, metadata: bytes, value: bytes) -> bytes:
-    lengths = len(metadata).to_bytes(2, "big"), len(value).to_bytes(8, "big")
-    return hashed(b"scribe/entry/v1\n", salt, lengths[0], metadata, lengths[1], value)
+    parts = b"scribe/entry/v1\n", salt, len(metadata).to_bytes(2), metadata, len(value).to_bytes(8), value
+    return sha256(b"".join(parts)).digest()
 
 
 # Trees (RFC 6962)
@@ -356,15 +362,23 @@ def _parent(left: bytes, right: bytes) -> bytes:
 
 def inclusion_root(leaf_hash: bytes, index: int, size: int, proof: Sequence[bytes]) -> bytes:
     """The root hash of a tree of `size` leaves that has this leaf at `index`."""
-    check(index < size, f"index {index} is outside a tree of {size}")
+    return _path_to_root(leaf_hash, index, size, proof)[-1]
+
+
+def _path_to_root(leaf_hash: bytes, index: int, size: int, proof: Sequence[bytes]) -> list[bytes]:
+    """The leaf's hash, and that of each node above it."""
+    if index >= size:
+        raise ValueError(f"index {index} is outside a tree of {size}")
     # Up to where the paths to this leaf and to the last one meet, siblings are on both sides; above, on the left.
     inner = (index ^ (size - 1)).bit_length()
-    check(len(proof) == inner + (index >> inner).bit_count(), "the proof has another length than index and tree size ask for")
-    found = leaf_hash
+    if len(proof) != inner + (index >> inner).bit_count():
+        raise ValueError("the proof has another length than index and tree size ask for")
+    found, nodes = leaf_hash, [leaf_hash]
     for height, sibling in enumerate(proof):
-        left = height >= inner or index >> height & 1
-        found = _parent(sibling, found) if left else _parent(found, sibling)
-    return found
+        is_left = height >= inner or index >> height & 1
+        found = _parent(sibling, found) if is_left else _parent(found, sibling)
+        nodes.append(found)
+    return nodes
 
 
 def check_consistency(old: int, old_root: bytes, new: int, new_root: bytes, proof: Sequence[bytes]) -> None:
@@ -469,45 +483,87 @@ def check_version(text: str) -> None:
 
 def verify(receipt: bytes | str, trust: Trust) -> Proof:
     """Verifies a receipt, but for key and value. Raises `VerificationFailed` with the first step that fails."""
-    text = receipt if isinstance(receipt, str) else receipt.decode("utf-8", "replace")
-    check_version(text)
-    try:
-        if isinstance(receipt, bytes):
-            receipt.decode()
-        index, leaf_bytes, leaf, salt, metadata, path, note = _parse(text, trust)
-    except ValueError as error:
-        raise VerificationFailed("receipt", f"it is malformed: {visible(error)}", text) from None
-    leaf_hash = hashed(b"\0", leaf_bytes)
-    try:
-        root = inclusion_root(leaf_hash, index, note.size, path)
-        check(root == note.root, "the proof does not lead to the checkpoint's root hash")
-    except ValueError as error:
-        raise VerificationFailed("inclusion", str(error), text) from None
-    trust.evaluate(note)
-    if leaf is None:
-        raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", text, index=index)
-    return Proof(text, index, leaf, leaf_hash, salt, metadata, note)
+    return Verifier(trust).verify(receipt)
 
 
-def _parse(text: str, trust: Trust) -> tuple[int, bytes, Leaf | None, bytes, bytes | None, list[bytes], Note]:
-    check(len(text) <= RECEIPT_MAX and len(text.encode()) <= RECEIPT_MAX, "it is longer than 196608 bytes")
+class Verifier:
+    """Verifies receipts one after another. Each gets the verdict that it would get alone.
+
+    The paths of two leaves meet at some node, and are the same from there to the root. If a receipt has the checkpoint of
+    the previous valid one, and the same hashes above that node, only the path up to the node needs hashing.
+    """
+
+    def __init__(self, trust: Trust) -> None:
+        self._trust = trust
+        # Of the previous valid receipt: its checkpoint, its index, its lines of hashes, and the nodes that these lead through.
+        self._note: Note | None = None
+        self._index = 0
+        self._lines: list[str] = []
+        self._nodes: list[bytes] = []
+
+    def verify(self, receipt: bytes | str) -> Proof:
+        text = receipt if isinstance(receipt, str) else receipt.decode("utf-8", "replace")
+        try:
+            if isinstance(receipt, bytes):
+                receipt.decode()
+            index, leaf_bytes, leaf, salt, metadata, lines, note = _parse(text, self._trust)
+            height = (index ^ self._index).bit_length()
+            size = 1 << height
+            # Only in a full subtree does each level have a hash in the proof.
+            is_shared = note is self._note and index | (size - 1) < note.size and lines[height:] == self._lines[height:]
+            path = [unbase64_hash(line) for line in (lines[:height] if is_shared else lines)]
+        except ValueError as error:
+            check_version(text)  # a later format never parses
+            raise VerificationFailed("receipt", f"it is malformed: {visible(error)}", text) from None
+        leaf_hash = sha256(b"\0" + leaf_bytes).digest()
+        try:
+            if is_shared:
+                nodes, root = _path_to_root(leaf_hash, index % size, size, path), self._nodes[height]
+            else:
+                nodes, root = _path_to_root(leaf_hash, index, note.size, path), note.root
+            if nodes[-1] != root:
+                raise ValueError("the proof does not lead to the checkpoint's root hash")
+        except ValueError as error:
+            raise VerificationFailed("inclusion", str(error), text) from None
+        if is_shared:
+            self._nodes[: height + 1] = nodes
+        else:
+            self._trust.evaluate(note)
+            self._note, self._nodes = note, nodes
+        self._index, self._lines = index, lines
+        if leaf is None:
+            raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", text, index=index)
+        return _new_tuple(Proof, (text, index, leaf, leaf_hash, salt, metadata, note))
+
+
+def _parse(text: str, trust: Trust) -> tuple[int, bytes, Leaf | None, bytes, bytes | None, list[str], Note]:
+    """Leaves the lines of hashes unread. This runs for each entry, so it uses `if`, which is faster than `check`."""
+    if len(text) > RECEIPT_MAX // 4 and (len(text) > RECEIPT_MAX or len(text.encode()) > RECEIPT_MAX):
+        raise ValueError("it is longer than 196608 bytes")
     head, separator, note = text.partition("\n\n")
     lines = head.split("\n")
-    check(not text.startswith("{"), "it is JSON, and no receipt; hint: `scribe verify` reads the files of --values and --out")
-    check(separator and len(lines) >= 3 and lines[0] == "c2sp.org/tlog-proof@v1", "it is no tlog-proof")
-    check(lines[1].startswith("extra ") and lines[2].startswith("index "), "it has no lines extra and index")
-    check(len(lines) <= 67, "it has more than 64 hashes")
+    if not separator or len(lines) < 3 or lines[0] != "c2sp.org/tlog-proof@v1":
+        check(
+            not text.startswith("{"), "it is JSON, and no receipt; hint: `scribe verify` reads the files of --values and --out"
+        )
+        raise ValueError("it is no tlog-proof")
+    if lines[1][:6] != "extra " or lines[2][:6] != "index ":
+        raise ValueError("it has no lines extra and index")
+    if len(lines) > 67:
+        raise ValueError("it has more than 64 hashes")
     extra, index = unbase64(lines[1][6:]), decimal(lines[2][6:])
-    path = list(map(unbase64_hash, lines[3:]))
-    end = 3 + int.from_bytes(extra[1:3], "big")
-    check(extra[:1] == b"\1" and 3 <= len(extra) >= end, "its extra data are cut short, or of another version")
-    leaf = parse_leaf(extra[3:end])
-    salt, metadata = extra[end : end + 16], None
+    end = 3 + int.from_bytes(extra[1:3])
+    if len(extra) < end or extra[0] != 1:
+        raise ValueError("its extra data are cut short, or of another version")
+    leaf_bytes, salt, metadata = extra[3:end], extra[end : end + 16], None
+    leaf = parse_leaf(leaf_bytes)
     if salt:
         metadata = extra[end + 18 :]
-        length = int.from_bytes(extra[end + 16 : end + 18], "big")
-        check(len(extra) >= end + 18 and len(metadata) == length, "its extra data are cut short, or too long")
-        check(leaf is None or leaf.kind != 3, "a system entry has no metadata")
-        check(length <= 8192, "metadata has at most 8192 bytes")
+        if len(extra) != end + 18 + int.from_bytes(extra[end + 16 : end + 18]):
+            raise ValueError("its extra data are cut short, or too long")
+        if leaf and leaf.kind == 3:
+            raise ValueError("a system entry has no metadata")
+        if len(metadata) > 8192:
+            raise ValueError("metadata has at most 8192 bytes")
         _parse_metadata(metadata)
-    return index, extra[3:end], leaf, salt, metadata, path, trust.read(note)
+    return index, leaf_bytes, leaf, salt, metadata, lines[3:], trust.read(note)
