@@ -3,19 +3,21 @@
 //! `csv_core` accepts any bytes. A stray quote would join rows without a message, so this file checks the quotes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, Cursor, Read as _};
+use std::io::{BufRead, BufReader, Cursor, Read};
 use std::ops::Range;
 
-use csv_core::ReadFieldResult;
-use serde::Serializer as _;
+use csv_core::ReadRecordResult;
 
+use crate::csv_row::{CELL_END, ObjectWriter, Row};
 use crate::error::{Error, Result};
+use crate::input;
 use crate::text::{self, RECORD_LENGTH_MAX, shown};
 
 /// The width of a spreadsheet.
 const COLUMNS_MAX: usize = 16_384;
 /// Bytes in which the delimiter is searched.
 const START_LENGTH: u64 = 1 << 16;
+const BUFFER_LENGTH: usize = 1 << 15;
 
 /// Lines in which the header is searched.
 const TITLE_LINES_MAX: usize = 30;
@@ -48,8 +50,10 @@ pub(crate) struct Table<'a> {
     spaced: bool,
     /// Lines above the header, unless all are empty.
     pub(crate) title_lines: u64,
-    input: Box<dyn BufRead + 'a>,
+    input: BufReader<Box<dyn Read + 'a>>,
     parser: csv_core::Reader,
+    /// Where the parser writes the cells of a row.
+    output: Vec<u8>,
     /// The line of the next byte.
     line: u64,
     previous_byte: u8,
@@ -57,6 +61,7 @@ pub(crate) struct Table<'a> {
     pub(crate) header: Vec<String>,
     /// The names in the objects. A column without one must stay empty.
     pub(crate) names: Vec<String>,
+    writer: ObjectWriter,
     /// Whether the next row is the first, and may still adapt `names`.
     adapts_names: bool,
     /// The columns that have other names than in the file.
@@ -64,11 +69,6 @@ pub(crate) struct Table<'a> {
     /// The bytes of the row that was read last, and whether they reach its line end.
     raw_row: Vec<u8>,
     has_line_end: bool,
-}
-
-pub(crate) struct Row {
-    pub(crate) line: u64,
-    pub(crate) cells: Vec<String>,
 }
 
 /// Makes names such as `Type_2` that no column has.
@@ -130,12 +130,17 @@ impl<'a> Table<'a> {
             quotes: dialect.quotes,
             spaced,
             title_lines: if title.trim_ascii().is_empty() { 0 } else { lines },
-            input: Box::new(Cursor::new(start).chain(input)),
+            input: BufReader::with_capacity(
+                BUFFER_LENGTH,
+                Box::new(Cursor::new(start).chain(input)),
+            ),
             parser: csv_core::ReaderBuilder::new().delimiter(delimiter).quoting(quoting).build(),
+            output: Vec::new(),
             line: 1 + lines,
             previous_byte: 0,
             header: Vec::new(),
             names: Vec::new(),
+            writer: ObjectWriter::default(),
             adapts_names,
             notes: Vec::new(),
             raw_row: Vec::new(),
@@ -144,7 +149,7 @@ impl<'a> Table<'a> {
         let header = table.read_filled()?.ok_or_else(|| {
             Error::input("CSV begins with the names of the columns, found an empty input")
         })?;
-        table.header = header.cells.iter().map(|name| name.trim().to_owned()).collect();
+        table.header = header.cells().map(|name| name.trim().to_owned()).collect();
         table.names.clone_from(&table.header);
         let (mut seen, mut unused) = (BTreeSet::new(), UnusedNames::new(&table.header));
         for (place, name) in table.header.iter().enumerate() {
@@ -163,6 +168,7 @@ impl<'a> Table<'a> {
                 place + 1
             ));
         }
+        table.writer = ObjectWriter::new(&table.names);
         Ok(table)
     }
 
@@ -170,18 +176,20 @@ impl<'a> Table<'a> {
     fn adapt_names(&mut self, first: &Row) {
         // The Event Viewer of Windows gives its last column no name.
         let is_event_viewer = self.names.last().is_some_and(|name| name == "Task Category");
-        if is_event_viewer && first.cells.len() == self.names.len() + 1 {
+        if is_event_viewer && first.width() == self.names.len() + 1 {
             self.names.push("Message".to_owned());
         }
-        let common = self.names.len().min(first.cells.len());
-        if self.names[common..].iter().chain(&first.cells[common..]).all(String::is_empty) {
-            self.names.resize(first.cells.len(), String::new());
+        let common = self.names.len().min(first.width());
+        if self.names[common..].iter().all(String::is_empty)
+            && first.cells().skip(common).all(str::is_empty)
+        {
+            self.names.resize(first.width(), String::new());
         }
-        if self.names.len() != first.cells.len() {
+        if self.names.len() != first.width() {
             return;
         }
         let mut unused = UnusedNames::new(&self.names);
-        for (place, cell) in first.cells.iter().enumerate() {
+        for (place, cell) in first.cells().enumerate() {
             if self.names[place].is_empty() && !cell.is_empty() {
                 self.names[place] = unused.take("column", place + 1);
                 let new = shown(&self.names[place]);
@@ -198,18 +206,20 @@ impl<'a> Table<'a> {
         };
         if std::mem::take(&mut self.adapts_names) {
             self.adapt_names(&row);
+            self.writer = ObjectWriter::new(&self.names);
         }
-        let (allowed, found) = (self.names.len(), row.cells.len());
-        let unnamed = |(name, cell): &(&String, &String)| name.is_empty() && !cell.is_empty();
+        let (allowed, found) = (self.names.len(), row.width());
+        let unnamed =
+            |column: &usize| self.names[*column].is_empty() && !row.cell(*column).is_empty();
         let error = if found != allowed {
             Error::input(format!(
                 "a row has as many fields as the header: found {found}, allowed {allowed}"
             ))
             .hint("give each column a name, remove titles and totals, and put a field that contains the delimiter in quotes")
-        } else if let Some((_, cell)) = self.names.iter().zip(&row.cells).find(unnamed) {
+        } else if let Some(column) = (0..found).find(unnamed) {
             Error::input(format!(
                 "a column with values needs a name, found none above {}",
-                shown(cell)
+                shown(row.cell(column))
             ))
             .hint("the first row must name the columns")
         } else if self.quotes.is_none() && self.joins_rows(&row) {
@@ -223,17 +233,17 @@ impl<'a> Table<'a> {
 
     /// The bytes of the row that [`Table::read`] has just rejected, if reading can continue with the next row.
     pub(crate) fn rejected_row(&self) -> Option<&[u8]> {
-        let start = self.raw_row.iter().position(|byte| !matches!(byte, b'\r' | b'\n'))?;
+        let start = self.raw_row.iter().position(|byte| !is_line_end(*byte))?;
         self.has_line_end.then(|| &self.raw_row[start..self.raw_row.len() - 1])
     }
 
     /// Whether the row has several lines, and each would be a whole row if quotes meant nothing.
     fn joins_rows(&self, row: &Row) -> bool {
-        if self.names.len() < 2 || !row.cells.iter().any(|cell| cell.contains(['\r', '\n'])) {
+        if self.names.len() < 2 || memchr::memchr2(b'\r', b'\n', row.text.as_bytes()).is_none() {
             return false;
         }
         let delimiter = char::from(self.delimiter);
-        let text = row.cells.join(&delimiter.to_string());
+        let text = Vec::from_iter(row.cells()).join(&delimiter.to_string());
         let lines: Vec<_> = text.split(['\r', '\n']).filter(|line| !line.is_empty()).collect();
         lines.len() > 1
             && lines.iter().all(|line| line.split(delimiter).count() == self.names.len())
@@ -241,11 +251,7 @@ impl<'a> Table<'a> {
 
     /// A row as a JSON object of texts.
     pub(crate) fn object(&self, row: &Row) -> String {
-        let named = self.names.iter().zip(&row.cells).filter(|(name, _)| !name.is_empty());
-        let mut json = serde_json::Serializer::new(Vec::with_capacity(2 * self.raw_row.len()));
-        // Neither step can fail for strings in memory.
-        _ = json.collect_map(named);
-        String::from_utf8(json.into_inner()).unwrap_or_default()
+        self.writer.object(row)
     }
 
     pub(crate) fn cell<'r>(&self, row: &'r Row, name: &str) -> Result<&'r str> {
@@ -253,32 +259,50 @@ impl<'a> Table<'a> {
     }
 
     pub(crate) fn find<'r>(&self, row: &'r Row, name: &str) -> Option<&'r str> {
-        self.names.iter().position(|column| column == name).map(|place| row.cells[place].as_str())
+        self.names.iter().position(|column| column == name).map(|place| row.cell(place))
     }
 
     /// Skips the empty rows that spreadsheets write.
     fn read_filled(&mut self) -> Result<Option<Row>> {
         loop {
-            let mut line = None;
-            let cells = self.read_cells(&mut line);
-            let line = line.unwrap_or(self.line);
-            match cells.map_err(|error| error.line(line))? {
-                Some(cells) if cells.iter().all(|cell| cell.trim().is_empty()) => {}
-                cells => return Ok(cells.map(|cells| Row { line, cells })),
+            let cells = self.read_cells();
+            let line = self.count_lines();
+            let Some(places) = cells.map_err(|error| error.line(line))? else { return Ok(None) };
+            let length = places.last().map_or(0, |last| last.end);
+            let text = input::utf8(&self.output[..length]).map_err(|error| error.line(line))?;
+            if !text.trim_start().is_empty() {
+                return Ok(Some(Row { line, text: text.to_owned(), places }));
             }
         }
     }
 
-    fn read_cells(&mut self, first_line: &mut Option<u64>) -> Result<Option<Vec<String>>> {
-        let (mut cells, mut cell, mut raw) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut buffer, mut length) = ([0; 1_024], 0);
+    /// Moves past the line ends in `raw_row`. Returns the line in which the row begins.
+    fn count_lines(&mut self) -> u64 {
+        let (raw, mut first_line) = (&self.raw_row, None);
+        for (count, at) in memchr::memchr2_iter(b'\r', b'\n', raw).enumerate() {
+            if at > count {
+                first_line.get_or_insert(self.line);
+            }
+            let previous = raw[..at].last().unwrap_or(&self.previous_byte);
+            self.line += u64::from(text::ends_line(*previous, raw[at]));
+        }
+        self.previous_byte = raw.last().copied().unwrap_or(self.previous_byte);
+        first_line.unwrap_or(self.line)
+    }
+
+    /// Parses a row into `output`, and returns the places of its cells there.
+    fn read_cells(&mut self) -> Result<Option<Vec<Range<usize>>>> {
+        let mut places = Vec::with_capacity(self.names.len());
+        // The current field, in `output` and in `raw_row`.
+        let (mut cell, mut raw_start) = (0..0, 0);
+        let mut length = 0;
         self.raw_row.clear();
         self.has_line_end = false;
         loop {
             let input = self.input.fill_buf().map_err(Error::read)?;
             if self.spaced
-                && raw.is_empty()
-                && !cells.is_empty()
+                && raw_start == self.raw_row.len()
+                && !places.is_empty()
                 && input.starts_with(b" ")
                 && length < RECORD_LENGTH_MAX
             {
@@ -286,57 +310,60 @@ impl<'a> Table<'a> {
                 length += 1;
                 continue;
             }
-            let (result, read, written) = self.parser.read_field(input, &mut buffer);
+            // A cell is never longer than its input.
+            if self.output.len() <= cell.end + input.len() {
+                self.output.resize(cell.end + input.len() + 1, 0);
+            }
+            // With room for one end, this stops after a field as `read_field` does, but it copies plain bytes faster.
+            let (result, read, written, fields) =
+                self.parser.read_record(input, &mut self.output[cell.end..], &mut [0]);
             length += read;
             if length > RECORD_LENGTH_MAX {
                 return Err(text::record_too_long());
             }
-            let mut rest = &input[..read];
-            while !rest.is_empty() {
-                // Either one line end, or the bytes before the next.
-                let until_end = memchr::memchr2(b'\r', b'\n', rest).unwrap_or(rest.len());
-                let (part, later) = rest.split_at(until_end.max(1));
-                if first_line.is_some() || until_end > 0 {
-                    first_line.get_or_insert(self.line);
-                    raw.extend_from_slice(part);
-                }
-                self.line += u64::from(text::ends_line(self.previous_byte, part[0]));
-                (self.previous_byte, rest) = (part[part.len() - 1], later);
-            }
             self.raw_row.extend_from_slice(&input[..read]);
             self.input.consume(read);
-            cell.extend_from_slice(&buffer[..written]);
-            match result {
-                ReadFieldResult::InputEmpty | ReadFieldResult::OutputFull => {}
-                ReadFieldResult::End => return Ok(None),
-                ReadFieldResult::Field { record_end } => {
-                    // The last byte read is the delimiter or the line end.
-                    if read > 0 {
-                        raw.pop();
-                    }
-                    if self.quotes != Some(false) && raw.starts_with(b"\"") {
-                        check_quotes(&raw, &cell)?;
-                        let on_one_line = memchr::memchr2(b'\r', b'\n', &cell).is_none();
-                        if on_one_line && (self.names.is_empty() || cell.contains(&self.delimiter))
-                        {
-                            self.quotes = Some(true);
-                        }
-                    }
-                    raw.clear();
-                    if cells.len() == COLUMNS_MAX {
-                        return Err(Error::input(format!(
-                            "a row has at most {COLUMNS_MAX} fields, found more"
-                        )));
-                    }
-                    cells.push(std::mem::take(&mut cell));
-                    if record_end {
-                        self.has_line_end = read > 0;
-                        return cells.into_iter().map(text::utf8).collect::<Result<_>>().map(Some);
-                    }
+            cell.end += written;
+            if result == ReadRecordResult::End {
+                return Ok(None);
+            }
+            if fields == 0 {
+                continue;
+            }
+            if places.is_empty() {
+                raw_start = self.raw_row.iter().take_while(|byte| is_line_end(**byte)).count();
+            }
+            if self.quotes != Some(false) && self.raw_row.get(raw_start) == Some(&b'"') {
+                // The last byte read is the delimiter or the line end.
+                let raw = &self.raw_row[raw_start..self.raw_row.len() - usize::from(read > 0)];
+                let cell = &self.output[cell.clone()];
+                check_quotes(raw, cell)?;
+                if self.quotes.is_none()
+                    && (self.names.is_empty() || cell.contains(&self.delimiter))
+                    && !cell.iter().copied().any(is_line_end)
+                {
+                    self.quotes = Some(true);
                 }
+            }
+            if places.len() == COLUMNS_MAX {
+                return Err(Error::input(format!(
+                    "a row has at most {COLUMNS_MAX} fields, found more"
+                )));
+            }
+            self.output[cell.end] = CELL_END;
+            let next = cell.end + 1;
+            places.push(std::mem::replace(&mut cell, next..next));
+            raw_start = self.raw_row.len();
+            if result == ReadRecordResult::Record {
+                self.has_line_end = read > 0;
+                return Ok(Some(places));
             }
         }
     }
+}
+
+fn is_line_end(byte: u8) -> bool {
+    matches!(byte, b'\r' | b'\n')
 }
 
 fn check_quotes(raw: &[u8], cell: &[u8]) -> Result<()> {

@@ -10,6 +10,7 @@
 
 mod conversion;
 mod csv;
+mod csv_row;
 mod error;
 pub mod files;
 pub mod foreign;

@@ -15,7 +15,8 @@ pub use self::options::{ChangedFields, Options};
 use self::record::parse_record;
 use self::replay::{Event, Replay};
 use crate::conversion::Conversion;
-use crate::csv::{Dialect, Header, Row, Table};
+use crate::csv::{Dialect, Header, Table};
+use crate::csv_row::Row;
 use crate::error::{Error, Result};
 use crate::text::shown;
 

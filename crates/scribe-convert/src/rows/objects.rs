@@ -66,14 +66,14 @@ impl<'a> CsvObjects<'a> {
             if std::mem::take(&mut self.checks_header) {
                 self.doubts.extend(self.doubt_about_header());
             }
-            let is_name = |(cell, name): (&String, &String)| {
+            let is_name = |(cell, name): (&str, &String)| {
                 without_mark(cell.as_bytes())
                     .trim_ascii()
                     .iter()
                     .filter(|byte| **byte != b'"')
                     .eq(name.as_bytes())
             };
-            if row.cells.len() > 1 && row.cells.iter().zip(&self.table.header).all(is_name) {
+            if row.width() > 1 && row.cells().zip(&self.table.header).all(is_name) {
                 continue;
             }
             match self.strays.as_mut().map_or(Ok(true), |strays| strays.is_data(&row)) {
