@@ -101,20 +101,24 @@ impl Source<'_> {
         settled: usize,
     ) -> Result<RowMatches, Error> {
         let keys = &whole.keys;
-        let count = |key: KeyHash| keys.keys.iter().filter(|own| **own == key).count();
+        let (mut has_known_key, mut waiting_count) = (false, 0);
+        keys.for_each(|_, key| {
+            has_known_key = has_known_key || self.keys.place_of(&key).is_some();
+            waiting_count += usize::from(Some(key) == whole.waiting_key);
+        })?;
         let found = RowMatches {
-            fates: vec![Fate::New; keys.keys.len()],
-            waiting_key: whole.waiting_key.map(|key| numbered(key, count(key) + 1)),
+            fates: vec![Fate::New; keys.len()],
+            waiting_key: whole.waiting_key.map(|key| numbered(key, waiting_count + 1)),
             ..RowMatches::default()
         };
         let mut matcher = Matcher { source: self, keys, open: HashMap::new(), found };
         keys.duplicates.iter().for_each(|row| matcher.found.fates[*row] = Fate::Duplicate);
-        if keys.keys.iter().any(|key| self.keys.place_of(key).is_some()) {
+        if has_known_key {
             matcher.match_bytes(file, settled)?;
             matcher.match_values()?;
             matcher.settle_the_rest(whole.unterminated_row.map(|row| row as usize - 1))?;
         }
-        Ok(matcher.number_new_rows())
+        matcher.number_new_rows()
     }
 }
 
@@ -243,17 +247,17 @@ impl Matcher<'_, '_> {
     }
 
     /// The rows are sent in their order, so an interrupted run leaves no hole among the numbers of a key.
-    fn number_new_rows(mut self) -> RowMatches {
+    fn number_new_rows(mut self) -> Result<RowMatches, Error> {
         let mut counts = HashMap::new();
-        for (row, key) in self.keys.keys.iter().enumerate() {
+        self.keys.for_each(|row, key| {
             let is_first =
-                || !self.keys.repeated.contains(key) && self.source.keys.place_of(key).is_none();
+                || !self.keys.repeated.contains(&key) && self.source.keys.place_of(&key).is_none();
             if self.found.fates[row] == Fate::New && !is_first() {
-                let count = counts.entry(*key).or_insert_with(|| self.source.keys.count_of(*key));
+                let count = counts.entry(key).or_insert_with(|| self.source.keys.count_of(key));
                 *count += 1;
-                self.found.later.insert(row, numbered(*key, *count));
+                self.found.later.insert(row, numbered(key, *count));
             }
-        }
-        self.found
+        })?;
+        Ok(self.found)
     }
 }

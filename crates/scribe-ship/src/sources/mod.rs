@@ -19,7 +19,8 @@
 //! preview.rs    --dry-run: the sender on the ledger of rehearsal.rs
 //! decision.rs   what these three ask: whether a file is sent, is a copy, waits or is held back
 //! row_keys.rs   --row-key; adoption.rs gives a key to a source that has sent rows without one
-//! file_keys.rs  the keys of one file; spellings.rs finds rewritten ones
+//! key_map.rs    the keys of a source in memory
+//! file_keys.rs  the keys of one file, in the lists of spool.rs; spellings.rs finds rewritten ones
 //! matching.rs   which rows of a file are stored; equality.rs says when two rows are equal
 //! source.rs     which position a file belongs to; compare.rs compares it with one
 //! edits.rs      which events a new file shares with an earlier one; samples.rs and walk.rs look for them
@@ -49,6 +50,7 @@ mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod handmade;
+mod key_map;
 mod kind_rules;
 pub mod ledger;
 mod lines;
@@ -67,6 +69,7 @@ mod skipped_files;
 mod snapshot;
 pub mod source;
 mod spellings;
+mod spool;
 pub mod status;
 mod survey;
 #[cfg(test)]

@@ -7,8 +7,7 @@
 //! A CSV export that was cut off in its last column looks like a complete one that has no final line end. Such a row is
 //! therefore recorded as *unterminated*, and a later row that continues its bytes is tied to it by a gap.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -17,6 +16,8 @@ use scribe_events::envelope::value_at_any;
 use serde::{Deserialize, Serialize};
 
 use super::error::Error;
+pub(super) use super::key_map::KeyHash;
+use super::key_map::KeyMap;
 use super::ledger::{History, Ledger, Order, StoredEvent};
 use super::position::{Batch, ENTRIES_MAX, Header, Span, foreign};
 
@@ -27,8 +28,6 @@ const NO_ENTRY: u64 = u64::MAX;
 
 /// The bytes that follow the last field of a CSV row in its JSON.
 const ROW_END: &[u8] = b"\"}";
-
-pub(super) type KeyHash = [u8; 16];
 
 /// The texts of a row's key. Returns `None` if the row is not a JSON object, lacks a field, or has only empty or null ones.
 pub(super) fn fields_of(row: &[u8], names: &[String]) -> Option<Vec<String>> {
@@ -123,9 +122,8 @@ impl KeyRecord {
 /// All keys of a source.
 #[derive(Default)]
 pub(super) struct KnownKeys {
-    /// The index of each row's first entry. A B-tree grows evenly, whereas a hash table triples its memory to resize.
-    /// Its keys are numbers, which compare faster than arrays.
-    indexes: BTreeMap<u128, u64>,
+    /// The index of each row's first entry.
+    indexes: KeyMap,
     /// The few rows that are stored in pieces, by that index.
     pieces: HashMap<u64, Batch>,
     /// The length of each stored row that had no line end in its file, by its index.
@@ -168,13 +166,15 @@ impl KnownKeys {
         let mut places = spans().flat_map(Span::places);
         let mut last = None;
         for key in keys {
-            if let Some(shorter) =
-                self.place_of(key).filter(|place| self.unterminated.contains_key(&place.index))
-            {
-                self.indexes.remove(&u128::from_be_bytes(*key));
-                self.superseded.entry(*key).or_default().push(shorter);
+            let place = *last.insert(places.next()?);
+            match self.place_of(key) {
+                Some(stored) if self.unterminated.contains_key(&stored.index) => {
+                    self.superseded.entry(*key).or_default().push(stored);
+                }
+                Some(_) => continue,
+                None => {}
             }
-            self.insert(*key, *last.insert(places.next()?));
+            self.set(*key, place);
         }
         self.unterminated.extend(last.map(|place| place.index).zip(record.unterminated));
         self.newest = Some(index);
@@ -185,23 +185,27 @@ impl KnownKeys {
 
     /// Returns whether the key is new.
     pub(super) fn insert(&mut self, key: KeyHash, place: Span) -> bool {
-        let Entry::Vacant(entry) = self.indexes.entry(u128::from_be_bytes(key)) else {
-            return false;
-        };
-        entry.insert(place.indexes().next().unwrap_or(NO_ENTRY));
+        let is_new = self.indexes.get(&key).is_none();
+        if is_new {
+            self.set(key, place);
+        }
+        is_new
+    }
+
+    fn set(&mut self, key: KeyHash, place: Span) {
+        self.indexes.insert(key, place.indexes().next().unwrap_or(NO_ENTRY));
         if let Batch::Pieces { .. } = place.batch {
             self.pieces.insert(place.index, place.batch);
         }
-        true
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.indexes.is_empty()
+        self.indexes.len() == 0
     }
 
     /// Where the ledger has the row with this key.
     pub(super) fn place_of(&self, key: &KeyHash) -> Option<Span> {
-        Some(match *self.indexes.get(&u128::from_be_bytes(*key))? {
+        Some(match self.indexes.get(key)? {
             NO_ENTRY => Span { index: 0, batch: Batch::Skipped(1) },
             index => Span { index, batch: *self.pieces.get(&index).unwrap_or(&Batch::Events(1)) },
         })

@@ -28,10 +28,7 @@ impl Source<'_> {
             return Err(Error::unfit(rule, HINT));
         }
         let is_known = |key: &KeyHash| self.keys.place_of(key).is_some();
-        let is_respelled = |(row, other): &&(u32, KeyHash)| {
-            !is_known(&keys.keys[*row as usize]) && is_known(other)
-        };
-        keys.other_spellings.iter().find(is_respelled).map_or(Ok(()), |(row, _)| {
+        keys.first_respelled(is_known)?.map_or(Ok(()), |row| {
             let rule = format!(
                 "the --row-key of row {} differs from one that was already sent only in a final `.0`",
                 row + 1

@@ -205,7 +205,7 @@ LINE_END_HINT,
         hint: fault.hint.clone(),
     });
     let may_be_cut = fault.is_some() || csv.is_some() && !whole.has_unfinished_line;
-    whole.objection = fault.or(whole.objection).or(whole.keys.finish());
+    whole.objection = fault.or(whole.objection).or(whole.keys.finish()?);
     // JSON shows by itself that it is complete. A row does not.
     if !is_final && events.has_open_end() && may_be_cut {
         return Err(Error::File(FileProblem::incomplete("its last line has no line end")));
@@ -285,7 +285,7 @@ fn read_lines(
             &format!("--events-in {path} opens such a list, and drops all fields around it"),
         );
     }
-    whole.objection = whole.objection.or(whole.keys.finish());
+    whole.objection = whole.objection.or(whole.keys.finish()?);
     Ok(whole)
 }
 
