@@ -10,6 +10,7 @@ pub mod sessions;
 pub(crate) mod sources;
 pub(crate) mod stream_gaps;
 pub(crate) mod tables;
+pub(crate) mod turns;
 mod verdict;
 
 use std::io;
@@ -69,6 +70,7 @@ pub struct Reading {
     descriptions: Arc<Mutex<Option<(LeafIndex, Descriptions)>>>,
     newest_events: Arc<tokio::sync::Mutex<newest_events::NewestEvents>>,
     collections: Arc<Mutex<sessions::Collections>>,
+    pub(crate) turns: Arc<turns::ScanTurns>,
 }
 
 impl Reading {
@@ -80,6 +82,7 @@ impl Reading {
             descriptions: Arc::default(),
             newest_events: Arc::default(),
             collections: Arc::default(),
+            turns: Arc::default(),
         }
     }
 

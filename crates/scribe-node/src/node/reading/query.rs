@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -198,6 +199,16 @@ pub enum QueryError {
 }
 
 impl Reading {
+    /// Scans one page of a plain query in its [turn](super::turns). `held` is kept as long as the work lasts.
+    pub(super) async fn in_plain_turn<T: Send + 'static>(
+        &self,
+        held: impl Send + 'static,
+        work: impl FnOnce(&Store) -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let turn = Arc::new(self.turns.plain().await);
+        self.giving_way(Box::new((held, Arc::clone(&turn))), 1, work).await
+    }
+
     /// Works with less priority than writers. A low priority alone leaves a scan most of a core, so it also rests
     /// afterwards, the longer the more was written meanwhile.
     pub(crate) async fn giving_way<T: Send + 'static>(

@@ -177,7 +177,7 @@ impl Reading {
                 wanted.query.sessions = known.clone();
                 let start = Start::Later(collection.left.clone());
                 let search = move |store: &_| page(store, &wanted, start);
-                let found = self.giving_way(Box::new(Arc::clone(&turn)), 1, search).await??;
+                let found = self.in_plain_turn(Arc::clone(&turn), search).await??;
                 collection.add(&known, found.openers, found.left);
             }
         })

@@ -34,7 +34,7 @@ impl Reading {
                 }
                 Ok::<_, QueryError>(found)
             };
-            let mut page = self.giving_way(turn, 1, read).await??;
+            let mut page = self.in_plain_turn(turn, read).await??;
             let of_tables =
                 self.table_notes(&prefix, &query, &page.tally, &page.connector_names).await?;
             let of_tables = of_tables.defect.into_iter().chain(of_tables.advice);

@@ -1,7 +1,6 @@
 //! What a node remembers between the pages of signed results.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
@@ -10,8 +9,6 @@ use crate::consensus::NodeId;
 
 #[derive(Debug, Default)]
 pub(in crate::node::proving) struct SigningState {
-    /// A node works on one page at a time, for its own clients or for another node, in the order of their asking.
-    pub(super) turn: Arc<tokio::sync::Mutex<()>>,
     /// Voters that took long for their last page, and then did not sign it. Pages wait for them only to get a majority.
     pub(super) late_voters: Mutex<BTreeSet<NodeId>>,
     pub(super) disagreements: AtomicU64,
