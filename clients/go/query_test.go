@@ -167,7 +167,7 @@ func TestQuery(t *testing.T) {
 		}
 	})
 
-	t.Run("lies", func(t *testing.T) { // [QUERY-2] [QUERY-5] [QUERY-7] [QUERY-8] a node that drops a bound, never ends, or is old
+	t.Run("lies", func(t *testing.T) { // [QUERY-2] [QUERY-7] [QUERY-8] a node that drops a bound, never ends, or is old
 		for _, asked := range []struct {
 			dropped string
 			Query
@@ -182,19 +182,11 @@ func TestQuery(t *testing.T) {
 		}
 		count := 1_000_000
 		next := func() int { count++; return count }
-		values := func(length, width int) (found []object) {
-			for range length {
-				found = append(found, object{"value": fmt.Sprint(next()) + strings.Repeat(" ", width), "count": 1})
-			}
-			return found
-		}
 		for said, change := range map[string]func(object){
 			"1 leaves are done, after 1": func(page object) { page["progress"] = object{"done": 1} },
 			"leaves are done, after 0":   func(page object) { page["progress"] = object{"done": next()} },
 			"another tree size":          func(page object) { page["tree_size"] = next() },
 			"may have 1000 entries":      func(page object) { page["entries"] = slices.Repeat(page["entries"].([]any), 501) },
-			"found 12000 of":             func(page object) { page["groups"] = object{"values": values(6000, 0)} },
-			"found 6 of":                 func(page object) { page["groups"] = object{"values": values(3, 1<<20)} },
 		} {
 			_, err := collect(through(t, "", change).Unverified().Query(ctx, Query{Prefix: "log/a", CountBy: "did"}), listedIndex)
 			if err == nil || !strings.Contains(err.Error(), said) {
@@ -204,6 +196,35 @@ func TestQuery(t *testing.T) {
 		routeless := serve(t, func(w http.ResponseWriter, _ *http.Request) { refuse(w, 404, "no_such_path") })
 		if _, err := routeless.Query(ctx, march).Count(); !hasCode(err, "no_such_path") {
 			t.Errorf("found %v", err)
+		}
+	})
+
+	t.Run("many values", func(t *testing.T) { // [QUERY-5] pages are added up, and one beyond a limit adds nothing
+		pages := uint64(0)
+		many := func(page object) {
+			values := []object{{"value": "ann", "count": 1}}
+			for n := range 6000 {
+				values = append(values, object{"value": fmt.Sprint(pages, ".", n), "count": 1})
+			}
+			page["groups"] = object{"values": values}
+			pages++
+		}
+		results := through(t, "", many).Unverified().Query(ctx, Query{Prefix: "log/a", CountBy: "did"})
+		must(collect(results, listedIndex))(t)
+		if found := results.Summary().Groups; pages < 2 || len(found) != 6000*int(pages)+1 || found[0] != (Group{"ann", pages}) {
+			t.Errorf("found %d values in %d pages, first %v", len(found), pages, found[0])
+		}
+
+		long := groupCounts{counts: map[string]uint64{}, length: groupBytesMax - 2}
+		full := groupCounts{counts: map[string]uint64{}, size: groupsMax - 2}
+		for _, groups := range []groupCounts{long, full} {
+			fitting := []Group{{"a", 1}, {"b", 1}}
+			if err := errors.Join(groups.add(fitting), groups.add(fitting)); err != nil {
+				t.Error(err)
+			}
+			if err := groups.add([]Group{{"a", 1}, {"c", 1}}); !hasCode(err, "invalid_argument") || groups.counts["a"] != 2 {
+				t.Errorf("found %v, and a count of %d", err, groups.counts["a"])
+			}
 		}
 	})
 

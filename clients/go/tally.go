@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
 	"reflect"
 	"slices"
@@ -13,8 +12,8 @@ import (
 )
 
 const (
-	groupsMax     = 10_000
-	groupBytesMax = 4 << 20
+	groupsMax     = 5_000_000
+	groupBytesMax = 256 << 20
 	notesMax      = 100
 )
 
@@ -137,14 +136,14 @@ type tally struct {
 	fromMs *int64
 	// Without MissingFields, Groups, Open and the silences.
 	sum QuerySummary
-	// Nil without CountBy.
-	groups map[string]uint64
+	// Its counts are nil without CountBy.
+	groups groupCounts
 }
 
 func newTally(query Query) tally {
 	t := tally{prefix: query.Prefix, zone: query.Zone, isDescribed: query.Time == Described}
 	if query.CountBy != "" {
-		t.groups = map[string]uint64{}
+		t.groups.counts = map[string]uint64{}
 	}
 	return t
 }
@@ -202,15 +201,14 @@ func (t *tally) add(page *queryPage) error {
 			return err
 		}
 	}
-	if t.groups != nil {
+	if t.groups.counts != nil {
 		if page.Groups == nil {
 			return unexpected("a page has no groups")
 		}
-		groups, err := joinGroups(t.groups, page.Groups.Values)
-		if err != nil {
+		if err := t.groups.add(page.Groups.Values); err != nil {
 			return err
 		}
-		t.groups, sum.Without = groups, sum.Without+page.Groups.Without
+		sum.Without += page.Groups.Without
 	}
 	for at, before := range sum.Fields {
 		counts.Fields[at].Events += before.Events
@@ -246,23 +244,37 @@ func (t *tally) add(page *queryPage) error {
 	return nil
 }
 
-func joinGroups(before map[string]uint64, values []Group) (map[string]uint64, error) {
-	groups, length := maps.Clone(before), 0
+// groupCounts has the results for each value. Adding a page costs only that page's values.
+type groupCounts struct {
+	counts map[string]uint64
+	// The number of values, and their bytes.
+	size, length int
+}
+
+// add takes all of a page's values, or none.
+func (g *groupCounts) add(values []Group) error {
+	page, size, length := make(map[string]uint64, len(values)), g.size, g.length
 	for _, one := range values {
-		groups[one.Value] += one.Count
+		page[one.Value] += one.Count
 	}
-	for value := range groups {
-		length += len(value)
+	for value := range page {
+		if _, isKnown := g.counts[value]; !isKnown {
+			size, length = size+1, length+len(value)
+		}
 	}
-	if len(groups) <= groupsMax && length <= groupBytesMax {
-		return groups, nil
+	if size > groupsMax || length > groupBytesMax {
+		// A node refuses in the same way if one result has too many.
+		return &Refused{
+			Code: "invalid_argument", Status: http.StatusBadRequest,
+			Detail: fmt.Sprintf("CountBy is limited to %d values or %d MiB, found %d with %d bytes", groupsMax, groupBytesMax>>20, size, length),
+			Hint:   "narrow the filter or the period, or count by another field",
+		}
 	}
-	// A node refuses in the same way if one page has so many.
-	return nil, &Refused{
-		Code: "invalid_argument", Status: http.StatusBadRequest,
-		Detail: fmt.Sprintf("CountBy takes a field with up to 10,000 values of 4 MiB in all, found %d of %d bytes", len(groups), length),
-		Hint:   "narrow the filter or the period, or count by another field",
+	for value, count := range page {
+		g.counts[value] += count
 	}
+	g.size, g.length = size, length
+	return nil
 }
 
 // erasedMeanwhile records that a result was erased after the node had sent its page.
@@ -304,7 +316,7 @@ func (t *tally) summary() QuerySummary {
 			summary.MissingFields = append(summary.MissingFields, field.Name)
 		}
 	}
-	for value, count := range t.groups {
+	for value, count := range t.groups.counts {
 		summary.Groups = append(summary.Groups, Group{value, count})
 	}
 	slices.SortFunc(summary.Groups, func(a, b Group) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value)) })

@@ -1,31 +1,14 @@
 // The counts of a query, added up over its pages.
 import { addCoverage, noCoverage, withSilences } from './coverage.js';
 import { ROLE_FIELDS, streamsOf, TIME_FIELD } from './described.js';
-import { listOf, Refused, show, UnexpectedAnswer } from './errors.js';
+import { listOf, show, UnexpectedAnswer } from './errors.js';
 import { TIME_END } from './field.js';
+import { Groups } from './groups.js';
 import { addNames, sessionsOf } from './names.js';
 import { countOf, isZone, olderRules, textOf } from './page.js';
-import { encode } from './verify.js';
 
-const GROUPS_MAX = 10_000;
-const GROUP_BYTES_MAX = 4 * 1024 * 1024;
 const NOTES_MAX = 100;
 const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0, erasedResults: 0, gaps: 0 };
-
-/**
- * @param {Map<string, number>} before
- * @param {unknown[]} values
- */
-function joined(before, values) {
-  const groups = new Map(before);
-  for (const one of values) groups.set(textOf(one, 'value'), (groups.get(textOf(one, 'value')) ?? 0) + countOf(one, 'count'));
-  const length = [...groups.keys()].reduce((sum, value) => sum + encode(value).length, 0);
-  if (groups.size <= GROUPS_MAX && length <= GROUP_BYTES_MAX) return groups;
-  // A node refuses in the same way if one page has so many.
-  const detail = `countBy takes a field with up to 10,000 values of 4 MiB in all, found ${groups.size} of ${length} bytes`;
-  const code = 'invalid_argument', hint = 'narrow the filter or the period, or count by another field';
-  throw new Refused(`${code}: ${detail}; hint: ${hint}`, { code, status: 400, detail, hint });
-}
 
 /**
  * What all pages of a query have in common.
@@ -64,7 +47,7 @@ export class Tally {
   #scope;
   /** @type {import('../index.js').FieldCount[]} */
   #fields = [];
-  /** @type {Map<string, number> | null} */
+  /** @type {Groups | null} */
   #groups;
 
   /**
@@ -79,7 +62,7 @@ export class Tally {
     this.#isDescribed = isDescribed;
     this.#isContinued = isContinued;
     this.#prefix = prefix;
-    this.#groups = hasGroups ? new Map() : null;
+    this.#groups = hasGroups ? new Groups() : null;
   }
 
   get treeSize() {
@@ -115,7 +98,7 @@ export class Tally {
     const codedNotes = [...this.#codedNotes, ...page.coded_notes === undefined ? [] : listOf(page, 'coded_notes').map(toNote)];
     if (this.#groups) {
       const without = countOf(page.groups, 'without');
-      this.#groups = joined(this.#groups, listOf(page.groups, 'values'));
+      this.#groups.add(listOf(page.groups, 'values'));
       this.#without += without;
     }
     [this.#scope, this.#counts, this.#fields, this.#isEmpty] = [scope, counts, fields, page.empty === true];
@@ -160,7 +143,7 @@ export class Tally {
       ...this.#counts,
       fields: this.#fields.map((field) => ({ ...field })),
       missingFields,
-      groups: this.#groups && new Map([...this.#groups].sort(([a, ofA], [b, ofB]) => ofB - ofA || (a < b ? -1 : 1))),
+      groups: this.#groups && this.#groups.sorted(),
       without: this.#without,
       treeSize,
       from: fromMs === null ? null : new Date(fromMs),

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { Rig } from '../../../tests/rig/nodes.mjs';
+import { Groups } from '../src/groups.js';
 import { connect, Included, InvalidArgument } from '../src/index.js';
 
 const MARCH = { time: 'at', fromTime: '2026-03-01', until: new Date('2026-04-01') };
@@ -129,7 +130,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
     assert.throws(() => ledger.query('log/a', { limit: 1 }), InvalidArgument);
   });
 
-  test('[QUERY-2] [QUERY-5] [QUERY-7] [QUERY-8] a node that drops a bound, never ends, or is old', async (t) => {
+  test('[QUERY-2] [QUERY-7] [QUERY-8] a node that drops a bound, never ends, or is old', async (t) => {
     for (const [name, options] of [
       ['since', { fromIndex: at[1] }], ['at', { at: at[8] }], ['at', { at: written[0].time }], ['from', { fromTime: written[1].time }],
       ['until', { until: written[8].time }], ['appended_since', { appendedSince: written[1].time, time: 'at' }],
@@ -138,20 +139,37 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
       await assert.rejects(collect(ledger.query('log/a', '', options)), { step: 'question', message: /was not asked for/ });
     }
     let count = 0;
-    const values = (length, width) => Array.from({ length }, () => ({ value: String(count++).padEnd(width), count: 1 }));
     for (const [change, name, message] of [
       [(page) => page.progress.done = 1, 'UnexpectedAnswer', /does not lead/],
       [(page) => page.progress.done = 1e9 + count++, 'UnexpectedAnswer', /does not lead/],
       [(page) => page.tree_size = 1e9 + count++, 'UnexpectedAnswer', /another tree size/],
       [(page) => page.entries = Array(1001).fill(page.entries[0]), 'UnexpectedAnswer', /may have 1000 entries/],
-      [(page) => page.groups.values = values(6000, 1), 'Refused', /10,000 values/],
-      [(page) => page.groups.values = values(3, 2 ** 20), 'Refused', /4 MiB/],
     ]) {
       changePages(t, shortPages, change);
       await assert.rejects(collect(ledger.unverified.query('log/a', '', { countBy: 'did' })), { name, message });
     }
     changePages(t, (url) => url.replace('/v1/query', '/v1/later'));
     await assert.rejects(collect(ledger.query('log/a')), { name: 'Refused', code: 'no_such_path' });
+  });
+
+  test('[QUERY-5] pages of many values are added up, and one beyond a limit adds nothing', async (t) => {
+    let count = 0, pages = 0;
+    const values = (length, width) => Array.from({ length }, () => ({ value: String(count++).padEnd(width), count: 1 }));
+    changePages(t, shortPages, (page) => {
+      page.groups.values = [...values(6000, 1), { value: 'ann', count: 1 }];
+      pages++;
+    });
+    const results = ledger.unverified.query('log/a', '', { countBy: 'did' });
+    await collect(results);
+    const { groups } = results.summary;
+    assert.deepEqual([groups.size > 10_000, groups.size, groups.entries().next().value], [true, 6000 * pages + 1, ['ann', pages]]);
+
+    const few = new Groups(3, 2 ** 20), first = values(2, 2 ** 18);
+    few.add(first);
+    few.add(first);
+    assert.throws(() => few.add([...first, ...values(2, 1)]), { name: 'Refused', code: 'invalid_argument', message: /found 4 with/ });
+    assert.throws(() => few.add(values(1, 2 ** 19 + 1)), { name: 'Refused', message: /found 3 with 1048577 bytes/ });
+    assert.deepEqual([...few.sorted().values()], [2, 2]);
   });
 
   test('[QUERY-6] a value that is erased between page and receipt is counted, and no alarm', async (t) => {

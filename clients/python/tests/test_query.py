@@ -144,7 +144,7 @@ def test_mistakes(ledger: Any, written: Any) -> None:
             ledger.query("log/a", **wrong)
 
 
-def test_lies(node: Node, liar: Liar, connect: Any, written: Any) -> None:  # noqa: F811
+def test_lies(node: Node, liar: Liar, connect: Any, written: Any, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: F811
     """[QUERY-2] [QUERY-5] [QUERY-6] [QUERY-7] [QUERY-8] a node that drops a bound, never ends, erases meanwhile, or is old"""
     ledger = connect(liar.url, vkey=node.vkey)
     for name, options in [
@@ -160,13 +160,22 @@ def test_lies(node: Node, liar: Liar, connect: Any, written: Any) -> None:  # no
             list(ledger.query("log/a", **options))
 
     liar.path, count = short_pages, iter(range(1_000))
+    liar.answer = pages(lambda page: page["groups"].update(values=values(next(count), 6_000, 1) + values(-1, 1, 1)))
+    results = ledger.unverified.query("log/a", count_by="did")
+    list(results)
+    groups = results.summary.groups
+    assert next(iter(groups.items())) == ("-1.0", sent := next(count))
+    assert len(groups) == 6_000 * sent + 1 > 10_000
+
+    monkeypatch.setattr("scribe_ledger.tally.GROUPS_MAX", 10_000)
+    monkeypatch.setattr("scribe_ledger.tally.GROUP_BYTES_MAX", 4 * 2**20)
     for change, error, said in [
         (lambda page: page["progress"].update(done=1), scribe.UnexpectedAnswer, "does not lead"),
         (lambda page: page["progress"].update(done=10**9 + next(count)), scribe.UnexpectedAnswer, "does not lead"),
         (lambda page: page.update(tree_size=10**9 + next(count)), scribe.UnexpectedAnswer, "another tree size"),
         (lambda page: page["entries"].extend(page["entries"] * 500), scribe.UnexpectedAnswer, "may have 1000 entries"),
-        (lambda page: page["groups"].update(values=values(next(count), 6_000, 1)), scribe.Refused, "10,000 values"),
-        (lambda page: page["groups"].update(values=values(next(count), 3, 2**20)), scribe.Refused, "4 MiB"),
+        (lambda page: page["groups"].update(values=values(next(count), 6_000, 1)), scribe.Refused, "found 12,000 with"),
+        (lambda page: page["groups"].update(values=values(next(count), 3, 2**20)), scribe.Refused, "found 6 with"),
     ]:
         liar.answer = pages(change)
         with pytest.raises(error, match=said):

@@ -166,6 +166,16 @@ pub const PAGE_LIMIT_MAX: usize = scribe_client::limits::PAGE_LIMIT_MAX;
 pub const PAGE_LIMIT_DEFAULT: usize = 100;
 /// Bytes of entries in one page of `/v1/entries`; `next` in the page says where to go on.
 pub const PAGE_BYTES_MAX: usize = 8 * MIB;
+/// A page of a query ends once it has counted so many different values of the field `count_by`, or so many bytes of them. The
+/// client adds up the pages, so the node's memory does not depend on the number of values.
+const PAGE_GROUPS: usize = if cfg!(feature = "simulation") { 6 } else { 32_768 };
+const PAGE_GROUP_BYTES: usize = 4 * MIB;
+
+/// Whether so many different values of the field `count_by`, with so many bytes, end a page.
+pub fn groups_fill_page(values: usize, bytes: usize) -> bool {
+    values >= PAGE_GROUPS || bytes >= PAGE_GROUP_BYTES
+}
+
 /// Keys in one `POST /v1/keys:get`.
 pub const KEYS_GET_MAX: usize = scribe_client::wire::KEYS_GET_MAX;
 /// Receipts in one `POST /v1/receipts`: about 2 MB, 15 MB with the longest metadata.

@@ -56,8 +56,13 @@ window.fetch = async (url, options) => {
   return Response.json({ ...page, next: "more", progress: { done: window.pages, total: 100 },
     counts: { ...page.counts, results: 50000, events: 50000 } });
 };"""
-MANY_VALUES = """async (answer) => Response.json({ ...window.firstPage ??= await answer.json(), next: "more",
-  groups: { values: Array.from({ length: 6000 }, () => ({ value: crypto.randomUUID(), count: 1 })), without: 0 } })"""
+# Three pages of 6,000 values. `steady` is among the commonest of none of them, but leads their sum.
+MANY_VALUES = """async (answer) => Response.json({ ...window.firstPage ??= await answer.json(),
+  next: (window.valuePages = (window.valuePages ?? 0) + 1) < 3 ? "more" : null, groups: { without: 0,
+    values: [...Array.from({ length: 6000 }, () => ({ value: crypto.randomUUID(), count: 2 })),
+      { value: "steady", count: 1 }] } })"""
+ENDLESS_VALUES = """async (answer) => Response.json({ ...window.firstPage, next: "more", groups: { without: 0,
+  values: Array.from({ length: 6000 }, () => ({ value: crypto.randomUUID().padEnd(4096, "x"), count: 1 })) } })"""
 ARROW_RIGHT, ARROW_DOWN = "\ue014", "\ue015"
 # Each must find itself and nothing else, as a text and as a name.
 TEXTS = ["a*", "ab", "Ab", "a b", " a  b ", 'say "x" \\', "", "null", "OR", "-x", "(x)", "a:b=c", "Zoë 名前",
@@ -346,6 +351,10 @@ def left_open(page: Page, scribe: str, directory: Path) -> None:
     page.go(address(prefix="log/a", count_by="user"))
     expect("the counts of all pages", counted(page), {"ann": 4})
     page.browser.run(LYING % MANY_VALUES, "count_by=")
+    submit(page)
+    page.shows("The first 100 of 18,001 values.")
+    expect("the commonest value", next(iter(counted(page).items())), ("steady", 3))
+    page.browser.run(LYING % ENDLESS_VALUES, "count_by=")
     submit(page)
     page.shows("This field has too many values to count")
     headline(page, "5 events")

@@ -17,8 +17,8 @@ from .errors import Refused, UnexpectedAnswer, visible
 from .names import NameCounts, Session, add_names, sessions_of
 from .rules import is_zone, older_rules
 
-GROUPS_MAX = 10_000
-GROUP_BYTES_MAX = 4 * 1024 * 1024
+GROUPS_MAX = 5_000_000
+GROUP_BYTES_MAX = 256 * 1024 * 1024
 _NOTES_MAX = 100
 _UNDECIDED = ("erased", "lost", "unreadable", "untimed")
 _COUNTS = ("results", "events", *_UNDECIDED, "zoneless", "early", "ahead", "erased_results", "gaps")
@@ -107,6 +107,34 @@ class QuerySummary:
     """With `described`: the descriptions that the query uses, as in docs/format-results.md. `None` before the first page."""
 
 
+class _Groups:
+    """The results for each value. Adding a page costs only that page's values."""
+
+    def __init__(self) -> None:
+        self._counts: Counter[str] = Counter()
+        self._length = 0
+
+    def add(self, values: list[Json]) -> None:
+        """Takes all of a page's values, or none."""
+        page: Counter[str] = Counter()
+        for one in values:
+            page[member(one, "value", str)] += count_of(one, "count")
+        new = [value for value in page if value not in self._counts]
+        size, length = len(self._counts) + len(new), self._length + sum(len(value.encode(errors="replace")) for value in new)
+        if size > GROUPS_MAX or length > GROUP_BYTES_MAX:
+            # A node refuses in the same way if one result has too many.
+            limits = f"{GROUPS_MAX:,} values or {GROUP_BYTES_MAX >> 20} MiB"
+            detail = f"count_by is limited to {limits}, found {size:,} with {length:,} bytes"
+            raise Refused("invalid_argument", 400, detail, "narrow the filter or the period, or count by another field")
+        self._counts.update(page)
+        self._length = length
+
+    def sorted(self) -> dict[str, int]:
+        """The largest count first, then by value."""
+        counts = self._counts
+        return {value: counts[value] for value in sorted(sorted(counts), key=counts.__getitem__, reverse=True)}
+
+
 class Tally:
     """Sums the counts of all pages. Each page must begin where the previous page ended."""
 
@@ -125,7 +153,7 @@ class Tally:
         self._counts: Counter[str] = Counter()
         self._fields: list[FieldCount] = []
         self._notes: list[str] = []
-        self._groups: Counter[str] | None = Counter() if has_groups else None
+        self._groups = _Groups() if has_groups else None
 
     @property
     def tree_size(self) -> int | None:
@@ -170,7 +198,7 @@ class Tally:
         if self._groups is not None:
             groups = member(page, "groups", dict)
             added["without"] = count_of(groups, "without")
-            self._groups = _joined(self._groups, member(groups, "values", list))
+            self._groups.add(member(groups, "values", list))
         self._counts.update(added)
         self._notes = list(dict.fromkeys(self._notes + notes))[:_NOTES_MAX]
         self._coded_notes = list(dict.fromkeys(self._coded_notes + coded_notes))[:_NOTES_MAX]
@@ -211,7 +239,7 @@ class Tally:
             **{name: counts[name] for name in (*_COUNTS, "without")},
             fields=tuple(self._fields),
             missing_fields=missing,
-            groups=None if self._groups is None else dict(sorted(self._groups.items(), key=lambda pair: (-pair[1], pair[0]))),
+            groups=None if self._groups is None else self._groups.sorted(),
             tree_size=tree_size,
             from_time=None if from_ms is None else to_time(from_ms),
             until=None if until_ms is None else to_time(until_ms),
@@ -250,15 +278,3 @@ class Tally:
 def _note(note: Json) -> QueryNote:
     code, text = member(note, "code", str), visible(member(note, "text", str))
     return QueryNote(code, None if note.get("key") is None else member(note, "key", str), text)
-
-
-def _joined(before: Counter[str], values: list[Json]) -> Counter[str]:
-    groups = before.copy()
-    for one in values:
-        groups[member(one, "value", str)] += count_of(one, "count")
-    length = sum(len(value.encode(errors="replace")) for value in groups)
-    if len(groups) > GROUPS_MAX or length > GROUP_BYTES_MAX:
-        # A node refuses in the same way if one page has so many.
-        detail = f"count_by takes a field with up to 10,000 values of 4 MiB in all, found {len(groups)} of {length} bytes"
-        raise Refused("invalid_argument", 400, detail, "narrow the filter or the period, or count by another field")
-    return groups

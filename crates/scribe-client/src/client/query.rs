@@ -403,7 +403,7 @@ impl QueryPages {
         let query = self.query_of(page).unwrap_or_default();
         let counts = tally_of(page, &query).unwrap_or_default();
         if let Some(groups) = &page.groups {
-            // A node refuses in the same way if one page has so many.
+            // A node refuses in the same way if one result has too many.
             groups.add_to(&mut self.groups).map_err(|error| {
                 refusal(ErrorCode::InvalidArgument, error.to_string(), TooManyValues::HINT)
             })?;

@@ -58,7 +58,7 @@ async fn page_that_does_not_continue_the_last_is_refused_and_not_counted() {
 }
 
 #[tokio::test]
-async fn values_of_all_pages_have_the_bound_of_one() {
+async fn values_of_all_pages_are_added_up() {
     let with_values = |mut page: Value, first: u64| {
         let values = (first..first + 6_000).map(|n| json!({"value": n.to_string(), "count": 1}));
         page["groups"] = json!({"values": values.collect::<Vec<_>>(), "without": 0});
@@ -69,8 +69,9 @@ async fn values_of_all_pages_have_the_bound_of_one() {
     let (_server, client) = serving(first, second).await;
     let mut pages = client.query(&QueryRequest::new("t/", "").unwrap().count_by("n").unwrap());
     pages.next(0).await.unwrap();
-    assert_eq!(pages.next(0).await.unwrap_err().code(), Some(ErrorCode::InvalidArgument));
-    assert!(pages.report().is_partial);
+    pages.next(0).await.unwrap();
+    let groups = pages.groups().sorted();
+    assert_eq!((groups.len(), groups[0], groups[1_000]), (11_000, ("5000", 2), ("0", 1)));
 }
 
 #[tokio::test]

@@ -51,12 +51,22 @@ struct Answer {
     notes: BTreeSet<String>,
 }
 
-async fn ask(server: &TestServer, question: &str) -> Answer {
-    let (mut all, mut cursor) = (Answer::default(), String::new());
+async fn pages_of(server: &TestServer, question: &str) -> Vec<QueryPage> {
+    let (mut pages, mut cursor) = (Vec::new(), String::new());
     loop {
         let reply = server.get(&format!("/v1/query?{question}{cursor}")).await;
         assert_eq!(reply.status, 200, "{question}: {}", reply.text());
         let page: QueryPage = serde_json::from_slice(&reply.body).unwrap();
+        let next = page.next.clone();
+        pages.push(page);
+        let Some(next) = next else { return pages };
+        cursor = format!("&cursor={next}");
+    }
+}
+
+fn sum_of(pages: Vec<QueryPage>) -> Answer {
+    let mut all = Answer::default();
+    for page in pages {
         all.indexes.extend(page.entries.iter().map(|listed| listed.entry.index));
         let mut tally = page.counts.tally();
         if let Some((streams, coverage)) = page.streams.zip(page.coverage) {
@@ -72,9 +82,12 @@ async fn ask(server: &TestServer, question: &str) -> Answer {
             *all.by_day.entry(ms / 86_400_000).or_default() += count;
         }
         all.notes.extend(page.notes);
-        let Some(next) = page.next else { return all };
-        cursor = format!("&cursor={next}");
     }
+    all
+}
+
+async fn ask(server: &TestServer, question: &str) -> Answer {
+    sum_of(pages_of(server, question).await)
 }
 
 async fn answers(node: &Node) -> Vec<Answer> {
@@ -317,6 +330,62 @@ async fn open_segment_gets_columns_once_it_is_queried_and_loses_them_in_an_erasu
     assert_eq!(by_columns[0].tally.results, 2 * scanned[0].tally.results + 1);
     restart_with(&mut ledger, Some(false)).await;
     assert_eq!(answers(&ledger.node).await, by_columns);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn page_ends_when_its_groups_are_full_and_the_pages_add_up() {
+    const EVENTS: u64 = 75_000;
+    let mut ledger = TestLedger::start_with(|options| {
+        (options.segment_leaves_max, options.segment_bytes_max) = (EVENTS - 2_000, 64 << 20);
+        options.query_columns = Some(true);
+    })
+    .await;
+    // Values that compress well keep their columns whole. The events with two users must be read nevertheless.
+    let users_of = |n: u64| match n % 1_000 {
+        7 => vec![n, 0],
+        8 => vec![],
+        _ => vec![n % 70_000],
+    };
+    let note_of = |n: u64| n.is_multiple_of(50).then(|| format!("{n:x>9000}"));
+    for thousand in 0..EVENTS / 1_000 {
+        let event = |n| put("e/a", &json!({ "user": users_of(n), "note": note_of(n) }).to_string());
+        append_all(&ledger.node, (1_000 * thousand..1_000 * thousand + 1_000).map(event)).await;
+    }
+    with_columns(&ledger.node, || 1).await;
+    let (mut users, mut notes) = (BTreeMap::new(), BTreeMap::new());
+    (0..EVENTS)
+        .flat_map(users_of)
+        .for_each(|user| *users.entry(user.to_string()).or_default() += 1);
+    notes.extend((0..EVENTS).filter_map(note_of).map(|note| (note, 1)));
+
+    for uses_columns in [true, false] {
+        restart_with(&mut ledger, Some(uses_columns)).await;
+        let server = TestServer::over(&ledger.node).await;
+        for (field, expected) in [("user", &users), ("note", &notes)] {
+            for oldest_first in [false, true] {
+                let question =
+                    format!("prefix=e/&limit=0&count_by={field}&oldest_first={oldest_first}");
+                let pages = pages_of(&server, &question).await;
+                for values in pages.iter().map(|page| &page.groups.as_ref().unwrap().values) {
+                    let bytes: usize = values.iter().map(|group| group.value.len()).sum();
+                    // A page that is not yet full takes a whole part of a table. Of users, it has only the open segment's 3,000 by then.
+                    assert!(
+                        values.len() < 36_000 && bytes < (8 << 20) + 9_000,
+                        "{question}: {} values, {bytes} bytes",
+                        values.len()
+                    );
+                }
+                if field == "user" && !oldest_first {
+                    // Only columns take a page beyond its limit, so this shows that they have counted the values.
+                    let first = &pages[0].groups.as_ref().unwrap().values;
+                    assert_eq!(first.len() > 33_000, uses_columns, "{} values", first.len());
+                }
+                assert!((2..=4).contains(&pages.len()), "{question}: {} pages", pages.len());
+                let all = sum_of(pages);
+                assert!(all.groups == *expected && all.tally.results == EVENTS, "{question}");
+            }
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

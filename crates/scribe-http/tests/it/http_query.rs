@@ -79,8 +79,9 @@ async fn each_layout_of_keys_gives_its_versions_in_order_from_both_ends() {
         groups.values.len(),
         (0..20_000).filter(|n| key_of(*n).starts_with("many/")).count()
     );
-    append_all(&ledger.node, (0..3_000).map(|n| put(&format!("many/more/{n}"), "{}"))).await;
-    let refusal = server.get("/v1/query?count_by=@key&prefix=many/&limit=0").await;
+    let wide = format!("{{\"n\":{:?}}}", Vec::from_iter(0..10_001));
+    ledger.node.append(put("many/wide", &wide)).await.unwrap();
+    let refusal = server.get("/v1/query?count_by=n&prefix=many/&limit=0").await;
     assert!(refusal.problem(400, "invalid_argument")["detail"].to_string().contains("10000"));
 }
 

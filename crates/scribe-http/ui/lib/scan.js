@@ -19,8 +19,9 @@ import { pace } from "./who.js";
 const ROWS = 50;
 const PAGE_ROWS_MAX = 1000;
 const ATTEMPTS = 5;
-const VALUES = 10000;
-const VALUE_BYTES = 4 * 1024 * 1024;
+const VALUES = 5_000_000;
+const VALUE_BYTES = 256 * 1024 * 1024;
+const COMMONEST = 100;
 /** The steps of the node's charts. Each divides the next. */
 const STEPS = [1000, 10000, 60000, 600000, 3600000, 86400000];
 const BARS = 5000;
@@ -70,6 +71,8 @@ export class Scan extends Task {
   fields = [];
   /** The results with each text of `count_by`, and those without one. @type {Map<string, number>} */
   groups = new Map();
+  /** The first of these texts, by their count. @type {[string, number][]} */
+  commonest = [];
   without = 0;
   groupBytes = 0;
   /** The results in each step of time. @type {Map<number, number>} */
@@ -197,10 +200,14 @@ export class Scan extends Task {
     const added = values.filter(({ value }) => !this.groups.has(value));
     const bytes = added.reduce((sum, { value }) => sum + toBytes(value).length, this.groupBytes);
     if (this.groups.size + added.length > VALUES || bytes > VALUE_BYTES) {
-      throw Object.assign(new Error("this field has too many values to count: allowed are 10,000, with 4 MiB together"),
+      throw Object.assign(new Error("this field has too many values to count: the limit is 5,000,000, or 256 MiB"),
         { hint: "narrow the filter or the period" });
     }
     for (const { value, count } of values) this.groups.set(value, (this.groups.get(value) ?? 0) + count);
+    // Counts only grow, so no other value can have overtaken the commonest ones.
+    const candidates = new Set([...this.commonest.map(([value]) => value), ...values.map(({ value }) => value)]);
+    this.commonest = Array.from(candidates, (value) => /** @type {[string, number]} */ ([value, this.groups.get(value)]))
+      .sort(([a, ofA], [b, ofB]) => ofB - ofA || (a < b ? -1 : 1)).slice(0, COMMONEST);
     Object.assign(this, { groupBytes: bytes, without: this.without + without });
   }
 }

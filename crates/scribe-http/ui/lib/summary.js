@@ -9,8 +9,6 @@ import { isAboutDescribing } from "./timeline.js";
  * @typedef {{prefix: string, filter: string, time: string, zone: string, described: string, from: string, until: string, undecided: string}} Asked
  */
 
-const VALUES = 100;
-
 const named = (/** @type {string} */ text) => html`“<bdi>${visible(text)}</bdi>”`;
 export const where = (/** @type {string} */ prefix) => (!prefix ? "in all keys"
   : html`${prefix.endsWith("/") ? "below" : "in"} <bdi class="code">${visible(prefix)}</bdi>`);
@@ -90,18 +88,17 @@ export function insideLongerWords({ query, rows }, address) {
  * @param {import("./columns.js").Actions} actions
  */
 export function valueCounts(scan, actions) {
-  const { groups, without, isWhole, busy, error } = scan, name = actions.counted;
-  const sorted = [...groups].sort(([a, ofA], [b, ofB]) => ofB - ofA || (a < b ? -1 : 1));
+  const { groups, commonest, without, isWhole, busy, error } = scan, name = actions.counted;
   const line = (/** @type {[string, number]} */ [text, number]) => {
     const term = termOf(name, text);
-    return html`<li .style=${`--share: ${100 * number / sorted[0][1]}%`}>${termButton(actions, name, text)} <b>${count(number)}</b>
+    return html`<li .style=${`--share: ${100 * number / commonest[0][1]}%`}>${termButton(actions, name, text)} <b>${count(number)}</b>
       ${term ? html`<button class="bare minus" title="Leave it out" aria-label="Leave out ${visible(term)}"
         @click=${(/** @type {MouseEvent} */ event) => actions.add(`-${term}`, event)}>−</button>` : nothing}</li>`;
   };
   return html`<section class="values" aria-label="Counts"><div class="title"><h3><bdi class="code">${visible(name)}</bdi>
       ${isWhole || error ? nothing : html`<span class="tag">${busy ? "counting…" : "partial"}</span>`}</h3>
       ${button(html`✕<span class="unseen"> Close the counts</span>`, () => actions.count(name), "bare minus")}</div>
-    ${error ? problem(error) : html`<ol>${sorted.slice(0, VALUES).map(line)}</ol>
-      <p class="soft">${groups.size > VALUES ? `The first ${VALUES} of ` : ""}${many(groups.size, "value")}${isWhole ? "" : " so far"}.
+    ${error ? problem(error) : html`<ol>${commonest.map(line)}</ol>
+      <p class="soft">${groups.size > commonest.length ? `The first ${commonest.length} of ` : ""}${many(groups.size, "value")}${isWhole ? "" : " so far"}.
         ${without ? `${many(without, "result has", "results have")} none.` : ""} ${isWhole || busy ? nothing : button("Continue", () => scan.read())}</p>`}</section>`;
 }

@@ -1,16 +1,18 @@
 //! What a query counts.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::{BTreeMap, Entry};
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::coverage::Coverage;
 use super::names::NameCounts;
 
-/// Most different values that a query counts.
-pub const GROUPS_MAX: usize = 10_000;
+/// Most different values that a query counts, in all of its pages together.
+pub const GROUPS_MAX: usize = 5_000_000;
 /// Most bytes of these values together.
-pub const GROUP_BYTES_MAX: usize = 4 << 20;
+pub const GROUP_BYTES_MAX: usize = 256 << 20;
+/// Most different values of one result. A page cannot end inside a result, so this bounds a node's memory.
+const RESULT_VALUES_MAX: usize = 10_000;
 
 /// Why a version may or may not be a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -184,7 +186,7 @@ impl Tally {
 /// A field has too many values to count them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a query counts at most {GROUPS_MAX} different values with {} MiB together, found more",
+    "the field has too many values to count: the limits are {RESULT_VALUES_MAX} in one result, and {GROUPS_MAX} or {} MiB in all results",
     GROUP_BYTES_MAX >> 20
 )]
 #[non_exhaustive]
@@ -210,11 +212,14 @@ impl Groups {
     /// Counts one result by [its texts](crate::filter::Field::texts). A text that it has twice counts once.
     ///
     /// # Errors
-    /// There are too many values now.
+    /// The result has too many values, or there are too many now.
     pub fn count(&mut self, mut texts: Vec<String>) -> Result<(), TooManyValues> {
         self.without += u64::from(texts.is_empty());
         texts.sort_unstable();
         texts.dedup();
+        if texts.len() > RESULT_VALUES_MAX {
+            return Err(TooManyValues);
+        }
         texts.into_iter().try_for_each(|text| self.add(text, 1))
     }
 
@@ -223,16 +228,35 @@ impl Groups {
     /// # Errors
     /// There are too many values now.
     pub fn add(&mut self, value: String, count: u64) -> Result<(), TooManyValues> {
-        if let Some(sum) = self.counts.get_mut(&value) {
-            *sum = sum.saturating_add(count);
-            return Ok(());
+        let (values, bytes) = (self.counts.len() + 1, self.bytes + value.len());
+        match self.counts.entry(value) {
+            Entry::Occupied(mut sum) => *sum.get_mut() = sum.get().saturating_add(count),
+            Entry::Vacant(_) if values > GROUPS_MAX || bytes > GROUP_BYTES_MAX => {
+                return Err(TooManyValues);
+            }
+            Entry::Vacant(place) => {
+                place.insert(count);
+                self.bytes = bytes;
+            }
         }
-        if self.counts.len() == GROUPS_MAX || self.bytes + value.len() > GROUP_BYTES_MAX {
-            return Err(TooManyValues);
-        }
-        self.bytes += value.len();
-        self.counts.insert(value, count);
         Ok(())
+    }
+
+    /// Adds all counts of `other`.
+    ///
+    /// # Errors
+    /// There are too many values now.
+    pub fn add_all(&mut self, other: Groups) -> Result<(), TooManyValues> {
+        self.without = self.without.saturating_add(other.without);
+        other.counts.into_iter().try_for_each(|(value, count)| self.add(value, count))
+    }
+
+    /// The number of different values and their bytes, as they would be after [adding](Self::add_all) `other`.
+    pub fn size_with(&self, other: &Groups) -> (usize, usize) {
+        let added = other.counts.keys().filter(|value| !self.counts.contains_key(*value));
+        added.fold((self.counts.len(), self.bytes), |(values, bytes), value| {
+            (values + 1, bytes + value.len())
+        })
     }
 
     /// The values with their counts: the largest count first, then in byte order.

@@ -119,7 +119,7 @@ pub(crate) struct Arguments {
     /// Instead of the results, list the versions that might match but are lost, erased, unreadable or have no timestamp
     #[arg(long)]
     undecided: bool,
-    /// Count the results by the value of this field, most frequent first; limited to 10,000 distinct values
+    /// Count the results by the value of this field, most frequent first; limited to 5,000,000 distinct values
     #[arg(long, value_name = "FIELD", value_parser = Field::parse_described)]
     #[arg(conflicts_with_all = ["undecided", "oldest_first", "column", "verified"])]
     count_by: Option<Field>,

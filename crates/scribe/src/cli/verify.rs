@@ -192,7 +192,7 @@ pub(crate) struct Arguments {
     /// Add a final CSV column with the reason why each `erased` value is gone, such as request, retention or lost
     #[arg(long, requires = "csv")]
     ground: bool,
-    /// Count the results by the value of this field, most frequent first; limited to 10,000 distinct values
+    /// Count the results by the value of this field, most frequent first; limited to 5,000,000 distinct values
     #[arg(long, value_name = "FIELD", value_parser = Field::parse_described)]
     #[arg(conflicts_with_all = ["old", "column", "metadata", "ground", "out_dir"])]
     count_by: Option<Field>,

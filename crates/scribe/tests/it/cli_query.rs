@@ -279,16 +279,30 @@ fn text_of_users_stays_text_in_lines_and_tables() {
 }
 
 #[test]
+fn busiest_values_are_summed_over_pages_of_many_values() {
+    let node = Served::start();
+    // A page ends after seven of these events. `ann` is in all of them, and the first has the same users as the last.
+    let event = |n: u32| {
+        let mut users = Vec::from_iter((0..5_000).map(|user| format!("{}-{user}", n % 29)));
+        users.push("ann".to_owned());
+        json!({ "user": users })
+    };
+    append(&node, "s", (0..30).map(event));
+    let (code, stdout, stderr) =
+        node.run(&["query", "s", "--count-by", "user", "--limit", "2", "--csv", "-"]);
+    assert_eq!((code, &stdout[..]), (0, "user,count\r\nann,30\r\n0-0,2\r\n"));
+    assert!(stderr.contains("has 145,001 values"), "{stderr}");
+}
+
+#[test]
 fn large_query_is_refused_or_stopped_and_never_looks_complete() {
     let node = Served::start();
     append(&node, "s", (0..10_001).map(|n| json!({"n": n})));
-    let (code, stdout, stderr) = node.run(&["query", "s", "--count-by", "n", "--csv", "n.csv"]);
-    assert!(
-        code == 1 && stdout.is_empty() && stderr.contains("10000 different values"),
-        "{stderr}"
-    );
+    append(&node, "wide", [json!({"n": Vec::from_iter(0..10_001)})]);
+    let (code, stdout, stderr) = node.run(&["query", "wide", "--count-by", "n", "--csv", "n.csv"]);
+    assert!(code == 1 && stdout.is_empty() && stderr.contains("10000 in one result"), "{stderr}");
     assert!(!node.path("n.csv").exists());
-    assert_eq!(node.ok(&["query", "s", "n>0", "--count-by", "n"]).lines().count(), 10_000);
+    assert_eq!(node.ok(&["query", "s", "--count-by", "n"]).lines().count(), 10_001);
     expect(&node, 0, "[]", "scribe query s 2>said | head -1; echo \"[$(cat said)]\"");
 
     // The pipe holds a small part of the results, so the command cannot end before the signal.

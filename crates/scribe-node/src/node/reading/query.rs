@@ -193,7 +193,7 @@ pub enum QueryError {
     /// An entry or the key index cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The field `count_by` has too many values.
+    /// One result has too many values in the field `count_by`.
     #[error(transparent)]
     TooManyValues(#[from] TooManyValues),
 }
@@ -352,10 +352,16 @@ impl<'a> PageBuilder<'a> {
         }
     }
 
-    /// Whether the page has capacity for more, after so many more listed versions with so many bytes.
-    fn has_capacity_after(&self, count: usize, bytes: usize) -> bool {
+    /// Whether the page has capacity for more, after so many more listed versions with so many bytes, and these groups.
+    fn has_capacity_after(&self, count: usize, bytes: usize, groups: &Groups) -> bool {
+        let (values, value_bytes) = self.page.groups.size_with(groups);
         self.page.listed.len() + count < self.wanted.limit.max(1)
             && self.listed_bytes + bytes < limits::PAGE_BYTES_MAX
+            && !limits::groups_fill_page(values, value_bytes)
+    }
+
+    fn continues(&self) -> bool {
+        self.refusal.is_none() && self.has_capacity_after(0, 0, &Groups::default())
     }
 }
 
@@ -432,7 +438,7 @@ impl Visitor for PageBuilder<'_> {
             page.listed.push((copy_of(&entry), evaluated, code_of(&content, evaluated.outcome)));
             self.listed_bytes += entry.byte_length();
         }
-        Ok(self.has_capacity_after(0, 0) && self.refusal.is_none())
+        Ok(self.continues())
     }
 
     fn add_counts(&mut self, counted: ColumnCounts) -> bool {
@@ -453,7 +459,7 @@ impl Visitor for PageBuilder<'_> {
                 .filter_map(|key| connector_in(key))
                 .map(str::to_owned),
         );
-        self.refusal.is_none()
+        self.continues()
     }
 
     fn fork(&self) -> Self {
@@ -462,15 +468,10 @@ impl Visitor for PageBuilder<'_> {
 
     fn join(&mut self, fork: Self) -> bool {
         let later = fork.page;
-        let mut groups = self.page.groups.clone();
-        groups.without += later.groups.without;
-        let add = |(value, count): (&str, u64)| groups.add(value.to_owned(), count);
-        if !self.has_capacity_after(later.listed.len(), fork.listed_bytes)
-            || later.groups.sorted().into_iter().try_for_each(add).is_err()
-        {
+        if !self.has_capacity_after(later.listed.len(), fork.listed_bytes, &later.groups) {
             return false;
         }
-        self.page.groups = groups;
+        self.page.groups.add_all(later.groups).expect("a page has fewer values than a query may");
         self.page.listed.extend(later.listed);
         self.page.openers.extend(later.openers);
         self.page.tally.add(fork.evaluator.tally());

@@ -1,7 +1,7 @@
 //! `filter.json`, whose outcomes follow from the rules and not from this crate; and the sentences of a summary.
 
 use scribe_proof::filter::{Content, Field, Filter, Rules, Version, parse_moment, quoted};
-use scribe_proof::query::{Evaluator, GROUPS_MAX, Groups, Outcome, Query, Report};
+use scribe_proof::query::{Evaluator, GROUP_BYTES_MAX, GROUPS_MAX, Groups, Outcome, Query, Report};
 use scribe_proof::{Metadata, sha256};
 use serde_json::{Value, json};
 
@@ -238,7 +238,16 @@ fn groups_count_a_text_once_for_each_result_and_have_a_bound() {
         groups.count(texts.iter().map(|text| (*text).to_owned()).collect()).unwrap();
     }
     assert_eq!((groups.sorted(), groups.without), (vec![("b", 2), ("a", 1)], 1));
-    assert!(groups.add("x".repeat(4 << 20), 1).is_err());
-    (2..GROUPS_MAX).for_each(|n| groups.add(n.to_string(), 1).unwrap());
+    assert!(groups.add("x".repeat(GROUP_BYTES_MAX - 1), 1).is_err());
+
+    let numbers = |count: usize| Vec::from_iter((0..count).chain([0]).map(|n| n.to_string()));
+    let mut other = Groups::default();
+    assert!(other.count(numbers(10_001)).is_err() && other.count(numbers(10_000)).is_ok());
+    other.add("a".into(), 2).unwrap();
+    assert_eq!(groups.size_with(&other), (10_002, 38_892));
+    groups.add_all(other).unwrap();
+    assert_eq!(groups.sorted()[..3], [("a", 3), ("b", 2), ("0", 1)]);
+
+    (10_000..GROUPS_MAX - 2).for_each(|n| groups.add(n.to_string(), 1).unwrap());
     assert!(groups.add("a".into(), 1).is_ok() && groups.add("c".into(), 1).is_err());
 }

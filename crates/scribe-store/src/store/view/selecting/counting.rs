@@ -199,7 +199,7 @@ impl<'a> ColumnCounter<'a> {
         let table = CachedTable::open(&self.cache, bytes, &identity, &all);
         let evaluation =
             table.as_ref().and_then(|table| Evaluation::new(table, &question, &mut self.plan));
-        let Some((versions, decision)) =
+        let Some((versions, mut decision)) =
             evaluation.and_then(|it| Some((it.own_rows, it.decide()?)))
         else {
             return Ok(Err(Unusable::Damaged));
@@ -207,6 +207,7 @@ impl<'a> ColumnCounter<'a> {
         if !is_mask_known.get() {
             return Ok(Err(Unusable::Unmasked));
         }
+        let leaves = decision.cut_at_full_page(leaves, left.newest_first);
         let (visited, last) = match left.newest_first {
             true => visit(decision.uncounted().rev(), reader, used, visitor)?,
             false => visit(decision.uncounted(), reader, used, visitor)?,

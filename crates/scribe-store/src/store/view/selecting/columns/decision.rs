@@ -9,6 +9,7 @@ use scribe_proof::query::{EvaluatedVersion, Outcome, Tally};
 use super::classes::Class;
 use super::evaluate::{ErasedRow, Evaluation, GroupColumn};
 use super::rows::{RowBits, RowSet};
+use crate::limits::groups_fill_page;
 
 /// A version that the columns have not counted.
 #[derive(Debug, Clone, Copy)]
@@ -105,6 +106,52 @@ impl Decision<'_> {
             erased: self.evaluation.erased.get(&row).copied(),
             outcome: self.by_outcome.iter().find(|(_, rows)| rows.contains(row)).map(|it| it.0),
         })
+    }
+
+    /// Cuts these leaves after the result with which the counted values of `count_by` fill a page, and drops the versions to
+    /// visit beyond it. A table can have several pages of values. The page may already have some, so it can reach twice
+    /// its limit.
+    pub(crate) fn cut_at_full_page(
+        &mut self,
+        leaves: Range<u64>,
+        newest_first: bool,
+    ) -> Range<u64> {
+        let Evaluation { question, groups, .. } = &self.evaluation;
+        // Unlike the bytes of the tokens, these upper bounds need no pass over the dictionaries.
+        let codes = groups.iter().map(|it| it.column.codes().len()).sum();
+        if !groups_fill_page(codes, groups.iter().map(|it| it.column.byte_length()).sum()) {
+            return leaves;
+        }
+        let results = self.rows_where(|_, it| it.outcome == Outcome::Result);
+        // Turns a row into its position in the order of the page, and back.
+        let turned = |row: u32| if newest_first { !row } else { row };
+        // For each value: the position of its first result, and its length.
+        let mut values = Vec::new();
+        for GroupColumn { column, rows, .. } in groups {
+            let rows = rows.and(&results);
+            for code in if rows.is_empty() { 0..0 } else { column.codes() } {
+                let mut first = None::<u32>;
+                column.rows_of(code).each(|row| {
+                    if rows.contains(row) && first.is_none_or(|first| turned(row) < first) {
+                        first = Some(turned(row));
+                    }
+                });
+                values.extend(first.map(|first| (first, column.written(code).len())));
+            }
+        }
+        values.sort_unstable();
+        let mut bytes = 0;
+        let filling = (1..).zip(values).find_map(|(count, (position, length))| {
+            bytes += length;
+            groups_fill_page(count, bytes).then_some(position)
+        });
+        let part = match filling.map(|position| question.first_leaf + u64::from(turned(position))) {
+            None => return leaves,
+            Some(last) if newest_first => last..leaves.end,
+            Some(last) => leaves.start..last + 1,
+        };
+        self.uncounted = self.uncounted.and(&self.evaluation.rows_among(&part));
+        part
     }
 
     /// The counted rows of some classes.
