@@ -29,19 +29,56 @@ pub fn is_path(path: &str) -> bool {
 
 /// The JSON text of the value at a path: names with dots between them, or a JSON Pointer.
 pub fn value_at<'a>(object: &'a [u8], path: &str) -> Option<&'a [u8]> {
-    match path.strip_prefix('/') {
-        Some(pointer) => pointer.split('/').try_fold(object, |outer, name| {
-            field(outer, &name.replace("~1", "/").replace("~0", "~"))
-        }),
-        None => field(object, path).or_else(|| path.split('.').try_fold(object, field)),
-    }
+    follow(&|name| field(object, name), path)
 }
 
 /// As [`value_at`], but a path such as `id|properties.id` stands for the first of its alternatives that the object has.
 pub fn value_at_any<'a>(object: &'a [u8], paths: &str) -> Option<&'a [u8]> {
+    follow_any(&|name| field(object, name), paths)
+}
+
+/// `outer` gives a field of the outermost object.
+fn follow<'a>(outer: &impl Fn(&str) -> Option<&'a [u8]>, path: &str) -> Option<&'a [u8]> {
+    let Some(pointer) = path.strip_prefix('/') else {
+        let (first, rest) = match outer(path) {
+            None => path.split_once('.')?,
+            found => return found,
+        };
+        return rest.split('.').try_fold(outer(first)?, field);
+    };
+    let mut names = pointer.split('/').map(|name| name.replace("~1", "/").replace("~0", "~"));
+    let first = outer(&names.next()?)?;
+    names.try_fold(first, |object, name| field(object, &name))
+}
+
+fn follow_any<'a>(outer: &impl Fn(&str) -> Option<&'a [u8]>, paths: &str) -> Option<&'a [u8]> {
     // A column's name may contain the separator.
     let mut alternatives = paths.split('|').filter(|path| path.len() < paths.len());
-    value_at(object, paths).or_else(|| alternatives.find_map(|path| value_at(object, path)))
+    follow(outer, paths).or_else(|| alternatives.find_map(|path| follow(outer, path)))
+}
+
+/// The names and values of an object, for a caller that looks up several paths. Empty for anything else.
+pub struct OuterFields<'a>(Vec<(&'a [u8], &'a [u8])>);
+
+impl<'a> OuterFields<'a> {
+    pub fn of(object: &'a [u8]) -> OuterFields<'a> {
+        let mut fields = Vec::new();
+        let read = each_field::<Malformed>(object, |name, value| {
+            fields.push((name, value));
+            Ok(())
+        });
+        OuterFields(if read.is_ok() { fields } else { Vec::new() })
+    }
+
+    /// As [`value_at_any`].
+    pub fn value_at_any(&self, paths: &str) -> Option<&'a [u8]> {
+        let only = |wanted: &str| {
+            let mut found = self.0.iter().filter(|(name, _)| *name == wanted.as_bytes());
+            let (_, value) = found.next()?;
+            found.next().is_none().then_some(*value)
+        };
+        follow_any(&only, paths)
+    }
 }
 
 /// The JSON object in the string at a path.

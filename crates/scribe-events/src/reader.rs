@@ -5,6 +5,7 @@
 
 use scribe_client::limits::MIB;
 use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 
 use super::envelope::{self, ITSELF};
 use super::extent::{End, Text, begins, extent, is_json};
@@ -73,8 +74,9 @@ pub(crate) fn read<S: Sink>(
     sink: &mut S,
 ) -> Result<bool, S::Error> {
     let mut reader = Reader { layout, sink };
-    let has_documents =
-        !layout.only_lines && (reader.comment_before_json(text)? || has_documents(text));
+    let has_documents = !layout.only_lines
+        && !reader.bare_envelope(text)?
+        && (reader.comment_before_json(text)? || has_documents(text));
     if has_documents { reader.documents(text) } else { reader.lines(text) }?;
     Ok(has_documents)
 }
@@ -242,6 +244,29 @@ struct Reader<'a, S> {
 }
 
 impl<S: Sink> Reader<'_, S> {
+    /// Takes the first line of a file or a pipe if it is valid JSON and has only the named list, as `{"Records":[…]}`.
+    /// The general rules find the same events there, but take five passes instead of one.
+    fn bare_envelope(&mut self, text: &mut impl Text) -> Result<bool, S::Error> {
+        let Some(name) = &self.layout.events_in else { return Ok(false) };
+        let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        // A request has a budget of memory, which the list of elements could exceed.
+        if !is_plain || self.layout.is_otlp || !text.may_wait() || text.byte(0) != Some(b'{') {
+            return Ok(false);
+        }
+        let end = text.line_end(0, DECIDING_LENGTH);
+        let line = text.rest()[..end].trim_ascii_end();
+        let start = format!("{{\"{name}\":");
+        let Some([list @ .., b'}']) = line.strip_prefix(start.as_bytes()) else { return Ok(false) };
+        if end == DECIDING_LENGTH || envelope::is_like_otlp(line) {
+            return Ok(false);
+        }
+        let Ok(elements) = serde_json::from_slice::<Vec<&RawValue>>(list) else { return Ok(false) };
+        self.sink.list();
+        elements.iter().try_for_each(|element| self.sink.event(element.get().as_bytes()))?;
+        text.skip(end);
+        Ok(true)
+    }
+
     /// Takes the comments that begin the text, and all its lines unless JSON of several lines follows them.
     fn comment_before_json(&mut self, text: &mut impl Text) -> Result<bool, S::Error> {
         let mut has_comment = false;
@@ -451,5 +476,49 @@ impl<S: Sink> Reader<'_, S> {
             self.sink.doubt(Doubt::Unopened(path))?;
         }
         self.sink.event(event)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Layout;
+    use crate::input::{self, InputFormat};
+
+    /// The events, the warnings and the fault of a text.
+    fn outcome(text: &[u8], name: &str) -> String {
+        let layout = Layout { events_in: Some(name.to_owned()), ..Layout::default() };
+        let format = InputFormat { layout, ..InputFormat::default() };
+        let (mut events, mut warnings) = (Vec::new(), Vec::new());
+        let take = &mut |event: bytes::Bytes| events.push(event.trim_ascii().to_vec());
+        let end = input::read(text, &format, false, take, &mut |it| warnings.push(it));
+        format!(
+            "{:?} {warnings:?} {end:?}",
+            events.iter().map(|it| it.escape_ascii().to_string()).collect::<Vec<_>>()
+        )
+    }
+
+    #[test]
+    fn bare_envelope_has_the_events_that_the_general_rules_find() {
+        let list =
+            r#"[{"a":"x\"}],","b":[1,{"c":null}]} , 1.5e3,"é",[{"kind":"EventList"}],true,{}]"#;
+        let rests = ["", "\r\n", "\n{\n\"Records\":[1]}", "\n# note\n{\n}", "\n{}", "{\"a\":1}"];
+        for (name, rest) in
+            ["Records", "resourceLogs"].into_iter().flat_map(|it| rests.map(|rest| (it, rest)))
+        {
+            let whole = format!("{{\"{name}\":{list}}}{rest}").into_bytes();
+            let mut texts = vec![format!("{{\"{name}\":[]}}{rest}").into_bytes(), whole.clone()];
+            for at in 1..whole.len() {
+                texts.push(whole[..at].to_vec());
+                for other in [&b""[..], b"\"", b"\n", b"]", b" ", b"\xff"] {
+                    texts.push([&whole[..at], other, &whole[at + 1..]].concat());
+                }
+            }
+            for text in texts {
+                // No bare envelope begins with a space.
+                let general = outcome(&[b" ", &text[..]].concat(), name);
+                assert_eq!(outcome(&text, name), general, "{}", text.escape_ascii());
+            }
+        }
+        assert!(outcome(br#"{"Records":[1, 2]}"#, "Records").starts_with(r#"["1", "2"] []"#));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Marks name only fields that every event has, so an unusual event never rejects its file.
 
-use scribe_events::envelope::{embedded_object, first_element, list_at, value_at_any};
+use scribe_events::envelope::{OuterFields, embedded_object, first_element, list_at, value_at_any};
 use scribe_events::review::excerpt;
 use scribe_events::vendor::{Inspection, Vendor};
 
@@ -62,11 +62,14 @@ fn begins_with(text: &[u8], pattern: &str) -> bool {
 
 impl Mark {
     fn is_on(&self, value: &[u8]) -> bool {
+        self.is_among(value, &OuterFields::of(value.trim_ascii()))
+    }
+
+    /// `fields` are those of `value`.
+    fn is_among(&self, value: &[u8], fields: &OuterFields<'_>) -> bool {
         match *self {
-            Mark::Field(paths) => value_at_any(value.trim_ascii(), paths).is_some(),
-            Mark::Value(paths, text) => {
-                value_at_any(value.trim_ascii(), paths) == Some(text.as_bytes())
-            }
+            Mark::Field(paths) => fields.value_at_any(paths).is_some(),
+            Mark::Value(paths, text) => fields.value_at_any(paths) == Some(text.as_bytes()),
             Mark::Start(patterns) => patterns.iter().any(|pattern| begins_with(value, pattern)),
             Mark::Part(pattern) => {
                 !value.starts_with(b"{")
@@ -92,7 +95,8 @@ fn is_empty_object(value: &[u8]) -> bool {
 
 impl Kind {
     fn has_marks(&self, value: &[u8]) -> bool {
-        !self.is_connector() && self.marks.iter().all(|mark| mark.is_on(value))
+        let fields = OuterFields::of(value.trim_ascii());
+        !self.is_connector() && self.marks.iter().all(|mark| mark.is_among(value, &fields))
     }
 
     fn unwrapped(&self, value: &[u8]) -> Option<String> {
