@@ -41,8 +41,8 @@ impl Compression {
     }
 
     /// Reads all parts of a file, as `cat` joins them. It leaves gzip as it is, for `scribe_convert::input::Text`.
-    pub(super) fn reader(self, file: impl BufRead + 'static) -> Box<dyn Read> {
-        let (name, decoder): (_, Box<dyn Read>) = match self {
+    pub(super) fn reader(self, file: impl BufRead + Send + 'static) -> Box<dyn Read + Send> {
+        let (name, decoder): (_, Box<dyn Read + Send>) = match self {
             Compression::Gzip => return Box::new(file),
             Compression::Zstd => return Box::new(Zstd::new(file, WINDOW_MAX as usize)),
             Compression::Xz => {
@@ -57,7 +57,7 @@ impl Compression {
 /// Gives a library's errors the kinds that those of zstd have.
 struct Decoder {
     name: &'static str,
-    decoder: Box<dyn Read>,
+    decoder: Box<dyn Read + Send>,
     /// A library may panic, or report the file's end, if it is asked again after an error.
     has_failed: bool,
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use scribe_client::wire::{MEDIA_JSON, event_content_type};
+use scribe_client::wire::MEDIA_JSON;
 use scribe_convert::input::SHORT_ENCODING_HINT;
 use scribe_proof::readable;
 
@@ -52,14 +52,11 @@ pub struct ContentCounts {
 }
 
 impl ContentCounts {
-    /// Returns the event's content type.
-    pub fn add(&mut self, event: &[u8]) -> &'static str {
-        let content_type = event_content_type(event);
+    pub fn add(&mut self, event: &[u8], content_type: &str) {
         self.events += 1;
         self.not_json += u64::from(content_type != MEDIA_JSON);
         self.not_utf8 += u64::from(content_type.is_empty());
         self.seems_json |= seems_json(event);
-        content_type
     }
 
     pub fn warnings(&self) -> Vec<InputWarning> {

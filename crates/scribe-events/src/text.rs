@@ -21,7 +21,7 @@ pub enum Scrutiny {
 }
 
 pub struct OpenText {
-    pub text: Box<dyn BufRead>,
+    pub text: Box<dyn BufRead + Send>,
     pub is_compressed: bool,
     /// Where the text begins in the input, if each byte of the text is a byte of the input. A reader can then seek.
     pub verbatim_from: Option<u64>,
@@ -30,11 +30,11 @@ pub struct OpenText {
 /// # Errors
 /// The input cannot be read, or is no text.
 pub fn open(
-    input: impl Read + 'static,
+    input: impl Read + Send + 'static,
     encoding: Option<Encoding>,
     scrutiny: Scrutiny,
 ) -> io::Result<OpenText> {
-    let buffered = |input: Box<dyn Read>| BufReader::with_capacity(BUFFER_LENGTH, input);
+    let buffered = |input: Box<dyn Read + Send>| BufReader::with_capacity(BUFFER_LENGTH, input);
     let mut input = buffered(Box::new(input));
     let compression = Compression::of(input.fill_buf()?);
     let is_compressed = compression.is_some();

@@ -1,7 +1,7 @@
 //! Kinds: the logs of common vendors, as data (`docs/recipes.md`).
 //!
-//! A kind supplies defaults for the flags of `append` and `describe`. Neither a source's records nor a description
-//! contains its name, so changing a kind changes no stored result.
+//! A kind supplies defaults for the flags of `append` and `describe`. A description does not contain its name,
+//! so changing a kind changes no stored result. A source records the name, to read its files alike in each run.
 //!
 //! ```text
 //! table.rs        the kinds

@@ -194,13 +194,14 @@ impl Source<'_> {
         {
             return Ok(true);
         }
-        // The position that follows the rows ends their transaction.
-        let indexes = span.index..span.indexes().end + 1;
+        // The rows' transaction can go on with other files, and the newest position ends one.
+        let indexes = span.index..self.catalog.newest_index().map_or(0, |index| index + 1);
         let mut history =
             History::new(self.ledger, &self.header.stream, indexes, Order::OldestFirst);
         let mut pieces = Vec::new();
         loop {
             match history.read() {
+                Ok(Some(version)) if !span.indexes().contains(&version.index) => break,
                 Ok(Some(version)) if span.batch.events() == 1 => {
                     pieces.extend(version.value.unwrap_or_default())
                 }

@@ -1,20 +1,26 @@
 //! Commits events together with their position, in transactions that the ledger takes.
+//!
+//! A new file that is sent whole is *deferred*, so that many small files share a transaction. Its position is in the
+//! catalog at once, because the next file may be a copy of it, but has no real index yet. Whatever would ask the ledger
+//! about such an index gets [`Error::Outdated`]. Any other write first sends the deferred files, which keeps the order.
 
 use scribe_client::wire::RECEIPTS_MAX;
 
 use super::catalog::{FirstEvent, KnownPosition};
 use super::error::Error;
-use super::ledger::{Commit, ConditionalPut, StreamEntry, Transaction};
+use super::ledger::{Commit, ConditionalPut, DEFERRED_INDEX, Part, StreamEntry, Transaction};
 use super::listing::private_hash;
 use super::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Span, Start};
 use super::reading::{Event, Progress};
 use super::row_keys::{KeyHash, KeyRecord};
 use super::source::Source;
 
-/// Bytes of a batch of several events. As JSON, it stays below nginx's default limit for a request body.
-const BATCH_LENGTH_MAX: usize = 750_000;
-/// More than an entry takes beside its value, also by the count of a principal's limit.
-const ENTRY_LENGTH: usize = 320;
+/// Bytes of a batch of several events. In base64, it stays below nginx's default limit for a request body.
+pub(super) const BATCH_LENGTH_MAX: usize = 775_000;
+/// So many bytes take more of a request, in base64, than an entry does beside its key and its value.
+const ENTRY_LENGTH: usize = 80;
+/// More than a principal's limit counts for an entry beside its value.
+const COUNTED_ENTRY_LENGTH: usize = 320;
 /// After so many changes by another writer, that writer is alive. One may be the last request of a process that has died.
 const FOREIGN_CHANGES_MAX: u32 = 2;
 
@@ -29,6 +35,7 @@ pub(super) struct QueuedEvent {
 }
 
 /// The next version of a position.
+#[derive(Clone)]
 pub(super) struct Update {
     pub(super) number: Number,
     pub(super) position: Position,
@@ -37,35 +44,123 @@ pub(super) struct Update {
     pub(super) gap: Option<Gap>,
 }
 
+/// A whole new file that waits for its transaction.
+struct DeferredFile {
+    update: Update,
+    events: Vec<QueuedEvent>,
+    /// Of its events and its position.
+    bytes: usize,
+    longest_event: usize,
+}
+
 pub(super) struct Committer {
     writer: String,
     batch_length_max: usize,
+    /// What an entry adds to a batch beside its value.
+    entry_length: usize,
     /// The shortest value that the node has refused.
     refused_length: usize,
+    /// They fit into one transaction.
+    deferred: Vec<DeferredFile>,
     /// A transaction that was refused, perhaps only because its first attempt had been appended.
-    unconfirmed: Option<Update>,
+    unconfirmed: Vec<Update>,
     foreign_changes: u32,
+    /// How many events it has appended or deferred.
+    pub(super) taken_events: usize,
 }
 
 impl Committer {
     /// `daily_limit` is that of the principal, in bytes.
-    pub(super) fn new(daily_limit: Option<u64>) -> Committer {
+    pub(super) fn new(stream: &str, daily_limit: Option<u64>) -> Committer {
         // A batch of nearly the whole limit would wait until the principal has written nothing for a day.
         let share = daily_limit
             .map_or(usize::MAX, |limit| usize::try_from(limit / 4).unwrap_or(usize::MAX));
+        let counted_length = daily_limit.map_or(0, |_| COUNTED_ENTRY_LENGTH);
         Committer {
             writer: format!("{:016x}", rand::random::<u64>()),
             batch_length_max: BATCH_LENGTH_MAX.min(share),
+            entry_length: counted_length.max(ENTRY_LENGTH + stream.len()),
             refused_length: usize::MAX,
-            unconfirmed: None,
+            deferred: Vec::new(),
+            unconfirmed: Vec::new(),
             foreign_changes: 0,
+            taken_events: 0,
         }
     }
 
-    /// Whether a batch of so many events and bytes takes no further one.
-    pub(super) fn is_full(&self, events: usize, bytes: usize) -> bool {
+    /// Whether a batch of so many entries and bytes takes no further one.
+    pub(super) fn is_full(&self, entries: usize, bytes: usize) -> bool {
         // The receipts of a batch then fit into one request.
-        events >= RECEIPTS_MAX || bytes + events * ENTRY_LENGTH >= self.batch_length_max
+        entries >= RECEIPTS_MAX || bytes + entries * self.entry_length >= self.batch_length_max
+    }
+
+    /// How many of these files one transaction takes whole.
+    fn fitting<'f>(&self, files: impl IntoIterator<Item = &'f DeferredFile>) -> usize {
+        let (mut entries, mut bytes) = (0, 0);
+        let fits = |file: &&DeferredFile| {
+            (entries, bytes) = (entries + file.events.len() + 1, bytes + file.bytes);
+            file.longest_event < self.refused_length && !self.is_full(entries, bytes)
+        };
+        files.into_iter().take_while(fits).count()
+    }
+
+    /// Takes all events of a file for a transaction with the next files, if it can share one. Returns whether it has.
+    pub(super) fn defer(
+        &mut self,
+        source: &mut Source<'_>,
+        update: &Update,
+        events: &mut Vec<QueuedEvent>,
+    ) -> Result<bool, Error> {
+        // A gap and a record of keys each begin a transaction.
+        let is_whole_and_new = update.position.at_end && update.number > source.catalog.len();
+        if !is_whole_and_new || update.gap.is_some() || source.has_row_key() {
+            return Ok(false);
+        }
+        let mut update = update.clone();
+        update.position.batch = Batch::Events(events.len() as u64);
+        let lengths = || events.iter().map(|queued| queued.event.bytes.len());
+        let file = DeferredFile {
+            bytes: lengths().sum::<usize>() + source.header.encode(&update.position).len(),
+            longest_event: lengths().max().unwrap_or(0),
+            events: std::mem::take(events),
+            update,
+        };
+        if self.fitting(self.deferred.iter().chain([&file])) <= self.deferred.len() {
+            self.send_deferred(source)?;
+        }
+        if self.fitting([&file]) == 0 {
+            *events = file.events;
+            return Ok(false);
+        }
+        let index = DEFERRED_INDEX + file.events.len() as u64;
+        note_last_entry(
+            source,
+            &file.update,
+            index,
+            file.events.last().map(|it| &it.event.bytes[..]),
+        );
+        set_position(source, file.update.clone(), index);
+        self.taken_events += file.events.len();
+        self.deferred.push(file);
+        Ok(true)
+    }
+
+    /// # Errors
+    /// [`Error::Outdated`] also if a file turns out to need several transactions. The next pass reads it again.
+    pub(super) fn send_deferred(&mut self, source: &mut Source<'_>) -> Result<(), Error> {
+        let deferred = std::mem::take(&mut self.deferred);
+        let mut rest = &deferred[..];
+        while !rest.is_empty() {
+            let (files, later) = rest.split_at(self.fitting(rest));
+            if files.is_empty() {
+                return Err(Error::Outdated);
+            }
+            let files = files.iter().map(|file| (file.update.clone(), &file.events[..]));
+            if self.append(source, files.collect(), &mut || ())? {
+                rest = later;
+            }
+        }
+        Ok(())
     }
 
     /// How many of these events the next transaction takes. An event in pieces travels alone.
@@ -85,13 +180,80 @@ impl Committer {
     pub(super) fn commit(
         &mut self,
         source: &mut Source<'_>,
-        mut update: Update,
+        update: Update,
         events: &[QueuedEvent],
+        meanwhile: &mut dyn FnMut(),
     ) -> Result<bool, Error> {
+        self.send_deferred(source)?;
+        // A position that was copied from a deferred one must not be stored.
+        if update.position.last_index >= Some(DEFERRED_INDEX) {
+            return Err(Error::Outdated);
+        }
+        let is_appended = self.append(source, vec![(update, events)], meanwhile)?;
+        self.taken_events += if is_appended { events.len() } else { 0 };
+        Ok(is_appended)
+    }
+
+    /// One transaction, in which each position follows its events. After a refusal, it lowers a limit and returns `false`.
+    fn append(
+        &mut self,
+        source: &mut Source<'_>,
+        mut files: Vec<(Update, &[QueuedEvent])>,
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<bool, Error> {
+        let check = newest_other(source, files.first().map(|(update, _)| update.number));
+        let parts = files.iter_mut().map(|(update, events)| self.part(source, update, events));
+        let (parts, keys): (Vec<_>, Vec<_>) = parts.collect::<Result<_, _>>()?;
+        let transaction = Transaction { check, parts };
+        // Crash here: the events, their keys and their positions are all in the ledger, or none of them is.
+        let (error, is_value_too_long) = match source.ledger.commit(&transaction, meanwhile) {
+            Ok(Commit::Appended(last)) => {
+                let mut next = last + 1 - transaction.parts.iter().map(Part::length).sum::<u64>();
+                for (((update, _), part), keys) in
+                    files.into_iter().zip(&transaction.parts).zip(keys)
+                {
+                    next += part.length();
+                    let index = next - 1;
+                    note_last_entry(source, &update, index, part.entries.last().map(|it| it.value));
+                    if let Some(keys) = keys {
+                        source.keys.add(index - 1 - part.entries.len() as u64, &keys);
+                    }
+                    record(source, update, index);
+                }
+                return Ok(true);
+            }
+            Ok(Commit::ValueTooLong(error)) => (error, true),
+            Ok(Commit::TooLarge(error)) => (error, false),
+            Err(error) => {
+                self.unconfirmed = files.into_iter().map(|(update, _)| update).collect();
+                return Err(error);
+            }
+        };
+        let lengths =
+            || transaction.parts.iter().flat_map(|part| &part.entries).map(|it| it.value.len());
+        let longest = lengths().max().unwrap_or(0);
+        let mut keys = transaction.parts.iter().flat_map(|part| &part.keys);
+        if is_value_too_long && longest > 1 && keys.all(|put| put.value.len() <= longest) {
+            self.refused_length = longest;
+        } else if files.iter().map(|(_, events)| events.len()).sum::<usize>() > 1 {
+            let records = transaction.parts.iter().skip(1).map(|part| part.record.value.len());
+            let bytes = lengths().chain(records).map(|length| length + self.entry_length).sum();
+            self.batch_length_max = self.batch_length_max.min(bytes) / 2;
+        } else {
+            return Err(Error::Ledger(error));
+        }
+        Ok(false)
+    }
+
+    /// Also completes the position, and returns the record of the events' row keys.
+    fn part<'e>(
+        &self,
+        source: &Source<'_>,
+        update: &mut Update,
+        events: &'e [QueuedEvent],
+    ) -> Result<(Part<'e>, Option<KeyRecord>), Error> {
         let entries = self.entries(events, &mut update.position)?;
         update.position.writer.clone_from(&self.writer);
-        let longest = entries.iter().map(|entry| entry.value.len()).max().unwrap_or(0);
-        let bytes: usize = entries.iter().map(|entry| entry.value.len() + ENTRY_LENGTH).sum();
         let keys = Vec::from_iter(events.iter().filter_map(|queued| queued.key));
         source.keys.expect_capacity_for(keys.len())?;
         let keys = events.last().filter(|_| !keys.is_empty()).map(|last| {
@@ -99,48 +261,19 @@ impl Committer {
             record.unterminated = last.is_unterminated.then_some(last.event.bytes.len());
             record
         });
-        let Source { header, catalog, .. } = &*source;
-        let transaction = Transaction {
-            check: newest_other(source, Some(update.number)),
+        let Source { header, catalog, .. } = source;
+        let known = (update.number <= catalog.len()).then(|| catalog.get(update.number));
+        let part = Part {
             gap: update.gap.as_ref().map(|gap| (header.gaps_key(), header.encode(gap))),
             keys: keys.as_ref().map(|keys| put_of_keys(source, keys)),
             entries,
             record: ConditionalPut {
                 key: header.position_key(update.number),
                 value: header.encode(&update.position),
-                if_index: (update.number <= catalog.len())
-                    .then(|| catalog.get(update.number).index),
+                if_index: known.filter(|known| !known.is_deferred()).map(|known| known.index),
             },
         };
-        let has_long_keys = transaction.keys.as_ref().is_some_and(|put| put.value.len() > longest);
-        // Crash here: the events, their keys and their position are all in the ledger, or none of them is.
-        match source.ledger.commit(&transaction) {
-            Ok(Commit::Appended(index)) => {
-                if let Some(last) = transaction.entries.last() {
-                    let sent = (index - 1, private_hash(last.value));
-                    source.catalog.last_sent.insert(update.number, sent);
-                }
-                if let Some(keys) = keys {
-                    source.keys.add(index - 1 - transaction.entries.len() as u64, &keys);
-                }
-                record(source, update, index);
-                return Ok(true);
-            }
-            Ok(Commit::ValueTooLong(_)) if longest > 1 && !has_long_keys => {
-                self.refused_length = longest
-            }
-            Ok(Commit::ValueTooLong(_) | Commit::TooLarge(_)) if events.len() > 1 => {
-                self.batch_length_max = self.batch_length_max.min(bytes) / 2
-            }
-            Ok(Commit::ValueTooLong(error) | Commit::TooLarge(error)) => {
-                return Err(Error::Ledger(error));
-            }
-            Err(error) => {
-                self.unconfirmed = Some(update);
-                return Err(error);
-            }
-        }
-        Ok(false)
+        Ok((part, keys))
     }
 
     /// Also notes in the position how they are stored.
@@ -228,10 +361,10 @@ impl Committer {
     /// Also if another process keeps writing them.
     pub(super) fn reload(&mut self, source: &mut Source<'_>) -> Result<(), Error> {
         let before = source.catalog.newest_index();
+        self.deferred.clear();
         source.load()?;
-        if let Some(update) =
-            self.unconfirmed.take().filter(|update| update.number <= source.catalog.len())
-        {
+        self.unconfirmed.retain(|update| update.number <= source.catalog.len());
+        for update in self.unconfirmed.drain(..) {
             let known = source.catalog.get(update.number);
             if Some(known.index) > before && known.position.writer == self.writer {
                 let index = known.index;
@@ -251,7 +384,8 @@ impl Committer {
 
 fn commit_alone(source: &Source<'_>, record: ConditionalPut) -> Result<Commit, Error> {
     let check = newest_other(source, None);
-    source.ledger.commit(&Transaction { check, gap: None, keys: None, entries: Vec::new(), record })
+    let parts = vec![Part { gap: None, keys: None, entries: Vec::new(), record }];
+    source.ledger.commit(&Transaction { check, parts }, &mut || ())
 }
 
 fn put_of_keys(source: &Source<'_>, keys: &KeyRecord) -> ConditionalPut {
@@ -265,9 +399,15 @@ fn newest_other(source: &Source<'_>, written: Option<Number>) -> Option<(String,
     Some((source.header.position_key(newest), source.catalog.get(newest).index))
 }
 
-/// Notes a transaction that is in the ledger.
+/// `value` is that of the entry before the position at `index`, if the position has entries.
+fn note_last_entry(source: &mut Source<'_>, update: &Update, index: u64, value: Option<&[u8]>) {
+    let sent = value.map(|value| (update.number, (index - 1, private_hash(value))));
+    source.catalog.last_sent.extend(sent);
+}
+
+/// Notes a position that is in the ledger.
 fn record(source: &mut Source<'_>, update: Update, index: u64) {
-    let Update { number, position, progress, first_hash, gap } = update;
+    let Update { position, gap, .. } = &update;
     {
         let mut counts = source.status.counts();
         let (events, entries) = (position.batch.events(), position.batch.entries());
@@ -280,11 +420,16 @@ fn record(source: &mut Source<'_>, update: Update, index: u64) {
         }
         counts.gaps += u64::from(gap.as_ref().is_some_and(|gap| gap.kind != GapKind::SplitLine));
     }
-    if let Some(gap) = gap.filter(|_| !source.is_dry_run) {
+    if let Some(gap) = gap.as_ref().filter(|_| !source.is_dry_run) {
         source
             .status
             .say(format_args!("warning: gap: {gap}; {} records it", source.header.gaps_key()));
     }
+    set_position(source, update, index);
+}
+
+fn set_position(source: &mut Source<'_>, update: Update, index: u64) {
+    let Update { number, position, progress, first_hash, .. } = update;
     let first = first_hash.map_or(FirstEvent::NotAsked, FirstEvent::Hash);
     let known = KnownPosition::new(index, position.committed_at(index));
     source.catalog.set(number, KnownPosition { progress, first, ..known });

@@ -1,18 +1,19 @@
 //! The positions of a source, in memory, and which of them a file may belong to.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use scribe_client::wire::KEYS_GET_MAX;
 
 use super::error::Error;
-use super::ledger::{Commitment, EndEvent, Ends, Ledger};
+use super::ledger::{Commitment, DEFERRED_INDEX, EndEvent, Ends, Ledger, commitments_of};
 use super::listing::{FileId, FileListing, ListedFile, private_hash};
 use super::position::{Header, Number, Position, Start, State};
 use super::reading::Progress;
 
 /// A position, and what this process has learned about its file.
 pub(super) struct KnownPosition {
-    /// Of its newest version.
+    /// Of its newest version. It is above [`DEFERRED_INDEX`] while that version waits for its transaction.
     pub(super) index: u64,
     pub(super) position: Position,
     /// It ends at the position's cursor.
@@ -35,6 +36,10 @@ impl KnownPosition {
             size_seen,
             is_idle: false,
         }
+    }
+
+    pub(super) fn is_deferred(&self) -> bool {
+        self.index >= DEFERRED_INDEX
     }
 
     /// The private hash of its first event, if this process has read that.
@@ -62,7 +67,7 @@ pub(super) struct Catalog {
     positions: Vec<KnownPosition>,
     /// The mark of `--from-end` is written.
     pub(super) has_start: bool,
-    /// The position with the highest index.
+    /// The position with the highest index in the ledger. It ends its transaction.
     newest: Option<Number>,
     by_file: HashMap<FileId, Number>,
     /// The newest position with a path, and with a file name, by their hashes.
@@ -151,7 +156,7 @@ impl Catalog {
             }
             (_, Some(_)) => {}
         }
-        if self.newest.is_none_or(|newest| self.get(newest).index < known.index) {
+        if !known.is_deferred() && self.newest_index().is_none_or(|newest| newest < known.index) {
             self.newest = Some(number);
         }
         match self.positions.get_mut(number - 1) {
@@ -189,6 +194,16 @@ impl Catalog {
 
     pub(super) fn newest_index(&self) -> Option<u64> {
         self.newest.map(|number| self.get(number).index)
+    }
+
+    /// Whether the last positions are not known to be in the ledger.
+    pub(super) fn has_deferred(&self) -> bool {
+        self.positions.last().is_some_and(KnownPosition::is_deferred)
+    }
+
+    /// Indexes that include each version of a position. A history shows only whole transactions, and one can have many files.
+    pub(super) fn indexes_of(&self, number: Number) -> Range<u64> {
+        0..self.get(number).index.max(self.newest_index().unwrap_or(0)) + 1
     }
 
     /// Whether the position's own file is in the listing.
@@ -295,7 +310,7 @@ impl Catalog {
         };
         let wanted = (numbers.iter().flat_map(known_ends))
             .filter_map(|(index, _, hash)| index.filter(|index| !is_fresh(*index, hash)));
-        let mut found = ledger.commitments(&Vec::from_iter(wanted))?.into_iter();
+        let mut found = commitments_of(ledger, &Vec::from_iter(wanted))?.into_iter();
         let mut end = |(index, length, hash): (Option<u64>, Option<u64>, Option<u64>)| {
             if is_fresh(index?, hash) {
                 return hash.map(EndEvent::Read);
@@ -317,7 +332,7 @@ impl Catalog {
         let with_index = |number: &Number| Some((*number, index_of(&self.get(*number).position)?));
         let (numbers, indexes): (Vec<Number>, Vec<u64>) =
             numbers.iter().filter_map(with_index).unzip();
-        let found = numbers.into_iter().zip(ledger.commitments(&indexes)?);
+        let found = numbers.into_iter().zip(commitments_of(ledger, &indexes)?);
         Ok(found.filter_map(|(number, commitment)| Some((number, commitment?))).collect())
     }
 }

@@ -302,24 +302,28 @@ impl Walker<'_> {
         similar: Option<Number>,
         listing: &FileListing,
     ) -> Result<Option<(Number, Overlap)>, Error> {
+        let own = self.catalog.of_file(&file.snapshot.file);
         let has_no_file = |number: &Number| {
             let position = &self.catalog.get(*number).position;
             // Before a dry run or a check, no sender has noted that this very file is rewritten.
-            self.catalog.of_file(&file.snapshot.file) == Some(*number)
+            own == Some(*number)
                 || !self.catalog.has_its_file(*number, listing)
                     && (position.state == State::Replaced || !is_in_place(position))
         };
         let same_name = self.catalog.of_same_name(&file.snapshot.file).filter(has_no_file);
         // A rotated file has another name than its position knows.
+        let directory = file.snapshot.file.path.parent();
         let is_longer_neighbour = |number: &Number| {
             let position = &self.catalog.get(*number).position;
             let FileLength { events, bytes } = file.length();
             // A mask can be longer than the text that it hides.
             let may_be_masked = (CLEANED_EVENTS_MIN..=position.cursor.events).contains(&events);
             (position.cursor.bytes > bytes || may_be_masked)
-                && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
+                && Path::new(&position.file).parent() == directory
         };
         let newest = (1..=self.catalog.len()).rev().take(RECEIPTS_MAX);
+        // A position that is younger than the listing was read from one of its files.
+        let newest = newest.filter(|it| *it <= listing.earlier_positions || own == Some(*it));
         let neighbours: Vec<Number> =
             newest.filter(is_longer_neighbour).filter(has_no_file).collect();
         let with_last_event = self.with_last_event_in(file, same_name, neighbours)?;

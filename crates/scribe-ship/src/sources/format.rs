@@ -35,6 +35,7 @@ pub(super) struct SourceSettings {
     splitting: String,
     #[serde(default)]
     pub(super) row_key: Vec<String>,
+    pub(super) log_kind: Option<String>,
 }
 
 impl SourceSettings {
@@ -44,8 +45,16 @@ impl SourceSettings {
         header: &Header,
     ) -> Result<Option<SourceSettings>, Error> {
         // The keys come first, because a position may be older than the row key.
-        for key in [header.keys_key(), header.position_key(1)] {
-            if let Some(version) = ledger.latest(&[key])?.pop().flatten() {
+        SourceSettings::in_first_of(ledger, &[header.keys_key(), header.position_key(1)])
+    }
+
+    /// From the first of these keys that exists.
+    pub(super) fn in_first_of(
+        ledger: &dyn Ledger,
+        keys: &[String],
+    ) -> Result<Option<SourceSettings>, Error> {
+        for key in keys {
+            if let Some(version) = ledger.latest(std::slice::from_ref(key))?.pop().flatten() {
                 return Ok(version.value.and_then(|value| serde_json::from_slice(&value).ok()));
             }
         }
@@ -135,12 +144,15 @@ fn is_one_array(file: &ListedFile, format: &InputFormat) -> bool {
 }
 
 impl<'a> Source<'a> {
-    /// The same source, with the format and the row key that it will use.
+    /// The same source, with the kind, the format and the row key that it will use.
     ///
     /// # Errors
     /// The ledger refuses, or the files are tables or lists and `--row-key` is missing.
     pub fn with_settled_format(mut self) -> Result<Source<'a>, Error> {
         let recorded = SourceSettings::of(self.ledger, &self.header)?;
+        if recorded.is_some() {
+            self = self.with_recorded_kind()?;
+        }
         let mut is_row_key_chosen = self.has_row_key();
         // A source of an earlier release may have a field of that name as its key.
         if self.format.row_key == [NO_ROW_KEY]

@@ -13,6 +13,7 @@ pub fn source_input(data: &[u8]) {
         stream: "audit/app".to_owned(),
         splitting: "--lines".to_owned(),
         row_key: vec!["id".to_owned()],
+        log_kind: None,
     };
     let _ = key_of(data, &header.row_key);
     let _ =

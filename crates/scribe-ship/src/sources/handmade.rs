@@ -96,8 +96,7 @@ impl Source<'_> {
 
     /// When the position's file was last changed before its first events were sent.
     fn first_seen_ns(&self, number: Number) -> Result<i64, Error> {
-        let (key, versions) =
-            (self.header.position_key(number), 0..self.catalog.get(number).index + 1);
+        let (key, versions) = (self.header.position_key(number), self.catalog.indexes_of(number));
         let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
         let (_, first) = history.read_position(&self.header)?.ok_or(Error::Outdated)?;
         Ok(first.stamp.modified_ns)

@@ -23,7 +23,34 @@ impl<'a> Source<'a> {
     pub fn with_kind(mut self, kind: Option<&'static Kind>) -> Source<'a> {
         self.kind = kind;
         self.format.vendor = kind.map(|kind| kind as _);
+        self.header.log_kind = kind.map(|kind| kind.name.to_owned());
         self
+    }
+
+    /// The same source with the kind that its first position has, if any.
+    ///
+    /// # Errors
+    /// `--kind` names another one, or this program does not know the recorded one.
+    pub(super) fn with_recorded_kind(mut self) -> Result<Source<'a>, Error> {
+        let first = SourceSettings::in_first_of(self.ledger, &[self.header.position_key(1)])?;
+        let Some(SourceSettings { log_kind, .. }) = first else { return Ok(self) };
+        let Some(name) = log_kind else {
+            self.has_unrecorded_kind = self.kind.is_some();
+            return Ok(self);
+        };
+        let (source, shown) = (&self.header.name, scribe_proof::readable::line(&name));
+        let rule = format!("the source {source} reads its files with `--kind {shown}`");
+        match (Kind::named(&name), self.kind) {
+            (Err(_), _) => Err(Error::refused(
+                format!("{rule}, which this program does not know"),
+                scribe_client::NEWER_HINT,
+            )),
+            (Ok(recorded), Some(named)) if named.name != recorded.name => Err(Error::refused(
+                format!("{rule}, and cannot change to `--kind {}`", named.name),
+                "files of another kind need a separate --source, and a separate stream",
+            )),
+            (Ok(recorded), _) => Ok(self.with_kind(Some(recorded))),
+        }
     }
 
     /// Chooses the row key. A source keeps its own, and a new one follows the other sources of its stream.

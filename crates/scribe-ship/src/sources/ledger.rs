@@ -12,6 +12,22 @@ use super::listing::private_hash;
 use super::position::{Batch, Header, Position, Span};
 
 pub(super) const PENDING_LENGTH_MAX: usize = 8 * MIB;
+/// Stands for the first entry of a file that waits for its transaction. No ledger reaches it, nor does a dry run.
+pub(super) const DEFERRED_INDEX: u64 = 1 << 63;
+
+/// The commitments of these entries of the stream; `None` for an erased one.
+///
+/// # Errors
+/// [`Error::Outdated`] if one of them is deferred.
+pub(super) fn commitments_of(
+    ledger: &dyn Ledger,
+    indexes: &[u64],
+) -> Result<Vec<Option<Commitment>>, Error> {
+    if indexes.iter().any(|index| *index >= DEFERRED_INDEX) {
+        return Err(Error::Outdated);
+    }
+    ledger.commitments(indexes)
+}
 
 /// One version of a key under `sources/`.
 #[derive(Debug, Clone)]
@@ -94,7 +110,7 @@ impl StoredEvent {
     /// Each place is that of one event.
     pub(super) fn fetch(ledger: &dyn Ledger, places: &[Span]) -> Result<Vec<StoredEvent>, Error> {
         let indexes: Vec<u64> = places.iter().flat_map(|place| place.indexes()).collect();
-        let mut commitments = ledger.commitments(&indexes)?.into_iter();
+        let mut commitments = commitments_of(ledger, &indexes)?.into_iter();
         if commitments.len() != indexes.len() {
             return Err(Error::Outdated);
         }
@@ -194,6 +210,12 @@ pub(crate) struct StreamEntry<'a> {
 pub struct Transaction<'a> {
     /// A key whose newest version must have this index.
     pub(super) check: Option<(String, u64)>,
+    /// At least one.
+    pub(super) parts: Vec<Part<'a>>,
+}
+
+/// What a transaction has of one file, in the order of its fields.
+pub(super) struct Part<'a> {
     /// Key and value.
     pub(super) gap: Option<(String, Vec<u8>)>,
     /// The hashes of the entries' row keys.
@@ -201,6 +223,16 @@ pub struct Transaction<'a> {
     pub(super) entries: Vec<StreamEntry<'a>>,
     /// A position, or another record of the source.
     pub(super) record: ConditionalPut,
+}
+
+impl Part<'_> {
+    /// How many entries it appends.
+    pub(super) fn length(&self) -> u64 {
+        self.entries.len() as u64
+            + u64::from(self.gap.is_some())
+            + u64::from(self.keys.is_some())
+            + 1
+    }
 }
 
 pub(super) struct ConditionalPut {
@@ -269,9 +301,15 @@ pub trait Ledger {
         rows.iter().map(digest).collect()
     }
 
+    /// May call `meanwhile` once, while the node works on the transaction.
+    ///
     /// # Errors
     /// [`Error::Outdated`] if a condition fails. An earlier attempt of the same transaction may be the cause.
-    fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error>;
+    fn commit(
+        &self,
+        transaction: &Transaction<'_>,
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<Commit, Error>;
 }
 
 /// The versions of a key, page by page. Pages grow, because many readers need only the first versions.
@@ -303,6 +341,9 @@ impl<'a> History<'a> {
 
     pub(super) fn read(&mut self) -> Result<Option<Version>, Error> {
         if self.page.len() == 0 && !self.indexes.is_empty() {
+            if self.indexes.end > DEFERRED_INDEX {
+                return Err(Error::Outdated);
+            }
             let page =
                 self.ledger.history(&self.key, self.indexes.clone(), self.order, self.limit)?;
             match (page.last(), self.order) {

@@ -14,7 +14,7 @@
 //! format.rs     how the files are split, and whether they need a row key; advice.rs is for a command without a source
 //! kind_rules.rs what --kind adds to that
 //! sender.rs     one pass over the files: in which order, and which gaps; verdicts.rs has the files that it leaves alone
-//! transfer.rs   sends one file; batches.rs makes its transactions
+//! transfer.rs   sends one file; ahead.rs reads it, and batches.rs makes the transactions
 //! check.rs      --check
 //! preview.rs    --dry-run: the sender on the ledger of rehearsal.rs
 //! decision.rs   what these three ask: whether a file is sent, is a copy, waits or is held back
@@ -37,6 +37,7 @@
 
 mod adoption;
 pub mod advice;
+mod ahead;
 mod batches;
 mod catalog;
 pub mod check;

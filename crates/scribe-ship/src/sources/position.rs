@@ -30,6 +30,8 @@ pub struct Header {
     pub(super) splitting: String,
     /// The fields of `--row-key`, sorted by name.
     pub(super) row_key: Vec<String>,
+    /// The name of the source's kind.
+    pub(super) log_kind: Option<String>,
 }
 
 /// What the file system says about a file. While it stays the same, the file is not read again.
@@ -284,6 +286,9 @@ struct StoredRecord<T> {
     splitting: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     row_key: Vec<String>,
+    /// A gap has a field `kind` of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    log_kind: Option<String>,
     #[serde(flatten)]
     record: T,
 }
@@ -314,6 +319,7 @@ impl Header {
             stream: shown,
             splitting: String::new(),
             row_key: Vec::new(),
+            log_kind: None,
         })
     }
 
@@ -338,10 +344,10 @@ impl Header {
     }
 
     pub(super) fn encode(&self, record: &impl Serialize) -> Vec<u8> {
-        let Header { stream, splitting, row_key, .. } = self.clone();
+        let Header { stream, splitting, row_key, log_kind, .. } = self.clone();
         let version = if row_key.is_empty() { 1 } else { VERSION };
         // Numbers and texts always have a JSON form.
-        serde_json::to_vec(&StoredRecord { version, stream, splitting, row_key, record })
+        serde_json::to_vec(&StoredRecord { version, stream, splitting, row_key, log_kind, record })
             .unwrap_or_default()
     }
 

@@ -1,9 +1,9 @@
 //! The events of a file, from any place in it.
 
 use std::cell::Cell;
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, channel, sync_channel};
 
 use bytes::Bytes;
 use scribe_client::limits::TRANSACTION_BYTES_MAX;
@@ -17,7 +17,7 @@ use super::error::{Error, FileProblem, ProblemKind};
 use super::lines::{EventEnd, Line, Lines};
 use super::listing::private_hash;
 use super::position::Cursor;
-use super::snapshot::{Snapshot, SnapshotReader};
+use super::snapshot::Snapshot;
 
 /// A longer line is several events. The rest of a transaction is for keys, metadata and the position. Each release must
 /// split a file into the same events, so this number is a part of the format.
@@ -125,8 +125,7 @@ impl<'a> Events<'a> {
         let Cursor { events, offset, inside_line, .. } = from.cursor();
         let mut hole = None;
         let splitter = if is_document(format) {
-            let mut document =
-                Document::start(snapshot.read_from(0)?, format.clone()).map_err(failed)?;
+            let mut document = Document::start(opened.text, format).map_err(failed)?;
             for _ in 0..events {
                 document.read().map_err(|problem| snapshot.explain(problem))?;
             }
@@ -213,6 +212,7 @@ enum Parcel {
 }
 
 /// The readers of tables and envelopes call back with each event. On a thread of their own, they can be asked for the next.
+/// A short list is split at once instead, because a thread would cost more than its events.
 struct Document {
     parcels: Receiver<Parcel>,
     events: std::vec::IntoIter<Vec<u8>>,
@@ -224,13 +224,30 @@ struct Document {
 }
 
 impl Document {
-    fn start(bytes: SnapshotReader, format: InputFormat) -> io::Result<Document> {
-        let (sender, parcels) = sync_channel(1);
-        std::thread::Builder::new().spawn(move || {
-            let end = split(bytes, &format, &sender).unwrap_or_else(Parcel::Fault);
-            // The receiver may have seen enough.
-            let _ = sender.send(end);
-        })?;
+    fn start(mut text: Box<dyn BufRead + Send>, format: &InputFormat) -> io::Result<Document> {
+        let mut start = Vec::new();
+        // Each row of a table repeats the header, so the events of a short table can be long.
+        let is_short = format.csv.is_none() && {
+            while let next @ [_, ..] = text.fill_buf()?
+                && start.len() < PARCEL_LENGTH
+            {
+                start.extend_from_slice(next);
+                let length = next.len();
+                text.consume(length);
+            }
+            start.len() < PARCEL_LENGTH
+        };
+        let parcels = if is_short {
+            let (sender, parcels) = channel();
+            split(&start[..], format, &|parcel| sender.send(parcel).is_ok());
+            parcels
+        } else {
+            let (sender, parcels) = sync_channel(1);
+            let (text, format) = (io::Cursor::new(start).chain(text), format.clone());
+            std::thread::Builder::new()
+                .spawn(move || split(text, &format, &|parcel| sender.send(parcel).is_ok()))?;
+            parcels
+        };
         let events = Vec::new().into_iter();
         Ok(Document {
             parcels,
@@ -264,13 +281,8 @@ impl Document {
     }
 }
 
-/// Sends the events of a document, and returns the last parcel.
-fn split(
-    bytes: SnapshotReader,
-    format: &InputFormat,
-    sender: &SyncSender<Parcel>,
-) -> Result<Parcel, Fault> {
-    let text = text::open(bytes, format.encoding, Scrutiny::File).map_err(Fault::Io)?.text;
+/// Hands over the events of a document, and then its end or its fault. `send` returns whether more are wanted.
+fn split(text: impl Read, format: &InputFormat, send: &dyn Fn(Parcel) -> bool) {
     let (is_wanted, last_byte, error) = (&Cell::new(true), &Cell::new(b'\n'), &Cell::new(None));
     let text =
         BufReader::with_capacity(BUFFER_LENGTH, WatchedText { text, is_wanted, last_byte, error });
@@ -284,7 +296,7 @@ fn split(
         }
         if length >= PARCEL_LENGTH {
             length = 0;
-            is_wanted.set(sender.send(Parcel::Events(std::mem::take(&mut parcel))).is_ok());
+            is_wanted.set(send(Parcel::Events(std::mem::take(&mut parcel))));
         }
     };
     let warn = &mut |warning: InputWarning| {
@@ -294,10 +306,12 @@ fn split(
             warnings.push(warning);
         }
     };
-    input::read(text, format, false, take, warn)
-        .map_err(|fault| error.take().map_or(fault, Fault::Io))?;
-    let _ = sender.send(Parcel::Events(parcel));
-    Ok(Parcel::End { warnings, ends_with_line_end: matches!(last_byte.get(), b'\n' | b'\r') })
+    if let Err(fault) = input::read(text, format, false, take, warn) {
+        send(Parcel::Fault(error.take().map_or(fault, Fault::Io)));
+        return;
+    }
+    send(Parcel::Events(parcel));
+    send(Parcel::End { warnings, ends_with_line_end: matches!(last_byte.get(), b'\n' | b'\r') });
 }
 
 struct WatchedText<'a, R> {

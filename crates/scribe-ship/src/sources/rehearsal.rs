@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use super::equality::{RowDigest, digest_of};
 use super::error::Error;
-use super::ledger::{Commit, Commitment, Ledger, Order, StoredEvent, Transaction, Version};
+use super::ledger::{Commit, Commitment, Ledger, Order, Part, StoredEvent, Transaction, Version};
 use super::listing::private_hash;
 
 /// The index of the first entry in memory. No real ledger reaches it.
@@ -109,16 +109,19 @@ impl Ledger for Rehearsal<'_> {
         Ok(digests)
     }
 
-    fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error> {
-        let Transaction { gap, keys, entries, record, .. } = transaction;
-        gap.iter().for_each(|(key, value)| _ = self.append(Some(key), value));
-        keys.iter().for_each(|put| _ = self.append(Some(&put.key), &put.value));
-        for entry in entries {
-            let index = self.append(None, entry.value);
-            self.digests
-                .borrow_mut()
-                .extend(keys.as_ref().map(|_| (index, digest_of(entry.value))));
+    fn commit(&self, transaction: &Transaction<'_>, _: &mut dyn FnMut()) -> Result<Commit, Error> {
+        let mut last = 0;
+        for Part { gap, keys, entries, record } in &transaction.parts {
+            gap.iter().for_each(|(key, value)| _ = self.append(Some(key), value));
+            keys.iter().for_each(|put| _ = self.append(Some(&put.key), &put.value));
+            for entry in entries {
+                let index = self.append(None, entry.value);
+                self.digests
+                    .borrow_mut()
+                    .extend(keys.as_ref().map(|_| (index, digest_of(entry.value))));
+            }
+            last = self.append(Some(&record.key), &record.value);
         }
-        Ok(Commit::Appended(self.append(Some(&record.key), &record.value)))
+        Ok(Commit::Appended(last))
     }
 }

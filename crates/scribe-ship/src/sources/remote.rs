@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use futures::future::try_join_all;
+use futures::future::{join, try_join_all};
 use scribe_client::client::Wait;
 use scribe_client::names::PIECE;
 use scribe_client::permissions::{may_read, may_write};
@@ -18,7 +18,9 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::error::Error;
-use super::ledger::{Commit, Commitment, ConditionalPut, Ledger, Order, Transaction, Version};
+use super::ledger::{
+    Commit, Commitment, ConditionalPut, Ledger, Order, StreamEntry, Transaction, Version,
+};
 use super::position::{Header, PREFIX};
 use super::status::Status;
 
@@ -173,36 +175,43 @@ impl Remote {
             let if_absent = if_index.is_none();
             Operation::Put(PutOperation { if_index: *if_index, if_absent, ..record(key, value) })
         };
-        let mut operations = Vec::with_capacity(transaction.entries.len() + 3);
+        let entries: usize = transaction.parts.iter().map(|part| part.entries.len()).sum();
+        let mut operations = Vec::with_capacity(entries + transaction.parts.len() + 3);
         operations.extend(
             transaction.check.iter().map(|(key, index)| Operation::check_index(key, *index)),
         );
-        operations
-            .extend(transaction.gap.iter().map(|(key, value)| Operation::Put(record(key, value))));
-        operations.extend(transaction.keys.iter().map(conditional));
-        let (key, key_base64) = to_members(&self.stream);
-        for entry in &transaction.entries {
-            let (value, value_base64) = if has_many_escapes(entry.value) {
-                (None, Some(base64::Engine::encode(&base64::prelude::BASE64_STANDARD, entry.value)))
-            } else {
-                to_members(entry.value)
-            };
-            let piece =
-                entry.piece.map(|(number, all)| (PIECE.to_owned(), format!("{number}/{all}")));
-            operations.push(Operation::Put(PutOperation {
-                key: key.clone(),
-                key_base64: key_base64.clone(),
-                value,
-                value_base64,
-                content_type: Some(entry.content_type)
-                    .filter(|name| !name.is_empty())
-                    .map(str::to_owned),
-                metadata: piece.into_iter().collect(),
-                ..PutOperation::default()
-            }));
+        for part in &transaction.parts {
+            operations
+                .extend(part.gap.iter().map(|(key, value)| Operation::Put(record(key, value))));
+            operations.extend(part.keys.iter().map(conditional));
+            operations.extend(part.entries.iter().map(|entry| self.put_of(entry, entries > 1)));
+            operations.push(conditional(&part.record));
         }
-        operations.push(conditional(&transaction.record));
         operations
+    }
+
+    fn put_of(&self, entry: &StreamEntry<'_>, is_in_batch: bool) -> Operation {
+        // The node decodes base64 faster than the escaped quotes of JSON. A single event must fit a proxy's limit instead.
+        let is_encoded =
+            is_in_batch && entry.content_type == MEDIA_JSON || has_many_escapes(entry.value);
+        let (key, key_base64) = to_members(&self.stream);
+        let (value, value_base64) = if is_encoded {
+            (None, Some(base64::Engine::encode(&base64::prelude::BASE64_STANDARD, entry.value)))
+        } else {
+            to_members(entry.value)
+        };
+        let piece = entry.piece.map(|(number, all)| (PIECE.to_owned(), format!("{number}/{all}")));
+        Operation::Put(PutOperation {
+            key,
+            key_base64,
+            value,
+            value_base64,
+            content_type: Some(entry.content_type)
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned),
+            metadata: piece.into_iter().collect(),
+            ..PutOperation::default()
+        })
     }
 }
 
@@ -290,11 +299,18 @@ impl Ledger for Remote {
         }
     }
 
-    fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error> {
+    fn commit(
+        &self,
+        transaction: &Transaction<'_>,
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<Commit, Error> {
+        let meanwhile = Cell::new(Some(meanwhile));
         // The conditions make a repetition safe. An idempotency key would store a hash of the events.
         let send = async || {
             let request = self.client.transaction(self.operations(transaction));
-            request.no_idempotency_key().wait(self.wait.get()).send().await
+            let response = request.no_idempotency_key().wait(self.wait.get()).send();
+            // The first poll hands the request to a task of the runtime. This is the source's own thread, which may block.
+            join(response, async { meanwhile.take().map(|work| work()) }).await.0
         };
         let error = match self.ask(send) {
             Ok(appended) => {

@@ -32,7 +32,7 @@ pub(super) struct Walker<'a> {
 impl<'a> Walker<'a> {
     pub(super) fn spans(&self, number: Number) -> Spans<'a> {
         let key = self.header.position_key(number);
-        let versions = 0..self.catalog.get(number).index + 1;
+        let versions = self.catalog.indexes_of(number);
         Spans::new(self.header, History::new(self.ledger, &key, versions, Order::OldestFirst))
     }
 

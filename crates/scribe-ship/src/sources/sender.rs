@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use scribe_events::compressed_files::without_ending;
 
+use super::ahead::FileEnd;
 use super::batches::{Committer, Update};
 use super::compare::SHARED_EVENTS_MAX;
 use super::decision::{Action, Decision};
@@ -24,7 +25,7 @@ use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
 use super::survey::{Depth, SurveyedFile};
-use super::transfer::{FileEnd, Report, Transfer};
+use super::transfer::{Report, Transfer};
 use super::walk::Overlap;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -72,8 +73,8 @@ impl<'a> Sender<'a> {
             source.expect_no_other_sender()?;
         }
         Ok(Sender {
+            committer: Committer::new(&source.header.stream, daily_limit),
             source,
-            committer: Committer::new(daily_limit),
             skipped_files: SkippedFiles::default(),
             restarts: HashMap::new(),
             sent: HashSet::new(),
@@ -192,6 +193,10 @@ impl<'a> Sender<'a> {
     }
 
     fn pass(&mut self) -> Result<(), Error> {
+        // An error has ended the last pass.
+        if self.source.catalog.has_deferred() {
+            return Err(Error::Outdated);
+        }
         let mut listing = self.source.list();
         self.source.catalog.listed_after = self.newest_index();
         if self.source.is_from_end {
@@ -245,7 +250,7 @@ impl<'a> Sender<'a> {
                 self.attempt(file, |sender| sender.continue_file(number, file, listing))?;
             }
         }
-        for snapshot in others {
+        let taken = others.into_iter().try_for_each(|snapshot| {
             let listed = snapshot.file.clone();
             self.later_bytes -= listed.stamp.size;
             self.attempt(&listed, |sender| {
@@ -253,8 +258,14 @@ impl<'a> Sender<'a> {
                     .remove(&listed.path)
                     .map_or_else(|| sender.source.survey(snapshot, Depth::Whole), Ok)?;
                 sender.take_file(&file, listing)
-            })?;
+            })
+            .map(drop)
+        });
+        // The deferred files may be gone before the next pass.
+        if matches!(taken, Ok(()) | Err(Error::FileChanged | Error::Refused { .. })) {
+            self.committer.send_deferred(&mut self.source)?;
         }
+        taken?;
         self.finish(listing)
     }
 
@@ -388,7 +399,7 @@ impl<'a> Sender<'a> {
             let update =
                 Update { number, position, progress: None, first_hash: None, gap: Some(gap) };
             self.committer
-                .commit(&mut self.source, update, &[])
+                .commit(&mut self.source, update, &[], &mut || ())
                 .inspect_err(|_| self.held.push(held))?;
         }
         let is_held = |file: &&ListedFile| {
@@ -451,7 +462,7 @@ impl<'a> Sender<'a> {
         if self.skipped_files.get(file).is_some() {
             return Ok(None);
         }
-        let events = self.source.status.counts().events;
+        let events = self.committer.taken_events;
         // A dry run reports each file separately, also if a pass begins again.
         if self.source.is_dry_run {
             self.report = self.reports.remove(&file.path).unwrap_or_default();
@@ -460,7 +471,7 @@ impl<'a> Sender<'a> {
         if self.source.is_dry_run {
             self.reports.insert(file.path.clone(), std::mem::take(&mut self.report));
         }
-        if self.source.status.counts().events > events {
+        if self.committer.taken_events > events {
             self.sent.insert(file.id());
             self.restarts.remove(&file.path);
         }
@@ -511,14 +522,31 @@ impl<'a> Sender<'a> {
             // A copy of the old content may have appeared since the listing.
             return Err(Error::FileChanged);
         };
-        self.carry_out(&file, &Identity::Own(number, sent), listing)
+        let identity = Identity::Own(number, sent);
+        let decision = self.source.decide(&file, &identity, listing)?;
+        self.carry_out(&file, &identity, decision, listing)
     }
 
     /// Sends a file that no position was read from.
     fn take_file(&mut self, file: &SurveyedFile, listing: &FileListing) -> Result<(), Error> {
         self.report.events = file.length().events;
-        let identity = self.source.identify(file, listing)?;
-        self.carry_out(file, &identity, listing)
+        let examine = |source: &mut Source<'_>| {
+            let identity = source.identify(file, listing)?;
+            source.decide(file, &identity, listing).map(|decision| (identity, decision))
+        };
+        let (identity, decision) = match examine(&mut self.source) {
+            // The file must be compared with the entries of a deferred one.
+            Err(Error::Outdated) if self.source.catalog.has_deferred() => {
+                self.committer.send_deferred(&mut self.source)?;
+                examine(&mut self.source)?
+            }
+            examined => examined?,
+        };
+        // The next version of a position names the entries of the previous one.
+        if identity.continuation().is_some() {
+            self.committer.send_deferred(&mut self.source)?;
+        }
+        self.carry_out(file, &identity, decision, listing)
     }
 
     /// Does what [`Source::decide`] says, and tells the user.
@@ -526,10 +554,10 @@ impl<'a> Sender<'a> {
         &mut self,
         file: &SurveyedFile,
         identity: &Identity,
+        Decision { action, relation, matches }: Decision,
         listing: &FileListing,
     ) -> Result<(), Error> {
         let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
-        let Decision { action, relation, matches } = self.source.decide(file, identity, listing)?;
         let words = relation.as_ref().map(|it| it.in_words(&self.source.name_of(it.earlier[0])));
         let has_unfinished_line = file.whole.as_ref().is_some_and(|it| it.has_unfinished_line);
         match action {
@@ -571,6 +599,12 @@ impl<'a> Sender<'a> {
         }
         if let Identity::Known(number, found) = identity {
             self.source.say_if_uncompared(*number, listed, found);
+        }
+        // A kind is permanent, so a source that began without one records it only once a file has fitted it.
+        let fits_kind = file.length().events > 0 && file.objection().is_none();
+        if self.source.has_unrecorded_kind && fits_kind && self.source.catalog.newest().is_some() {
+            self.set_state(1, self.source.catalog.get(1).position.state, None)?;
+            self.source.has_unrecorded_kind = false;
         }
         let (number, sent) =
             identity.continuation().unwrap_or((self.source.catalog.len() + 1, Progress::default()));
@@ -660,6 +694,6 @@ impl<'a> Sender<'a> {
         let position = Position { state, ..known.position.next() };
         let first_hash = known.first_hash();
         let update = Update { number, position, progress: known.progress, first_hash, gap };
-        self.committer.commit(&mut self.source, update, &[]).map(drop)
+        self.committer.commit(&mut self.source, update, &[], &mut || ()).map(drop)
     }
 }

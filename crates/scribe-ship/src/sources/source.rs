@@ -31,8 +31,10 @@ pub struct Source<'a> {
     pub(super) ledger: &'a dyn Ledger,
     pub(super) header: Header,
     pub(super) format: InputFormat,
-    /// `None` without `--kind`.
+    /// That of `--kind`, or else the recorded one.
     pub(super) kind: Option<&'static Kind>,
+    /// The first position, which later runs take the kind from, was written without it.
+    pub(super) has_unrecorded_kind: bool,
     /// If the kind does without its row key, a part of the name of each file that cannot overlap another.
     pub(super) required_name: Option<&'static str>,
     pub(super) catalog: Catalog,
@@ -107,6 +109,7 @@ impl<'a> Source<'a> {
             },
             format: InputFormat { keeps_bad_rows: true, ..format },
             kind: None,
+            has_unrecorded_kind: false,
             required_name: None,
             catalog: Catalog::default(),
             keys: KnownKeys::default(),

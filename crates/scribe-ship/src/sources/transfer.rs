@@ -1,7 +1,9 @@
 //! Sends the new events of one file, and moves its position.
 
+use scribe_client::wire::event_content_type;
 use scribe_events::review::{ContentCounts, excerpt};
 
+use super::ahead::{FileEnd, Next, ReadAhead};
 use super::batches::{Committer, QueuedEvent, Update};
 use super::error::Error;
 use super::file_keys::index_of;
@@ -16,17 +18,6 @@ use super::walk::Overlap;
 
 /// A position with so many spans has about 4 kB.
 const SPANS_MAX: usize = 100;
-
-/// What follows the last event that a file had to send.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FileEnd {
-    Nothing,
-    UnfinishedLine,
-    /// NFS shows zeros for bytes that have not arrived, and can fill them in without a change of the stamp.
-    Zeros {
-        after_text: bool,
-    },
-}
 
 /// What a sender has read since its last report: in a pass, or in one file of a dry run.
 #[derive(Default)]
@@ -88,7 +79,7 @@ impl Transfer<'_, '_> {
             && matches!(end, Ok(FileEnd::UnfinishedLine | FileEnd::Zeros { after_text: true }));
         // What was read before the file was cut may be nowhere else now.
         while !queue.events.is_empty() && matches!(end, Ok(_) | Err(Error::FileChanged)) {
-            self.send_batch(&mut queue, is_at_end)?;
+            self.send_batch(&mut queue, is_at_end, &mut || ())?;
         }
         let end = end?;
         if queue.after_known.cursor().events > self.sent.cursor().events {
@@ -114,7 +105,7 @@ impl Transfer<'_, '_> {
         }
         let mut update = self.update(whole.end, !whole.has_unfinished_line);
         update.position.batch = Batch::Skipped(whole.end.cursor().events);
-        self.commit(update, &[]).map(drop)
+        self.commit(update)
     }
 
     /// A source without a row key has no key for its events, and each is new.
@@ -129,7 +120,7 @@ impl Transfer<'_, '_> {
     fn note_known(&mut self, known: &mut Vec<Span>, after: Progress) -> Result<(), Error> {
         let mut update = self.update(after, false);
         update.position.set_known(std::mem::take(known));
-        self.commit(update, &[])?;
+        self.commit(update)?;
         self.advance(after);
         Ok(())
     }
@@ -146,22 +137,17 @@ impl Transfer<'_, '_> {
         report: &mut Report,
     ) -> Result<FileEnd, Error> {
         let file = self.file;
-        let mut events = Events::open(&file.snapshot, &self.source.format, self.sent)?;
+        let mut events = ReadAhead::open(file, &self.source.format, self.sent)?;
         let mut known: Vec<Span> = Vec::new();
         loop {
-            let (event, after_text) = match events.read()? {
-                Some(event) if file.is_unfinished(&event) => (None, true),
-                event => (event, false),
-            };
-            let Some(event) = event else {
-                let has_zeros = !file.is_final && !file.is_written_once && events.has_open_end();
-                let end = if after_text { FileEnd::UnfinishedLine } else { FileEnd::Nothing };
-                return Ok(if has_zeros { FileEnd::Zeros { after_text } } else { end });
+            let (event, content_type) = match events.read()? {
+                Next::Event(event, content_type) => (event, content_type),
+                Next::End(end) => return Ok(end),
             };
             let number = event.after.cursor().events;
             if let Some(place) = self.shared.place_of(number) {
                 while !queue.events.is_empty() {
-                    self.send_batch(queue, false)?;
+                    self.send_batch(queue, false, &mut || ())?;
                 }
                 place.append_to(&mut known);
                 if known.len() == SPANS_MAX || self.shared.place_of(number + 1).is_none() {
@@ -184,12 +170,14 @@ impl Transfer<'_, '_> {
             let shorter_index = self.matches.continuations.get(&index_of(&event)).copied();
             // Its gap names the first row of a transaction.
             while shorter_index.is_some() && !queue.events.is_empty() {
-                self.send_batch(queue, false)?;
+                self.send_batch(queue, false, &mut || ())?;
             }
             report.first.get_or_insert_with(|| excerpt(&event.bytes));
             queue.bytes += event.bytes.len();
+            let content_type = content_type.unwrap_or_else(|| event_content_type(&event.bytes));
+            report.contents.add(&event.bytes, content_type);
             queue.events.push(QueuedEvent {
-                content_type: report.contents.add(&event.bytes),
+                content_type,
                 event,
                 key,
                 shorter_index,
@@ -198,13 +186,18 @@ impl Transfer<'_, '_> {
             while !queue.events.is_empty()
                 && self.committer.is_full(queue.events.len(), queue.bytes)
             {
-                self.send_batch(queue, false)?;
+                self.send_batch(queue, false, &mut || events.read_batch())?;
             }
         }
     }
 
     /// Sends the first events of the queue, unless the ledger wants fewer. `is_at_end` says that the file has no others.
-    fn send_batch(&mut self, queue: &mut Queue, is_at_end: bool) -> Result<(), Error> {
+    fn send_batch(
+        &mut self,
+        queue: &mut Queue,
+        is_at_end: bool,
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<(), Error> {
         let count = self.committer.next_batch(&queue.events);
         let batch = &queue.events[..count];
         let after = batch[count - 1].event.after;
@@ -225,7 +218,10 @@ impl Transfer<'_, '_> {
                 shorter_index: Some(shorter_index),
             });
         }
-        if self.commit(update, batch)? {
+        if self.committer.defer(self.source, &update, &mut queue.events)? {
+            queue.bytes = 0;
+            self.advance(after);
+        } else if self.committer.commit(self.source, update, &queue.events[..count], meanwhile)? {
             for sent in queue.events.drain(..count) {
                 queue.bytes -= sent.event.bytes.len();
             }
@@ -240,7 +236,7 @@ impl Transfer<'_, '_> {
         if self.number > self.source.catalog.len() {
             // An export whose rows are all known gets a position too, so that it is not read again.
             let has_rows = self.sent.cursor().events > 0 || self.has_pending_line;
-            return if has_rows { self.commit(update, &[]).map(drop) } else { Ok(()) };
+            return if has_rows { self.commit(update) } else { Ok(()) };
         }
         let is_sent = self.source.is_sent(self.number, &self.file.snapshot.file);
         let known = self.source.catalog.get_mut(self.number);
@@ -252,15 +248,16 @@ impl Transfer<'_, '_> {
             || old.cursor.events != new.cursor.events
             || is_at_end && !is_sent;
         if is_news {
-            return self.commit(update, &[]).map(drop);
+            return self.commit(update);
         }
         known.progress = update.progress;
         known.size_seen = new.stamp.size;
         Ok(())
     }
 
-    fn commit(&mut self, update: Update, events: &[QueuedEvent]) -> Result<bool, Error> {
-        self.committer.commit(self.source, update, events)
+    /// Writes a position without events.
+    fn commit(&mut self, update: Update) -> Result<(), Error> {
+        self.committer.commit(self.source, update, &[], &mut || ()).map(drop)
     }
 
     /// The position after these events.

@@ -185,6 +185,35 @@ fn event_that_one_download_repeats_with_its_id_is_stored_once() {
 }
 
 #[test]
+fn source_keeps_its_kind() {
+    let node = Served::start();
+    let twice = |numbers| lines(&[events("okta", 0..numbers), events("okta", 0..numbers)].concat());
+    let plain = "scribe append audit/okta okta/ --source okta --row-key uuid";
+    save(&node, "okta/1", twice(2));
+    expect(&node, 0, "2 events appended", &send("okta"));
+    expect(&node, 0, "0 missing", &format!("{plain} --check"));
+    save(&node, "okta/2", twice(3));
+    expect(&node, 0, "1 event appended", plain);
+    expect(&node, 0, "0 events appended", "scribe append audit/okta okta/ --source okta");
+    expect(&node, 1, "cannot change to `--kind github`", &format!("{plain} --kind github"));
+    assert_eq!(count(&node, "audit/okta"), 3);
+}
+
+#[test]
+fn source_without_a_kind_keeps_the_first_one_that_fits_a_file() {
+    let node = Served::start();
+    let plain = "scribe append audit/okta okta/ --source okta --row-key uuid";
+    save(&node, "okta/1", file("okta", events("okta", 0..2)));
+    expect(&node, 0, "2 events appended", plain);
+    // It has no new event, so no record of keys is written.
+    save(&node, "okta/2", lines(&[events("okta", 0..2), events("okta", 0..2)].concat()));
+    expect(&node, 1, "resemble okta", &format!("{plain} --kind github"));
+    expect(&node, 0, "0 events appended", &send("okta"));
+    expect(&node, 0, "0 missing", &format!("{plain} --check"));
+    expect(&node, 1, "cannot change", &format!("{plain} --kind github"));
+}
+
+#[test]
 fn file_of_another_kind_is_rejected_with_the_kind_that_it_resembles() {
     let node = Served::start();
     for found in file_kinds() {

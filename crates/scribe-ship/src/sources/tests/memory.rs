@@ -4,11 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
 use scribe_proof::{Opening, commitment};
 
 use super::header;
 use crate::sources::error::Error;
-use crate::sources::ledger::{Commit, Commitment, Ledger, Order, Transaction, Version};
+use crate::sources::ledger::{Commit, Commitment, Ledger, Order, Part, Transaction, Version};
 use crate::sources::position::{Gap, Position};
 
 const STREAM: &str = "audit/app";
@@ -28,6 +29,9 @@ pub(super) struct MemoryLedger {
     pub(super) requests: Cell<usize>,
     /// The token may not read the stream's values.
     pub(super) hides_events: Cell<bool>,
+    /// The limits of a node's values, and of a proxy's requests.
+    pub(super) value_length_max: Cell<Option<usize>>,
+    pub(super) request_length_max: Cell<Option<usize>>,
     /// The next commit is appended, and its sender gets this error.
     pub(super) after_commit: RefCell<Option<Error>>,
     hook: RefCell<Option<Hook>>,
@@ -128,6 +132,11 @@ impl MemoryLedger {
     }
 }
 
+fn refusal() -> scribe_client::Error {
+    let problem = r#"{"type":"","title":"","status":403,"code":"forbidden","detail":""}"#;
+    scribe_client::Error::Server(serde_json::from_str(problem).unwrap())
+}
+
 impl Ledger for MemoryLedger {
     fn source_names(&self) -> Result<Vec<String>, Error> {
         Ok(vec![header().name])
@@ -149,10 +158,7 @@ impl Ledger for MemoryLedger {
     ) -> Result<Vec<Version>, Error> {
         self.call_hook(false)?;
         if key == STREAM && self.hides_events.get() {
-            let problem = r#"{"type":"","title":"","status":403,"code":"forbidden","detail":""}"#;
-            return Err(Error::Ledger(scribe_client::Error::Server(
-                serde_json::from_str(problem).unwrap(),
-            )));
+            return Err(Error::Ledger(refusal()));
         }
         let entries = self.entries.borrow();
         if indexes.end > entries.len() as u64 {
@@ -196,22 +202,37 @@ impl Ledger for MemoryLedger {
         indexes.iter().map(of).collect()
     }
 
-    fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error> {
+    fn commit(
+        &self,
+        transaction: &Transaction<'_>,
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<Commit, Error> {
         self.call_hook(true)?;
+        meanwhile();
+        let mut added = Vec::new();
+        for Part { gap, keys, entries, record } in &transaction.parts {
+            added.extend(gap.clone());
+            added.extend(keys.iter().map(|put| (put.key.clone(), put.value.clone())));
+            added.extend(entries.iter().map(|entry| (STREAM.to_owned(), entry.value.to_vec())));
+            added.push((record.key.clone(), record.value.clone()));
+        }
+        assert!(added.len() < TRANSACTION_OPERATIONS_MAX);
+        let lengths = || added.iter().map(|(_, value)| value.len());
+        if self.request_length_max.get().is_some_and(|most| lengths().sum::<usize>() > most) {
+            return Ok(Commit::TooLarge(refusal()));
+        }
+        if self.value_length_max.get().is_some_and(|most| lengths().any(|length| length > most)) {
+            return Ok(Commit::ValueTooLong(refusal()));
+        }
         let index_of = |key: &str| self.newest(key).map(|version| version.index);
-        let mut puts = transaction.keys.iter().chain([&transaction.record]);
+        let mut puts = transaction.parts.iter().flat_map(|it| it.keys.iter().chain([&it.record]));
         if puts.any(|put| index_of(&put.key) != put.if_index)
             || transaction.check.as_ref().is_some_and(|(key, index)| index_of(key) != Some(*index))
         {
             return Err(Error::Outdated);
         }
         let mut entries = self.entries.borrow_mut();
-        entries.extend(transaction.gap.clone());
-        entries.extend(transaction.keys.iter().map(|put| (put.key.clone(), put.value.clone())));
-        entries.extend(
-            transaction.entries.iter().map(|entry| (STREAM.to_owned(), entry.value.to_vec())),
-        );
-        entries.push((transaction.record.key.clone(), transaction.record.value.clone()));
+        entries.extend(added);
         self.boundaries.borrow_mut().push(entries.len());
         self.after_commit.take().map_or(Ok(Commit::Appended(entries.len() as u64 - 1)), Err)
     }

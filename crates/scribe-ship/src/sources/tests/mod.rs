@@ -9,6 +9,7 @@ mod outcome;
 mod repeats;
 mod row_keys;
 mod seeded;
+mod small_files;
 mod statements;
 mod successors;
 mod tables;

@@ -151,7 +151,7 @@ impl Inputs {
         let (mut contents, mut first, mut warnings) = (ContentCounts::default(), None, Vec::new());
         let take = &mut |event: Bytes| {
             first.get_or_insert_with(|| excerpt(&event));
-            contents.add(&event);
+            contents.add(&event, scribe_client::wire::event_content_type(&event));
         };
         let warn = &mut |warning: InputWarning| {
             if warnings.len() < WARNINGS_MAX && !warnings.contains(&warning) {

@@ -1,0 +1,78 @@
+//! The events that a file has to send. The next batch is read while the node works on the previous one.
+
+use std::collections::VecDeque;
+
+use scribe_client::wire::{RECEIPTS_MAX, event_content_type};
+use scribe_events::input::InputFormat;
+
+use super::batches::BATCH_LENGTH_MAX;
+use super::error::Error;
+use super::reading::{Event, Events, Progress};
+use super::survey::SurveyedFile;
+
+/// What follows the last event that a file had to send.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileEnd {
+    Nothing,
+    UnfinishedLine,
+    /// NFS shows zeros for bytes that have not arrived, and can fill them in without a change of the stamp.
+    Zeros {
+        after_text: bool,
+    },
+}
+
+pub(super) enum Next {
+    /// With its content type, if it was read ahead.
+    Event(Event, Option<&'static str>),
+    End(FileEnd),
+}
+
+pub(super) struct ReadAhead<'a> {
+    file: &'a SurveyedFile,
+    events: Events<'a>,
+    /// Only the last one can be an end or an error.
+    ahead: VecDeque<Result<Next, Error>>,
+}
+
+impl<'a> ReadAhead<'a> {
+    pub(super) fn open(
+        file: &'a SurveyedFile,
+        format: &InputFormat,
+        from: Progress,
+    ) -> Result<ReadAhead<'a>, Error> {
+        let events = Events::open(&file.snapshot, format, from)?;
+        Ok(ReadAhead { file, events, ahead: VecDeque::new() })
+    }
+
+    pub(super) fn read(&mut self) -> Result<Next, Error> {
+        self.ahead.pop_front().unwrap_or_else(|| self.read_from_file())
+    }
+
+    /// Reads on until a batch is ahead.
+    pub(super) fn read_batch(&mut self) {
+        let length = |next: &Result<Next, Error>| match next {
+            Ok(Next::Event(event, _)) => event.bytes.len(),
+            Ok(Next::End(_)) | Err(_) => BATCH_LENGTH_MAX,
+        };
+        let mut bytes: usize = self.ahead.iter().map(length).sum();
+        while bytes < BATCH_LENGTH_MAX && self.ahead.len() < RECEIPTS_MAX {
+            let mut next = self.read_from_file();
+            if let Ok(Next::Event(event, content_type)) = &mut next {
+                *content_type = Some(event_content_type(&event.bytes));
+            }
+            bytes += length(&next);
+            self.ahead.push_back(next);
+        }
+    }
+
+    fn read_from_file(&mut self) -> Result<Next, Error> {
+        let file = self.file;
+        let after_text = match self.events.read()? {
+            Some(event) if !file.is_unfinished(&event) => return Ok(Next::Event(event, None)),
+            unfinished => unfinished.is_some(),
+        };
+        let has_zeros = !file.is_final && !file.is_written_once && self.events.has_open_end();
+        let end = if after_text { FileEnd::UnfinishedLine } else { FileEnd::Nothing };
+        Ok(Next::End(if has_zeros { FileEnd::Zeros { after_text } } else { end }))
+    }
+}
