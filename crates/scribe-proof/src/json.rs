@@ -312,7 +312,8 @@ pub fn decode(raw: &str) -> Cow<'_, str> {
 fn without_escapes(mut raw: &str) -> String {
     let unit_of = |text: &str| code_unit(text.strip_prefix("\\u")?.as_bytes());
     let mut text = String::with_capacity(raw.len());
-    while let Some(at) = raw.find('\\') {
+    // Escapes come close together, so `find` would spend its time on starting.
+    while let Some(at) = raw.bytes().position(|byte| byte == b'\\') {
         text.push_str(&raw[..at]);
         raw = &raw[at..];
         let (code, length) = match (unit_of(raw), raw.get(6..).and_then(unit_of)) {

@@ -77,6 +77,7 @@ pub fn compare(node: &Node, turn: u64, reads_archive: bool) -> Result<bool, Stri
         listing: ListedVersions::Results,
         has_chart: false,
         newest_first: turn.is_multiple_of(3),
+        may_read_all: turn.is_multiple_of(5),
     };
     let ask = || Some((answer(node, &wanted, false).ok()?, answer(node, &wanted, true)));
     match if reads_archive { ask() } else { without_archive(ask).flatten() } {

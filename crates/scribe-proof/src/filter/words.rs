@@ -31,7 +31,9 @@ pub(crate) fn unescaped(text: &[u8]) -> Option<Vec<u8>> {
     };
     let unit = |text: &[u8]| hex(text.strip_prefix(b"\\u")?.get(..4)).map(|unit| unit as u16);
     let (mut all, mut rest) = (Vec::with_capacity(text.len()), text);
-    while let Some(first) = rest.first() {
+    while let Some(at) = rest.iter().position(|byte| *byte == b'\\') {
+        all.extend_from_slice(&rest[..at]);
+        rest = &rest[at..];
         let units = Vec::from_iter(rest.chunks(6).map_while(unit));
         if !units.is_empty() {
             all.extend(alloc::string::String::from_utf16_lossy(&units).bytes());
@@ -44,10 +46,11 @@ pub(crate) fn unescaped(text: &[u8]) -> Option<Vec<u8>> {
             [b'\\', letter, ..] if let Some(at) = b"btnfr".iter().position(|it| it == letter) => {
                 (b"\x08\t\n\x0c\r"[at], 2)
             }
-            _ => (*first, 1),
+            _ => (b'\\', 1),
         };
         all.push(byte);
         rest = &rest[length..];
     }
+    all.extend_from_slice(rest);
     (all.len() < text.len()).then_some(all)
 }

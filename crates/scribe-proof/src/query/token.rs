@@ -58,6 +58,9 @@ impl<'a> Token<'a> {
         let mut text = String::from_utf8_lossy(&self.text).into_owned();
         for _ in 0..=WRAPPINGS_MAX {
             visit(text.as_bytes());
+            if !text.contains('\\') {
+                break;
+            }
             text = decode(&text).into_owned();
         }
         for text in [self.written, &self.text] {

@@ -164,7 +164,8 @@ pub(super) fn wanted_of(
     };
     let has_chart = parameters.flag("chart")?;
     let (prefix, newest_first) = (prefix.to_owned(), !parameters.flag("oldest_first")?);
-    Ok(PageWanted { prefix, query, limit, listing, has_chart, newest_first })
+    let may_read_all = caller.reads_range(&Bytes::new(), None).is_ok();
+    Ok(PageWanted { prefix, query, limit, listing, has_chart, newest_first, may_read_all })
 }
 
 /// `from`, `until` and `appended_since`. An age counts back from now.

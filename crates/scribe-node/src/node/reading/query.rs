@@ -66,6 +66,8 @@ pub struct PageWanted {
     pub has_chart: bool,
     /// The order of the versions.
     pub newest_first: bool,
+    /// See [`Selection::may_read_all`].
+    pub may_read_all: bool,
 }
 
 impl PageWanted {
@@ -314,6 +316,7 @@ fn evaluate_leaves<'a>(
         expected: if wanted.limit == 0 { usize::MAX } else { wanted.limit },
         reads_erased: wanted.reads_erased(),
         uses_columns,
+        may_read_all: wanted.may_read_all,
         lists: &|outcome| wanted.lists(outcome),
         wants_times: wanted.has_chart,
         noted_metadata: wanted.prefix.is_empty().then_some(OPERATION),

@@ -173,6 +173,7 @@ impl Reading {
                     listing: ListedVersions::Openers,
                     has_chart: false,
                     newest_first: false,
+                    may_read_all: false,
                 };
                 wanted.query.sessions = known.clone();
                 let start = Start::Later(collection.left.clone());

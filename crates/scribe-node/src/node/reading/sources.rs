@@ -58,6 +58,7 @@ pub(crate) fn count_gaps(
             listing: ListedVersions::Results,
             has_chart: false,
             newest_first: false,
+            may_read_all: false,
         };
         let appended_since_ms = appended_since_ms.max(Some(query.early_before_ms()));
         let mut next = Some(Start::First { leaves: leaves.clone(), appended_since_ms });

@@ -406,6 +406,7 @@ async fn scan(
             listing: ListedVersions::Erasable,
             has_chart: false,
             newest_first: false,
+            may_read_all: false,
         };
         let read = reading.giving_way(Box::new(()), 1, move |store| {
             evaluate_page(store, &wanted, start, evaluator)

@@ -150,6 +150,7 @@ fn scan(
         listing: if asked.undecided { ListedVersions::Undecided } else { ListedVersions::Results },
         has_chart: false,
         newest_first: !asked.oldest_first,
+        may_read_all: false,
     };
     note.is_empty = Reading::is_empty(store, asked)?;
     let began = Instant::now();

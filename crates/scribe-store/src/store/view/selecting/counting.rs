@@ -176,6 +176,7 @@ impl<'a> ColumnCounter<'a> {
         let question = Question {
             keys: self.selection.keys,
             query: self.selection.query,
+            may_read_all: self.selection.may_read_all,
             first_leaf: all.start,
             leaves: leaves.clone(),
             outside: &outside,

@@ -39,6 +39,8 @@ pub struct Selection<'a> {
     pub reads_erased: bool,
     /// Whether versions may be counted from columns, without being read. The remaining fields matter only then.
     pub uses_columns: bool,
+    /// Whether the caller may read all keys. If so, the time that a page takes may depend on their values.
+    pub may_read_all: bool,
     /// Whether the caller needs the entries of versions with an outcome.
     pub lists: &'a (dyn Fn(Outcome) -> bool + Sync),
     /// Whether it needs the time of each result.

@@ -15,8 +15,9 @@ use scribe_proof::query::{Token, TokenTime};
 
 use super::format::{ColumnReader, Directory, ReadAt};
 use super::inverted::{InvertedColumn, KindRows, TimeGroup};
+use super::probe::ColumnProbe;
 use super::rows::RowBits;
-use super::table::Status;
+use super::table::{Column, Status};
 use crate::limits::MIB;
 
 const BYTES_MAX: u64 = 48 * MIB as u64;
@@ -31,6 +32,7 @@ enum Item {
     Statuses,
     LedgerTimes,
     Column(usize),
+    Probe(usize),
     Kinds(usize),
     /// With the hash of the formats and the zone by which its times are read.
     Times(usize, Hash),
@@ -143,32 +145,45 @@ impl<'a> CachedTable<'a> {
 
     /// The column at this position in the directory.
     pub(super) fn column(&'a self, position: usize) -> CachedColumn<'a> {
-        CachedColumn { table: self, position, inverted: OnceCell::new() }
+        CachedColumn { table: self, position, decoded: OnceCell::new() }
     }
 }
 
-/// One column. It is decoded at most once, and enters the cache only if more than its kinds and times are asked for.
+/// One column. It is decoded at most once, and only the forms that are asked for enter the cache.
 pub(super) struct CachedColumn<'a> {
     table: &'a CachedTable<'a>,
     position: usize,
-    inverted: OnceCell<Option<Arc<InvertedColumn>>>,
+    decoded: OnceCell<Option<Column>>,
 }
 
 impl CachedColumn<'_> {
-    fn decoded(&self) -> Option<&Arc<InvertedColumn>> {
-        let CachedTable { cache, id, reader } = self.table;
-        let decode = || {
-            let column = reader.column(&reader.directory.entries[self.position])?;
-            Some(Arc::new(InvertedColumn::new(column, self.table.rows())))
-        };
-        self.inverted
-            .get_or_init(|| cache.get((*id, Item::Column(self.position))).or_else(decode))
+    fn decoded(&self) -> Option<&Column> {
+        let reader = &self.table.reader;
+        self.decoded
+            .get_or_init(|| reader.column(&reader.directory.entries[self.position]))
             .as_ref()
     }
 
     pub(super) fn inverted(&self) -> Option<Arc<InvertedColumn>> {
-        let make = || self.decoded().map(|column| (Arc::clone(column), column.byte_length()));
-        self.table.cache.get_or_make((self.table.id, Item::Column(self.position)), make)
+        self.table.cache.get_or_make((self.table.id, Item::Column(self.position)), || {
+            let column = InvertedColumn::new(self.decoded()?, self.table.rows());
+            let bytes = column.byte_length();
+            Some((Arc::new(column), bytes))
+        })
+    }
+
+    /// Whether a query has needed its rows lately, so that a probe would save nothing.
+    pub(super) fn is_inverted(&self) -> bool {
+        self.table.cache.0.lock().contains_key(&(self.table.id, Item::Column(self.position)))
+    }
+
+    pub(super) fn probe(&self) -> Option<Arc<ColumnProbe>> {
+        let CachedTable { cache, id, reader } = self.table;
+        cache.get_or_make((*id, Item::Probe(self.position)), || {
+            let probe = reader.probe(&reader.directory.entries[self.position])?;
+            let bytes = probe.byte_length();
+            Some((Arc::new(probe), bytes))
+        })
     }
 
     pub(super) fn kinds(&self) -> Option<Arc<KindRows>> {
@@ -186,7 +201,13 @@ impl CachedColumn<'_> {
         read: impl Fn(&Token<'_>) -> Option<TokenTime>,
     ) -> Option<Arc<Vec<TimeGroup>>> {
         self.table.cache.get_or_make((self.table.id, Item::Times(self.position, reader)), || {
-            let groups = TimeGroup::all_of(self.decoded()?, &self.table.reader.ledger_ms()?, read);
+            let (first_ms, ledger_ms) =
+                (*self.table.statuses()?.ledger_ms.start(), OnceCell::new());
+            let is_ahead = |time: &TokenTime, row: u32| {
+                let all = || ledger_ms.get_or_init(|| self.table.reader.ledger_ms()).as_ref();
+                Some(time.is_ahead_of(first_ms) && time.is_ahead_of(all()?[row as usize]))
+            };
+            let groups = TimeGroup::all_of(self.decoded()?, read, is_ahead)?;
             let bytes = groups.iter().map(|it| size_of_val(it) + it.rows.byte_length()).sum();
             Some((Arc::new(groups), bytes))
         })

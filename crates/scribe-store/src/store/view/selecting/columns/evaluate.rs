@@ -5,7 +5,8 @@
 //! that may have what the query seeks are tested, and the filter's logic runs once for each class. The work therefore follows the
 //! distinct tokens and the matching rows.
 //!
-//! No token is tested unless one of its rows is covered by the query, so response times reveal nothing of other keys' values.
+//! Response times must reveal nothing of values that the caller may not read. A token is therefore tested only if the query covers
+//! one of its rows, and a column is probed only if the caller may read all of it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,15 +21,18 @@ use scribe_proof::query::{ByteSet, Clues, Outcome, Query, RowShape, Token, Token
 
 use super::cache::{CachedColumn, CachedTable, StatusRows};
 use super::classes::{Class, Classes};
+use super::grams::{BUCKETS, BucketSet};
 use super::inverted::{InvertedColumn, KindRows, TimeGroup};
 use super::plan::{ColumnTest, Plan};
 use super::rows::{RowBits, RowSet};
-use super::table::{ColumnOrigin, Status};
+use super::table::{ColumnOrigin, Mark, Status};
 
 /// What a query asks of one table.
 pub(crate) struct Question<'a> {
     pub(crate) keys: &'a Keys,
     pub(crate) query: &'a Query,
+    /// Whether the caller may read the other keys, too.
+    pub(crate) may_read_all: bool,
     /// The table's first leaf, and the leaves that the query covers.
     pub(crate) first_leaf: u64,
     pub(crate) leaves: Range<u64>,
@@ -79,6 +83,8 @@ pub(crate) struct Evaluation<'a> {
     pub(super) classes: Classes,
     /// The rows under the query's keys, among any leaves.
     own: RowBits,
+    /// Whether the table has keys that the caller may not read.
+    has_hidden_keys: bool,
     /// The rows in the classes, for each position of a description and together.
     pub(super) by_stream: BTreeMap<Option<usize>, RowSet>,
     classified: RowBits,
@@ -111,6 +117,7 @@ impl<'a> Evaluation<'a> {
             table,
             classes: Classes::default(),
             own: none.clone(),
+            has_hidden_keys: false,
             by_stream: BTreeMap::new(),
             classified: none.clone(),
             unknown: none.clone(),
@@ -148,7 +155,9 @@ impl<'a> Evaluation<'a> {
         // By the description of a key, the position of its days, and whether its values must be read.
         let mut codes = BTreeMap::<_, Vec<u32>>::new();
         for (code, key) in keys.codes().map(|code| (code, keys.written(code))) {
-            if self.question.keys.has(key) && !query.ignores(key) {
+            let is_asked = self.question.keys.has(key);
+            self.has_hidden_keys |= !is_asked && !self.question.may_read_all;
+            if is_asked && !query.ignores(key) {
                 let place =
                     (query.streams.position_of(key), outside_of_key(key), query.needs_values(key));
                 codes.entry(place).or_default().push(code);
@@ -328,6 +337,11 @@ impl<'a> Evaluation<'a> {
         Some(())
     }
 
+    fn may_probe(&self, column: &CachedColumn<'_>) -> Option<bool> {
+        let is_own = |(_, rows): &(TokenKind, RowBits)| self.own.has_all(rows);
+        Some(!self.has_hidden_keys || column.kinds()?.by_kind.iter().all(is_own))
+    }
+
     /// Tests the tokens of a whole column that may have something that is sought.
     fn test_tokens(
         &mut self,
@@ -336,14 +350,23 @@ impl<'a> Evaluation<'a> {
         test: &ColumnTest,
         rows: &RowBits,
     ) -> Option<()> {
-        let (sought, has_literal) = (&test.sought, test.may_find_literal(bytes));
+        let sought = &test.sought;
+        if !sought.has_number && !sought.has_comparison {
+            if !test.may_find_text(&|text| bytes.has_all(text)) {
+                return Some(());
+            }
+            if !column.is_inverted() && self.may_probe(column)? {
+                let probe = column.probe()?;
+                if !test.may_find_text(&|text| probe.buckets_with(text) != 0) {
+                    return Some(());
+                }
+            }
+        }
+        let has_literal = test.may_find_literal(&|text| bytes.has_all(text));
         let patterns =
             sought.patterns.iter().filter(|parts| parts.iter().all(|part| bytes.has_all(part)));
         let texts =
             Vec::from_iter(patterns.filter_map(|parts| parts.iter().max_by_key(|part| part.len())));
-        if !has_literal && !sought.has_number && !sought.has_comparison && texts.is_empty() {
-            return Some(());
-        }
         let column = column.inverted()?;
         let count = column.codes().len();
         let tests_all = sought.has_comparison || texts.iter().any(|text| text.is_empty());
@@ -368,22 +391,12 @@ impl<'a> Evaluation<'a> {
                 by_clues.entry(clues).or_default().push(code);
             }
         }
-        by_clues
-            .into_iter()
-            .for_each(|(clues, codes)| self.add_clues(&column, &codes, rows, &clues));
+        for (clues, codes) in by_clues {
+            let mut own = RowBits::none(self.table.rows());
+            codes.iter().for_each(|code| column.rows_of(*code).add_to(&mut own));
+            self.classes.add_clues(&own.and(rows), &clues);
+        }
         Some(())
-    }
-
-    fn add_clues(
-        &mut self,
-        column: &InvertedColumn,
-        codes: &[u32],
-        among: &RowBits,
-        clues: &Clues,
-    ) {
-        let mut rows = RowBits::none(self.table.rows());
-        codes.iter().for_each(|code| column.rows_of(*code).add_to(&mut rows));
-        self.classes.add_clues(&rows.and(among), clues);
     }
 
     /// Adds what the tokens of a thinned column may show. The rows for which that matters are read.
@@ -394,30 +407,43 @@ impl<'a> Evaluation<'a> {
         test: &ColumnTest,
         rows: &RowBits,
     ) -> Option<()> {
-        let (sought, has_literal) = (&test.sought, test.may_find_literal(bytes));
-        let has_pattern =
-            sought.patterns.iter().any(|parts| parts.iter().all(|part| bytes.has_all(part)));
-        let has_any =
-            has_pattern || sought.has_number || sought.has_comparison || test.time_reader.is_some();
-        if !has_literal && !has_any {
+        let sought = &test.sought;
+        let has_literal = test.may_find_literal(&|text| bytes.has_all(text));
+        let has_pattern = test.may_find_pattern(&|text| bytes.has_all(text));
+        let probe =
+            if has_pattern && self.may_probe(column)? { Some(column.probe()?) } else { None };
+        let buckets_with = |text: &[u8]| match bytes.has_all(text) {
+            true => probe.as_ref().map_or(BucketSet::MAX, |it| it.buckets_with(text)),
+            false => 0,
+        };
+        let has_any = sought.has_number || sought.has_comparison || test.time_reader.is_some();
+        if !has_literal && !has_any && !test.may_find_pattern(&|text| buckets_with(text) != 0) {
             return Some(());
         }
-        let (inverted, kinds) = (column.inverted()?, column.kinds()?);
-        // The filter would let one customer probe the values of another.
-        let uses_filter =
-            has_pattern && kinds.by_kind.iter().all(|(_, rows)| self.own.has_all(rows));
-        let may_have =
-            |text: &[u8]| bytes.has_all(text) && (!uses_filter || inverted.grams.may_have(text));
-        let marks = (0..).zip(inverted.marks()).filter(|_| has_literal);
-        let literals = Vec::from_iter(marks.filter(|(_, mark)| test.may_be_literal(mark)));
-        for (kind, own) in &kinds.by_kind {
-            let [other, literal] = [false, true]
-                .map(|it| self.plan.evaluator.clues_of_thinned(&test.reach, *kind, &may_have, it));
-            self.classes.add_clues(&own.and(rows), &other);
-            let codes = Vec::from_iter(
-                literals.iter().filter(|(_, mark)| mark.kind == *kind).map(|it| it.0),
-            );
-            self.add_clues(&inverted, &codes, rows, &literal);
+        // The buckets in which a pattern is possible, although it is not in all.
+        let some_buckets = (sought.patterns.iter())
+            .map(|parts| parts.iter().fold(BucketSet::MAX, |left, part| left & buckets_with(part)))
+            .filter(|buckets| *buckets != BucketSet::MAX)
+            .fold(0, |all, buckets| all | buckets);
+        let length = self.table.rows();
+        let (mut literals, mut in_buckets) = (RowBits::none(length), RowBits::none(length));
+        if has_literal {
+            column.inverted()?.add_rows_with(|mark| test.may_be_literal(mark), &mut literals);
+        }
+        if some_buckets != 0 {
+            let is_inside = |mark: &Mark| some_buckets >> (mark.hash % BUCKETS) & 1 == 1;
+            column.inverted()?.add_rows_with(is_inside, &mut in_buckets);
+        }
+        let in_all = |text: &[u8]| buckets_with(text) == BucketSet::MAX;
+        let in_any = |text: &[u8]| buckets_with(text) != 0;
+        for (kind, own) in &column.kinds()?.by_kind {
+            let own = own.and(rows);
+            let clues = |may_have: &dyn Fn(&[u8]) -> bool, may_be_literal| {
+                self.plan.evaluator.clues_of_thinned(&test.reach, *kind, may_have, may_be_literal)
+            };
+            self.classes.add_clues(&own, &clues(&in_all, false));
+            self.classes.add_clues(&own.and(&in_buckets), &clues(&in_any, false));
+            self.classes.add_clues(&own.and(&literals), &clues(&in_all, true));
         }
         Some(())
     }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use scribe_proof::filter::Field;
 use scribe_proof::query::{ByteSet, TokenKind};
 
-use super::grams::{self, GramFilter};
+use super::grams::GramFilter;
+use super::probe::ColumnProbe;
 use super::table::{
     COLUMNS_MAX, Column, ColumnOrigin, Dictionary, Mark, NAME_LENGTH_MAX, Status, TOKENS_MAX,
     Table, UNKNOWN_HASH, Values,
@@ -86,7 +87,7 @@ fn plain_sections(column: &Column) -> [Vec<u8>; 3] {
         }
         Values::Thinned { marks, grams, .. } => {
             tokens.extend(marks.iter().map(|mark| mark.kind as u8));
-            tokens.extend_from_slice(&grams.0);
+            grams.write(&mut tokens);
             values.extend(marks.iter().flat_map(|mark| mark.hash.to_be_bytes()));
             values.extend(marks.iter().flat_map(|mark| mark.last_part_hash.to_be_bytes()));
         }
@@ -351,8 +352,19 @@ impl<'a> ColumnReader<'a> {
         let plain = self.section(section).filter(|plain| plain.len() <= 3 * TOKENS_MAX)?;
         let (mut rest, mut rows, mut row) = (&plain[..], Vec::with_capacity(plain.len()), 0_u64);
         while !rest.is_empty() {
-            row = row.saturating_add(take_number(&mut rest)?);
-            rows.push(row as u32);
+            // Most differences take one byte, and a run of those needs no branch.
+            let run = rest.as_chunks::<32>().0.iter().take_while(|it| it.is_ascii()).count();
+            rows.extend(rest.split_off(..32 * run)?.iter().map(|difference| {
+                row += u64::from(*difference);
+                row as u32
+            }));
+            for _ in 0..32 {
+                if rest.is_empty() {
+                    break;
+                }
+                row += take_number(&mut rest).filter(|it| *it < SEGMENT_LEAVES_MAX)?;
+                rows.push(row as u32);
+            }
         }
         (row < self.directory.rows as u64).then_some(rows)
     }
@@ -363,9 +375,6 @@ impl<'a> ColumnReader<'a> {
         let values = match entry.is_thinned.then_some(entry.bytes) {
             Some(bytes) => {
                 let (tokens, filter) = tokens.split_at_checked(rows.len())?;
-                (filter.is_empty()
-                    || filter.len().is_power_of_two() && filter.len() <= grams::BYTES_MAX)
-                    .then_some(())?;
                 let (hashes, []) = values.as_chunks() else { return None };
                 let is_known = bytes != ByteSet::UNKNOWN;
                 (hashes.len() == 2 * rows.len() || !is_known).then_some(())?;
@@ -384,7 +393,7 @@ impl<'a> ColumnReader<'a> {
                 };
                 Values::Thinned {
                     bytes,
-                    grams: GramFilter(filter.to_vec()),
+                    grams: GramFilter::read(filter)?,
                     marks: tokens.iter().enumerate().map(mark).collect(),
                 }
             }
@@ -397,6 +406,21 @@ impl<'a> ColumnReader<'a> {
             }
         };
         Some(Column { name: entry.name.clone(), rows, values })
+    }
+
+    /// Reads no rows of a whole column, and no hashes of a thinned one.
+    pub(super) fn probe(&self, entry: &ColumnEntry) -> Option<ColumnProbe> {
+        let tokens = self.section(entry.sections[0])?;
+        if !entry.is_thinned {
+            let count_max = entry.sections[2].plain_length as usize;
+            return Some(ColumnProbe::of_dictionary(decode_dictionary(tokens, count_max)?.bytes));
+        }
+        // A token has one byte here, and two hashes there. Earlier releases wrote no filter.
+        let count = match entry.bytes {
+            ByteSet::UNKNOWN => tokens.len(),
+            _ => entry.sections[2].plain_length as usize / 4,
+        };
+        GramFilter::read(tokens.get(count..)?).map(ColumnProbe::Grams)
     }
 
     /// All of it, for a rewrite.

@@ -27,13 +27,14 @@ pub(super) fn with_reader<T>(
 pub(super) fn evaluate(
     bytes: &[u8],
     rows: usize,
-    keys: &Keys,
+    (keys, may_read_all): (&Keys, bool),
     query: &Query,
     lists_results: bool,
 ) -> Option<(Vec<UncountedVersion>, ColumnCounts)> {
     let question = Question {
         keys,
         query,
+        may_read_all,
         first_leaf: 0,
         leaves: 0..rows as u64,
         outside: &[],
@@ -54,7 +55,7 @@ pub(super) fn evaluate(
 fn check(bytes: &[u8], rows: usize) {
     let mut query = Query::new(Filter::parse("a:1 OR word OR b.0>2").expect("it is a filter"));
     (query.time, query.count_by) = (Field::parse("t").ok(), Field::parse("a").ok());
-    evaluate(bytes, rows, &Keys::of_name(""), &query, false);
+    evaluate(bytes, rows, (&Keys::of_name(""), true), &query, false);
     let Some(mut table) = with_reader(bytes, rows, |file| file.table()) else { return };
     table.erase(|_, row| row % 2 == 0);
     check_round_trip(&table);

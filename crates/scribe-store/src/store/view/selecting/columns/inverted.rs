@@ -8,7 +8,6 @@ use memchr::memmem;
 use scribe_proof::filter::DAY_MS;
 use scribe_proof::query::{Token, TokenKind, TokenTime};
 
-use super::grams::GramFilter;
 use super::rows::{RowBits, RowSet};
 use super::table::{Column, Dictionary, Mark, Values};
 
@@ -30,7 +29,6 @@ pub(super) struct InvertedColumn {
     dictionary: Option<Dictionary>,
     /// The number of strings around its tokens, or `None` if they are not JSON.
     strings: Option<usize>,
-    pub(super) grams: GramFilter,
     /// Those of a dictionary are computed for the first query that needs them.
     marks: OnceLock<Vec<Mark>>,
     /// The codes whose tokens are not [plain](Token::is_plain).
@@ -92,23 +90,22 @@ impl CodeRows<'_> {
 
 impl InvertedColumn {
     /// Inverts a column of a table with so many rows.
-    pub(super) fn new(column: Column, rows: usize) -> InvertedColumn {
+    pub(super) fn new(column: &Column, rows: usize) -> InvertedColumn {
         let mut all = InvertedColumn {
             dictionary: None,
             strings: column.source().strings(),
-            grams: GramFilter::default(),
             marks: OnceLock::new(),
             odd_codes: Vec::new(),
             ends: Vec::new(),
             listed: Vec::new(),
             dense: Vec::new(),
         };
-        match column.values {
-            Values::Thinned { marks, grams, .. } => {
-                (all.marks, all.grams, all.listed) = (marks.into(), grams, column.rows)
+        match &column.values {
+            Values::Thinned { marks, .. } => {
+                (all.marks, all.listed) = (marks.clone().into(), column.rows.clone())
             }
             Values::Whole { dictionary, codes } => {
-                all.sort_rows(&column.rows, &codes, dictionary.len(), rows);
+                all.sort_rows(&column.rows, codes, dictionary.len(), rows);
                 if !Token::is_plain(&dictionary.bytes) {
                     all.odd_codes.extend(
                         (0..)
@@ -117,7 +114,7 @@ impl InvertedColumn {
                             .map(|it| it.0),
                     );
                 }
-                all.dictionary = Some(dictionary);
+                all.dictionary = Some(dictionary.clone());
             }
         }
         all
@@ -186,6 +183,13 @@ impl InvertedColumn {
         }
     }
 
+    /// Adds the rows that have a token with such a mark.
+    pub(super) fn add_rows_with(&self, is_wanted: impl Fn(&Mark) -> bool, rows: &mut RowBits) {
+        for (code, _) in (0..).zip(self.marks()).filter(|(_, mark)| is_wanted(mark)) {
+            self.rows_of(code).add_to(rows);
+        }
+    }
+
     /// Adds the codes of a whole column whose tokens may contain one of these texts, which have no capitals and are not empty.
     pub(super) fn add_codes_with<'a>(
         &self,
@@ -210,47 +214,32 @@ impl InvertedColumn {
             self.dictionary.as_ref().map_or(0, |it| it.bytes.capacity() + 4 * it.len());
         let numbers = self.odd_codes.len() + self.ends.len() + self.listed.len();
         let of_dense: usize = self.dense.iter().map(|(_, rows)| rows.byte_length()).sum();
-        of_dictionary
-            + 4 * numbers
-            + size_of::<Mark>() * self.codes().len()
-            + of_dense
-            + self.grams.0.len()
+        of_dictionary + 4 * numbers + size_of::<Mark>() * self.codes().len() + of_dense
     }
 }
 
 impl KindRows {
-    pub(super) fn of(column: &InvertedColumn, rows: usize) -> KindRows {
-        let (mut all, mut seen) = (
-            KindRows { repeated: RowBits::none(rows), ..KindRows::default() },
-            RowBits::none(rows),
-        );
-        for code in column.codes() {
-            let kind = column
-                .marks
-                .get()
-                .map_or_else(|| column.token(code).kind, |it| it[code as usize].kind);
-            let at =
-                all.by_kind.iter().position(|(known, _)| *known == kind).unwrap_or_else(|| {
-                    all.by_kind.push((kind, RowBits::none(rows)));
-                    all.by_kind.len() - 1
-                });
-            let own = column.rows_of(code);
-            own.add_to(&mut all.by_kind[at].1);
-            match own {
-                CodeRows::Dense(own) => all.repeated.add(&seen.and(own)),
-                CodeRows::Listed(own) => {
-                    for row in own {
-                        if seen.contains(*row) {
-                            all.repeated.insert(*row);
-                        }
-                        seen.insert(*row);
-                    }
-                    continue;
-                }
+    pub(super) fn of(column: &Column, rows: usize) -> KindRows {
+        let kinds = match &column.values {
+            Values::Thinned { marks, .. } => Vec::from_iter(marks.iter().map(|mark| mark.kind)),
+            Values::Whole { dictionary, codes } => {
+                let tokens = dictionary.iter().map(column.source().token_reader());
+                let by_code = Vec::from_iter(tokens.map(|token| token.kind));
+                codes.iter().map(|code| by_code[*code as usize]).collect()
             }
-            own.add_to(&mut seen);
+        };
+        let present = kinds.iter().fold(0_u8, |set, kind| set | 1 << *kind as u8);
+        let rows_of = |kind: TokenKind| {
+            let own = column.rows.iter().zip(&kinds).filter(|it| *it.1 == kind);
+            (kind, RowBits::of_ascending(rows, own.map(|it| *it.0)))
+        };
+        let repeated = column.rows.array_windows().filter(|[row, next]| row == next);
+        KindRows {
+            by_kind: Vec::from_iter(
+                TokenKind::ALL.into_iter().filter(|it| present >> *it as u8 & 1 == 1).map(rows_of),
+            ),
+            repeated: RowBits::of_ascending(rows, repeated.map(|[row, _]| *row)),
         }
-        all
     }
 
     pub(super) fn byte_length(&self) -> usize {
@@ -272,42 +261,45 @@ pub(super) struct TimeGroup {
 }
 
 impl TimeGroup {
-    /// The groups of a whole column, in the order of their days.
+    /// The groups of a whole column, in the order of their days. `is_ahead` tells that of a time in a row.
     pub(super) fn all_of(
-        column: &InvertedColumn,
-        ledger_ms: &[u64],
+        column: &Column,
         read: impl Fn(&Token<'_>) -> Option<TokenTime>,
-    ) -> Vec<TimeGroup> {
+        mut is_ahead: impl FnMut(&TokenTime, u32) -> Option<bool>,
+    ) -> Option<Vec<TimeGroup>> {
+        let Values::Whole { dictionary, codes } = &column.values else { return None };
         let half_day = |ms: u64| ms / (DAY_MS / 2);
-        let mut groups = BTreeMap::<_, (TimeGroup, Vec<u32>)>::new();
-        for code in column.codes() {
-            let token = column.token(code);
-            if token.kind == TokenKind::Nothing {
-                continue;
-            }
-            let time = read(&token);
+        // Each half day has two groups: one for the rows that are ahead.
+        let (mut positions, mut groups) = (BTreeMap::new(), Vec::<[TimeGroup; 2]>::new());
+        let tokens = dictionary.iter().map(column.source().token_reader());
+        let by_code = Vec::from_iter(tokens.map(|token| {
+            let time = (token.kind != TokenKind::Nothing).then(|| read(&token))?;
             let ends = time.map_or([0; 2], |it| [it.span.first_ms, it.span.last_ms]);
             let key =
                 time.map(|it| (half_day(it.shown_ms), ends.map(half_day), it.span.is_zoneless));
-            column.rows_of(code).each(|row| {
-                let is_ahead = time.is_some_and(|it| it.is_ahead_of(ledger_ms[row as usize]));
-                let (group, rows) = groups.entry((key, is_ahead)).or_insert_with(|| {
-                    let extents = ends.map(|ms| ms..=ms);
-                    (
-                        TimeGroup { sample: time, extents, is_ahead, rows: RowSet::default() },
-                        Vec::new(),
-                    )
-                });
-                for (extent, ms) in group.extents.iter_mut().zip(ends) {
-                    *extent = ms.min(*extent.start())..=ms.max(*extent.end());
-                }
-                rows.push(row);
+            let at = *positions.entry(key).or_insert_with(|| {
+                groups.push([false, true].map(|is_ahead| TimeGroup {
+                    sample: time,
+                    extents: ends.map(|ms| ms..=ms),
+                    is_ahead,
+                    rows: RowSet::default(),
+                }));
+                groups.len() - 1
             });
+            for (extent, ms) in groups[at].iter_mut().flat_map(|it| it.extents.iter_mut().zip(ends))
+            {
+                *extent = ms.min(*extent.start())..=ms.max(*extent.end());
+            }
+            Some((at, time))
+        }));
+        for (row, code) in column.rows.iter().zip(codes) {
+            if let Some((at, time)) = &by_code[*code as usize] {
+                let is_ahead = time.as_ref().map_or(Some(false), |it| is_ahead(it, *row))?;
+                groups[*at][usize::from(is_ahead)].rows.push(*row);
+            }
         }
-        Vec::from_iter(groups.into_values().map(|(mut group, mut rows)| {
-            rows.sort_unstable();
-            rows.into_iter().for_each(|row| group.rows.push(row));
-            group
-        }))
+        let mut groups = Vec::from_iter(groups.into_iter().map(Some));
+        let sorted = positions.into_values().filter_map(|at| groups[at].take()).flatten();
+        Some(sorted.filter(|group| !group.rows.is_empty()).collect())
     }
 }

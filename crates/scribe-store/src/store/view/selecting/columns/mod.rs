@@ -11,7 +11,7 @@
 //! | `format.rs` | between a table and its bytes |
 //! | `days.rs` | the days of a table |
 //! | `rewrite.rs` | takes erased rows out of a table |
-//! | `grams.rs` | which words a thinned column may contain |
+//! | `grams.rs`, `probe.rs` | which words a column may contain |
 //! | `inverted.rs`, `cache.rs` | a column as the rows of each token, and keeping that in memory |
 //! | `plan.rs` | what a query wants of each column |
 //! | `rows.rs`, `classes.rs` | sets of rows, and those that a query treats alike |
@@ -34,6 +34,7 @@ mod grams;
 pub mod inventory;
 mod inverted;
 pub(super) mod plan;
+mod probe;
 pub(super) mod rewrite;
 pub(super) mod rows;
 pub(super) mod table;

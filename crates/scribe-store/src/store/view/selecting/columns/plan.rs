@@ -5,9 +5,7 @@ use std::rc::Rc;
 use hashbrown::HashMap;
 use scribe_proof::Hash;
 use scribe_proof::filter::Field;
-use scribe_proof::query::{
-    ByteSet, Clues, ColumnEvaluator, Query, Reach, Sought, TokenKind, hashed_forms,
-};
+use scribe_proof::query::{Clues, ColumnEvaluator, Query, Reach, Sought, TokenKind, hashed_forms};
 
 use super::rows::RowBits;
 use super::table::{ColumnOrigin, Mark, UNKNOWN_HASH};
@@ -53,9 +51,19 @@ impl ColumnTest {
         }
     }
 
-    /// Whether a column with these bytes may have one of the sought strings.
-    pub(super) fn may_find_literal(&self, bytes: &ByteSet) -> bool {
-        self.literals.iter().any(|text| bytes.has_all(text))
+    /// Whether one of the sought strings may be in a column whose tokens contain only texts that it `may_have`.
+    pub(super) fn may_find_literal(&self, may_have: &dyn Fn(&[u8]) -> bool) -> bool {
+        self.literals.iter().any(|text| may_have(text))
+    }
+
+    /// Likewise one of the sought patterns.
+    pub(super) fn may_find_pattern(&self, may_have: &dyn Fn(&[u8]) -> bool) -> bool {
+        self.sought.patterns.iter().any(|parts| parts.iter().all(|part| may_have(part)))
+    }
+
+    /// Likewise either.
+    pub(super) fn may_find_text(&self, may_have: &dyn Fn(&[u8]) -> bool) -> bool {
+        self.may_find_literal(may_have) || self.may_find_pattern(may_have)
     }
 
     /// Whether this token may be a sought string, or end with one. Only if there are such strings.

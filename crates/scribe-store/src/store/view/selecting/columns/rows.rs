@@ -39,6 +39,17 @@ impl RowBits {
         all
     }
 
+    /// As [`Self::of`], but faster, because a word is stored without being loaded.
+    pub(crate) fn of_ascending(rows: usize, members: impl Iterator<Item = u32>) -> RowBits {
+        let (mut all, mut last, mut word) = (RowBits::none(rows), 0, 0);
+        for row in members {
+            word = if row / 64 == last { word } else { 0 } | 1 << (row % 64);
+            last = row / 64;
+            all.0[last as usize] = word;
+        }
+        all
+    }
+
     pub(crate) fn of_range(rows: usize, range: Range<usize>) -> RowBits {
         let below = |end: usize, at: usize| {
             u64::MAX.unbounded_shr(64 - end.saturating_sub(64 * at).min(64) as u32)

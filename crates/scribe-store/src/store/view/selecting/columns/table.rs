@@ -192,9 +192,10 @@ impl Column {
         let Values::Whole { dictionary, codes } = &self.values else { return };
         let (read, mut scratch) = (self.source().token_reader(), Vec::new());
         let by_code = Vec::from_iter(dictionary.iter().map(|it| Mark::of(&read(it), &mut scratch)));
+        let hashes = by_code.iter().map(|mark| mark.hash);
         self.values = Values::Thinned {
             bytes: self.bytes(),
-            grams: GramFilter::of(dictionary.iter().map(&read), codes.len()),
+            grams: GramFilter::of(dictionary.iter().map(&read).zip(hashes), codes.len()),
             marks: codes.iter().map(|code| by_code[*code as usize]).collect(),
         };
     }

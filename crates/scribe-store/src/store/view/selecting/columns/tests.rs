@@ -241,7 +241,18 @@ fn compare(
     query: &Query,
     lists_results: bool,
 ) -> Option<usize> {
-    let (uncounted, counted) = evaluate(bytes, rows.len(), keys, query, lists_results)?;
+    compare_for(rows, bytes, (keys, false), query, lists_results)
+}
+
+fn compare_for(
+    rows: &[Row],
+    bytes: &[u8],
+    (keys, may_read_all): (&Keys, bool),
+    query: &Query,
+    lists_results: bool,
+) -> Option<usize> {
+    let (uncounted, counted) =
+        evaluate(bytes, rows.len(), (keys, may_read_all), query, lists_results)?;
     let own = (0..rows.len()).filter(|at| keys.has(rows[*at].key.as_bytes()));
     let mut scanned = answer(rows, own, query, ColumnCounts::default());
     let mut by_columns =
@@ -286,8 +297,9 @@ fn random_queries_count_as_a_scan_does() {
             for _ in 0..30 {
                 let (keys, lists_results) =
                     (Keys::of_name(pick(dice, &["", "", "e/", "e/1"])), dice.random_bool(0.5));
+                let caller = (&keys, dice.random_bool(0.5));
                 let compared = query(dice)
-                    .and_then(|query| compare(&rows, &bytes, &keys, &query, lists_results));
+                    .and_then(|query| compare_for(&rows, &bytes, caller, &query, lists_results));
                 (covered, read) =
                     compared.map_or((covered, read), |count| (covered + length, read + count));
             }
@@ -317,7 +329,7 @@ fn thinned_column_reads_only_equal_hashes_and_numbers() {
         .unwrap()
     };
     assert_eq!(
-        ["id:ID-7", "id:*", "ann@example.com", "n=7.0", "n:7", "id:id-7*"].map(read),
+        ["id:ID-7", "id:*", "ann@example.com", "n=7.0", "n:7", "id:id-*"].map(read),
         [1, 0, 0, 1, 1_000, 1_000]
     );
 }
@@ -344,7 +356,10 @@ fn column_that_an_earlier_release_thinned_rules_out_no_row() {
     let query = Query::new(Filter::parse("id:other").unwrap());
     for bytes in [stored, rewritten.unwrap()] {
         assert_eq!(with_reader(&bytes, 3, |file| Some(file.is_outdated())), Some(true));
-        assert_eq!(evaluate(&bytes, 3, &Keys::of_name(""), &query, false).unwrap().0.len(), 2);
+        assert_eq!(
+            evaluate(&bytes, 3, (&Keys::of_name(""), true), &query, false).unwrap().0.len(),
+            2
+        );
     }
 }
 
@@ -391,25 +406,52 @@ fn word_rules_out_a_thinned_column_only_while_all_its_rows_may_be_seen() {
     (rows[0].key, rows[1].value) = ("f", Some(r#"{"id":"xxALDERBANKxx"}"#.to_owned()));
     let mut table = table_of(&rows);
     table.columns.iter_mut().filter(|it| !it.source().is_of_leaf()).for_each(|it| it.thin());
-    let read = |table: &Table, rows: &[Row], prefix, word| {
+    let bytes = encode(&table, SEGMENT, u64::MAX).unwrap();
+    let read = |prefix, may_read_all, word| {
         let query = Query::new(Filter::parse(word).unwrap());
-        compare(
-            rows,
-            &encode(table, SEGMENT, u64::MAX).unwrap(),
-            &Keys::of_name(prefix),
-            &query,
-            false,
-        )
-        .unwrap()
+        compare_for(&rows, &bytes, (&Keys::of_name(prefix), may_read_all), &query, false).unwrap()
     };
-    assert_eq!(read(&table, &rows, "", "quarrington"), 0);
-    assert_eq!(read(&table, &rows, "", "alderbank"), 1_000);
-    assert_eq!(read(&table, &rows, "e/", "quarrington"), 999);
+    assert_eq!(read("", false, "quarrington"), 0);
+    assert_eq!(read("e/", true, "quarrington"), 0);
+    assert_eq!(read("e/", false, "quarrington"), 999);
+    for filter in ["alderbank", "id:*alder*bank*", "alderbank OR quarrington"] {
+        assert!((1..250).contains(&read("", false, filter)), "{filter}");
+    }
+    assert_eq!(read("", false, "alderbank OR ank"), 1_000);
 
     assert!(table.erase(|_, row| row == 1));
     assert!(
-        matches!(&table.columns[1].values, Values::Thinned { grams, .. } if grams.0.is_empty())
+        matches!(&table.columns[1].values, Values::Thinned { grams, .. } if *grams == Default::default())
     );
+}
+
+#[test]
+fn words_and_patterns_are_found_in_any_bucket() {
+    let dice = &mut StdRng::seed_from_u64(2);
+    for alphabet in ["ab", "0123456789abcdef", "abcdefghijklmnopqrstuvwxyzÉ-"] {
+        let letters = Vec::from_iter(alphabet.chars());
+        let tokens = Vec::from_iter(
+            (0..600).map(|_| Vec::from_iter((0..14).map(|_| *letters.choose(dice).unwrap()))),
+        );
+        let rows = Vec::from_iter(tokens.chunks(2).map(|pair| {
+            let [one, other] = [0, 1].map(|at| String::from_iter(&pair[at]));
+            Row::of(format!(r#"{{"id":"{one}","more":[1,2,3,4,"{other}","{one}"]}}"#))
+        }));
+        let mut table = table_of(&rows);
+        table.columns.iter_mut().filter(|it| !it.source().is_of_leaf()).for_each(|it| it.thin());
+        let bytes = encode(&table, SEGMENT, u64::MAX).unwrap();
+        for token in tokens.iter().step_by(37) {
+            let [head, tail] = [&token[..6], &token[8..]].map(String::from_iter);
+            for filter in [
+                format!(r#""{head}""#),
+                format!(r#"id:"{head}"*"{tail}""#),
+                format!(r#"-"{tail}" OR more:*"{head}"*"#),
+            ] {
+                let query = Query::new(Filter::parse(&filter).unwrap());
+                compare(&rows, &bytes, &Keys::of_name(""), &query, true).unwrap();
+            }
+        }
+    }
 }
 
 #[test]
