@@ -56,6 +56,15 @@ SHAPES = {
         "eventID",
         ("Read", "awsRegion", "east-1", "west-1"),
     ),
+    "Okta": Shape(
+        invented.as_okta,
+        "actor.alternateId",
+        "published",
+        "outcome.reason",
+        "eventType",
+        "uuid",
+        ("identity.", "client.zone", "north-1", "south-1"),
+    ),
 }
 
 
