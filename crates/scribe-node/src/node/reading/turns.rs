@@ -108,6 +108,7 @@ mod tests {
             listing: ListedVersions::Results,
             has_chart: false,
             newest_first: true,
+            may_read_all: false,
         };
         let (_first, signed) = (reading.turns.plain().await, reading.turns.signed().await);
         let mut second = reading.query(wanted, Start::Later(0..0), Box::new(()));
