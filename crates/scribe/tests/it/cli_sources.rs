@@ -166,10 +166,10 @@ fn exports_that_differ_in_one_line_are_both_sent() {
     );
     let edit = "rm log-copy; sed -i '5s/line/lime/' log-mon; SEND --check";
     step(&node, 3, "log-mon: the ledger has other bytes for 1 event, first for event 5", edit);
-    step(&node, 0, "and 1 other among them", "SEND || test $? = 3");
-    step(&node, 3, "2999 are there twice", "SEND --check");
+    step(&node, 0, "but also changed lines", "SEND || test $? = 3");
+    step(&node, 3, "5999 are there once, 0 missing, 1 differ", "SEND --check");
     // Overwritten in place, with the same length and the same ends.
-    step(&node, 3, "3000 events appended", "n 3000 | sed '1500s/line/LINE/' >log-mon; SEND");
+    step(&node, 1, "1 file is held back", "n 3000 | sed '1500s/line/LINE/' >log-mon; SEND");
 }
 
 #[test]
