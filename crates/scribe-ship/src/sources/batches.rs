@@ -202,7 +202,10 @@ impl Committer {
         meanwhile: &mut dyn FnMut(),
     ) -> Result<bool, Error> {
         let check = newest_other(source, files.first().map(|(update, _)| update.number));
-        let parts = files.iter_mut().map(|(update, events)| self.part(source, update, events));
+        let count = files.len();
+        let parts = (1..)
+            .zip(&mut files)
+            .map(|(number, (update, events))| self.part(source, update, events, number == count));
         let (parts, keys): (Vec<_>, Vec<_>) = parts.collect::<Result<_, _>>()?;
         let transaction = Transaction { check, parts };
         // Crash here: the events, their keys and their positions are all in the ledger, or none of them is.
@@ -251,6 +254,7 @@ impl Committer {
         source: &Source<'_>,
         update: &mut Update,
         events: &'e [QueuedEvent],
+        is_last: bool,
     ) -> Result<(Part<'e>, Option<KeyRecord>), Error> {
         let entries = self.entries(events, &mut update.position)?;
         update.position.writer.clone_from(&self.writer);
@@ -269,7 +273,7 @@ impl Committer {
             entries,
             record: ConditionalPut {
                 key: header.position_key(update.number),
-                value: header.encode(&update.position),
+                value: header.encode_position(&update.position, is_last),
                 if_index: known.filter(|known| !known.is_deferred()).map(|known| known.index),
             },
         };

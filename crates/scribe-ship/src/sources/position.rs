@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::error::Error;
 
 pub const PREFIX: &str = names::SOURCES;
-/// The newest version of the records. Only a source with a row key writes it, so that older programs reject that source.
-const VERSION: u32 = 2;
+/// The newest version of the records. Each record has the lowest one whose readers would send no event twice.
+const VERSION: u32 = 3;
 pub(super) const NAME_LENGTH_MAX: usize = 64;
 /// Entries of events in one transaction. A check, a gap and the position take the rest.
 pub(super) const ENTRIES_MAX: usize = TRANSACTION_OPERATIONS_MAX - 3;
@@ -344,8 +344,19 @@ impl Header {
     }
 
     pub(super) fn encode(&self, record: &impl Serialize) -> Vec<u8> {
+        self.encode_as(if self.row_key.is_empty() { 1 } else { 2 }, record)
+    }
+
+    /// A reader of version 2 ignores a kind, and sees no history of a position that does not end its transaction.
+    pub(super) fn encode_position(&self, position: &Position, ends_transaction: bool) -> Vec<u8> {
+        match ends_transaction && self.log_kind.is_none() {
+            true => self.encode(position),
+            false => self.encode_as(VERSION, position),
+        }
+    }
+
+    fn encode_as(&self, version: u32, record: &impl Serialize) -> Vec<u8> {
         let Header { stream, splitting, row_key, log_kind, .. } = self.clone();
-        let version = if row_key.is_empty() { 1 } else { VERSION };
         // Numbers and texts always have a JSON form.
         serde_json::to_vec(&StoredRecord { version, stream, splitting, row_key, log_kind, record })
             .unwrap_or_default()

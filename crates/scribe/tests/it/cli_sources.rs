@@ -664,7 +664,8 @@ fn erased_events_stay_erased_and_no_stored_byte_confirms_one() {
         }
     }
     // A source that has sent other lines of the same lengths stores the same.
-    step(&node, 0, "300 events", "scribe append s log-other --lines --source twin");
+    let twin = "n 701 705 >twin-last; scribe append s log-other twin-last --lines --source twin";
+    step(&node, 0, "305 events", twin);
     let first = |name: &str| {
         let mut position: serde_json::Value =
             serde_json::from_str(&stored(&node.url, &format!("sources/{name}/1"))[0]).unwrap();

@@ -97,7 +97,7 @@ fn position_has_the_bytes_of_its_format() {
     };
     assert_eq!(decode(vector, 50).unwrap(), Position { last_index: Some(49), ..position });
     for (text, index, words) in [
-        (vector.replace(":1,", ":3,"), 50, "has version 3"),
+        (vector.replace(":1,", ":4,"), 50, "has version 4"),
         (vector.replace("audit/app", "audit/b"), 50, "sends to audit/b"),
         (vector.replace("--lines", "--csv"), 50, "splits its files with `--csv`"),
         (vector.replace(r#"{"events":2}"#, r#"{"events":43}"#), 50, "contradict"),

@@ -11,6 +11,7 @@ use tempfile::TempDir;
 
 use super::outcome::Command;
 use crate::sources::error::Error;
+use crate::sources::ledger::Ledger as _;
 use crate::sources::sender::Sender;
 
 const FILES: u32 = 120;
@@ -61,6 +62,20 @@ fn files_share_transactions_and_each_position_follows_its_events() {
     expect_each_once(&command, FILES);
     assert_eq!(command.run().counts.known_files, u64::from(FILES));
     assert_eq!(command.ledger.size(), 2_520);
+}
+
+#[test]
+fn position_inside_a_transaction_has_a_version_that_earlier_releases_reject() {
+    let (_directory, command) = trail(3);
+    command.run();
+    let header = command.source().header;
+    let version_of = |number| {
+        let stored = command.ledger.latest(&[header.position_key(number)]).unwrap().remove(0);
+        let record: serde_json::Value =
+            serde_json::from_slice(&stored.unwrap().value.unwrap()).unwrap();
+        record["version"].as_u64().unwrap()
+    };
+    assert_eq!([1, 2, 3].map(version_of), [3, 3, 1]);
 }
 
 #[test]
