@@ -65,6 +65,11 @@ pub async fn eventually_within(
     }
 }
 
+/// For a test of what happens when a leader's lease ends.
+pub fn short_lease(options: &mut NodeOptions) {
+    options.consensus.election_timeout_max_ms = 1_000;
+}
+
 impl TestCluster {
     /// Starts a cluster of `count` voters and waits until one leads.
     pub async fn new(count: u64) -> Self {
@@ -124,7 +129,8 @@ impl TestCluster {
             consensus: ConsensusOptions {
                 heartbeat_interval_ms: 100,
                 election_timeout_min_ms: 500,
-                election_timeout_max_ms: 1_000,
+                // A busy machine must not depose a leader. One that stops is replaced without this wait.
+                election_timeout_max_ms: 4_000,
                 ..ConsensusOptions::default()
             },
             ..test_ledger::options(&home)

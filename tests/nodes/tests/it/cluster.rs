@@ -12,7 +12,7 @@ use scribe_store::keys::LastSigned;
 
 use crate::files::copy_dir;
 use crate::publishing::{check_publishes, damage_tree_of, on_demand};
-use crate::test_cluster::{TestCluster, eventually, free_address};
+use crate::test_cluster::{TestCluster, eventually, free_address, short_lease};
 use crate::test_ledger::{append_all, check_log, delete, policy, put};
 
 fn keyed(write: Write, key: &str) -> Write {
@@ -295,7 +295,7 @@ async fn one_voter_becomes_three_and_never_two() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_node_is_refused_and_causes_no_election() {
-    let mut cluster = TestCluster::new(3).await;
+    let mut cluster = TestCluster::with(3, short_lease).await;
     let removed = cluster.follower().await;
     let leader = cluster.leader().await;
     cluster.node(leader).components().members.administer(Change::Remove(removed)).await.unwrap();
@@ -511,7 +511,7 @@ async fn nodes_that_all_moved_find_each_other_by_one_peers_setting() {
 /// Four of five nodes run. The leader reaches one of them. The other two reach all but the leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_without_a_majority_does_not_block_an_election() {
-    let mut cluster = TestCluster::new(5).await;
+    let mut cluster = TestCluster::with(5, short_lease).await;
     let leader = cluster.leader().await;
     let others = cluster.all_but(leader);
     cluster.stop(others[0]).await;
@@ -602,7 +602,7 @@ async fn join_at_the_address_of_a_running_member_is_rejected_and_keeps_the_token
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn join_waits_for_an_election() {
-    let mut cluster = TestCluster::new(3).await;
+    let mut cluster = TestCluster::with(3, short_lease).await;
     let follower = cluster.follower().await;
     for id in [1, 2, 3] {
         cluster.stop(id).await;

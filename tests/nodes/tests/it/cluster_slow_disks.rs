@@ -1,13 +1,13 @@
-//! Clusters whose syncs all take longer than an election timeout. The timeouts of a `TestCluster` are 500 ms and 1 s.
+//! Clusters whose syncs all take longer than an election timeout. Their timeouts are 500 ms and 1 s.
 
 use std::sync::Arc;
 
 use crate::slow_disk::SlowDisk;
-use crate::test_cluster::{TestCluster, eventually};
+use crate::test_cluster::{TestCluster, eventually, short_lease};
 use crate::test_ledger::put;
 
 async fn cluster_on(disk: &SlowDisk) -> TestCluster {
-    let mut cluster = TestCluster::new(3).await;
+    let mut cluster = TestCluster::with(3, short_lease).await;
     cluster.disk = Arc::new(disk.clone());
     for id in cluster.ids() {
         cluster.stop(id).await;
