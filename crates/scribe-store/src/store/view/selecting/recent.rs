@@ -15,8 +15,8 @@ use scribe_proof::index::LeafIndex;
 
 /// The most that all blocks take together.
 const BYTES_MAX: usize = 32 * MIB;
-/// A block with so many leaves is not absorbed again.
-const ABSORBED_LEAVES_MAX: u64 = 32_768;
+/// The most leaves of a block. Building one holds all their distinct tokens in memory.
+const LEAVES_MAX: u64 = 32_768;
 
 /// The columns of some leaves, as a file would have them.
 #[derive(Debug)]
@@ -48,10 +48,12 @@ impl Blocks {
 
     /// The leaves of the next block, in a segment that has these so far.
     fn next_leaves(&self, open: Range<u64>) -> Range<u64> {
-        let mut leaves = self.all.last().map_or(0, |it| it.leaves.end).max(open.start)..open.end;
+        let first = self.all.last().map_or(0, |it| it.leaves.end).max(open.start);
+        let mut leaves = first..open.end.min(first + LEAVES_MAX);
         for Range { start, end } in self.all.iter().rev().map(|it| it.leaves.clone()) {
             if start < open.start
-                || end - start > leaves.end.saturating_sub(leaves.start).min(ABSORBED_LEAVES_MAX)
+                || end - start > leaves.end.saturating_sub(leaves.start)
+                || leaves.end.saturating_sub(start) > LEAVES_MAX
             {
                 break;
             }
@@ -81,8 +83,9 @@ impl Store {
         let open = self.sealed_applied().tree_size.get()..began.get();
         let (leaves, bytes_max) = {
             let mut blocks = self.0.summaries.blocks.lock();
-            blocks.is_wanted = false;
-            (blocks.next_leaves(open), BYTES_MAX.saturating_sub(blocks.byte_length()))
+            let leaves = blocks.next_leaves(open.clone());
+            blocks.is_wanted = !leaves.is_empty() && leaves.end < open.end;
+            (leaves, BYTES_MAX.saturating_sub(blocks.byte_length()))
         };
         if leaves.is_empty() {
             return Ok(());

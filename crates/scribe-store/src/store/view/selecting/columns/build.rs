@@ -14,6 +14,8 @@ use super::table::{
 const BYTES_PER_ROW_MAX: usize = 4;
 /// If its tokens repeat so often on average, they are names rather than random IDs, and it may take twice as much.
 const REPEATS_OF_NAMES: usize = 4;
+/// A whole column with so many distinct tokens is split, if that costs at most half a byte for each row.
+const SPLIT_FROM: usize = if cfg!(any(test, feature = "simulation")) { 3 } else { 1_024 };
 /// So many JSON objects are worth their columns, whatever else a segment holds.
 const OBJECTS_ENOUGH: u64 = 256;
 /// So many entries of a dictionary decide whether it holds times.
@@ -143,34 +145,48 @@ impl TableBuilder {
             name,
             rows,
             values: Values::Whole { dictionary, codes },
+            is_split: false,
         };
         Table { columns: self.columns.into_iter().map(column).collect(), ..self.table }
     }
 }
 
 impl Table {
-    /// Thins the large columns. The counts of a query need the time of every event, whether or not it matches, so columns that
-    /// hold times remain whole, as do the `whole_fields`.
+    /// Thins the large columns, and splits those with many names. The counts of a query need the time of every event, whether or
+    /// not it matches, so columns that hold times remain whole, as do the `whole_fields`.
     pub(crate) fn thin(&mut self, whole_fields: &[Field]) {
-        let bytes_max = BYTES_PER_ROW_MAX * self.statuses.len();
+        let rows = self.statuses.len();
         for column in &mut self.columns {
             let (source, Values::Whole { dictionary, .. }) = (column.source(), &column.values)
             else {
                 continue;
             };
-            let is_whole_field =
-                source.field().is_some_and(|field| is_whole_field(&field, whole_fields));
-            if source.is_of_leaf() || is_whole_field || holds_times(source, dictionary) {
+            if source.is_of_leaf() || holds_times(source, dictionary) {
                 continue;
             }
             let has_names = REPEATS_OF_NAMES * dictionary.len() <= column.rows.len();
-            let bytes_max = if has_names { 2 * bytes_max } else { bytes_max };
+            let bytes_max = match source.field() {
+                Some(field) if is_whole_field(&field, whole_fields) => usize::MAX,
+                _ if has_names => 2 * BYTES_PER_ROW_MAX * rows,
+                _ => BYTES_PER_ROW_MAX * rows,
+            };
             // A very large dictionary is not worth compressing just to learn its size.
-            if dictionary.bytes.len() > 64 * bytes_max || stored_length(column) > bytes_max {
-                column.thin();
+            let length = (dictionary.bytes.len() / 64 <= bytes_max).then(|| stored_length(column));
+            match length.filter(|length| *length <= bytes_max) {
+                None => column.thin(),
+                Some(length) if dictionary.len() >= SPLIT_FROM => {
+                    column.is_split = true;
+                    column.is_split = stored_length(column) <= length + split_cost_max(rows);
+                }
+                Some(_) => {}
             }
         }
     }
+}
+
+/// The small segments of the simulator would never be split, because their sections alone cost more.
+fn split_cost_max(rows: usize) -> usize {
+    if cfg!(feature = "simulation") { 4_096 } else { rows / 2 }
 }
 
 /// Whether a column of this field may hold one of the `whole_fields`, which may name array positions.

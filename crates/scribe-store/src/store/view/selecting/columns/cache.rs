@@ -13,7 +13,7 @@ use quick_cache::Weighter;
 use scribe_proof::Hash;
 use scribe_proof::query::{Token, TokenTime};
 
-use super::format::{ColumnReader, Directory, ReadAt};
+use super::format::{ColumnEntry, ColumnReader, Directory, ReadAt};
 use super::inverted::{InvertedColumn, KindRows, TimeGroup};
 use super::probe::ColumnProbe;
 use super::rows::RowBits;
@@ -32,6 +32,7 @@ enum Item {
     Statuses,
     LedgerTimes,
     Column(usize),
+    Part(usize, u8),
     Probe(usize),
     Kinds(usize),
     /// With the hash of the formats and the zone by which its times are read.
@@ -149,7 +150,7 @@ impl<'a> CachedTable<'a> {
     }
 }
 
-/// One column. It is decoded at most once, and only the forms that are asked for enter the cache.
+/// One column. It is decoded in full at most once, and only the forms that are asked for enter the cache.
 pub(super) struct CachedColumn<'a> {
     table: &'a CachedTable<'a>,
     position: usize,
@@ -157,19 +158,29 @@ pub(super) struct CachedColumn<'a> {
 }
 
 impl CachedColumn<'_> {
+    pub(super) fn entry(&self) -> &ColumnEntry {
+        &self.table.reader.directory.entries[self.position]
+    }
+
     fn decoded(&self) -> Option<&Column> {
-        let reader = &self.table.reader;
-        self.decoded
-            .get_or_init(|| reader.column(&reader.directory.entries[self.position]))
-            .as_ref()
+        self.decoded.get_or_init(|| self.table.reader.column(self.entry())).as_ref()
+    }
+
+    fn weighed(&self, column: &Column) -> (Arc<InvertedColumn>, usize) {
+        let column = InvertedColumn::new(column, self.table.rows());
+        let bytes = column.byte_length();
+        (Arc::new(column), bytes)
     }
 
     pub(super) fn inverted(&self) -> Option<Arc<InvertedColumn>> {
-        self.table.cache.get_or_make((self.table.id, Item::Column(self.position)), || {
-            let column = InvertedColumn::new(self.decoded()?, self.table.rows());
-            let bytes = column.byte_length();
-            Some((Arc::new(column), bytes))
-        })
+        let make = || Some(self.weighed(self.decoded()?));
+        self.table.cache.get_or_make((self.table.id, Item::Column(self.position)), make)
+    }
+
+    /// One part of a split column.
+    pub(super) fn inverted_part(&self, number: u8) -> Option<Arc<InvertedColumn>> {
+        let make = || Some(self.weighed(&self.table.reader.column_part(self.entry(), number)?));
+        self.table.cache.get_or_make((self.table.id, Item::Part(self.position, number)), make)
     }
 
     /// Whether a query has needed its rows lately, so that a probe would save nothing.
@@ -180,7 +191,7 @@ impl CachedColumn<'_> {
     pub(super) fn probe(&self) -> Option<Arc<ColumnProbe>> {
         let CachedTable { cache, id, reader } = self.table;
         cache.get_or_make((*id, Item::Probe(self.position)), || {
-            let probe = reader.probe(&reader.directory.entries[self.position])?;
+            let probe = reader.probe(self.entry())?;
             let bytes = probe.byte_length();
             Some((Arc::new(probe), bytes))
         })
@@ -188,7 +199,11 @@ impl CachedColumn<'_> {
 
     pub(super) fn kinds(&self) -> Option<Arc<KindRows>> {
         self.table.cache.get_or_make((self.table.id, Item::Kinds(self.position)), || {
-            let kinds = KindRows::of(self.decoded()?, self.table.rows());
+            let (entry, rows) = (self.entry(), self.table.rows());
+            let kinds = match entry.kind {
+                Some(kind) => KindRows::of_one(kind, &self.table.reader.rows_of(entry)?, rows),
+                None => KindRows::of(self.decoded()?, rows),
+            };
             let bytes = kinds.byte_length();
             Some((Arc::new(kinds), bytes))
         })

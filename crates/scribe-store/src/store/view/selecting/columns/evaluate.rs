@@ -23,6 +23,7 @@ use super::cache::{CachedColumn, CachedTable, StatusRows};
 use super::classes::{Class, Classes};
 use super::grams::{BUCKETS, BucketSet};
 use super::inverted::{InvertedColumn, KindRows, TimeGroup};
+use super::parts::PARTS;
 use super::plan::{ColumnTest, Plan};
 use super::rows::{RowBits, RowSet};
 use super::table::{ColumnOrigin, Mark, Status};
@@ -292,10 +293,10 @@ impl<'a> Evaluation<'a> {
                 self.apply_presence(&column, entry.is_thinned, &test, &rows)?;
             }
             if entry.is_thinned {
-                self.test_marks(&column, &entry.bytes, &test, &rows)?;
+                self.test_marks(&column, &test, &rows)?;
                 continue;
             }
-            self.test_tokens(&column, &entry.bytes, &test, &rows)?;
+            self.test_whole(&column, &test, &rows)?;
             if let Some(reader) = test.time_reader {
                 let groups = column
                     .times(reader, |token| self.plan.evaluator.read_time(&test.reach, token))?;
@@ -342,32 +343,54 @@ impl<'a> Evaluation<'a> {
         Some(!self.has_hidden_keys || column.kinds()?.by_kind.iter().all(is_own))
     }
 
-    /// Tests the tokens of a whole column that may have something that is sought.
-    fn test_tokens(
+    /// Decodes as little of a whole column as may have something that is sought, and tests that.
+    fn test_whole(
         &mut self,
         column: &CachedColumn<'_>,
-        bytes: &ByteSet,
         test: &ColumnTest,
         rows: &RowBits,
     ) -> Option<()> {
-        let sought = &test.sought;
-        if !sought.has_number && !sought.has_comparison {
-            if !test.may_find_text(&|text| bytes.has_all(text)) {
+        let (sought, bytes) = (&test.sought, &column.entry().bytes);
+        let seeks_only_texts = !sought.has_number && !sought.has_comparison;
+        if seeks_only_texts && !test.may_find_text(&|text| bytes.has_all(text)) {
+            return Some(());
+        }
+        if seeks_only_texts && !column.is_inverted() {
+            // Each part costs a pass over all rows, so many parts cost more than the whole.
+            if column.entry().is_split()
+                && test.parts.len() <= PARTS / 4
+                && !test.may_find_pattern(&|text| bytes.has_all(text))
+            {
+                for number in &test.parts {
+                    self.test_tokens(&*column.inverted_part(*number)?, bytes, test, rows);
+                }
                 return Some(());
             }
-            if !column.is_inverted() && self.may_probe(column)? {
+            if self.may_probe(column)? {
                 let probe = column.probe()?;
                 if !test.may_find_text(&|text| probe.buckets_with(text) != 0) {
                     return Some(());
                 }
             }
         }
+        self.test_tokens(&*column.inverted()?, bytes, test, rows);
+        Some(())
+    }
+
+    /// Tests the tokens that may have something that is sought. They have only these `bytes`.
+    fn test_tokens(
+        &mut self,
+        column: &InvertedColumn,
+        bytes: &ByteSet,
+        test: &ColumnTest,
+        rows: &RowBits,
+    ) {
+        let sought = &test.sought;
         let has_literal = test.may_find_literal(&|text| bytes.has_all(text));
         let patterns =
             sought.patterns.iter().filter(|parts| parts.iter().all(|part| bytes.has_all(part)));
         let texts =
             Vec::from_iter(patterns.filter_map(|parts| parts.iter().max_by_key(|part| part.len())));
-        let column = column.inverted()?;
         let count = column.codes().len();
         let tests_all = sought.has_comparison || texts.iter().any(|text| text.is_empty());
         let mut codes = RowBits::of_range(count, 0..if tests_all { count } else { 0 });
@@ -396,18 +419,16 @@ impl<'a> Evaluation<'a> {
             codes.iter().for_each(|code| column.rows_of(*code).add_to(&mut own));
             self.classes.add_clues(&own.and(rows), &clues);
         }
-        Some(())
     }
 
     /// Adds what the tokens of a thinned column may show. The rows for which that matters are read.
     fn test_marks(
         &mut self,
         column: &CachedColumn<'_>,
-        bytes: &ByteSet,
         test: &ColumnTest,
         rows: &RowBits,
     ) -> Option<()> {
-        let sought = &test.sought;
+        let (sought, bytes) = (&test.sought, &column.entry().bytes);
         let has_literal = test.may_find_literal(&|text| bytes.has_all(text));
         let has_pattern = test.may_find_pattern(&|text| bytes.has_all(text));
         let probe =

@@ -9,6 +9,7 @@ use scribe_proof::filter::Field;
 use scribe_proof::query::{ByteSet, TokenKind};
 
 use super::grams::GramFilter;
+use super::parts::{self, PARTS, Part};
 use super::probe::ColumnProbe;
 use super::table::{
     COLUMNS_MAX, Column, ColumnOrigin, Dictionary, Mark, NAME_LENGTH_MAX, Status, TOKENS_MAX,
@@ -21,7 +22,10 @@ const MAGIC: &[u8; 8] = b"SCRCOL1\n";
 const START_LENGTH: usize = 8 + 4;
 /// A section's stored length, plain length and CRC.
 const SECTION_LENGTH: usize = 3 * 4;
-const ENTRIES_LENGTH_MAX: usize = (COLUMNS_MAX + 4) * (NAME_LENGTH_MAX + 35 + 3 * SECTION_LENGTH);
+const ENTRIES_LENGTH_MAX: usize =
+    (COLUMNS_MAX + 4) * (NAME_LENGTH_MAX + 36 + (2 + 2 * PARTS) * SECTION_LENGTH);
+/// In the place of a column's kind, if its tokens have several.
+const MIXED_KINDS: u8 = 0xff;
 /// The most that one section decompresses to. A segment whose tokens would need more gets no columns.
 const PLAIN_LENGTH_MAX: usize = 128 * MIB;
 const ZSTD_LEVEL: i32 = 3;
@@ -70,29 +74,42 @@ fn differences(numbers: impl Iterator<Item = u64>) -> Vec<u8> {
     out
 }
 
-/// The dictionary, the rows, and the codes or marks.
-fn plain_sections(column: &Column) -> [Vec<u8>; 3] {
+/// The sections of a dictionary and of its codes.
+fn plain_part(dictionary: &Dictionary, codes: &[u32]) -> [Vec<u8>; 2] {
     let (mut tokens, mut values) = (Vec::new(), Vec::new());
+    push_number(&mut tokens, dictionary.len() as u64);
+    dictionary.iter().for_each(|token| push_number(&mut tokens, token.len() as u64));
+    tokens.extend_from_slice(&dictionary.bytes);
+    // A token's first occurrence is written as 0, so a column of distinct tokens needs almost no codes.
+    let mut next = 0;
+    for code in codes {
+        push_number(&mut values, if *code == next { 0 } else { u64::from(*code) + 1 });
+        next += u32::from(*code == next);
+    }
+    [tokens, values]
+}
+
+/// The rows are the second section in each form.
+fn plain_sections(column: &Column) -> Vec<Vec<u8>> {
+    let rows = differences(column.rows.iter().map(|row| u64::from(*row)));
     match &column.values {
+        Values::Whole { dictionary, codes } if column.is_split => {
+            let (numbers, parts) = parts::split(column, dictionary, codes);
+            let parts = parts.iter().flat_map(|(dictionary, codes)| plain_part(dictionary, codes));
+            [numbers, rows].into_iter().chain(parts).collect()
+        }
         Values::Whole { dictionary, codes } => {
-            push_number(&mut tokens, dictionary.len() as u64);
-            dictionary.iter().for_each(|token| push_number(&mut tokens, token.len() as u64));
-            tokens.extend_from_slice(&dictionary.bytes);
-            // A token's first occurrence is written as 0, so a column of distinct tokens needs almost no codes.
-            let mut next = 0;
-            for code in codes {
-                push_number(&mut values, if *code == next { 0 } else { u64::from(*code) + 1 });
-                next += u32::from(*code == next);
-            }
+            let [tokens, values] = plain_part(dictionary, codes);
+            vec![tokens, rows, values]
         }
         Values::Thinned { marks, grams, .. } => {
-            tokens.extend(marks.iter().map(|mark| mark.kind as u8));
+            let mut tokens = Vec::from_iter(marks.iter().map(|mark| mark.kind as u8));
             grams.write(&mut tokens);
-            values.extend(marks.iter().flat_map(|mark| mark.hash.to_be_bytes()));
-            values.extend(marks.iter().flat_map(|mark| mark.last_part_hash.to_be_bytes()));
+            let hashes = marks.iter().map(|mark| mark.hash);
+            let hashes = hashes.chain(marks.iter().map(|mark| mark.last_part_hash));
+            vec![tokens, rows, hashes.flat_map(u16::to_be_bytes).collect()]
         }
     }
-    [tokens, differences(column.rows.iter().map(|row| u64::from(*row))), values]
 }
 
 /// The bytes that a column's sections would take, or an upper bound if that is small.
@@ -156,8 +173,13 @@ pub(crate) fn encode(table: &Table, segment: &[u8], values_length_max: u64) -> O
         let start = entries.len();
         entries.extend((column.name.len() as u16).to_be_bytes());
         entries.extend_from_slice(&column.name);
-        entries.push(if matches!(column.values, Values::Whole { .. }) { 3 } else { 2 });
-        entries.extend(column.bytes().0);
+        entries.push(match column.values {
+            Values::Thinned { .. } => 2,
+            Values::Whole { .. } => 3 + u8::from(column.is_split),
+        });
+        let (bytes, kind) = column.outline();
+        entries.extend(bytes.0);
+        entries.push(kind.map_or(MIXED_KINDS, |kind| kind as u8));
         let stored: usize = plain_sections(column)
             .iter()
             .map(|plain| add(&mut entries, plain))
@@ -184,10 +206,24 @@ pub(crate) struct ColumnEntry {
     pub(super) is_thinned: bool,
     /// Those that occur in its tokens.
     pub(super) bytes: ByteSet,
-    sections: [Section; 3],
+    /// That of all its tokens, if they have the same.
+    pub(super) kind: Option<TokenKind>,
+    sections: Vec<Section>,
 }
 
 impl ColumnEntry {
+    pub(super) fn is_split(&self) -> bool {
+        self.sections.len() > 3
+    }
+
+    /// The sections of each dictionary and its codes, in a whole column.
+    fn parts(&self) -> Vec<[Section; 2]> {
+        match self.sections[..] {
+            [dictionary, _, codes] => vec![[dictionary, codes]],
+            _ => self.sections[2..].as_chunks().0.to_vec(),
+        }
+    }
+
     pub(super) fn source(&self) -> ColumnOrigin<'_> {
         // The decoder admits only valid names.
         ColumnOrigin::of(&self.name).unwrap_or(ColumnOrigin::Metadata(&[]))
@@ -225,7 +261,9 @@ impl Directory {
     }
 
     pub(super) fn byte_length(&self) -> usize {
-        self.entries.iter().map(|entry| size_of_val(entry) + entry.name.len()).sum()
+        let length =
+            |it: &ColumnEntry| size_of_val(it) + it.name.len() + size_of_val(&it.sections[..]);
+        self.entries.iter().map(length).sum()
     }
 
     /// Reads the directory of a part with `length` bytes, for a segment with so many `rows`.
@@ -265,18 +303,19 @@ impl Directory {
             // Earlier releases wrote the forms 0 and 1. The latter has the bytes and hashes of texts that were not folded.
             let (is_thinned, bytes) =
                 (matches!(form, 1 | 2), stated.filter(|_| form > 1).unwrap_or(ByteSet::UNKNOWN));
-            (form <= 3 && !(is_thinned && ColumnOrigin::of(&name)?.is_of_leaf())).then_some(())?;
+            let kind = match if form > 1 { *rest.split_off_first()? } else { MIXED_KINDS } {
+                MIXED_KINDS => None,
+                number => Some(*TokenKind::ALL.get(usize::from(number))?),
+            };
+            (form <= 4 && !(is_thinned && ColumnOrigin::of(&name)?.is_of_leaf())).then_some(())?;
             let is_valid = match ColumnOrigin::of(&name)? {
                 ColumnOrigin::Value(steps) => name.len() <= NAME_LENGTH_MAX && steps.strings() <= 3,
                 _ => true,
             };
             (is_valid && entries.last().is_none_or(|last| last.name < name)).then_some(())?;
-            entries.push(ColumnEntry {
-                name,
-                is_thinned,
-                bytes,
-                sections: [section(&mut rest)?, section(&mut rest)?, section(&mut rest)?],
-            });
+            let count = if form == 4 { 2 + 2 * PARTS } else { 3 };
+            let sections = (0..count).map(|_| section(&mut rest)).collect::<Option<_>>()?;
+            entries.push(ColumnEntry { name, is_thinned, bytes, kind, sections });
         }
         (offset == length).then_some(Directory { rows: rows as usize, of_rows, entries })
     }
@@ -347,9 +386,11 @@ impl<'a> ColumnReader<'a> {
         rest.is_empty().then_some(all)
     }
 
-    fn rows_of(&self, section: Section) -> Option<Vec<u32>> {
+    /// The row of each token.
+    pub(super) fn rows_of(&self, entry: &ColumnEntry) -> Option<Vec<u32>> {
         // The key and the author are added even to a full table.
-        let plain = self.section(section).filter(|plain| plain.len() <= 3 * TOKENS_MAX)?;
+        let plain =
+            self.section(entry.sections[1]).filter(|plain| plain.len() <= 3 * TOKENS_MAX)?;
         let (mut rest, mut rows, mut row) = (&plain[..], Vec::with_capacity(plain.len()), 0_u64);
         while !rest.is_empty() {
             // Most differences take one byte, and a run of those needs no branch.
@@ -370,10 +411,11 @@ impl<'a> ColumnReader<'a> {
     }
 
     pub(super) fn column(&self, entry: &ColumnEntry) -> Option<Column> {
-        let rows = self.rows_of(entry.sections[1])?;
-        let (tokens, values) = (self.section(entry.sections[0])?, self.section(entry.sections[2])?);
+        let rows = self.rows_of(entry)?;
         let values = match entry.is_thinned.then_some(entry.bytes) {
             Some(bytes) => {
+                let (tokens, values) =
+                    (self.section(entry.sections[0])?, self.section(entry.sections[2])?);
                 let (tokens, filter) = tokens.split_at_checked(rows.len())?;
                 let (hashes, []) = values.as_chunks() else { return None };
                 let is_known = bytes != ByteSet::UNKNOWN;
@@ -398,23 +440,58 @@ impl<'a> ColumnReader<'a> {
                 }
             }
             None => {
-                let dictionary = decode_dictionary(tokens, rows.len())?;
-                Values::Whole {
-                    codes: decode_codes(&values, rows.len(), dictionary.len())?,
-                    dictionary,
-                }
+                let (dictionary, codes) = match entry.parts()[..] {
+                    [only] => self.part(only, rows.len()).filter(|it| it.1.len() == rows.len())?,
+                    ref all => {
+                        let (numbers, mut left) = (self.part_numbers(entry, &rows)?, rows.len());
+                        let parts = all.iter().map(|sections| {
+                            self.part(*sections, left).inspect(|(_, codes)| left -= codes.len())
+                        });
+                        parts::join(&numbers, &parts.collect::<Option<Vec<_>>>()?)?
+                    }
+                };
+                Values::Whole { dictionary, codes }
             }
         };
-        Some(Column { name: entry.name.clone(), rows, values })
+        Some(Column { name: entry.name.clone(), rows, values, is_split: entry.is_split() })
+    }
+
+    /// A dictionary and at most so many codes.
+    fn part(&self, [dictionary, codes]: [Section; 2], count_max: usize) -> Option<Part> {
+        let dictionary = decode_dictionary(self.section(dictionary)?, count_max)?;
+        let codes = decode_codes(&self.section(codes)?, count_max, dictionary.len())?;
+        Some((dictionary, codes))
+    }
+
+    fn part_numbers(&self, entry: &ColumnEntry, rows: &[u32]) -> Option<Vec<u8>> {
+        self.section(entry.sections[0]).filter(|numbers| numbers.len() == rows.len())
+    }
+
+    /// One part of a split column, as if the column had no other tokens.
+    pub(super) fn column_part(&self, entry: &ColumnEntry, number: u8) -> Option<Column> {
+        let all = self.rows_of(entry)?;
+        let numbers = self.part_numbers(entry, &all)?;
+        let rows = Vec::from_iter(memchr::memchr_iter(number, &numbers).map(|at| all[at]));
+        let (dictionary, codes) =
+            self.part(*entry.parts().get(usize::from(number))?, rows.len())?;
+        (codes.len() == rows.len()).then_some(())?;
+        let values = Values::Whole { dictionary, codes };
+        Some(Column { name: entry.name.clone(), rows, values, is_split: false })
     }
 
     /// Reads no rows of a whole column, and no hashes of a thinned one.
     pub(super) fn probe(&self, entry: &ColumnEntry) -> Option<ColumnProbe> {
-        let tokens = self.section(entry.sections[0])?;
         if !entry.is_thinned {
-            let count_max = entry.sections[2].plain_length as usize;
-            return Some(ColumnProbe::of_dictionary(decode_dictionary(tokens, count_max)?.bytes));
+            let mut bytes = Vec::new();
+            for [dictionary, codes] in entry.parts() {
+                let count_max = codes.plain_length as usize;
+                bytes.append(&mut decode_dictionary(self.section(dictionary)?, count_max)?.bytes);
+                (bytes.len() <= PLAIN_LENGTH_MAX).then_some(())?;
+            }
+            bytes.shrink_to_fit();
+            return Some(ColumnProbe::of_dictionary(bytes));
         }
+        let tokens = self.section(entry.sections[0])?;
         // A token has one byte here, and two hashes there. Earlier releases wrote no filter.
         let count = match entry.bytes {
             ByteSet::UNKNOWN => tokens.len(),
@@ -452,11 +529,11 @@ fn decode_dictionary(mut plain: Vec<u8>, count_max: usize) -> Option<Dictionary>
     Some(Dictionary { bytes: plain, ends })
 }
 
-fn decode_codes(mut plain: &[u8], count: usize, dictionary_length: usize) -> Option<Vec<u32>> {
-    let (mut codes, mut next) = (vec![0; count], 0);
-    for slot in &mut codes {
+fn decode_codes(mut plain: &[u8], count_max: usize, dictionary_length: usize) -> Option<Vec<u32>> {
+    let (mut codes, mut next) = (Vec::with_capacity(count_max.min(plain.len())), 0);
+    while !plain.is_empty() && codes.len() < count_max {
         let number = take_number(&mut plain).filter(|number| *number <= next)?;
-        *slot = if number == 0 { next } else { number - 1 } as u32;
+        codes.push(if number == 0 { next } else { number - 1 } as u32);
         next += u64::from(number == 0);
     }
     (plain.is_empty() && next == dictionary_length as u64).then_some(codes)

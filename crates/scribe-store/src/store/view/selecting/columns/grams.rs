@@ -32,10 +32,12 @@ fn hashes_of(text: &[u8]) -> impl Iterator<Item = usize> {
 impl GramFilter {
     /// The filter of a column with so many `rows`, from its distinct tokens and their hashes.
     ///
-    /// It has buckets if they cost at most a byte for each row. They cost far more if the tokens draw on few runs, as UUIDs do.
+    /// It has buckets if they cost at most a byte for each row, or four if the column `has_sentences`, where words are sought most.
+    /// They cost far more if the tokens draw on few runs, as UUIDs do.
     pub(super) fn of<'a>(
         tokens: impl Iterator<Item = (Token<'a>, u16)>,
         rows: usize,
+        has_sentences: bool,
     ) -> GramFilter {
         let length = (16 * rows).next_power_of_two().min(BYTES_MAX).div_ceil(8);
         let (mut shared, mut divided) = (vec![0; length], vec![0; length]);
@@ -48,7 +50,8 @@ impl GramFilter {
             });
         }
         let (shared, divided) = (halved(shared, rows), halved(divided, rows));
-        let has_buckets = is_sparse(&divided) && 8 * divided.len() <= 8 * shared.len() + rows;
+        let extra_max = if has_sentences { 4 * rows } else { rows };
+        let has_buckets = is_sparse(&divided) && 8 * divided.len() <= 8 * shared.len() + extra_max;
         GramFilter { words: if has_buckets { divided } else { shared }, has_buckets }
     }
 

@@ -233,13 +233,19 @@ impl KindRows {
             let own = column.rows.iter().zip(&kinds).filter(|it| *it.1 == kind);
             (kind, RowBits::of_ascending(rows, own.map(|it| *it.0)))
         };
-        let repeated = column.rows.array_windows().filter(|[row, next]| row == next);
-        KindRows {
-            by_kind: Vec::from_iter(
-                TokenKind::ALL.into_iter().filter(|it| present >> *it as u8 & 1 == 1).map(rows_of),
-            ),
-            repeated: RowBits::of_ascending(rows, repeated.map(|[row, _]| *row)),
-        }
+        let present = TokenKind::ALL.into_iter().filter(|it| present >> *it as u8 & 1 == 1);
+        KindRows::new(present.map(rows_of).collect(), &column.rows, rows)
+    }
+
+    /// Of a column whose tokens are all of one kind, and in these rows.
+    pub(super) fn of_one(kind: TokenKind, token_rows: &[u32], rows: usize) -> KindRows {
+        let own = RowBits::of_ascending(rows, token_rows.iter().copied());
+        KindRows::new(vec![(kind, own)], token_rows, rows)
+    }
+
+    fn new(by_kind: Vec<(TokenKind, RowBits)>, token_rows: &[u32], rows: usize) -> KindRows {
+        let repeated = token_rows.array_windows().filter(|[row, next]| row == next);
+        KindRows { by_kind, repeated: RowBits::of_ascending(rows, repeated.map(|[row, _]| *row)) }
     }
 
     pub(super) fn byte_length(&self) -> usize {

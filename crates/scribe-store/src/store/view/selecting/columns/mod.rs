@@ -9,6 +9,7 @@
 //! | `table.rs` | the columns of one segment in memory |
 //! | `build.rs` | from a segment's entries to a table |
 //! | `format.rs` | between a table and its bytes |
+//! | `parts.rs` | divides a large column for searches of one value |
 //! | `days.rs` | the days of a table |
 //! | `rewrite.rs` | takes erased rows out of a table |
 //! | `grams.rs`, `probe.rs` | which words a column may contain |
@@ -33,6 +34,7 @@ pub mod fuzzing;
 mod grams;
 pub mod inventory;
 mod inverted;
+mod parts;
 pub(super) mod plan;
 mod probe;
 pub(super) mod rewrite;

@@ -1,5 +1,6 @@
 //! What one query wants of each column. A page works that out once, for all the tables that it passes.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use hashbrown::HashMap;
@@ -7,6 +8,7 @@ use scribe_proof::Hash;
 use scribe_proof::filter::Field;
 use scribe_proof::query::{Clues, ColumnEvaluator, Query, Reach, Sought, TokenKind, hashed_forms};
 
+use super::parts::part_of;
 use super::rows::RowBits;
 use super::table::{ColumnOrigin, Mark, UNKNOWN_HASH};
 
@@ -20,6 +22,8 @@ pub(super) struct ColumnTest {
     literals: Vec<Vec<u8>>,
     /// One bit for each hash of those, and one for each hash of a last part that is sought.
     hashes: [RowBits; 2],
+    /// The [parts](super::parts) that can have those strings.
+    pub(super) parts: BTreeSet<u8>,
     /// Set if the column holds the time. It identifies the way in which that is read.
     pub(super) time_reader: Option<Hash>,
 }
@@ -29,14 +33,14 @@ impl ColumnTest {
         let (sought, mut scratch) = (evaluator.sought(&reach), Vec::new());
         let mut hashes =
             [(); 2].map(|()| RowBits::none(if sought.literals.is_empty() { 0 } else { 1 << 16 }));
-        let mut literals = Vec::new();
+        let (mut literals, mut parts) = (Vec::new(), BTreeSet::new());
         for (text, matches_last_part) in &sought.literals {
-            let Mark { hash, last_part_hash, .. } =
-                Mark::new(TokenKind::String, text, &mut scratch);
+            let mark = Mark::new(TokenKind::String, text, &mut scratch);
+            parts.insert(part_of(&mark));
             hashes[0].insert(UNKNOWN_HASH.into());
-            hashes[0].insert(hash.into());
+            hashes[0].insert(mark.hash.into());
             if *matches_last_part {
-                hashes[1].insert(if last_part_hash == 0 { hash } else { last_part_hash }.into());
+                hashes[1].insert(mark.ending_hash().into());
             }
             literals.push(hashed_forms(text, &mut scratch).0.to_vec());
         }
@@ -48,6 +52,7 @@ impl ColumnTest {
             sought,
             literals,
             hashes,
+            parts,
         }
     }
 

@@ -1,9 +1,9 @@
 //! Takes erased rows out of a table. Pure.
 //!
 //! An erased row keeps only what its leaf has. Its metadata and hashes go, and so do the tokens and columns that no other row
-//! uses. What remains of it is which columns were thinned, and their sets of bytes.
+//! uses. What remains of it is which columns were thinned or split, and their sets of bytes.
 
-use super::table::{Column, ColumnOrigin, Dictionary, Status, Table, Values};
+use super::table::{Column, ColumnOrigin, Status, Table, Values};
 
 impl Table {
     /// Erases each row with a value for which `is_erased` holds, given its key and number. Returns whether there was one.
@@ -45,13 +45,7 @@ impl Column {
             }
             Values::Whole { dictionary, codes } => {
                 codes.retain(|_| kept.next() == Some(true));
-                let (mut used, mut new_codes) =
-                    (Dictionary::default(), vec![None; dictionary.len()]);
-                for code in codes {
-                    *code = *new_codes[*code as usize]
-                        .get_or_insert_with(|| used.push(dictionary.get(*code)));
-                }
-                *dictionary = used;
+                *dictionary = dictionary.renumbered(codes);
             }
         }
         self.rows.retain(|row| is_kept(*row));

@@ -130,6 +130,15 @@ impl Dictionary {
     pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
         (0..self.len() as u32).map(|code| self.get(code))
     }
+
+    /// The dictionary of just these codes, which it changes to fit.
+    pub(super) fn renumbered(&self, codes: &mut [u32]) -> Dictionary {
+        let (mut used, mut new_codes) = (Dictionary::default(), vec![None; self.len()]);
+        for code in codes {
+            *code = *new_codes[*code as usize].get_or_insert_with(|| used.push(self.get(*code)));
+        }
+        used
+    }
 }
 
 /// All that a thinned column keeps of a token.
@@ -155,6 +164,11 @@ impl Mark {
         let (whole, last_part) = hashed_forms(text, scratch);
         Mark { kind, hash: hash_of(whole), last_part_hash: last_part.map_or(0, hash_of) }
     }
+
+    /// The hash of its last part, which is all of it unless it has a separator.
+    pub(super) fn ending_hash(&self) -> u16 {
+        if self.last_part_hash == 0 { self.hash } else { self.last_part_hash }
+    }
 }
 
 /// One token or mark for each of a column's rows.
@@ -179,6 +193,8 @@ pub(super) struct Column {
     /// Ascending. A row occurs once for each of its tokens.
     pub(super) rows: Vec<u32>,
     pub(super) values: Values,
+    /// Whether a file has its dictionary and codes in [parts](super::parts). Never set if it is thinned.
+    pub(super) is_split: bool,
 }
 
 impl Column {
@@ -187,27 +203,41 @@ impl Column {
         ColumnOrigin::of(&self.name).unwrap_or(ColumnOrigin::Metadata(&[]))
     }
 
+    /// The mark of each entry of its dictionary.
+    pub(super) fn marks_of(&self, dictionary: &Dictionary) -> Vec<Mark> {
+        let (read, mut scratch) = (self.source().token_reader(), Vec::new());
+        dictionary.iter().map(|it| Mark::of(&read(it), &mut scratch)).collect()
+    }
+
     /// Replaces the tokens by their marks.
     pub(super) fn thin(&mut self) {
         let Values::Whole { dictionary, codes } = &self.values else { return };
-        let (read, mut scratch) = (self.source().token_reader(), Vec::new());
-        let by_code = Vec::from_iter(dictionary.iter().map(|it| Mark::of(&read(it), &mut scratch)));
+        let (by_code, (bytes, _)) = (self.marks_of(dictionary), self.outline());
+        let tokens = dictionary.iter().map(self.source().token_reader());
         let hashes = by_code.iter().map(|mark| mark.hash);
+        self.is_split = false;
         self.values = Values::Thinned {
-            bytes: self.bytes(),
-            grams: GramFilter::of(dictionary.iter().map(&read).zip(hashes), codes.len()),
+            bytes,
+            grams: GramFilter::of(tokens.zip(hashes), codes.len(), bytes.has_all(b" ")),
             marks: codes.iter().map(|code| by_code[*code as usize]).collect(),
         };
     }
 
-    /// The bytes that occur in its tokens.
-    pub(super) fn bytes(&self) -> ByteSet {
-        match &self.values {
+    /// The bytes that occur in its tokens, and their kind if all have the same.
+    pub(super) fn outline(&self) -> (ByteSet, Option<TokenKind>) {
+        let mut kinds = 0_u8;
+        let mut note = |kind: TokenKind| kinds |= 1 << kind as u8;
+        let bytes = match &self.values {
             Values::Whole { dictionary, .. } => {
-                ByteSet::of(dictionary.iter().map(self.source().token_reader()))
+                let tokens = dictionary.iter().map(self.source().token_reader());
+                ByteSet::of(tokens.inspect(|token| note(token.kind)))
             }
-            Values::Thinned { bytes, .. } => *bytes,
-        }
+            Values::Thinned { bytes, marks, .. } => {
+                marks.iter().for_each(|mark| note(mark.kind));
+                *bytes
+            }
+        };
+        (bytes, TokenKind::ALL.into_iter().find(|kind| kinds == 1 << *kind as u8))
     }
 }
 

@@ -293,7 +293,12 @@ fn random_queries_count_as_a_scan_does() {
                 .iter_mut()
                 .filter(|it| !it.source().is_of_leaf() && dice.random_bool(share))
                 .for_each(|it| it.thin());
+            for column in &mut table.columns {
+                column.is_split =
+                    matches!(column.values, Values::Whole { .. }) && dice.random_bool(0.5);
+            }
             let bytes = encode(&table, SEGMENT, u64::MAX).unwrap();
+            assert_eq!(with_reader(&bytes, length, |file| file.table()).as_ref(), Some(&table));
             for _ in 0..30 {
                 let (keys, lists_results) =
                     (Keys::of_name(pick(dice, &["", "", "e/", "e/1"])), dice.random_bool(0.5));
@@ -345,6 +350,30 @@ fn thinned_column_reads_only_the_rows_that_may_have_a_name() {
     query.streams = Descriptions::parse(STREAMS.as_bytes()).unwrap();
     let bytes = encode(&table, SEGMENT, u64::MAX).unwrap();
     assert_eq!(compare(&rows, &bytes, &Keys::of_name(""), &query, false), Some(1));
+}
+
+#[test]
+fn name_is_found_in_one_part_of_a_split_column() {
+    let values =
+        (0..6_000).map(|n| format!(r#"{{"t":1772409600,"a":"corp/User-{}"}}"#, n * n % 1_499));
+    let rows = Vec::from_iter(values.map(Row::of));
+    let mut table = table_of(&rows);
+    table.columns[1].is_split = true;
+    let mut bytes = encode(&table, SEGMENT, u64::MAX).unwrap();
+    let ask = |bytes: &[u8], name: &str| {
+        let mut query = Query::new(Filter::parse_described(&format!("@who:{name}")).unwrap());
+        query.streams = Descriptions::parse(STREAMS.as_bytes()).unwrap();
+        compare(&rows, bytes, &Keys::of_name(""), &query, true)
+    };
+    assert_eq!(
+        ["user-4", "CORP/user-4", "user-"].map(|name| ask(&bytes, name)),
+        [Some(9), Some(9), Some(0)]
+    );
+    // Damage in one part goes unnoticed by most names, so they have not read it.
+    let at = bytes.len() * 9 / 10;
+    bytes[at] ^= 1;
+    let answered = (1..40).filter_map(|n| ask(&bytes, &format!("user-{}", n * n))).count();
+    assert!((30..39).contains(&answered), "{answered}");
 }
 
 #[test]
@@ -492,6 +521,7 @@ fn example() -> Vec<u8> {
         .map(|value| Row::of(value.to_owned()));
     let mut table = table_of(&rows);
     table.columns[1].thin();
+    table.columns[2].is_split = true;
     encode(&table, SEGMENT, u64::MAX).unwrap()
 }
 
