@@ -554,8 +554,11 @@ async fn follower_that_missed_a_cosignature_gets_it_without_a_write() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_a_leader_does_not_call_the_witness_away() {
     let witness = address(&cosigner("witness.example/a", 9), "http://127.0.0.1:1");
-    let mut cluster =
-        TestCluster::with(3, |options| options.witnesses = vec![witness.clone()]).await;
+    let mut cluster = TestCluster::with(3, |options| {
+        crate::test_cluster::short_lease(options);
+        options.witnesses = vec![witness.clone()];
+    })
+    .await;
     let id = cluster.follower().await;
     publish(cluster.node(id), "last").await;
     for other in cluster.all_but(id) {
