@@ -70,7 +70,7 @@ pub struct Reading {
     descriptions: Arc<Mutex<Option<(LeafIndex, Descriptions)>>>,
     newest_events: Arc<tokio::sync::Mutex<newest_events::NewestEvents>>,
     collections: Arc<Mutex<sessions::Collections>>,
-    pub(crate) turns: Arc<turns::ScanTurns>,
+    turns: Arc<turns::ScanTurns>,
 }
 
 impl Reading {
@@ -84,6 +84,11 @@ impl Reading {
             collections: Arc::default(),
             turns: Arc::default(),
         }
+    }
+
+    /// The queues in which scans wait.
+    pub(crate) fn turns(&self) -> &turns::ScanTurns {
+        &self.turns
     }
 
     pub(crate) async fn value_at(

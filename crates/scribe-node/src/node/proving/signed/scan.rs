@@ -98,7 +98,7 @@ impl Proofs {
         &self,
         work: impl FnOnce(&Store) -> T + Send + 'static,
     ) -> Result<T, ReadError> {
-        let turn = tokio::time::timeout(VOTER_WAIT, self.reading.turns.signed()).await;
+        let turn = tokio::time::timeout(VOTER_WAIT, self.reading.turns().signed()).await;
         let turn =
             Arc::new(turn.map_err(|_| unavailable("too many signed results wait for this node"))?);
         self.reading.giving_way(Box::new(Arc::clone(&turn)), REST_FACTOR, work).await
