@@ -326,7 +326,7 @@ pub(crate) fn http_client(trust: Trust<'_>) -> Result<reqwest::Client, Error> {
 }
 
 impl Client {
-    /// From now on, checkpoints and receipts wait for the ledger's external witnesses. That holds for all clones.
+    /// From now on, checkpoints and receipts wait for the ledger's archive and its external witnesses. That holds for all clones.
     pub fn want_witnesses(&self) {
         self.inner.wants_witnesses.store(true, Ordering::Relaxed);
     }

@@ -1,8 +1,10 @@
 """The follower goes with its ledger through a full disk, new keys, lost files and restores."""
 
 import shutil
+import signal
 from contextlib import ExitStack
 
+from rig.postgres import Postgres
 from shops import SCRIBE, Ledger, Shop, directory, run
 from test_erasure import scribe
 from test_failures import COUNT, counted, counter
@@ -62,4 +64,44 @@ def test_the_ledger_is_restored_to_a_point_that_the_slot_has_passed(stack: ExitS
     shop.follow()
     assert "the changes between are missing" in shop.scribe("compare", "--repair", code=3).stdout
     shop.same()
+    assert shop.row("public.t/1")["n"] == "4"
+
+
+def archived_rarely(stack: ExitStack, postgres: Postgres) -> tuple[Shop, str]:
+    """A followed counter whose first change is archived, and whose next two are only in the ledger. Also the archive's URL."""
+    url = f"file://{directory(stack)}"
+    shop = counter(Shop(stack, postgres, Ledger(stack, settings=(f"--archive={url}", "--archive-interval=1h"))))
+    shop.sql(COUNT)
+    lsn = shop.sql("SELECT pg_current_wal_flush_lsn()")
+    shop.sql(COUNT)
+    counted(shop, 2)
+    scribe(shop, "put", "last", "x", "--wait=archived")
+    passed = f"SELECT confirmed_flush_lsn >= '{lsn}' FROM pg_replication_slots WHERE slot_name = 'scribe_{shop.name}'"
+    shop.until("the slot has moved on", lambda: shop.sql(passed) == "t")
+    shop.sql(2 * COUNT)
+    counted(shop, 4)
+    return shop, url
+
+
+def lose_everything(shop: Shop, url: str) -> None:
+    shop.ledger.kill()
+    shutil.rmtree(shop.ledger.home / "1")
+    run(SCRIBE, "restore", url, "--data-dir=1", cwd=shop.ledger.home)
+    run(SCRIBE, "repair", "--new-keys", "--data-dir=1", "--key-dir=new", cwd=shop.ledger.home)
+    start_with(shop.ledger, f"--archive={url}", "--key-dir=new")
+    shop.ledger.wait()
+
+
+def test_the_database_sends_again_what_a_total_loss_has_destroyed(stack: ExitStack, shared: Shop) -> None:
+    shop, url = archived_rarely(stack, shared.postgres)
+    lose_everything(shop, url)
+    counted(shop, 4)
+    assert shop.position()["findings"] == 0
+
+
+def test_a_database_that_shuts_down_has_its_changes_archived(stack: ExitStack, shared: Shop) -> None:
+    shop, url = archived_rarely(stack, Postgres(stack))
+    shop.postgres.stop(signal.SIGINT)
+    shop.kill()
+    lose_everything(shop, url)
     assert shop.row("public.t/1")["n"] == "4"

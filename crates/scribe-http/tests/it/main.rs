@@ -7,6 +7,7 @@ mod access_permissions;
 mod answers;
 mod archive_doubts;
 mod archive_reads;
+mod archived_first;
 mod client_writes;
 mod cluster_distant;
 mod cluster_late;

@@ -12,7 +12,7 @@
 //! - The applied entries say which ledger keys sign (`signers`): two while one replaces the other.
 //! - A checkpoint is made on an interval if there are new entries, and at once if a caller waits. Followers show
 //!   the leader's checkpoints. Cosignatures of late and of new voters are merged (`late`).
-//! - With `archive_first`, only what the archive holds is signed.
+//! - Witnesses get only what the archive holds, and with `archive_first`, nothing else is signed (`archive_rule`).
 //! - A node never shows a smaller checkpoint than before, not even after a restart: the tree head is recorded first.
 
 mod agree;
@@ -21,6 +21,7 @@ pub(crate) mod archive_rule;
 pub mod error;
 mod late;
 mod pace;
+mod patience;
 mod record;
 pub(crate) mod record_file;
 pub(crate) mod shown;

@@ -3,7 +3,7 @@
 //!
 //! Each witness has its own task on every node, which works while the node leads. It submits the newest checkpoint,
 //! but first those that end with a state: a proof needs exactly such a one, and a witness cannot go back. After a
-//! failure it pauses, twice as long each time. Publishing never waits for it; proofs that rest on a state do.
+//! failure it pauses, twice as long each time. It submits no checkpoint before the archive holds it. Publishing never waits for it; proofs that rest on a state do.
 //!
 //! A cosignature that verifies under the configured key is merged, and the other nodes get the new note. A witness
 //! that remembers a divergent history of this ledger must not be missed: that is logged as an error and counted.
@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use scribe_client::witness::{NoCosignature, Witness, WitnessAddress, for_witnesses};
 use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
 use scribe_proof::consistency;
@@ -23,9 +22,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::patience::{AWAY_AFTER, Patience};
 use super::{Published, Publisher, Shared};
 use crate::backoff::Backoff;
-use crate::consensus::{ConsensusNode, Leadership};
+use crate::consensus::Leadership;
 use crate::limits;
 
 /// Pauses after a witness has failed.
@@ -33,23 +33,13 @@ const BACKOFF: Backoff = Backoff::new(
     Duration::from_millis(limits::WITNESS_BACKOFF_MIN_MS),
     Duration::from_millis(limits::WITNESS_BACKOFF_MAX_MS),
 );
-/// A witness that has kept proofs waiting for so long is unreachable. No proof waits for it until it cosigns again.
-const AWAY_AFTER: Duration = Duration::from_secs(6);
 const WITNESS_LOOK: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
 pub(super) struct ExternalWitness {
     client: Witness,
     stats: ExternalWitnessStats,
-    awaited: Mutex<Option<Awaited>>,
-}
-
-/// Since when proofs wait for a witness to cosign more than this size, under the leader of this term.
-#[derive(Debug)]
-struct Awaited {
-    cosigned: TreeSize,
-    term: u64,
-    since: Instant,
+    patience: Patience,
 }
 
 /// Counters of an external witness, for metrics.
@@ -92,7 +82,7 @@ impl ExternalWitness {
         Ok(ExternalWitness {
             client: Witness::new(address)?.timeout(timeout),
             stats: ExternalWitnessStats::default(),
-            awaited: Mutex::default(),
+            patience: Patience::default(),
         })
     }
 
@@ -114,23 +104,6 @@ impl ExternalWitness {
 
     fn cosigned_size(&self) -> TreeSize {
         TreeSize::new(self.stats.cosigned_size.load(Ordering::Acquire))
-    }
-
-    /// Whether a proof should go on waiting until it has cosigned this size.
-    fn is_awaited(&self, size: TreeSize, consensus: &ConsensusNode) -> bool {
-        let mut awaited = self.awaited.lock();
-        let cosigned = self.cosigned_size();
-        if cosigned >= size {
-            return false;
-        }
-        // Only a leader asks the witness, so time without one says nothing about the witness.
-        if !consensus.is_alone() && consensus.in_touch().is_err() {
-            *awaited = None;
-            return true;
-        }
-        let (term, since) = (consensus.core_metrics().current_term, Instant::now());
-        awaited.take_if(|before| (before.cosigned, before.term) != (cosigned, term));
-        awaited.get_or_insert(Awaited { cosigned, term, since }).since.elapsed() < AWAY_AFTER
     }
 
     fn failed(&self, problem: &NotNow) {
@@ -187,7 +160,13 @@ impl Publisher {
     pub(crate) fn awaits_witness(&self, size: TreeSize) -> bool {
         // Not `any`: the time of each must begin now.
         let Shared { external, consensus, .. } = &*self.shared;
-        external.iter().filter(|external| external.is_awaited(size, consensus)).count() > 0
+        let lasts = |it: &&ExternalWitness| it.patience.lasts(it.cosigned_size(), size, consensus);
+        let is_awaited = external.iter().filter(lasts).count() > 0;
+        if is_awaited {
+            // The leader may hold a later checkpoint ready for the witness, and that one must be archived first.
+            self.awaits_archive(self.shared.store.applied().tree_size);
+        }
+        is_awaited
     }
 
     /// Whether a witness has gone past this checkpoint without cosigning it.
@@ -268,6 +247,14 @@ async fn attend(
         let state = next_state(shared, remembered.max(external.cosigned_size()))
             .filter(|state| !has_failed && state.size < published.size);
         let (is_newest, published) = (state.is_none(), state.unwrap_or(published));
+        tokio::select! {
+            biased;
+            () = shared.until_archived(published.size) => {}
+            changed = leadership.changed() => match changed {
+                Ok(()) => continue,
+                Err(_) => return,
+            }
+        }
         match submit(shared, external, &published, &mut remembered).await {
             Ok(cosignature) => {
                 backoff.reset();

@@ -14,6 +14,7 @@
 
 mod batch;
 mod changes;
+mod confirming;
 mod copy;
 mod erased_rows;
 pub(crate) mod metrics;

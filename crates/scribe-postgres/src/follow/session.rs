@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use scribe_client::names;
 use scribe_client::wire::KEYS_GET_MAX;
+use scribe_client::{Wait, names};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::batch::{Entry, Metadata};
 use super::changes::{BAD_BYTES, Known, Origin, RowChange, Step, bad_bytes_warning};
+use super::confirming::Confirmations;
 use super::erased_rows::ErasedRows;
 use super::metrics::now_us;
 use super::options::Connector;
@@ -23,7 +24,7 @@ use crate::database::stream::{Held, Stream};
 use crate::error::{Error, ErrorKind, Result};
 use crate::ledger::{self, Erased, Keys, Value, Values};
 use crate::lsn::Lsn;
-use crate::position::{COMPARED, Commit, Compared, POSITION, Place, REPAIR, SCHEMA};
+use crate::position::{COMPARED, Commit, Compared, POSITION, Place, Position, REPAIR, SCHEMA};
 use crate::row::Layout;
 
 /// Commits that arrive within this time share one transaction of the ledger.
@@ -64,6 +65,7 @@ pub(super) struct Session<'a> {
     expected: Option<Commit>,
     /// The ledger's LSN at the start, until the stream has reached it. Meanwhile nothing is confirmed.
     repeats_until: Option<Lsn>,
+    confirmations: Confirmations,
     /// Tables are copied when the stream reaches its LSN.
     snapshot: Option<Snapshot>,
     snapshot_due: Instant,
@@ -94,6 +96,7 @@ impl<'a> Session<'a> {
             values: Values::new(),
             open: None,
             expected,
+            confirmations: Confirmations::default(),
             snapshot: None,
             snapshot_due: now,
             snapshots_failed: 0,
@@ -182,8 +185,43 @@ impl<'a> Session<'a> {
 
     fn confirm(&self) {
         if self.repeats_until.is_none() {
-            self.stream.confirm(self.writer.saved.place.lsn);
+            self.stream.confirm(self.confirmations.allowed(self.writer.saved.place.lsn));
         }
+    }
+
+    fn note_archive(&mut self, archived_size: Option<u64>) {
+        let saved = (self.writer.tree_size(), self.writer.saved.place.lsn);
+        self.confirmations.note(saved, archived_size);
+    }
+
+    /// Learns how far the ledger's archive is.
+    async fn look_at_archive(&mut self) -> Result<()> {
+        let Connector { client, name, .. } = *self.connector;
+        let archived_size = client.ledger().await?.archived_size;
+        // A ledger that was restored meanwhile has other entries at these indexes. The next start finds what it lacks.
+        if archived_size.is_some() {
+            let stored = ledger::read::<Position>(client, &name.key(POSITION)).await?;
+            let own = (&self.writer.saved.writer, self.writer.tree_size());
+            if stored.is_none_or(|(position, index)| (&position.writer, index + 1) != own) {
+                return Err(Error::passing(
+                    "the ledger no longer has the position that was saved last",
+                ));
+            }
+        }
+        self.note_archive(archived_size);
+        Ok(())
+    }
+
+    /// A server that shuts down waits until all that it has sent is confirmed. If the store is unreachable, the error ends
+    /// the connection, and with it that wait.
+    async fn confirm_all(&mut self) -> Result<()> {
+        self.save().await?;
+        let saved = self.writer.saved.place.lsn;
+        if self.confirmations.allowed(saved) < saved {
+            self.writer.flush_until(Wait::Archived).await?;
+            self.note_archive(Some(self.writer.tree_size()));
+        }
+        Ok(())
     }
 
     /// Writes the position, if it has moved and no transaction is half read.
@@ -224,6 +262,7 @@ impl<'a> Session<'a> {
         {
             self.save().await?;
         }
+        self.look_at_archive().await?;
         let compared = ledger::read::<Compared>(client, &name.key(COMPARED)).await;
         let request = ledger::read::<Vec<String>>(client, &name.key(REPAIR)).await;
         // Other programs write these two keys. A wrong value must not stop the connector.
@@ -259,9 +298,8 @@ impl<'a> Session<'a> {
         match (event, self.open.as_mut()) {
             (Event::Keepalive { sent, wants_reply }, None) => {
                 self.reach(sent).await?;
-                // A server that shuts down waits until all that it has sent is confirmed.
                 if wants_reply {
-                    self.save().await?;
+                    self.confirm_all().await?;
                 }
             }
             (Event::Begin(commit), None) => {

@@ -1,7 +1,7 @@
 //! Appends to the ledger, always on condition that no other writer has moved the position.
 
 use scribe_client::wire::Operation;
-use scribe_client::{Client, ErrorCode};
+use scribe_client::{Client, ErrorCode, Wait};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -81,6 +81,11 @@ impl Writer {
 
     /// Appends one cut of the batch, and the position after it.
     pub(super) async fn flush(&mut self) -> Result<()> {
+        self.flush_until(Wait::Appended).await
+    }
+
+    /// As [`Self::flush`], and waits for more than the append.
+    pub(super) async fn flush_until(&mut self, wait: Wait) -> Result<()> {
         let Cutting { entries, mut parts, place } = self.batch.cut();
         // The tombstone that spells the position.
         parts.push((place.lsn, 1));
@@ -92,7 +97,7 @@ impl Writer {
         }
         // Crash here: the ledger has the entries and their position, or neither. A request that arrives after the next
         // connector's first write fails its condition.
-        self.index = Some(send(self.client.clone(), operations).await?);
+        self.index = Some(send(self.client.clone(), operations, wait).await?);
         (self.saved, self.saved_at) = (position, Instant::now());
         let mut counts = self.metrics.counts();
         counts.findings = place.findings;
@@ -134,7 +139,7 @@ impl Writer {
                 self.name.key(POSITION),
                 self.index.unwrap_or_default(),
             ));
-            self.copies.spawn(send(self.client.clone(), operations));
+            self.copies.spawn(send(self.client.clone(), operations, Wait::Appended));
         }
         while self.copies.len() > left
             && let Some(sent) = self.copies.join_next().await
@@ -146,8 +151,8 @@ impl Writer {
 }
 
 /// Returns the leaf index of the last entry.
-async fn send(client: Client, operations: Vec<Operation>) -> Result<u64> {
-    let response = client.transaction(operations).send().await.map_err(Error::from);
+async fn send(client: Client, operations: Vec<Operation>, wait: Wait) -> Result<u64> {
+    let response = client.transaction(operations).wait(wait).send().await.map_err(Error::from);
     let response = response.map_err(|error| match error.ledger_code() {
         Some(ErrorCode::ValueTooLarge) => {
             error.hint("--row-length-max says how long a value the ledger takes")

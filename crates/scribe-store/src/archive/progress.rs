@@ -224,15 +224,18 @@ impl Archive {
 
     /// Waits until the archive holds `size` leaves. Has the next piece created at once.
     pub async fn wait(&self, size: TreeSize, timeout: Duration) -> Result<(), ArchiveError> {
-        let mut reached = self.size.subscribe();
-        if *reached.borrow() >= size {
+        if self.size() >= size {
             return Ok(());
         }
         self.ask(size);
-        match tokio::time::timeout(timeout, reached.wait_for(|held| *held >= size)).await {
-            Ok(Ok(_)) => Ok(()),
-            _ => Err(ArchiveError::NotArchived { reason: self.problem() }),
-        }
+        let reached = tokio::time::timeout(timeout, self.reaches(size)).await;
+        reached.map_err(|_| ArchiveError::NotArchived { reason: self.problem() })
+    }
+
+    /// Resolves once the archive holds `size` leaves, in its own time.
+    pub async fn reaches(&self, size: TreeSize) {
+        // This has the sender, so the wait cannot fail.
+        let _ = self.size.subscribe().wait_for(|held| *held >= size).await;
     }
 }
 

@@ -42,7 +42,7 @@ fn wants_witnesses(fields: &HeaderMap) -> bool {
     fields.get("scribe-witnessed").is_some_and(|value| value == "1")
 }
 
-/// For `Scribe-Witnessed: 1`: a checkpoint of at least `size` leaves, after a wait for the external witnesses.
+/// For `Scribe-Witnessed: 1`: a checkpoint of at least `size` leaves, after a wait for the archive and the witnesses.
 pub(super) async fn witnessed(
     app: &App,
     fields: &HeaderMap,

@@ -34,8 +34,9 @@ const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How often the leader looks whether a piece is full or has waited long enough.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Shortest time between two pieces that clients wait for.
+/// Clients that wait get one piece in this time, because each costs money. They can save up for so many.
 const HURRY_INTERVAL: Duration = Duration::from_secs(1);
+const HURRY_BURST: u32 = 60;
 /// How often a node notes its tree size, for the age of the entries that wait.
 const NOTE_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a gap could not be filled. Each attempt lists the whole archive. After a failed read of the own log, the
@@ -44,7 +45,7 @@ const GAP_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// After a failed upload, the leader lists the whole archive again, but not more often than this.
 const LIST_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// The leader lists the newest segments once in this many archive intervals, to find objects that the store has lost.
-const INTERVALS_PER_LIST: u32 = 60;
+const INTERVALS_PER_LIST: u32 = 360;
 /// How long a new ledger may take to record its archive.
 const RECORD_WAIT: Duration = Duration::from_secs(3);
 /// How often a follower asks the leader.
@@ -320,7 +321,8 @@ async fn append(
     let mut since = archive.waits_since();
     let interval = Duration::from_millis(archive.options.interval_ms);
     let mut applied = store.watch_applied();
-    let mut hurried: Option<Instant> = None;
+    // When the budget for pieces that clients wait for is whole again.
+    let mut refilled_at = Instant::now();
     let (mut marked, mut mark_from) = (FormatLevel::BASE, Instant::now());
     let list_interval = interval.max(HURRY_INTERVAL).saturating_mul(INTERVALS_PER_LIST);
     let mut listed_at = Instant::now();
@@ -360,13 +362,13 @@ async fn append(
         let waits = applied.borrow_and_update().tree_size > taken.tree_size;
         since = waits.then(|| since.unwrap_or_else(Instant::now));
         let hurry = archive.wanted() > taken.tree_size
-            && hurried.is_none_or(|hurried| hurried.elapsed() >= HURRY_INTERVAL);
+            && refilled_at <= Instant::now() + HURRY_INTERVAL * (HURRY_BURST - 1);
         let due = since.is_some_and(|since| hurry || since.elapsed() >= interval) || is_roll_next;
         if uploader.step(due).await? {
             archive.works();
             if uploader.taken().place != taken.place {
                 since = None;
-                hurried = hurry.then(Instant::now).or(hurried);
+                refilled_at = refilled_at.max(Instant::now()) + HURRY_INTERVAL * u32::from(hurry);
             }
             continue;
         }
@@ -378,7 +380,7 @@ async fn append(
             () = tokio::time::sleep(list_interval.saturating_sub(listed_at.elapsed())) => {}
             // The store keeps the sender.
             _ = applied.changed(), if !waits => {}
-            () = archive.asked.notified(), if !waits => {}
+            () = archive.asked.notified() => {}
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A proof leaves only under a checkpoint with all that a policy may demand: a majority of today's voters, and each
 //! external witness that is reachable. If that takes too long, it leaves without: a witness's outage is not the ledger's.
+//! What an auditor gets is also archived first, and the store's outage counts as a witness's does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,16 +84,42 @@ impl Proofs {
         Ok(Arc::clone(&self.cosigned(state, deadline).await.published))
     }
 
-    /// A checkpoint of at least `size` leaves, cosigned by each external witness that is reachable. `None` if the
-    /// ledger has no witness, or if none comes in time.
+    /// A checkpoint of at least `size` leaves that the archive holds and each external witness has cosigned, as far as those
+    /// are reachable. `None` if the ledger has no archive, and either no witness or none that comes in time.
     ///
     /// # Errors
-    /// A cosignature is missing, and this node cannot tell whether the witness is unreachable.
+    /// The upload or a cosignature is missing, and this node cannot tell whether the store or the witness is unreachable.
     pub async fn witnessed_covering(
         &self,
         size: TreeSize,
     ) -> Result<Option<Arc<Published>>, PublishError> {
         let (publisher, deadline) = (&self.base.publisher, Self::cosignature_deadline());
+        let cosigned = self.cosigned_by_witnesses(size, deadline).await?;
+        if !publisher.has_archive() {
+            return Ok(cosigned);
+        }
+        let found = match cosigned.or_else(|| publisher.archived_covering(size)) {
+            Some(found) => found,
+            None => self.base.publish(size).await?,
+        };
+        match publisher.wait_archived(&found, deadline).await {
+            true => Ok(Some(found)),
+            false => Err(self.not_here_yet("the news that the archive holds the checkpoint has")),
+        }
+    }
+
+    /// Without what is missing, the caller would blame the witness, the store or the ledger for this node's lost link.
+    fn not_here_yet(&self, missing: &str) -> PublishError {
+        let cause = self.base.connected().err().map_or_else(String::new, |why| format!(": {why}"));
+        PublishError::Unavailable(format!("{missing} not reached this node yet{cause}"))
+    }
+
+    async fn cosigned_by_witnesses(
+        &self,
+        size: TreeSize,
+        deadline: Instant,
+    ) -> Result<Option<Arc<Published>>, PublishError> {
+        let publisher = &self.base.publisher;
         if !publisher.has_witnesses() {
             return Ok(None);
         }
@@ -103,13 +130,8 @@ impl Proofs {
             self.cosigned_covering(&self.base.sorting().keys, size, deadline).await.ok()
         };
         let found = tokio::time::timeout_at(deadline, witnessed).await.ok().flatten();
-        // Without the cosignature, the caller would blame the witness or the ledger for this node's lost link.
         if self.base.publisher.covering(size).is_some() && publisher.awaits_witness(size) {
-            let cause =
-                self.base.connected().err().map_or_else(String::new, |why| format!(": {why}"));
-            let reason =
-                format!("the cosignatures of the witnesses have not reached this node yet{cause}");
-            return Err(PublishError::Unavailable(reason));
+            return Err(self.not_here_yet("the cosignatures of the witnesses have"));
         }
         Ok(found)
     }

@@ -31,6 +31,8 @@ use crate::node::{At, Consistency, Published, ReadError};
 /// How often a page is begun, because of erasures or of voters that did not reach its end.
 const ATTEMPTS_MAX: usize = 8;
 
+const UNARCHIVED: &str = "The archive is unreachable, and lacks the newest entries of this result. If all machines are lost before it has them, the restored ledger will not match this file.";
+
 /// What the parts so far have written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FilePosition {
@@ -150,7 +152,8 @@ impl Proofs {
         let scan = self
             .scan_page(&request, ScanBudget::Rows(rows.min(limits::PAGE_LIMIT_MAX as u64) as usize))
             .await?;
-        let notes = self.notes_of(asked, &scan).await?;
+        let mut notes = self.notes_of(asked, &scan).await?;
+        notes.extend(self.base.publisher.is_unarchived(under.size).then(|| UNARCHIVED.to_owned()));
         let range = scan.note.range.clone();
         if scan.note.tally.names.confirmed_sessions != asked.query.sessions.count_in(&range) {
             return Err(unavailable(

@@ -543,7 +543,7 @@ fn start_core(
         Duration::from_millis(options.publish_interval_ms),
         options.witnesses.clone(),
         LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size),
-        ArchiveRule::new(archives.own.clone(), options.importing),
+        ArchiveRule::new(archives.own.clone(), options.importing || options.follow.is_some()),
         Sorting::new(store.clone(), background, options.disk_reserve_bytes),
     );
     let tasks = Tasks::default();

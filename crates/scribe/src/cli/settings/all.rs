@@ -164,7 +164,7 @@ settings! {
     "archive_key_file", Kind::File, "",
         "encrypt the archive with the keys in this file, created by `scribe archive keygen`; must be the same on every node",
         archive_key_file: Option<PathBuf> = optional_path;
-    "archive_interval", Kind::Duration(1_000, 24 * HOUR_MS), "1m",
+    "archive_interval", Kind::Duration(1_000, 24 * HOUR_MS), "10s",
         "maximum delay before a new entry is sent to the archive",
         archive_interval_ms: u64 = number;
     "archive_keep", Kind::Text, "all",

@@ -113,7 +113,7 @@ fn describe(operation: &str, name: &str) -> Option<(ValueType, &'static str)> {
         ("Scribe-Metadata-Count", _) => (Number, "The number of `Scribe-Meta-NAME` headers. If fewer arrive, as after a proxy that drops some, nothing is written."),
         ("Scribe-Min-Index", _) => (Number, "Waits until the node has applied the entry with this index."),
         ("Scribe-Prove", _) => (Text, "The tree size of the checkpoint that the client remembers, or 0. Asks for a `Proof`: a write's response has it as `proof`; a read's body begins with it, and `Scribe-Proof-Length` counts its bytes."),
-        ("Scribe-Witnessed", _) => (Text, "`1`: waits for the cosignatures of outside witnesses."),
+        ("Scribe-Witnessed", _) => (Text, "`1`: waits for the archive, and for the cosignatures of outside witnesses."),
         _ => return None,
     })
 }
