@@ -327,6 +327,10 @@ impl VerifyingClient {
             }
             self.check_consistent(pinned, &found, link).await?;
             let is_older = found.checkpoint().size <= pinned.checkpoint().size;
+            if !is_older {
+                let is_successor = self.policy().expect_successor(pinned, &found);
+                is_successor.map_err(VerificationError::Checkpoint)?;
+            }
             accepted.truncate(ACCEPTED_MAX - 1);
             accepted.push_front(if is_older { &found } else { pinned }.checkpoint().clone());
             if is_older {

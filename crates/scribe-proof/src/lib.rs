@@ -137,6 +137,8 @@ pub mod rotation;
 #[doc(hidden)]
 pub mod search;
 #[doc(hidden)]
+pub mod signer_list;
+#[doc(hidden)]
 pub mod summary;
 #[doc(hidden)]
 pub mod tile;

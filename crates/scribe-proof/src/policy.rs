@@ -5,19 +5,25 @@
 //! witness <name> <verifier key> [<url>]
 //! group <name> <k|any|all> <member>...
 //! quorum <name|none>
+//! # scribe-owner <verifier key> <lowest serial>
 //! ```
 //!
 //! A checkpoint satisfies a policy if one of its logs signed it and its quorum cosigned it. Names mean something only
-//! within the policy; signatures are matched by key.
+//! within the policy; signatures are matched by key. An owner's [signer list](crate::signer_list) can name other keys.
+
+mod owners;
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use self::owners::{Owner, accepted_list, either};
 use crate::checkpoint::{CheckpointError, SignedCheckpoint};
 use crate::cosignature;
+use crate::index::parse_decimal;
 use crate::key::{KeyType, VerifierKey};
 use crate::note::NoteError;
+use crate::signer_list::SignerListError;
 
 /// Longest policy text, in bytes.
 pub const POLICY_LENGTH_MAX: usize = 256 * 1024;
@@ -26,6 +32,9 @@ pub const POLICY_MEMBERS_MAX: usize = 128;
 /// Most items read of a line: a group's name, its threshold, and one member too many. A group cannot have more
 /// members than there are witnesses, so one of that many names is always refused.
 const ITEMS_MAX: usize = POLICY_MEMBERS_MAX + 3;
+
+/// The group that a signer list replaces.
+const NODE_GROUP: &str = "node-majority";
 
 /// Why a policy is refused, or a checkpoint does not satisfy it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -63,6 +72,19 @@ pub enum PolicyError {
     /// A known key's signature does not fit, or the checkpoint cannot be checked with a key.
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
+    /// The checkpoint carries two signer lists.
+    #[error(transparent)]
+    SignerList(#[from] SignerListError),
+    /// The signers of a larger checkpoint were replaced before the pinned one was signed.
+    #[error(
+        "checkpoint is signed under the signer list {found}, but an earlier one was signed under the later list {pinned}"
+    )]
+    FormerSigners {
+        /// The serial of its list; 0 without one.
+        found: u64,
+        /// That of the pinned checkpoint.
+        pinned: u64,
+    },
     /// Too few cosignatures.
     #[error("quorum {quorum:?} is not met: cosigned by {found} of the policy's {of} witnesses")]
     QuorumNotMet {
@@ -123,8 +145,8 @@ pub enum LineProblem {
     /// More than one quorum line.
     #[error("there must be exactly one quorum line")]
     SecondQuorum,
-    /// Too many logs, witnesses or groups.
-    #[error("at most 128 logs, witnesses and groups each are allowed")]
+    /// Too many owners, logs, witnesses or groups.
+    #[error("at most 128 owners, logs, witnesses and groups each are allowed")]
     TooMany,
 }
 
@@ -134,6 +156,7 @@ pub enum LineProblem {
 /// group names are unique; members come before their group, and are in one group only.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
+    owners: Vec<Owner>,
     logs: Vec<Log>,
     witnesses: Vec<Witness>,
     groups: Vec<Group>,
@@ -167,6 +190,12 @@ enum Threshold {
     AtLeast(usize),
 }
 
+impl Threshold {
+    fn majority_of(members: usize) -> Threshold {
+        Threshold::AtLeast(members / 2 + 1)
+    }
+}
+
 /// An index into `witnesses` or `groups`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Member {
@@ -182,6 +211,8 @@ pub struct PolicyReport {
     pub log: VerifierKey,
     /// All witnesses of the policy that cosigned, in its order, also beyond the quorum.
     pub cosigners: Vec<Cosigner>,
+    /// The serial of the signer list that names these keys; 0 if the policy itself does.
+    pub serial: u64,
 }
 
 /// A witness that cosigned a checkpoint.
@@ -197,12 +228,13 @@ pub struct Cosigner {
 }
 
 impl Policy {
-    /// The policy that trusts one ledger key and demands no cosignatures.
+    /// The policy that trusts one key, as a ledger's key and as its owner's, and demands no cosignatures.
     ///
     /// # Errors
     /// [`PolicyError::Line`] if `key` is not a [`KeyType::Ed25519`] key.
     pub fn from_key(key: VerifierKey) -> Result<Policy, PolicyError> {
-        Policy::majority(key, Vec::new())
+        let owners = Vec::from([Owner { key: key.clone(), serial_min: 0 }]);
+        Ok(Policy { owners, ..Policy::majority(key, Vec::new())? })
     }
 
     /// The policy that demands the ledger's signature and cosignatures by a majority of `nodes`, given as names and
@@ -230,8 +262,9 @@ impl Policy {
             text.push_str("quorum none\n");
         } else {
             let threshold = nodes.len() / 2 + 1;
-            text.push_str(&format!("group node-majority {threshold}{members}\n"));
-            text.push_str("quorum node-majority\n");
+            text.push_str(&format!(
+                "group {NODE_GROUP} {threshold}{members}\nquorum {NODE_GROUP}\n"
+            ));
         }
         // The parser checks every rule, as for a policy from a file.
         Policy::parse(&text)
@@ -255,13 +288,16 @@ impl Policy {
         }
     }
 
-    /// The policy as text: logs, witnesses, groups, then the quorum. Comments are lost.
+    /// The policy as text: owners, logs, witnesses, groups, then the quorum. Other comments are lost.
     pub fn to_text(&self) -> String {
         let url = |url: &Option<String>| match url {
             Some(url) => format!(" {url}"),
             None => String::new(),
         };
         let mut text = String::new();
+        for Owner { key, serial_min } in &self.owners {
+            text.push_str(&format!("# scribe-owner {key} {serial_min}\n"));
+        }
         for log in &self.logs {
             text.push_str(&format!("log {}{}\n", log.key, url(&log.url)));
         }
@@ -303,12 +339,26 @@ impl Policy {
         }
     }
 
-    /// Checks a checkpoint: the signature of a log of this policy, then the quorum.
+    /// Checks a checkpoint: the signature of a log of this policy, then the quorum. The keys are those of the checkpoint's
+    /// signer list if an owner has signed that, or else those of the policy as it is written.
     ///
     /// # Errors
     /// [`PolicyError::UnknownOrigin`], [`PolicyError::NotSigned`], [`PolicyError::QuorumNotMet`], or
     /// [`PolicyError::Checkpoint`] if the signature of *any* key of the policy does not fit.
     pub fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
+        let listed = accepted_list(&self.owners, checkpoint)?.and_then(|list| {
+            Some((
+                list.signers().serial,
+                self.with_signers(list.signers())?.evaluate_as_written(checkpoint),
+            ))
+        });
+        either(listed, || self.evaluate_as_written(checkpoint))
+    }
+
+    fn evaluate_as_written(
+        &self,
+        checkpoint: &SignedCheckpoint,
+    ) -> Result<PolicyReport, PolicyError> {
         let origin = &checkpoint.checkpoint().origin;
         let mut known = false;
         let mut signed_by = None;
@@ -341,7 +391,7 @@ impl Policy {
                 of: self.witnesses.len(),
             });
         }
-        Ok(PolicyReport { log: log.clone(), cosigners })
+        Ok(PolicyReport { log: log.clone(), cosigners, serial: 0 })
     }
 
     /// The policy's witnesses that cosigned a checkpoint, in its order, enough or not. Ignores the ledger's key.
@@ -427,8 +477,13 @@ struct PolicyReader {
 
 impl Default for PolicyReader {
     fn default() -> PolicyReader {
-        let policy =
-            Policy { logs: Vec::new(), witnesses: Vec::new(), groups: Vec::new(), quorum: None };
+        let policy = Policy {
+            owners: Vec::new(),
+            logs: Vec::new(),
+            witnesses: Vec::new(),
+            groups: Vec::new(),
+            quorum: None,
+        };
         PolicyReader { policy, quorum: None, grouped: Vec::new() }
     }
 }
@@ -443,17 +498,27 @@ impl PolicyReader {
         let Some(keyword) = items.next() else {
             return Ok(());
         };
-        if keyword.starts_with('#') {
-            return Ok(());
-        }
         let items: Vec<&str> = items.take(ITEMS_MAX).collect();
         match keyword {
+            "#" if let ["scribe-owner", items @ ..] = &items[..] => self.owner(items),
+            _ if keyword.starts_with('#') => Ok(()),
             "log" => self.log(&items),
             "witness" => self.witness(&items),
             "group" => self.group(&items),
             "quorum" => self.quorum(&items),
             _ => Err(LineProblem::Keyword),
         }
+    }
+
+    /// It is a comment, so that other verifiers accept the policy.
+    fn owner(&mut self, items: &[&str]) -> Result<(), LineProblem> {
+        let form = LineProblem::Items("# scribe-owner <verifier key> <lowest serial>");
+        let [key, serial] = items else { return Err(form) };
+        let (key, serial_min) =
+            (parse_key(key, KeyType::Ed25519)?, parse_decimal(serial).ok_or(form)?);
+        check_capacity(self.policy.owners.len())?;
+        self.policy.owners.push(Owner { key, serial_min });
+        Ok(())
     }
 
     fn log(&mut self, items: &[&str]) -> Result<(), LineProblem> {
@@ -501,7 +566,7 @@ impl PolicyReader {
         let threshold = match *threshold {
             "any" => Threshold::Any,
             "all" => Threshold::All,
-            number => match crate::index::parse_decimal(number) {
+            number => match parse_decimal(number) {
                 Some(k) if k >= 1 && k <= names.len() as u64 => Threshold::AtLeast(k as usize),
                 _ => {
                     return Err(LineProblem::Threshold { members: names.len() });
@@ -591,8 +656,14 @@ impl Trust for Policy {
 
 impl Trust for VerifierKey {
     fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
-        checkpoint.verify(self)?;
-        Ok(PolicyReport { log: self.clone(), cosigners: Vec::new() })
+        let signed_by = |key: &VerifierKey| {
+            checkpoint.verify(key)?;
+            Ok(PolicyReport { log: key.clone(), cosigners: Vec::new(), serial: 0 })
+        };
+        let list = accepted_list(&[Owner { key: self.clone(), serial_min: 0 }], checkpoint)?;
+        either(list.map(|it| (it.signers().serial, signed_by(&it.signers().log))), || {
+            signed_by(self)
+        })
     }
 }
 

@@ -16,6 +16,7 @@ use scribe_proof::note::{NOTE_LENGTH_MAX, SIGNATURES_MAX};
 use scribe_proof::policy::{POLICY_LENGTH_MAX, POLICY_MEMBERS_MAX};
 use scribe_proof::receipt::{RECEIPT_LENGTH_MAX, RECEIPT_PROOF_MAX};
 use scribe_proof::rotation::{LedgerKeys, ROTATION_LENGTH_MAX};
+use scribe_proof::signer_list::{SIGNER_LIST_LENGTH_MAX, SignerList};
 use scribe_proof::tile::{parse_bundle, push_entry};
 use scribe_proof::witness::{AddCheckpoint, Answer, PROOF_LINES_MAX, cosignature_by};
 use scribe_proof::{
@@ -32,7 +33,7 @@ pub use self::signed::{result_note, signed_result};
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 23] = [
+pub const TARGETS: [Target; 24] = [
     ("leaf", leaf),
     ("metadata", metadata),
     ("note", note),
@@ -40,6 +41,7 @@ pub const TARGETS: [Target; 23] = [
     ("cosignature", cosignature),
     ("policy", policy),
     ("rotation", rotation),
+    ("signer_list", signer_list),
     ("receipt", receipt),
     ("proved_answer", proved_answer),
     ("tile_path", tile_path),
@@ -251,6 +253,27 @@ pub fn rotation(data: &[u8]) {
     assert!(keys.rotate(rotation, index, 2).is_err());
     assert_eq!(keys.newest(), &new);
     assert_eq!(keys.signing(1), [&new, &old]);
+}
+
+/// Bytes as the note in which an owner names a ledger's signers.
+pub fn signer_list(data: &[u8]) {
+    let Some((text, list)) = read(data, SignerList::parse) else {
+        return;
+    };
+    assert!(text.len() <= SIGNER_LIST_LENGTH_MAX);
+    assert_eq!(list.to_text(), text, "one encoding");
+    let origin = list.signers().log.name();
+    let owner = scribe_proof::SigningKey::from_seed(origin, &[9; 32]).expect("it is a key's name");
+    // Signed again, it says the same. Only then does that key follow it.
+    let Ok(own) = SignerList::sign(list.signers(), &[&owner]) else { return };
+    assert_eq!(own.signers(), list.signers());
+    assert!(own.is_signed_by(owner.verifier_key()));
+    let checkpoint = Checkpoint::new(origin, TreeSize::new(1), Hash::default());
+    let note = Note { text: checkpoint.to_text(), signatures: vec![own.carrier_line()] };
+    let unsigned = SignedCheckpoint::from_note(note).expect("a good checkpoint");
+    assert_eq!(SignerList::carried_by(&unsigned), Ok(Some(own)));
+    let policy = Policy::from_key(owner.verifier_key().clone()).expect("it is of type 01");
+    assert!(policy.evaluate(&unsigned).is_err(), "a list is no signature");
 }
 
 /// Bytes as a policy, which then evaluates a checkpoint.

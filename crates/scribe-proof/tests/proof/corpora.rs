@@ -27,7 +27,7 @@ macro_rules! replayed {
 }
 
 replayed! {
-    leaf metadata note checkpoint cosignature policy rotation receipt proved_answer tile_path entry_bundle
+    leaf metadata note checkpoint cosignature policy rotation signer_list receipt proved_answer tile_path entry_bundle
     verifier_key witness_request witness_answer field index_declaration index_state search_answer evidence filter
     descriptions result_note signed_result
 }

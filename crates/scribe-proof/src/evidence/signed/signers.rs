@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 
 use crate::evidence::checkpoints::Under;
 use crate::evidence::error::Reason;
-use crate::index::parse_decimal;
 use crate::note::Note;
 use crate::policy::Policy;
+use crate::signer_list::node_id_of;
 
 /// How many of a policy's nodes have signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,12 +22,14 @@ pub struct SignerCount {
 
 impl SignerCount {
     /// Demands a ledger key, more than half of the policy's nodes, and the policy's quorum. External witnesses see no
-    /// values, so for the quorum they count if they have cosigned the checkpoint.
+    /// values, so for the quorum they count if they have cosigned the checkpoint. The keys are those that the checkpoint has
+    /// satisfied the policy with.
     pub(super) fn verify(
         policy: &Policy,
         note: &Note,
         under: &Under,
     ) -> Result<SignerCount, Reason> {
+        let policy = policy.in_force(&under.signed, &under.report);
         let origin = under.signed.checkpoint().origin.as_str();
         let has_signed =
             |key| note.verify(key).map_err(|_| Reason::Line("a signature does not fit its note"));
@@ -42,8 +44,7 @@ impl SignerCount {
         let mut missing = Vec::new();
         let mut cosigned = Vec::new();
         for (name, key) in policy.witness_keys() {
-            let id = key.name().strip_prefix(origin).and_then(|rest| rest.strip_prefix("/node/"));
-            if id.and_then(parse_decimal).is_none() {
+            if node_id_of(key, origin).is_none() {
                 cosigned.push(under.report.cosigners.iter().any(|cosigner| cosigner.name == name));
                 continue;
             }

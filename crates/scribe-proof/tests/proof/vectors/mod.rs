@@ -19,6 +19,7 @@ mod results3;
 mod rotations;
 mod rules3;
 mod signatures;
+mod signers;
 mod trees;
 mod witnesses;
 
@@ -47,7 +48,7 @@ use crate::common::*;
 /// A file's name, the function that makes its cases, and the one that checks a case.
 type File = (&'static str, fn() -> Vec<Value>, fn(&Value) -> Result<(), String>);
 
-const FILES: [File; 20] = [
+const FILES: [File; 21] = [
     ("leaf", leaf_cases, check_leaf),
     ("commitment", commitment_cases, check_commitment),
     ("tree", tree_cases, check_tree),
@@ -66,6 +67,7 @@ const FILES: [File; 20] = [
     ("result3", results3::result_cases, results::check_result),
     ("rules3", rules3::rules3_cases, rules3::check_rules3),
     ("rotation", rotation_cases, check_rotation),
+    ("signers", signers::signer_cases, signers::check_signers),
     ("witness-request", request_cases, check_request),
     ("witness-answer", answer_cases, check_answer),
 ];

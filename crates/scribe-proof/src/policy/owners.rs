@@ -1,0 +1,121 @@
+//! The owners of a policy, and the policy that results from their [signer list](crate::signer_list).
+
+use alloc::borrow::Cow;
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::{
+    Group, Log, Member, NODE_GROUP, Policy, PolicyError, PolicyReport, Threshold, Witness,
+};
+use crate::checkpoint::SignedCheckpoint;
+use crate::key::VerifierKey;
+use crate::signer_list::{LedgerSigners, SignerList, node_id_of};
+
+/// A key whose lists a verifier follows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Owner {
+    pub(super) key: VerifierKey,
+    /// Lists with a lower serial are ignored.
+    pub(super) serial_min: u64,
+}
+
+/// The list of a checkpoint, if one of these owners vouches for it.
+pub(super) fn accepted_list(
+    owners: &[Owner],
+    signed: &SignedCheckpoint,
+) -> Result<Option<SignerList>, PolicyError> {
+    if owners.iter().all(|owner| owner.key.name() != signed.checkpoint().origin) {
+        return Ok(None);
+    }
+    let vouches = |owner: &Owner, list: &SignerList| {
+        list.signers().serial >= owner.serial_min && list.is_signed_by(&owner.key)
+    };
+    Ok(SignerList::carried_by(signed)?.filter(|list| owners.iter().any(|it| vouches(it, list))))
+}
+
+/// The verdict under a checkpoint's list, with that list's serial, or else the one `as_written`.
+pub(super) fn either(
+    listed: Option<(u64, Result<PolicyReport, PolicyError>)>,
+    as_written: impl FnOnce() -> Result<PolicyReport, PolicyError>,
+) -> Result<PolicyReport, PolicyError> {
+    match listed {
+        Some((serial, Ok(report))) => Ok(PolicyReport { serial, ..report }),
+        // The list names today's signers, so its error says what is missing.
+        Some((_, Err(error))) => as_written().or(Err(error)),
+        None => as_written(),
+    }
+}
+
+impl Policy {
+    /// This policy with the listed keys. `None` if it has no such ledger, or if a listed node has a witness's key or name.
+    pub(super) fn with_signers(&self, signers: &LedgerSigners) -> Option<Policy> {
+        let (origin, mut new) = (signers.log.name(), self.clone());
+        new.logs.retain(|log| log.key.name() != origin);
+        (new.logs.len() < self.logs.len()).then_some(())?;
+        new.logs.push(Log { key: signers.log.clone(), url: None });
+        if let Some(group) = self.groups.iter().position(|it| self.is_node_majority(it, origin)) {
+            new.replace_members(group, &signers.nodes)?;
+        }
+        // The parser checks every rule, as for a policy from a file.
+        Policy::parse(&new.to_text()).ok()
+    }
+
+    /// A group that its user has changed stays as it is, so that no list drops a witness or lowers a threshold.
+    fn is_node_majority(&self, group: &Group, origin: &str) -> bool {
+        let is_node = |member: &Member| match member {
+            Member::Witness(at) => node_id_of(&self.witnesses[*at].key, origin).is_some(),
+            Member::Group(_) => false,
+        };
+        group.name == NODE_GROUP
+            && group.threshold == Threshold::majority_of(group.members.len())
+            && group.members.iter().all(is_node)
+    }
+
+    /// `None` if the quorum is one of the former members.
+    fn replace_members(&mut self, group: usize, nodes: &[(u64, VerifierKey)]) -> Option<()> {
+        let former = core::mem::take(&mut self.groups[group].members);
+        let kept = (0..self.witnesses.len()).filter(|at| !former.contains(&Member::Witness(*at)));
+        let kept = Vec::from_iter(kept);
+        let members = self.groups.iter_mut().flat_map(|it| &mut it.members);
+        for member in members.chain(&mut self.quorum) {
+            if let Member::Witness(at) = member {
+                *at = nodes.len() + kept.binary_search(at).ok()?;
+            }
+        }
+        let listed = (nodes.iter()).map(|(id, key)| Witness {
+            name: format!("node-{id}"),
+            key: key.clone(),
+            url: None,
+        });
+        self.witnesses = listed.chain(kept.iter().map(|at| self.witnesses[*at].clone())).collect();
+        self.groups[group].threshold = Threshold::majority_of(nodes.len());
+        self.groups[group].members = (0..nodes.len()).map(Member::Witness).collect();
+        Some(())
+    }
+
+    /// The policy that a checkpoint has satisfied, as its `report` says: this one, or the result of the checkpoint's list.
+    pub fn in_force(&self, signed: &SignedCheckpoint, report: &PolicyReport) -> Cow<'_, Policy> {
+        let list = accepted_list(&self.owners, signed).ok().flatten();
+        let list = list.filter(|list| list.signers().serial == report.serial);
+        list.and_then(|list| self.with_signers(list.signers()))
+            .map_or(Cow::Borrowed(self), Cow::Owned)
+    }
+
+    /// Checks that a larger checkpoint may replace a pinned one. Former signers may still show older trees, but no newer one.
+    ///
+    /// # Errors
+    /// [`PolicyError::FormerSigners`], or as [`Self::evaluate`] for the checkpoint that was `found`.
+    pub fn expect_successor(
+        &self,
+        pinned: &SignedCheckpoint,
+        found: &SignedCheckpoint,
+    ) -> Result<(), PolicyError> {
+        if !matches!(SignerList::carried_by(pinned), Ok(Some(_))) {
+            return Ok(());
+        }
+        // A pin that this policy does not accept any more still fixes a tree, but no signers.
+        let pinned = self.evaluate(pinned).map_or(0, |report| report.serial);
+        let found = self.evaluate(found)?.serial;
+        if found < pinned { Err(PolicyError::FormerSigners { found, pinned }) } else { Ok(()) }
+    }
+}
