@@ -489,6 +489,11 @@ func (l *Ledger) accept(ctx context.Context, found *Checkpoint, known uint64, ca
 			return err
 		}
 	}
+	if pinned != nil && pinned.Size < found.Size {
+		if err := l.trust.expectSuccessor(pinned, found); err != nil {
+			return err
+		}
+	}
 	// A copy: the caller of Checkpoint may change what it gets.
 	kept := *found
 	if pinned == nil || pinned.Size < found.Size {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
 )
@@ -19,8 +20,13 @@ const (
 // A Trust says whose signatures count: one ledger key, or a policy that may also ask for cosignatures. It verifies
 // receipts without a network. Make one with [ParseTrust].
 type Trust struct {
+	owners    []owner
 	logs      []*verifierKey
 	witnesses []*verifierKey
+	// The words of each line but for plain comments, from which a signer list makes another policy.
+	lines [][]string
+	// One checkpoint after another carries the same list.
+	followed atomic.Pointer[following]
 	// Witnesses and groups by name. A member says whether it holds, given which witnesses cosigned.
 	members map[string]member
 	quorum  string
@@ -44,7 +50,7 @@ func parseTrust(text string) (*Trust, error) {
 	}
 	if word := strings.TrimSpace(text); !strings.ContainsFunc(word, unicode.IsSpace) {
 		key, err := parseKey(word, typeLedger)
-		return &Trust{logs: []*verifierKey{key}}, err
+		return &Trust{owners: []owner{{key, 0}}, logs: []*verifierKey{key}, lines: [][]string{{"log", word}, {"quorum", "none"}}}, err
 	}
 	if len(text) > policyLengthMax {
 		return nil, fmt.Errorf("a policy has at most %d bytes, found %d", policyLengthMax, len(text))
@@ -68,11 +74,15 @@ func (t *Trust) readLine(line string, grouped map[string]bool, groups *int) erro
 	}
 	// Other spaces of Unicode belong to names.
 	items := strings.FieldsFunc(line, func(r rune) bool { return r == ' ' || r == '\t' })
-	if len(items) == 0 || strings.HasPrefix(items[0], "#") {
+	isOwner := len(items) > 1 && items[0] == "#" && items[1] == "scribe-owner"
+	if len(items) == 0 || strings.HasPrefix(items[0], "#") && !isOwner {
 		return nil
 	}
+	t.lines = append(t.lines, items)
 	keyword, items := items[0], items[1:]
 	switch {
+	case isOwner:
+		return t.addOwner(items[1:])
 	case keyword == "log" && (len(items) == 1 || len(items) == 2):
 		return t.addKey(&t.logs, items[0], typeLedger)
 	case keyword == "witness" && (len(items) == 2 || len(items) == 3):
@@ -164,8 +174,8 @@ func (t *Trust) group(threshold string, names []string, grouped map[string]bool)
 	}, nil
 }
 
-// check verifies that a ledger of this trust signed the checkpoint and that the quorum cosigned it.
-func (t *Trust) check(checkpoint *Checkpoint) error {
+// checkAsWritten verifies that a ledger of this trust signed the checkpoint and that the quorum cosigned it.
+func (t *Trust) checkAsWritten(checkpoint *Checkpoint) error {
 	var names []string
 	known, signed := false, false
 	for _, key := range t.logs {

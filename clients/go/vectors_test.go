@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -194,6 +195,30 @@ func TestNoteVectors(t *testing.T) { // [PROOF-1] [TRUST-3] notes, keys and chec
 				t.Errorf("%s: found %+v", c.Name, checkpoint)
 			}
 			return trust.check(checkpoint)
+		}())
+	}
+}
+
+func TestSignerListVectors(t *testing.T) { // [PROOF-1] [PROOF-13]
+	type vector struct {
+		Name, Trust, Checkpoint, Pin, Serial string
+		Valid                                bool
+	}
+	for _, c := range vectors[vector](t, "vectors/signers") {
+		expect(t, c.Name, c.Valid, func() error {
+			trust, err := ParseTrust(c.Trust)
+			if err != nil {
+				return err
+			}
+			checkpoint := must(parseCheckpoint(c.Checkpoint))(t)
+			list, err := trust.evaluate(checkpoint)
+			if err == nil && c.Pin != "" {
+				err = trust.expectSuccessor(must(parseCheckpoint(c.Pin))(t), checkpoint)
+			}
+			if c.Valid && strconv.FormatUint(list.serial, 10) != c.Serial {
+				t.Errorf("%s: serial %d", c.Name, list.serial)
+			}
+			return err
 		}())
 	}
 }

@@ -923,6 +923,7 @@ export class Ledger {
         throw new VerificationFailed('consistency', `${error.message}; the two signed checkpoints are evidence`, evidence);
       }
       if (found.size <= pinned.size) return;
+      await this.#trust.expectSuccessor(pinned.note, found.note);
     }
     await this.#store?.store(found.note);
     this.#pinned = found;

@@ -309,24 +309,113 @@ export class Key {
   }
 }
 
-class Trust {
-  #keys; #checked = new Map();
+const SIGNER_LIST = /^scribe-ledger\/signers\/v1\norigin (.*)\nserial (.*)\nlog (.*)\n((?:node \d+ \S+\n){1,64})(?:recovered (\d+) (\d+)\n)?$/;
+const NODE_GROUP = 'node-majority';
+const majorityOf = (names) => String((names.length >> 1) + 1);
+const carried = ({ signatures, origin }) => signatures.filter(({ id, name }) => id === '00000000' && name === `${origin}/signers`);
+/** Undefined if reading fails. */
+function attempt(read) {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
 
-  constructor(logs, witnesses, quorum, rule) {
-    this.#keys = { logs, witnesses, rule };
+/** Reads a note in which the owner of this ledger names the keys that sign it. No signature is checked. */
+function parseSignerList(bytes, origin) {
+  check(bytes.length <= 16384, 'a signer list has at most 16384 bytes');
+  const note = parseNote(decoder.decode(bytes)), [, own, serial, log, nodes, ...recovered] = SIGNER_LIST.exec(note.text) ?? [];
+  check(own === origin, 'it is no signer list of this ledger');
+  const keyOf = (name, encoded, type) =>
+    new Key(`${name}+${toHex(sha256(concat(encode(name + '\n'), fromBase64(encoded))).subarray(0, 4))}+${encoded}`, type);
+  const list = {
+    note, serial: parseDecimal(serial), log: keyOf(origin, log, 1),
+    nodes: nodes.slice(0, -1).split('\n').map((line) => line.split(' '))
+      .map(([, id, key]) => ({ id: parseDecimal(id), key: keyOf(`${origin}/node/${id}`, key, 4) })),
+    recovery: recovered[0] && { serial: parseDecimal(recovered[0]), size: parseDecimal(recovered[1]) },
+  };
+  const since = list.recovery ? list.recovery.serial : 1n, keys = [list.log, ...list.nodes.map(({ key }) => key)];
+  check(since > 0n && since <= list.serial && list.nodes.every(({ id }, at) => !at || id > list.nodes[at - 1].id)
+    && new Set(keys.map((key) => toHex(key.bytes))).size === keys.length
+    && note.signatures.length <= 4 && note.signatures.every(({ name }) => name === origin), 'the signer list breaks a rule');
+  return list;
+}
+
+/** Keeps the results of the last calls, by a text. */
+function cached(results, text, compute) {
+  if (results.size > 63) results.clear();
+  if (!results.has(text)) results.set(text, compute());
+  return results.get(text);
+}
+
+class Trust {
+  #keys; #checked = new Map(); #followed = new Map();
+
+  constructor({ owners, logs, witnesses, quorum, rule, lines }) {
+    this.#keys = { owners, logs, witnesses, rule, lines };
     this.origins = [...new Set(logs.map((key) => key.name))];
+    this.owners = owners.map(({ key }) => ({ name: key.name, key: key.text }));
     this.logs = logs.map((key) => ({ name: key.name, key: key.text }));
     this.witnesses = [...witnesses].map(([name, key]) => ({ name, keyName: key.name, key: key.text }));
     this.quorum = quorum;
     this.hasOutsideWitness = this.witnesses.some(({ keyName }) => !logs.some(({ name }) => keyName.startsWith(`${name}/node/`)));
   }
 
-  /** Who cosigned a checkpoint. Its signatures are checked once, however many receipts have it. */
-  cosigners(checkpoint) {
-    const { note } = checkpoint;
-    if (this.#checked.size > 63) this.#checked.clear();
-    if (!this.#checked.has(note)) this.#checked.set(note, this.#evaluate(checkpoint));
-    return this.#checked.get(note);
+  /** Who cosigned a checkpoint. */
+  async cosigners(checkpoint) {
+    return (await this.#verdict(checkpoint)).cosigners;
+  }
+
+  /** The signer list under which a checkpoint is accepted. A pin has none if its keys count no longer. */
+  async signerList(note) {
+    const checkpoint = parseCheckpoint(note);
+    return carried(checkpoint).length ? this.#verdict(checkpoint).then(({ list }) => list, () => undefined) : undefined;
+  }
+
+  /** Former signers may still show older trees, but no newer one. */
+  async expectSuccessor(pinned, found) {
+    const before = (await this.signerList(pinned))?.serial, now = before && ((await this.signerList(found))?.serial ?? 0n);
+    if (!before || now >= before) return;
+    const message = `the checkpoint is signed under the signer list ${now}, but an earlier one under the later list ${before}`;
+    throw new VerificationError('signature', message, `${pinned}\n${found}`);
+  }
+
+  /** The signatures of a checkpoint are checked once, however many receipts have it. */
+  #verdict(checkpoint) {
+    return cached(this.#checked, checkpoint.note, async () => {
+      const { origin } = checkpoint, [line, second] = this.owners.some(({ name }) => name === origin) ? carried(checkpoint) : [];
+      check(!second, 'the checkpoint carries more than one signer list', 'signature');
+      const listed = line && await cached(this.#followed, `${origin} ${toBase64(line.bytes)}`, () => this.#follow(line.bytes, origin));
+      const asWritten = async () => ({ cosigners: await this.#evaluate(checkpoint) });
+      // The list names today's signers, so its error says what is missing.
+      return listed ? listed.trust.#evaluate(checkpoint)
+        .then((cosigners) => ({ cosigners, list: listed.list }), (error) => asWritten().catch(() => Promise.reject(error))) : asWritten();
+    });
+  }
+
+  /** A list that an owner vouches for, and this policy with its keys. Anyone can add a line, so others are ignored. */
+  async #follow(bytes, origin) {
+    const list = attempt(() => parseSignerList(bytes, origin));
+    const unsigned = (error) => error instanceof VerificationError ? null : Promise.reject(error);
+    for (const { key, lowest } of list ? this.#keys.owners : []) {
+      if (list.serial < lowest || await key.find(list.note).catch(unsigned) === null) continue;
+      return attempt(() => ({ list, trust: parsePolicy(this.#linesWith(list).map((words) => `${words.join(' ')}\n`).join('')) }));
+    }
+  }
+
+  #linesWith({ log, nodes }) {
+    const { lines: written, witnesses } = this.#keys, prefix = `${log.name}/node/`;
+    const lines = [...written.filter(([word, key]) => word !== 'log' || !key.startsWith(`${log.name}+`)), ['log', log.text]];
+    check(lines.length <= written.length, 'the policy has no such ledger');
+    const group = lines.find(([word, name]) => word === 'group' && name === NODE_GROUP), former = group?.slice(3);
+    const isNode = (key) => key?.name.startsWith(prefix) && attempt(() => parseDecimal(key.name.slice(prefix.length))) !== undefined;
+    // A group that its user has changed stays as it is, so that no list drops a witness or lowers a threshold.
+    if (!group || group[2] !== majorityOf(former) || !former.every((name) => isNode(witnesses.get(name)))) return lines;
+    check(!former.includes(this.quorum), 'the quorum is a former node');
+    const names = nodes.map(({ id }) => `node-${id}`), kept = lines.filter(([word, name]) => word !== 'witness' || !former.includes(name));
+    return [...nodes.map(({ key }, at) => ['witness', names[at], key.text]),
+      ...kept.map((words) => words === group ? ['group', NODE_GROUP, majorityOf(names), ...names] : words)];
   }
 
   async #evaluate(checkpoint) {
@@ -357,7 +446,9 @@ export function parseTrust(text) {
   return during('trust', () => {
     text = readText(text);
     const found = text.match(/\P{White_Space}+/gu) ?? [];
-    return found.length === 1 ? new Trust([new Key(found[0], 1)], new Map(), 'none', () => true) : parsePolicy(text);
+    if (found.length !== 1) return parsePolicy(text);
+    const key = new Key(found[0], 1), lines = [['log', key.text], ['quorum', 'none']];
+    return new Trust({ owners: [{ key, lowest: 0n }], logs: [key], witnesses: new Map(), quorum: 'none', rule: () => true, lines });
   });
 }
 
@@ -365,6 +456,7 @@ function parsePolicy(text) {
   check(fitsInto(text, 262144), 'the policy is too long');
   // A rule says whether the witnesses with these names are enough.
   const logs = [], witnesses = new Map(), rules = new Map([['none', () => true]]), grouped = new Set(['none']);
+  const owners = [], lines = [];
   let quorum, groups = 0;
   const newKey = (text, type, others) => {
     const key = new Key(text, type);
@@ -376,7 +468,11 @@ function parsePolicy(text) {
     const [word = '#', ...items] = line.match(/[^ \t]+/g) ?? [], [name, second, ...members] = items;
     const count = items.length, isNew = !rules.has(name);
     let holds = !/[\0-\x08\x0a-\x1f\x7f]/.test(line);
-    if (word === 'log' && (count === 1 || count === 2)) {
+    const isOwner = word === '#' && name === 'scribe-owner';
+    if (isOwner || !word.startsWith('#')) lines.push([word, ...items]);
+    if (isOwner) {
+      holds &&= count === 3 && owners.push({ key: new Key(second, 1), lowest: parseDecimal(members[0]) }) <= 128;
+    } else if (word === 'log' && (count === 1 || count === 2)) {
       logs.push(newKey(name, 1, logs));
     } else if (word === 'witness' && (count === 2 || count === 3) && isNew) {
       witnesses.set(name, newKey(second, 4, [...witnesses.values()]));
@@ -398,7 +494,7 @@ function parsePolicy(text) {
     check(holds, `policy line ${at + 1} is not understood`);
   });
   check(quorum, 'the policy has no quorum line');
-  return new Trust(logs, witnesses, quorum, rules.get(quorum));
+  return new Trust({ owners, logs, witnesses, quorum, rule: rules.get(quorum), lines });
 }
 
 // Checkpoints

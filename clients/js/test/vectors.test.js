@@ -48,6 +48,13 @@ vectors('checkpoint', '[PROOF-1]', async ({ note, key, origin, size, root }) => 
   assert.deepEqual([found.origin, found.size, verify.toHex(found.rootHash)], [origin, size, root]);
 });
 
+vectors('signers', '[PROOF-1] [PROOF-13]', async ({ trust: text, checkpoint, pin, serial }) => {
+  const trust = verify.parseTrust(text);
+  await verify.verifyCheckpoint(checkpoint, trust);
+  if (pin) await trust.expectSuccessor(pin, checkpoint);
+  assert.equal(String((await trust.signerList(checkpoint))?.serial ?? 0), serial);
+});
+
 vectors('note', '[PROOF-1]', async ({ note, key, timestamp_s: time }) => {
   const type = /\+B[A-P]/.test(key) ? 4 : 1;
   const found = await new verify.Key(key, type).find(verify.parseNote(note));

@@ -15,7 +15,8 @@ import pytest
 import scribe_ledger as scribe
 from conftest import Node
 from scribe_ledger.answers import load_lines
-from scribe_ledger.verify import Trust, Verifier, verify
+from scribe_ledger.trust import Trust
+from scribe_ledger.verify import Verifier, verify
 
 
 def verdict(run: Callable[[str], Any], receipt: str) -> object:

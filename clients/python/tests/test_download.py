@@ -17,7 +17,7 @@ from test_forgery import Liar, liar  # noqa: F401
 import scribe_ledger as scribe
 from conftest import Cluster, Node, binary
 from scribe_ledger.evidence import verify_evidence
-from scribe_ledger.verify import Trust
+from scribe_ledger.trust import Trust
 
 # One more than a part has.
 COUNT = 1_001

@@ -11,7 +11,7 @@ from conftest import VECTORS
 from scribe_ledger import NeedsNewerVersion, VerificationFailed
 from scribe_ledger.evidence import verify_evidence
 from scribe_ledger.field import parse_path, read_field
-from scribe_ledger.verify import Trust
+from scribe_ledger.trust import Trust
 
 Case = dict[str, Any]
 

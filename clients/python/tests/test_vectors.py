@@ -16,23 +16,17 @@ from conftest import VECTORS
 from scribe_ledger import VerificationFailed, verify_receipt
 from scribe_ledger.answer import HISTORY, LATEST, LIST, Question, verify_answer
 from scribe_ledger.judge import judge
+from scribe_ledger.notes import Key, Note, check, hashed, signature_fits, unbase64, usable_key
+from scribe_ledger.trust import Trust
 from scribe_ledger.verify import (
     KINDS,
-    Key,
-    Note,
     Tree,
-    Trust,
-    check,
     check_consistency,
     commitment,
     encode_metadata,
-    hashed,
     inclusion_root,
     parse_leaf,
     parse_metadata,
-    signature_fits,
-    unbase64,
-    usable_key,
 )
 
 Case = dict[str, Any]
@@ -144,6 +138,20 @@ def test_checkpoint(case: Case) -> None:
         note = Note(case["note"])
         Trust(case["key"]).evaluate(note)
         check((note.origin, note.root) == (case["origin"], hexed(case["root"])), "another origin or root hash")
+
+    judged(case, verify)
+
+
+@cases("signers")
+def test_signer_list(case: Case) -> None:
+    """[PROOF-1] [PROOF-13] signer lists"""
+
+    def verify() -> None:
+        trust, note = Trust(case["trust"]), Note(case["checkpoint"])
+        trust.evaluate(note)
+        if "pin" in case:
+            trust.expect_successor(Note(case["pin"]), note)
+        assert str(trust.serial(note)) == case["serial"]
 
     judged(case, verify)
 

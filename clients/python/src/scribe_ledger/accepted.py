@@ -17,8 +17,8 @@ from concurrent.futures import Future
 from dataclasses import dataclass, field
 
 from .files import Pin, renew_after_fork
+from .notes import Note
 from .steps import Steps, Wait
-from .verify import Note
 
 ACCEPTED_MAX = 64
 # How long a call waits for another call's comparison. The other call's event loop may have stopped.

@@ -12,7 +12,9 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from .errors import NeedsNewerVersion, VerificationFailed, visible
-from .verify import KINDS, Note, Proof, Trust, check, check_version, hashed, unbase64, verify
+from .notes import Note, check, hashed, unbase64
+from .trust import Trust
+from .verify import KINDS, Proof, check_version, verify
 
 ANSWER_MAX = 2_097_152
 LATEST, HISTORY, LIST = 1, 2, 3

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, Protocol
 from .core import Core
 from .entries import Key
 from .errors import InvalidArgument
+from .notes import Note
 from .steps import Progress, Steps
 from .table import Row, read_table
-from .verify import Note
 
 if TYPE_CHECKING:
     import pyarrow as pa

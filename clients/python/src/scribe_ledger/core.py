@@ -77,9 +77,11 @@ from .errors import (
 )
 from .files import FileStore, Pin, Store, read_vkey
 from .leaves import BUNDLE_MAX, WIDTH, bundle_path, verify_bundle
+from .notes import Note, check
 from .sent import Sent
 from .steps import Answer, Call, Emit, Pause, Read, Run, Send, Steps
-from .verify import RECEIPT_MAX, Note, Proof, Trust, Verifier, check, check_consistency, parse_leaf, verify
+from .trust import Trust
+from .verify import RECEIPT_MAX, Proof, Verifier, check_consistency, parse_leaf, verify
 from .watching import WatchState
 
 T = TypeVar("T")
@@ -277,6 +279,8 @@ class Core:
             pinned = self._pin.note
             if pinned:
                 yield from self._compare(pinned, note, came)
+                if note.size > pinned.size:
+                    (yield from self.trust()).expect_successor(pinned, note)
             replace = partial(self._pin.replace, pinned, note)
             if (pinned and note.size <= pinned.size) or ((yield Run(replace)) if self._pin.is_stored else replace()):
                 return

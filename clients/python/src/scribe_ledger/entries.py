@@ -17,7 +17,8 @@ from .records import EPOCH as EPOCH
 from .records import Entry as Entry
 from .records import Included as Included
 from .records import to_time as to_time
-from .verify import KINDS, NOT_ASSERTED, Proof, Trust, parse_metadata, restore, verify
+from .trust import Trust
+from .verify import KINDS, NOT_ASSERTED, Proof, parse_metadata, restore, verify
 
 Key = str | bytes
 Value = str | bytes | Mapping[str, Any] | list[Any] | tuple[Any, ...] | int | float

@@ -6,8 +6,9 @@ import re
 import struct
 
 from .errors import NeedsNewerVersion, VerificationFailed
+from .notes import check
 from .records import Erasure as Erasure
-from .verify import Leaf, Proof, check
+from .verify import Leaf, Proof
 
 ACTIONS = ("erase", "hold", "retain", "guard", "end", "done", "allow")
 GROUNDS = ("request", "mistake", "retention", "lost", "again")

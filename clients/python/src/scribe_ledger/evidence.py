@@ -15,7 +15,9 @@ from .answers import LINE_MAX
 from .erasure import check_covers, erasure_of
 from .errors import NeedsNewerVersion, VerificationFailed, visible
 from .field import TIME_END, Scanner, parse_path, read_field, text_of
-from .verify import Note, Proof, Trust, check, check_consistency, check_version, hashed, unbase64, verify
+from .notes import Note, check, hashed, unbase64
+from .trust import Trust
+from .verify import Proof, check_consistency, check_version, verify
 
 UNREADABLE, ERASED = bytes(16), b"\xff" * 16
 

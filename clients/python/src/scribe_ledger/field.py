@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from datetime import date
 
-from .verify import check
+from .notes import check
 
 TIME_END = 2**48
 """Times are milliseconds since 1970, below this."""

@@ -10,7 +10,8 @@ import weakref
 from typing import Protocol
 
 from .errors import InvalidArgument, visible
-from .verify import POLICY_MAX, Note
+from .notes import Note
+from .trust import POLICY_MAX
 
 
 class Store(Protocol):

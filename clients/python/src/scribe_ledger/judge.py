@@ -15,7 +15,8 @@ from functools import lru_cache
 from .answer import Question, verify_answer
 from .errors import InvalidArgument, VerificationFailed
 from .evidence import verify_evidence
-from .verify import Trust, restore, verify
+from .trust import Trust
+from .verify import restore, verify
 
 _trust = lru_cache(maxsize=64)(Trust)
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from .errors import VerificationFailed
-from .verify import Note, Tree, check, hashed, inclusion_root
+from .notes import Note, check, hashed
+from .verify import Tree, inclusion_root
 
 WIDTH = 256
 BUNDLE_MAX = WIDTH * (2 + 16_384)

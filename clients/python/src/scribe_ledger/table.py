@@ -11,8 +11,9 @@ from .core import PAGE, Core, get
 from .entries import Key, prefix_bytes
 from .erasure import Erasure, check_covers
 from .errors import NeedsNewerVersion, UnexpectedAnswer, VerificationFailed, visible
+from .notes import hashed
 from .steps import Emit, Steps
-from .verify import Tree, commitment, encode_metadata, hashed, parse_leaf
+from .verify import Tree, commitment, encode_metadata, parse_leaf
 
 
 class Row(NamedTuple):

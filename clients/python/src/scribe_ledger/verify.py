@@ -1,4 +1,4 @@
-"""Verifies receipts and checkpoints. No input or output.
+"""Verifies receipts and proofs. No input or output.
 
 The formats are in docs/format-proof.md. For any input, verdict and step are those of the Rust crate `scribe-proof`.
 """
@@ -7,257 +7,25 @@ from __future__ import annotations
 
 import re
 import struct
-from binascii import a2b_base64, b2a_base64
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from binascii import a2b_base64
+from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from hashlib import sha256
 from typing import NamedTuple
 
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
-
 from .arguments import wrong
-from .errors import InvalidArgument, NeedsNewerVersion, VerificationFailed, visible
+from .errors import NeedsNewerVersion, VerificationFailed, visible
+from .notes import NODES_KEPT, Note, check, decimal, hashed, unbase64, unbase64_hash
+from .trust import Trust
 
 RECEIPT_MAX = 196_608
-NOTE_MAX = 131_072
-POLICY_MAX = 262_144
 NOT_ASSERTED = 2**64 - 1
-NOTES_KEPT = 16  # the nodes of a cluster, and concurrent calls, show several checkpoints in turn
-NODES_KEPT = 256  # the proofs of neighbouring entries differ only in their lowest nodes
 KINDS = {1: "put", 2: "delete", 3: "system"}
 
-_DECIMAL = re.compile("0|[1-9][0-9]{0,19}")
-_NOT_IN_NOTES = re.compile("[\0-\x09\x0b-\x1f]")
 _VERSION = re.compile(r"c2sp\.org/tlog-proof@v([1-9][0-9]{0,8})\n(?:extra ([A-Za-z0-9+/]{4}))?")
 _CONTROL = re.compile("[\0-\x1f\x7f-\x9f]")
-# Unicode's White_Space and control characters, and `+`.
-_NOT_IN_NAMES = re.compile("[\0-\x20\x7f-\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000+]")
-_SPACES = "\t\n\x0b\x0c\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
 # Takes half the time of a named tuple's constructor.
 _new_tuple = tuple.__new__
-
-
-def check(holds: object, message: str) -> None:
-    if not holds:
-        raise ValueError(message)  # as wrong base64 and wrong UTF-8 do
-
-
-def hashed(*parts: bytes) -> bytes:
-    return sha256(b"".join(parts)).digest()
-
-
-def unbase64(text: str) -> bytes:
-    data = a2b_base64(text)
-    if b2a_base64(data, newline=False).decode() != text:
-        raise ValueError("base64 is not canonical")
-    return data
-
-
-@lru_cache(NODES_KEPT)
-def unbase64_hash(text: str) -> bytes:
-    data = unbase64(text)
-    if len(data) != 32:
-        raise ValueError("a hash has 32 bytes")
-    return data
-
-
-def decimal(text: str) -> int:
-    if not _DECIMAL.fullmatch(text):
-        raise ValueError("a number has no sign and no leading zeros")
-    if (number := int(text)) >= 2**64:
-        raise ValueError("a number is below 2^64")
-    return number
-
-
-# Ed25519. OpenSSL takes points of small order and any 32 bytes as a public key; the ledger's verifiers must not.
-
-_P = 2**255 - 19
-_D = -121665 * pow(121666, -1, _P) % _P
-_ORDER = 2**252 + 27742317777372353535851937790883648493
-
-
-def small_order(point: bytes) -> bool:
-    """Whether 8 times this point is the neutral element, so that anyone can sign for it. True for five y only."""
-    y = int.from_bytes(point, "little") % 2**255
-    return y * (y * y - 1) * (_D * y**4 + 2 * y * y - 1) % _P == 0
-
-
-def usable_key(key: bytes) -> bool:
-    """Whether these bytes are the one encoding of a point of the curve, and not of small order."""
-    y = int.from_bytes(key, "little") % 2**255
-    # y² - 1 = x² (d y² + 1) has a solution if both factors are squares, or neither.
-    square = (y * y - 1) * (_D * y * y + 1) % _P
-    return len(key) == 32 and y < _P and not small_order(key) and pow(square, (_P - 1) // 2, _P) == 1
-
-
-def signature_fits(key: Ed25519PublicKey, signature: bytes, message: bytes) -> bool:
-    if len(signature) != 64 or int.from_bytes(signature[32:], "little") >= _ORDER or small_order(signature[:32]):
-        return False
-    try:
-        key.verify(signature, message)
-    except InvalidSignature:
-        return False
-    return True
-
-
-class Key:
-    """A verifier key: `name+key id+base64(type, public key)`. Type 1 is a ledger's, type 4 a node's or a witness's."""
-
-    def __init__(self, text: str, kind: int) -> None:
-        self.name, plus, rest = text.partition("+")
-        key_id, second_plus, encoded = rest.partition("+")
-        check(plus and second_plus, "a verifier key is text, <name>+<key id>+<base64>, not the name of a file")
-        check_name(self.name)
-        raw = unbase64(encoded)
-        check(len(raw) == 33 and raw[0] in (1, 4), "the key has another type or length")
-        check(raw[0] == kind, "the key is of a ledger, not of a witness" if kind == 4 else "the key is not a ledger's")
-        check(usable_key(raw[1:]), "the key is no usable Ed25519 key")
-        self.id = hashed(self.name.encode(), b"\n", raw)[:4]
-        check(self.id.hex() == key_id, "the key id does not belong to the key")
-        self.text, self.kind, self.public = text, kind, raw[1:]
-        self._ed25519 = Ed25519PublicKey.from_public_bytes(self.public)
-
-    def signed(self, note: Note) -> bool:
-        """Whether this key signed. Each signature that claims to be by this key must fit."""
-        found = False
-        for name, key_id, raw in note.signatures:
-            if key_id != self.id or name != self.name:
-                continue
-            message = note.signed_text.encode()
-            if self.kind == 4:
-                time, raw = int.from_bytes(raw[:8], "big"), raw[8:]
-                message = f"cosignature/v1\ntime {time}\n".encode() + message
-                if time >= 2**63:
-                    raw = b""
-            if not signature_fits(self._ed25519, raw, message):
-                raise VerificationFailed("signature", f"the one of {visible(name)} does not fit", note.text)
-            found = True
-        return found
-
-
-def check_name(name: str) -> None:
-    fits = 0 < len(name.encode()) <= 1024 and not _NOT_IN_NAMES.search(name)
-    check(fits, "a key's name has 1 to 1024 bytes without spaces, control characters and +")
-
-
-class Note:
-    """A signed checkpoint. Nothing in it counts before `Trust.evaluate` accepted it."""
-
-    __slots__ = ("origin", "root", "signatures", "signed_text", "size", "text")
-
-    def __init__(self, text: str) -> None:
-        check(len(text.encode()) <= NOTE_MAX and not _NOT_IN_NOTES.search(text), "too long, or control characters")
-        body, separator, block = text.rpartition("\n\n")
-        check(separator and block.endswith("\n"), "a checkpoint ends in signature lines")
-        lines = block[:-1].split("\n")
-        check(len(lines) <= 128, "a checkpoint has at most 128 signatures")
-        self.signatures = [self._signature(line) for line in lines]
-        self.text, self.signed_text = text, body + "\n"
-        head = body.split("\n")
-        check(len(head) >= 3 and all(head), "a checkpoint has origin, tree size and root hash, and no empty line")
-        self.origin, self.size, self.root = head[0], decimal(head[1]), unbase64_hash(head[2])
-        check(self.size or self.root == hashed(), "the tree is empty, the root hash is not")
-
-    @staticmethod
-    def _signature(line: str) -> tuple[str, bytes, bytes]:
-        name, space, encoded = line[2:].partition(" ")
-        check(line[:2] == "\u2014 " and space, "a signature line is an em dash, a name and base64")
-        check_name(name)
-        raw = unbase64(encoded)
-        check(len(raw) > 4, "a signature line has no signature")
-        return name, raw[:4], raw[4:]
-
-
-class Trust:
-    """Whose signatures count: a ledger's verifier key (one word), or a policy (c2sp.org/tlog-policy)."""
-
-    def __init__(self, text: str) -> None:
-        self.text = text
-        self.logs: list[Key] = []
-        self.is_key = not re.search(f"[{_SPACES}]", text.strip(_SPACES))
-        self._witnesses: dict[str, Key] = {}
-        self._rules: dict[str, Callable[[set[str]], bool]] = {"none": lambda _: True}
-        self._quorum = "none"
-        self._accepted: dict[str, Note] = {}
-        try:
-            if self.is_key:
-                self.logs.append(Key(text.strip(_SPACES), 1))
-            else:
-                self._read_policy(text)
-        except ValueError as error:
-            what = "verifier key" if self.is_key else "policy"
-            raise InvalidArgument(f"the {what} cannot be used: {visible(error)}") from None
-
-    def _read_policy(self, text: str) -> None:
-        check(len(text.encode()) <= POLICY_MAX, "it is longer than 262144 bytes")
-        quorums: list[str] = []
-        grouped: set[str] = {"none"}
-        for number, line in enumerate(text.split("\n"), 1):
-            check(not re.search("[\0-\x08\x0a-\x1f\x7f]", line), f"line {number} has control characters")
-            words = [word for word in re.split("[ \t]+", line) if word]
-            if not words or words[0].startswith("#"):
-                continue
-            match words:
-                case ["log", key] | ["log", key, _]:
-                    self.logs.append(Key(key, 1))
-                case ["witness", name, key] | ["witness", name, key, _] if name not in self._rules:
-                    self._witnesses[name] = Key(key, 4)
-                    self._rules[name] = lambda cosigners, name=name: name in cosigners  # type: ignore[misc]
-                case ["group", name, threshold, *members] if members and name not in self._rules:
-                    need = {"any": 1, "all": len(members)}.get(threshold) or decimal(threshold)
-                    check(1 <= need <= len(members), f"line {number}: the threshold is not from 1 to the number of members")
-                    for member in members:
-                        known = member in self._rules and member not in grouped
-                        check(known, f"line {number}: a member is not defined above, or in a group already")
-                        grouped.add(member)
-                    self._rules[name] = self._group(need, [self._rules[member] for member in members])
-                case ["quorum", name] if name in self._rules:
-                    quorums.append(name)
-                case _:
-                    raise ValueError(f"line {number} is not understood, or defines a name again")
-        check(len(quorums) == 1, "a policy has one quorum line")
-        groups = len(self._rules) - 1 - len(self._witnesses)
-        check(max(len(self.logs), len(self._witnesses), groups) <= 128, "at most 128 logs, witnesses and groups each")
-        for keys in (self.logs, self._witnesses.values()):
-            check(len({key.public for key in keys}) == len(keys), "a public key is listed twice")
-        both = [*self.logs, *self._witnesses.values()]
-        check(len({(key.name, key.id) for key in both}) == len(both), "two keys have the same name and key id")
-        self._quorum = quorums[0]
-
-    @staticmethod
-    def _group(need: int, rules: list[Callable[[set[str]], bool]]) -> Callable[[set[str]], bool]:
-        return lambda cosigners: sum(rule(cosigners) for rule in rules) >= need
-
-    def has_outside_witness(self) -> bool:
-        """Whether a witness is named that is no node of the ledger."""
-        nodes = tuple(f"{log.name}/node/" for log in self.logs)
-        return any(not key.name.startswith(nodes) for key in self._witnesses.values())
-
-    def read(self, text: str) -> Note:
-        """Parses a note, or returns an accepted one with the same text: most receipts share a checkpoint."""
-        return self._accepted.get(text) or Note(text)
-
-    def evaluate(self, note: Note) -> None:
-        """Checks that a log with this origin signed, the quorum cosigned, and no signature of a known key is wrong."""
-        if self._accepted.get(note.text) is note:
-            return
-        # Each key is looked at: the signatures of other logs count for nothing, but must fit.
-        signed = any([log.signed(note) and log.name == note.origin for log in self.logs])
-        if note.origin not in [log.name for log in self.logs]:
-            raise VerificationFailed("origin", f"the checkpoint is of {visible(note.origin)}, which is not trusted", note.text)
-        if not signed:
-            raise VerificationFailed("signature", "the checkpoint is not signed by a trusted key of the ledger", note.text)
-        cosigners = {name for name, key in self._witnesses.items() if key.signed(note)}
-        if not self._rules[self._quorum](cosigners):
-            failure = VerificationFailed("signature", f"too few cosignatures: {len(cosigners)}", note.text)
-            failure.lacks_cosignature = True
-            raise failure
-        # A new dictionary, because other threads may read the old one.
-        accepted = {**self._accepted, note.text: note}
-        if len(accepted) > NOTES_KEPT:
-            del accepted[next(iter(accepted))]
-        self._accepted = accepted
 
 
 # Leaves
