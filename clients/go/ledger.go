@@ -163,17 +163,24 @@ func (c *client) firstUse(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if len(info.VerifierKeys) == 0 {
+	keys := info.keys()
+	if len(keys) == 0 {
 		return "", unexpected("the node names no key of the ledger")
 	}
-	if _, err := parseKey(info.VerifierKeys[0], typeLedger); err != nil {
+	if _, err := parseKey(keys[0], typeLedger); err != nil {
 		return "", unexpected("the node's first key cannot be used: %v", err)
 	}
-	return info.VerifierKeys[0], replaceFile(file, info.VerifierKeys[0]+"\n")
+	return keys[0], replaceFile(file, keys[0]+"\n")
 }
 
 type ledgerInfo struct {
+	OwnerKeys    []string `json:"owner_keys"`
 	VerifierKeys []string `json:"verifier_keys"`
+}
+
+// keys returns the keys that the node names for its ledger, the owners' first.
+func (info *ledgerInfo) keys() []string {
+	return append(info.OwnerKeys, info.VerifierKeys...)
 }
 
 func (c *client) ledger(ctx context.Context) (*ledgerInfo, error) {

@@ -157,9 +157,10 @@ func (l *Ledger) meet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, text := range info.VerifierKeys {
+	for _, text := range info.keys() {
 		key, err := parseKey(text, typeLedger)
-		if err == nil && slices.ContainsFunc(l.trust.logs, func(log *verifierKey) bool { return log.public.Equal(key.public) }) {
+		isKey := func(trusted *verifierKey) bool { return err == nil && trusted.public.Equal(key.public) }
+		if slices.ContainsFunc(l.trust.logs, isKey) || slices.ContainsFunc(l.trust.owners, func(o owner) bool { return isKey(o.key) }) {
 			return nil
 		}
 	}

@@ -229,6 +229,14 @@ groups:
           summary: A witness is not cosigning.
           description: "{{ $labels.instance }} is not receiving cosignatures from {{ $labels.witness }}."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribewitnessfailing
+      - alert: ScribeSignerListOutdated
+        expr: scribe_signer_list_outdated == 1 and on (job, instance) scribe_raft_is_leader == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The signer list is out of date.
+          description: "The signer list of {{ $labels.job }} does not name its current key and voters."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribesignerlistoutdated
       - alert: ScribeClockWrong
         expr: abs(scribe_clock_ahead_seconds) > 10
         for: 5m

@@ -227,6 +227,14 @@ tests:
       - { series: 'scribe_raft_is_leader{job="scribe",instance="a"}', values: 1x30 }
     alert_rule_test: [{ alertname: ScribeWitnessFailing, eval_time: 29m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeWitnessFailing",alertstate="firing"})', eval_time: 30m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeSignerListOutdated, once for a cluster
+    interval: 1m
+    input_series:
+      - { series: 'scribe_signer_list_outdated{job="scribe",instance="a"}', values: 1x30 }
+      - { series: 'scribe_signer_list_outdated{job="scribe",instance="b"}', values: 1x30 }
+      - { series: 'scribe_raft_is_leader{job="scribe",instance="a"}', values: 1x30 }
+    alert_rule_test: [{ alertname: ScribeSignerListOutdated, eval_time: 29m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeSignerListOutdated",alertstate="firing"})', eval_time: 30m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeClockWrong, also for a slow clock
     interval: 1m
     input_series:

@@ -177,6 +177,12 @@ function reopenOvertaken(part) {
   }).map((line) => keyed(line, crypto.randomUUID()));
 }
 
+/** The keys that a node names for its ledger, the owners' first. */
+export async function keysOfLedger(requests) {
+  const ledger = await requests.call('/v1/ledger'), keys = listOf(ledger, 'verifier_keys');
+  return [...listOf({ owner_keys: [], ...ledger }, 'owner_keys'), ...keys];
+}
+
 export class Ledger {
   #requests; #trust; #store; #pinned; #turn = Promise.resolve();
   /**
@@ -410,8 +416,8 @@ export class Ledger {
    */
   async #meet(requests) {
     if (this.#accepted.size) return;
-    const keys = listOf(await requests.call('/v1/ledger'), 'verifier_keys');
-    if (this.#trust.logs.some(({ key }) => keys.includes(key))) return;
+    const keys = await keysOfLedger(requests);
+    if ([...this.#trust.owners, ...this.#trust.logs].some(({ key }) => keys.includes(key))) return;
     throw new VerificationFailed('origin', `the node's ledger has the keys ${show(keys)}, and none is trusted; it was sent no write`);
   }
 

@@ -1,8 +1,8 @@
 // A client for Scribe Ledger: https://github.com/scribe-ledger/scribe-ledger
 import { toBytes } from './bytes.js';
-import { Ledger } from './client.js';
+import { keysOfLedger, Ledger } from './client.js';
 import { TokenFile } from './credential.js';
-import { exact, InvalidArgument, listOf, VerificationFailed } from './errors.js';
+import { exact, InvalidArgument, VerificationFailed } from './errors.js';
 import { builtin, fileStore } from './files.js';
 import { checkOptions } from './options.js';
 import { keepsSecrets, parseAddress, Requests } from './requests.js';
@@ -36,7 +36,7 @@ async function readVkey(given) {
 async function keyOfFirstUse(requests, store) {
   const known = await store.load();
   if (known) return known;
-  const key = String(listOf(await requests.call('/v1/ledger'), 'verifier_keys')[0]);
+  const key = String((await keysOfLedger(requests))[0]);
   parseTrust(key);
   await store.store(`${key}\n`);
   return key;

@@ -233,8 +233,9 @@ impl VerifyingClient {
                 // A new ledger has no checkpoint yet. Its word is enough: a node that lies has read the write anyway.
                 Err(error) if error.code() == Some(ErrorCode::NotPublished) => {
                     let told = self.client.ledger().await.map_err(not_missing)?;
-                    let mut trusted = self.policy().log_keys().map(ToString::to_string);
-                    if !trusted.any(|key| told.verifier_keys.contains(&key)) {
+                    let trusted = self.policy().log_keys().chain(self.policy().owner_keys());
+                    let is_told = |key| told.verifier_keys.contains(&key) || told.owner_keys.contains(&key);
+                    if !trusted.map(ToString::to_string).any(is_told) {
                         return Err(VerificationError::UnknownLedger { origin: told.origin }.into());
                     }
                 }
@@ -328,7 +329,7 @@ impl VerifyingClient {
             self.check_consistent(pinned, &found, link).await?;
             let is_older = found.checkpoint().size <= pinned.checkpoint().size;
             if !is_older {
-                let is_successor = self.policy().expect_successor(pinned, &found);
+                let is_successor = self.inner.signers.expect_successor(pinned, &found);
                 is_successor.map_err(VerificationError::Checkpoint)?;
             }
             accepted.truncate(ACCEPTED_MAX - 1);

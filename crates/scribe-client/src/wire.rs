@@ -684,6 +684,12 @@ pub struct LedgerInfo {
     pub origin: String,
     /// Verifier keys: the ledger's newest, then its older ones that still sign, then the voters'.
     pub verifier_keys: Vec<String>,
+    /// The keys that have signed the newest signer list. Without a list, the ledger's newest key.
+    #[serde(default)]
+    pub owner_keys: Vec<String>,
+    /// The newest signer list, a signed note; `null` without one.
+    #[serde(default)]
+    pub signer_list: Option<String>,
     /// A policy that demands the ledger's signature and a majority of the nodes'.
     pub policy: String,
     /// Entries appended so far, published or not.
@@ -707,6 +713,24 @@ pub struct LedgerInfo {
     pub announcements: Vec<KeyAnnouncement>,
     /// The ledger's format level.
     pub format: Format,
+}
+
+impl LedgerInfo {
+    /// The key to give to verifiers: the first owner's.
+    #[must_use]
+    pub fn vkey(&self) -> Option<&String> {
+        self.owner_keys.first().or(self.verifier_keys.first())
+    }
+}
+
+/// Body of `POST /v1/signers`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SignersRequest {
+    /// A signer list, a signed note.
+    pub list: String,
+    /// The verifier keys of its signatures, in their order.
+    pub owner_keys: Vec<String>,
 }
 
 /// Answer to `GET /v1/witnesses`: the outside witnesses that this node asks for cosignatures.

@@ -17,13 +17,13 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use self::owners::{Owner, accepted_list, either};
+use self::owners::{Owner, accepted_list, either, serial_of};
 use crate::checkpoint::{CheckpointError, SignedCheckpoint};
 use crate::cosignature;
 use crate::index::parse_decimal;
 use crate::key::{KeyType, VerifierKey};
 use crate::note::NoteError;
-use crate::signer_list::SignerListError;
+use crate::signer_list::{Recovery, SignerListError};
 
 /// Longest policy text, in bytes.
 pub const POLICY_LENGTH_MAX: usize = 256 * 1024;
@@ -213,6 +213,8 @@ pub struct PolicyReport {
     pub cosigners: Vec<Cosigner>,
     /// The serial of the signer list that names these keys; 0 if the policy itself does.
     pub serial: u64,
+    /// The latest recovery, as that list states it.
+    pub recovery: Option<Recovery>,
 }
 
 /// A witness that cosigned a checkpoint.
@@ -346,11 +348,9 @@ impl Policy {
     /// [`PolicyError::UnknownOrigin`], [`PolicyError::NotSigned`], [`PolicyError::QuorumNotMet`], or
     /// [`PolicyError::Checkpoint`] if the signature of *any* key of the policy does not fit.
     pub fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
-        let listed = accepted_list(&self.owners, checkpoint)?.and_then(|list| {
-            Some((
-                list.signers().serial,
-                self.with_signers(list.signers())?.evaluate_as_written(checkpoint),
-            ))
+        let list = accepted_list(&self.owners, checkpoint)?;
+        let listed = list.as_ref().map(|list| list.signers()).and_then(|signers| {
+            Some((signers, self.with_signers(signers)?.evaluate_as_written(checkpoint)))
         });
         either(listed, || self.evaluate_as_written(checkpoint))
     }
@@ -391,7 +391,7 @@ impl Policy {
                 of: self.witnesses.len(),
             });
         }
-        Ok(PolicyReport { log: log.clone(), cosigners, serial: 0 })
+        Ok(PolicyReport { log: log.clone(), cosigners, serial: 0, recovery: None })
     }
 
     /// The policy's witnesses that cosigned a checkpoint, in its order, enough or not. Ignores the ledger's key.
@@ -646,6 +646,27 @@ pub trait Trust {
     /// # Errors
     /// See [`Policy::evaluate`].
     fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError>;
+
+    /// Checks that a larger checkpoint may replace a pinned one. Former signers may still show older trees, but no newer one.
+    ///
+    /// # Errors
+    /// [`PolicyError::FormerSigners`].
+    fn expect_successor(
+        &self,
+        pinned: &SignedCheckpoint,
+        found: &SignedCheckpoint,
+    ) -> Result<(), PolicyError> {
+        let pinned = serial_of(self, pinned);
+        let found = if pinned == 0 { 0 } else { serial_of(self, found) };
+        if found < pinned { Err(PolicyError::FormerSigners { found, pinned }) } else { Ok(()) }
+    }
+
+    /// The recovery that has lost entries of a pinned checkpoint, if the owner has admitted one in the checkpoint `found`.
+    fn loss_since(&self, pinned: &SignedCheckpoint, found: &SignedCheckpoint) -> Option<Recovery> {
+        let recovery = self.evaluate(found).ok()?.recovery?;
+        let is_smaller = recovery.size < pinned.checkpoint().size;
+        (is_smaller && recovery.serial > serial_of(self, pinned)).then_some(recovery)
+    }
 }
 
 impl Trust for Policy {
@@ -658,10 +679,10 @@ impl Trust for VerifierKey {
     fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
         let signed_by = |key: &VerifierKey| {
             checkpoint.verify(key)?;
-            Ok(PolicyReport { log: key.clone(), cosigners: Vec::new(), serial: 0 })
+            Ok(PolicyReport { log: key.clone(), cosigners: Vec::new(), serial: 0, recovery: None })
         };
         let list = accepted_list(&[Owner { key: self.clone(), serial_min: 0 }], checkpoint)?;
-        either(list.map(|it| (it.signers().serial, signed_by(&it.signers().log))), || {
+        either(list.as_ref().map(|it| (it.signers(), signed_by(&it.signers().log))), || {
             signed_by(self)
         })
     }

@@ -216,12 +216,14 @@ pub struct LedgerKeys {
     replaced: Vec<(VerifierKey, u64)>,
     newest: VerifierKey,
     rotations: Vec<Rotation>,
+    /// The key that the newest signer list names.
+    listed: Option<VerifierKey>,
 }
 
 impl LedgerKeys {
     /// The keys of a ledger that begins with `key`.
     pub const fn begin(key: VerifierKey) -> LedgerKeys {
-        LedgerKeys { replaced: Vec::new(), newest: key, rotations: Vec::new() }
+        LedgerKeys { replaced: Vec::new(), newest: key, rotations: Vec::new(), listed: None }
     }
 
     /// Applies the rotation in the leaf at `index`, whose time is `timestamp_ms`.
@@ -249,6 +251,15 @@ impl LedgerKeys {
         Ok(())
     }
 
+    /// Takes the next signer list, after all rotations. Its verifiers know no other key, so the overlap of a listed key
+    /// begins only when a list names its successor.
+    pub fn follow_list(&mut self, listed: &VerifierKey, timestamp_ms: u64) {
+        let former = self.listed.replace(listed.clone());
+        for (_, at) in self.replaced.iter_mut().filter(|(key, _)| Some(key) == former.as_ref()) {
+            *at = timestamp_ms.max(*at);
+        }
+    }
+
     /// The key in use.
     pub const fn newest(&self) -> &VerifierKey {
         &self.newest
@@ -261,7 +272,10 @@ impl LedgerKeys {
             .replaced
             .iter()
             .rev()
-            .filter(|(_, at)| ledger_time_ms < at.saturating_add(ROTATION_OVERLAP_MS))
+            .filter(|(key, at)| {
+                self.listed.as_ref() == Some(key)
+                    || ledger_time_ms < at.saturating_add(ROTATION_OVERLAP_MS)
+            })
             .map(|(key, _)| key);
         core::iter::once(&self.newest).chain(overlapping).collect()
     }

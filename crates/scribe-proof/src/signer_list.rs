@@ -4,7 +4,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use base64::Engine as _;
@@ -18,6 +18,8 @@ use crate::note::{Note, NoteError, Signature, sign_note};
 /// Longest list, in bytes.
 pub const SIGNER_LIST_LENGTH_MAX: usize = 16 * 1024;
 const HEADER: &str = "scribe-ledger/signers/v1";
+/// Begins the body of an entry, before its version.
+const ENTRY_HEADER: &str = "scribe-ledger/owners/v";
 const OWNERS_MAX: usize = 4;
 const NODES_MAX: usize = 64;
 /// Follows the origin in the name of the line that carries a list.
@@ -52,6 +54,12 @@ pub enum SignerListError {
         "signer list must have 1 to {OWNERS_MAX} signatures, by keys that are named after its origin"
     )]
     Signatures,
+    /// The keys beside it are not those that have signed it.
+    #[error("signer list must come with the keys of its signatures, in their order")]
+    Owners,
+    /// An entry is of a later format.
+    #[error("it holds a signer list in a later format")]
+    LaterEntry,
     /// A checkpoint carries two.
     #[error("checkpoint carries more than one signer list")]
     SecondList,
@@ -216,5 +224,81 @@ impl SignerList {
     /// The note as text: what [`Self::parse`] reads.
     pub fn to_text(&self) -> String {
         self.note.to_text()
+    }
+}
+
+/// A list as the ledger stores it: with the owners' public keys, which its signature lines only identify.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SignerEntry {
+    owners: Vec<VerifierKey>,
+    list: SignerList,
+}
+
+impl SignerEntry {
+    /// Checks that exactly these keys have signed the list.
+    ///
+    /// # Errors
+    /// [`SignerListError::Owners`].
+    pub fn new(list: SignerList, owners: Vec<VerifierKey>) -> Result<SignerEntry, SignerListError> {
+        let lines = &list.note.signatures;
+        let has_signed = |(line, key): (&Signature, _)| line.is_by(key) && list.is_signed_by(key);
+        if lines.len() != owners.len() || !lines.iter().zip(&owners).all(has_signed) {
+            return Err(SignerListError::Owners);
+        }
+        Ok(SignerEntry { owners, list })
+    }
+
+    /// Signs the list that follows `previous`. The serial is the time, so that it also outranks a list that was lost.
+    /// `recovered` is the size of the copy from which the ledger continues, if it does.
+    ///
+    /// # Errors
+    /// As [`SignerList::sign`].
+    pub fn sign(
+        previous: Option<&LedgerSigners>,
+        (log, nodes): (VerifierKey, Vec<(u64, VerifierKey)>),
+        recovered: Option<TreeSize>,
+        now_s: u64,
+        owners: &[SigningKey],
+    ) -> Result<SignerEntry, SignerListError> {
+        let serial = previous.map_or(0, |it| it.serial).saturating_add(1).max(now_s);
+        let recovery = recovered.map(|size| Recovery { serial, size });
+        let recovery = recovery.or(previous.and_then(|it| it.recovery));
+        let signers = LedgerSigners { serial, log, nodes, recovery };
+        let list = SignerList::sign(&signers, &Vec::from_iter(owners))?;
+        SignerEntry::new(list, owners.iter().map(|key| key.verifier_key().clone()).collect())
+    }
+
+    /// Reads the body of a leaf of subtype [`SIGNERS_SUBTYPE`](crate::leaf::SIGNERS_SUBTYPE), and checks its signatures.
+    ///
+    /// # Errors
+    /// The rule that it breaks.
+    pub fn parse(body: &[u8]) -> Result<SignerEntry, SignerListError> {
+        let text = str::from_utf8(body).ok().and_then(|it| it.strip_prefix(ENTRY_HEADER));
+        let text = text.ok_or(SignerListError::Owners)?;
+        let text = text.strip_prefix("1\n").ok_or(SignerListError::LaterEntry)?;
+        let (owners, list) = text.split_once("\n\n").ok_or(SignerListError::Owners)?;
+        let owners = owners.split('\n').take(OWNERS_MAX + 1).map(VerifierKey::parse);
+        SignerEntry::new(SignerList::parse(list)?, owners.collect::<Result<_, _>>()?)
+    }
+
+    /// What [`Self::parse`] reads.
+    pub fn to_text(&self) -> String {
+        let owners = String::from_iter(self.owners.iter().map(|key| key.to_string() + "\n"));
+        format!("{ENTRY_HEADER}1\n{owners}\n{}", self.list.to_text())
+    }
+
+    /// The keys that have signed.
+    pub fn owners(&self) -> &[VerifierKey] {
+        &self.owners
+    }
+
+    /// The list.
+    pub const fn list(&self) -> &SignerList {
+        &self.list
+    }
+
+    /// What the list says.
+    pub const fn signers(&self) -> &LedgerSigners {
+        &self.list.signers
     }
 }

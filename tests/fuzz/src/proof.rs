@@ -257,6 +257,9 @@ pub fn rotation(data: &[u8]) {
 
 /// Bytes as the note in which an owner names a ledger's signers.
 pub fn signer_list(data: &[u8]) {
+    if let Ok(entry) = SignerEntry::parse(data) {
+        assert_eq!(entry.to_text().as_bytes(), data);
+    }
     let Some((text, list)) = read(data, SignerList::parse) else {
         return;
     };
@@ -268,6 +271,9 @@ pub fn signer_list(data: &[u8]) {
     let Ok(own) = SignerList::sign(list.signers(), &[&owner]) else { return };
     assert_eq!(own.signers(), list.signers());
     assert!(own.is_signed_by(owner.verifier_key()));
+    let entry = SignerEntry::new(own.clone(), vec![owner.verifier_key().clone()]);
+    let entry = entry.expect("that key has signed");
+    assert_eq!(SignerEntry::parse(entry.to_text().as_bytes()), Ok(entry));
     let checkpoint = Checkpoint::new(origin, TreeSize::new(1), Hash::default());
     let note = Note { text: checkpoint.to_text(), signatures: vec![own.carrier_line()] };
     let unsigned = SignedCheckpoint::from_note(note).expect("a good checkpoint");

@@ -360,8 +360,8 @@ class Core:
         if not self._accepted.is_empty():
             return
         trust = yield from self.trust()
-        keys = yield from self.send(get("/v1/ledger"), lambda answer: member(json_object(answer), "verifier_keys", list))
-        if not any(log.text in keys for log in trust.logs):
+        keys = yield from self.send(get("/v1/ledger"), _keys_of)
+        if not trust.names(keys):
             text = f"the node's ledger has the keys {visible(keys)}, and none is trusted; it was sent no write"
             raise VerificationFailed("origin", text)
 
@@ -931,8 +931,14 @@ def _is_before(proof: Proof, at: At | str | None) -> bool:
     return at is None or proof.leaf_index < at
 
 
+def _keys_of(answer: Answer) -> list[object]:
+    """The keys that a node names for its ledger, the owners' first."""
+    ledger = {"owner_keys": [], **json_object(answer)}
+    return [*member(ledger, "owner_keys", list), *member(ledger, "verifier_keys", list)]
+
+
 def _first_key(answer: Answer) -> str:
-    keys = member(json_object(answer), "verifier_keys", list)
+    keys = _keys_of(answer)
     try:
         text = str(keys[0])
         check(Trust(text).is_key, "it is a policy")

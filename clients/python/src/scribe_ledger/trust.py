@@ -91,6 +91,10 @@ class Trust:
         nodes = tuple(f"{log.name}/node/" for log in self.logs)
         return any(not key.name.startswith(nodes) for key in self._witnesses.values())
 
+    def names(self, keys: list[object]) -> bool:
+        """Whether one of these keys is trusted, as a ledger's or as an owner's."""
+        return any(key.text in keys for key in (*self.logs, *(owner for owner, _ in self.owners)))
+
     def read(self, text: str) -> Note:
         """Parses a note, or returns an accepted one with the same text: most receipts share a checkpoint."""
         accepted = self._accepted.get(text)

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use scribe_proof::key::{KeyType, VerifierKey};
-use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
+use scribe_proof::leaf::{Leaf, LeafKind, SIGNERS_SUBTYPE, SystemKind};
+use scribe_proof::signer_list::SignerEntry;
 use scribe_proof::{LeafIndex, Rotation, SignedCheckpoint};
 
 use crate::ledger::system::parse_node_key;
@@ -18,6 +19,8 @@ pub(crate) struct Announced {
     pub(crate) rotations: Vec<Rotation>,
     /// The time of each rotation's entry, by the leaf index that the rotation names.
     pub(crate) rotations_ms: BTreeMap<LeafIndex, u64>,
+    /// Each signer list with its time; `None` for one whose signatures are invalid.
+    pub(crate) lists: Vec<(u64, Option<SignerEntry>)>,
 }
 
 impl Announced {
@@ -40,6 +43,8 @@ impl Announced {
             }
         } else if leaf.subtype == SystemKind::Restore as u16 {
             self.restores_ms.push(leaf.timestamp_ms);
+        } else if leaf.subtype == SIGNERS_SUBTYPE {
+            self.lists.push((leaf.timestamp_ms, SignerEntry::parse(leaf.body).ok()));
         }
     }
 
@@ -47,6 +52,7 @@ impl Announced {
         self.ledger.extend(later.ledger);
         self.restores_ms.extend(later.restores_ms);
         self.rotations.extend(later.rotations);
+        self.lists.extend(later.lists);
         self.rotations_ms.extend(later.rotations_ms);
         for (node_id, keys) in later.nodes {
             self.nodes.entry(node_id).or_default().extend(keys);

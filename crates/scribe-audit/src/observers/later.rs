@@ -8,7 +8,8 @@ use scribe_client::Client;
 use scribe_client::wire::{ACCESS_VERSION, SIGN_IN_VERSION};
 use scribe_proof::erasure::{Erasure, ErasureError};
 use scribe_proof::field_index::{Declaration, IndexError, IndexState};
-use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, SIGN_IN_SUBTYPE, SystemKind};
+use scribe_proof::signer_list::{SignerEntry, SignerListError};
+use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, SIGN_IN_SUBTYPE, SIGNERS_SUBTYPE, SystemKind};
 use scribe_proof::order::{State, StateError};
 use scribe_proof::tree::Frontier;
 use scribe_proof::{Checkpoint, Leaf, LeafIndex, TreeSize, leaf_hash};
@@ -119,6 +120,10 @@ pub(crate) fn unknown_body(leaf: &Leaf<'_>) -> Option<String> {
     };
     if let Some(IndexError::UnknownVersion(version)) = of_index {
         return Some(format!("it is about a field index, in version {version}"));
+    }
+    if leaf.subtype == SIGNERS_SUBTYPE {
+        let error = SignerEntry::parse(leaf.body).err();
+        return error.filter(|it| *it == SignerListError::LaterEntry).map(|it| it.to_string());
     }
     if leaf.subtype == SIGN_IN_SUBTYPE {
         let Versioned { version } = serde_json::from_slice(leaf.body).ok()?;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use scribe_client::Client;
 use scribe_proof::field::show_time;
 use scribe_proof::rotation::ROTATION_OVERLAP_MS;
+use scribe_proof::signer_list::SignerList;
 use scribe_proof::{Policy, Rotation, SignedCheckpoint, VerifierKey};
 
 /// A node that is not responding must not delay the check that the warning accompanies.
@@ -21,6 +22,11 @@ pub(crate) fn find<'a>(policy: &Policy, rotations: &'a [Rotation]) -> Option<&'a
         return None;
     }
     rotations.iter().rfind(|rotation| is_trusted(rotation.old()))
+}
+
+/// Whether an owner of the policy has signed this list. Its key then signs until a later list names another.
+pub(crate) fn follows(policy: &Policy, list: &SignerList) -> bool {
+    policy.owner_keys().any(|key| list.is_signed_by(key))
 }
 
 /// `timestamp_ms` is the time of the rotation's entry, or `None` if that entry cannot be read.
@@ -41,6 +47,7 @@ pub(crate) fn describe(rotation: &Rotation, timestamp_ms: Option<u64>) -> String
 /// Whether a ledger key that is not in the policy claims to have signed. A successor signs every checkpoint, so without
 /// such a signature there is no need to ask the node.
 pub(crate) fn may_have_successor(policy: &Policy, signed: &SignedCheckpoint) -> bool {
+    let policy = policy.applied_to(signed);
     signed.note().signatures.iter().any(|signature| {
         signature.name == signed.checkpoint().origin
             && !policy.log_keys().any(|key| signature.is_by(key))
@@ -51,6 +58,10 @@ pub(crate) fn may_have_successor(policy: &Policy, signed: &SignedCheckpoint) -> 
 /// node does not respond, and for a mirror, which has no list of rotations.
 pub async fn replaced_key_warning(client: &Client, policy: &Policy) -> Option<String> {
     let ledger = tokio::time::timeout(REQUEST_TIMEOUT, client.ledger()).await.ok()?.ok()?;
+    let list = ledger.signer_list.as_deref().and_then(|note| SignerList::parse(note).ok());
+    if list.is_some_and(|list| follows(policy, &list)) {
+        return None;
+    }
     let verified = ledger.rotations.iter().filter_map(|note| Rotation::parse(note).ok());
     let rotations: Vec<Rotation> = verified.collect();
     let rotation = find(policy, &rotations)?;

@@ -115,6 +115,14 @@ impl Client {
         self.send_change(Call::post("/v1/cluster/ledger-key", &serde_json::Map::new())?).await
     }
 
+    /// Appends a signer list. A checkpoint carries it when this returns. Raises the ledger's format level to 8.
+    ///
+    /// # Errors
+    /// See [`Error`]. The code is `cluster_refused` if the list does not name today's keys, or a member is too old.
+    pub async fn list_signers(&self, request: &crate::wire::SignersRequest) -> Result<(), Error> {
+        self.change(Call::post("/v1/signers", request)?).await
+    }
+
     /// Makes the voters' `archive` and `archive_first` in the archive record. Raises the ledger's format level to 3.
     ///
     /// # Errors

@@ -91,7 +91,7 @@ export const verifierOffer = () => html`<p>To verify it and read it as a table, 
 function howToVerify(name, { app: { ledger }, first, fixed: { prefix, filter, time, zone, described, from, until, undecided } }) {
   // Each member has the ledger's key. Only the policy demands a majority.
   const isCluster = ledger.announcements?.length > 1;
-  const vkey = trust.record?.vkey ?? ledger.verifier_keys[0], signers = isCluster ? "--policy policy.txt" : option("vkey", vkey);
+  const vkey = trust.record?.vkey ?? ledger.owner_keys[0], signers = isCluster ? "--policy policy.txt" : option("vkey", vkey);
   // `--query` refuses a list of undecided versions.
   const question = undecided ? [] : [option("prefix", prefix && shown(prefix)), option("query", filter), time && option("time", time), zone && option("zone", zone),
     from && option("from", from), until && option("until", until), described && "--described --descriptions descriptions.json"];

@@ -23,7 +23,7 @@ function store(changes) {
   localStorage.setItem(PLACE + trust.origin, JSON.stringify(trust.record));
 }
 const newKey = (vkey, own) => store({ vkey, own, since: Date.now() });
-function load({ origin, verifier_keys: [vkey] }) {
+function load({ origin, owner_keys: [vkey] }) {
   if (trust.origin === origin) return;
   const seen = JSON.parse(localStorage.getItem(PLACE + origin));
   Object.assign(trust, { origin, seen, record: seen || { size: 0 }, state: "unknown" });
@@ -71,7 +71,7 @@ async function signedRotations({ rotations }, isBackward = false) {
   }
   return chain;
 }
-const anyOf = (keys) => parseTrust(`${keys.map((key) => `log ${key}\n`).join("")}quorum none\n`);
+const anyOf = (keys) => parseTrust(`# scribe-owner ${keys[0]} 0\n${keys.map((key) => `log ${key}\n`).join("")}quorum none\n`);
 
 /** The trusted key and those that it has replaced, which may have signed a file that the user has kept. */
 export const trustedForFiles = async (ledger) => anyOf([trust.record.vkey, ...(await signedRotations(ledger, true)).map(({ old }) => old)]);
@@ -104,15 +104,18 @@ async function relate(now) {
 async function compare(ledger, note) {
   // A rotation that the checkpoint does not cover yet counts at the next visit.
   const size = Number(note.split("\n")[1]), chain = (await signedRotations(ledger)).filter(({ index }) => index < size);
-  const now = await verifyCheckpoint(note, anyOf([trust.record.vkey, ...chain.map(({ next }) => next)]));
+  const keys = anyOf([trust.record.vkey, ...chain.map(({ next }) => next)]), now = await verifyCheckpoint(note, keys);
   const state = await relate(now);
   if (state === "fork") trust.other = note;
   if (state !== "consistent") return state;
   for (const { text, index } of chain) {
     if (textOf((await provedLeaf(index, now.size, now.rootHash)).body) !== text) throw new Error("the ledger does not contain the change of its key");
   }
-  if (chain.length) newKey(chain.at(-1).next, false);
-  if (now.size >= trust.record.size) store({ size: now.size, root: toHex(now.rootHash), note, last: Date.now() });
+  if (trust.record.note && now.size > trust.record.size) await keys.expectSuccessor(trust.record.note, note);
+  // An owner's key outlasts the ledger's.
+  if (chain.length && !await keys.signerList(note)) newKey(chain.at(-1).next, false);
+  if (now.size > trust.record.size) store({ note });
+  if (now.size >= trust.record.size) store({ size: now.size, root: toHex(now.rootHash), last: Date.now() });
   return state;
 }
 

@@ -277,7 +277,7 @@ pub struct AdminRequest {
     /// A new HTTP address.
     #[prost(string, tag = "5")]
     pub http_addr: String,
-    /// With promote: the learner asks by itself, not an operator.
+    /// With promote: the learner asks by itself, not an operator. With a signer list: no operator has sent it.
     #[prost(bool, tag = "6")]
     pub by_itself: bool,
     /// With raise: the new format level. With admit: the highest one that the new node knows.
@@ -286,7 +286,7 @@ pub struct AdminRequest {
     /// With raise: the feature that needs the level.
     #[prost(string, tag = "8")]
     pub feature: String,
-    /// With declare: the body of the entry.
+    /// With declare or a signer list: the body of the entry.
     #[prost(bytes = "bytes", tag = "9")]
     pub declaration: Bytes,
     /// With a time mark: the time that must become final, in milliseconds since 1970.
@@ -464,6 +464,8 @@ pub mod admin {
     pub(crate) const DECLARE_INDEX: u32 = 10;
     /// Commit a time mark.
     pub(crate) const MARK_TIME: u32 = 11;
+    /// Append a signer list.
+    pub(crate) const LIST_SIGNERS: u32 = 12;
 
     /// Outcome: done.
     pub(crate) const DONE: u32 = 0;
@@ -485,6 +487,7 @@ pub mod admin {
             RAISE_LEVEL => "raise the format level",
             RECORD_ARCHIVE => "record the archive",
             DECLARE_INDEX => "declare an index",
+            LIST_SIGNERS => "append a signer list",
             _ => "unknown",
         }
     }

@@ -105,6 +105,7 @@ impl Node {
             admin::ROTATE_KEY => return rotation.rotate_here().await,
             admin::RECORD_ARCHIVE => return archiving.record_archive_here().await,
             admin::DECLARE_INDEX => return proofs.declare_here(sender, &request).await,
+            admin::LIST_SIGNERS => return self.list_signers_here(sender, &request).await,
             admin::RAISE_LEVEL => return members.raise_here(&request).await,
             other => Err(ConsensusError::Refused(format!("unknown request {other}"))),
         };

@@ -115,6 +115,10 @@ pub fn scrape(node: &Node) -> Scrape {
          once",
         node.entries_ahead_ms() / 1_000,
     );
+    out.add(
+        "scribe_signer_list_outdated 1 if the signer list names other keys than the ledger's and its voters'",
+        node.base().publisher.is_list_outdated(),
+    );
     cluster(out, node);
     external_witnesses(out, node);
     scrape

@@ -24,6 +24,7 @@ pub mod repair;
 pub mod restore;
 mod rotation;
 mod serving;
+mod signer_lists;
 #[cfg(feature = "simulation")]
 mod simulated;
 mod start;
@@ -114,6 +115,8 @@ pub struct Inner {
     disk_space: Arc<DiskSpace>,
     /// Whether the disk has finished no write for [`crate::limits::DISK_STALL_MS`].
     is_disk_stalled: AtomicBool,
+    /// Held from the check of a signer list until its entry is applied.
+    listing_signers: tokio::sync::Mutex<()>,
     /// Serializes writes of the floors, because a write continues after its task is cancelled.
     saving_floors: Arc<tokio::sync::Mutex<()>>,
     /// For how long entries have waited without progress, to be committed or applied.

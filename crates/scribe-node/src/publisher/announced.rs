@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use scribe_proof::index::LeafIndex;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::{KeyType, VerifierKey};
-use scribe_proof::leaf::SystemKind;
+use scribe_proof::leaf::{SIGNERS_SUBTYPE, SystemKind};
 use scribe_proof::rotation::{LedgerKeys, Rotation};
+use scribe_proof::signer_list::SignerEntry;
 
 use crate::consensus::NodeId;
 use crate::ledger::system::{parse_ledger_key, parse_node_key};
@@ -48,8 +49,11 @@ pub(crate) fn announcements(
 /// rotations are skipped.
 pub(crate) fn ledger_keys(entries: KeyEntryList, origin: &str) -> io::Result<Option<LedgerKeys>> {
     let mut begin = None;
-    let mut rotations = Vec::new();
+    let (mut rotations, mut lists) = (Vec::new(), Vec::new());
     entries.visit(|entry| {
+        if entry.subtype == SIGNERS_SUBTYPE {
+            lists.push((entry.timestamp_ms, entry.body.to_vec()));
+        }
         if entry.subtype != SystemKind::LedgerKey as u16 {
             return false;
         }
@@ -72,5 +76,36 @@ pub(crate) fn ledger_keys(entries: KeyEntryList, origin: &str) -> io::Result<Opt
             tracing::debug!(%index, reason, "invalid rotation of the ledger's key");
         }
     }
+    // Without a rotation, each list names the only key.
+    for (timestamp_ms, body) in lists.into_iter().rev() {
+        if !keys.rotations().is_empty()
+            && let Ok(entry) = SignerEntry::parse(&body)
+        {
+            keys.follow_list(&entry.signers().log, timestamp_ms);
+        }
+    }
     Ok(Some(keys))
+}
+
+/// The body of the newest signer list in a tree of this size. A restore under another key ends the earlier lists.
+pub(super) fn signer_list_body(
+    entries: KeyEntryList,
+    origin: &str,
+    size: TreeSize,
+) -> io::Result<Option<Vec<u8>>> {
+    let mut body = None;
+    entries.visit(|entry| {
+        if entry.subtype == SIGNERS_SUBTYPE && size.contains(entry.index) {
+            body = Some(entry.body.to_vec());
+        }
+        let is_ledger_key = entry.subtype == SystemKind::LedgerKey as u16;
+        body.is_some() || is_ledger_key && parse_ledger_key(origin, entry.body).is_some()
+    })?;
+    Ok(body)
+}
+
+/// The newest signer list since the ledger was begun, or restored under another key.
+pub(crate) fn signer_list(entries: KeyEntryList, origin: &str) -> io::Result<Option<SignerEntry>> {
+    let body = signer_list_body(entries, origin, TreeSize::new(u64::MAX))?;
+    Ok(body.and_then(|body| SignerEntry::parse(&body).ok()))
 }

@@ -9,7 +9,8 @@
 //!   of the last signed tree head (`record`), nothing is signed.
 //! - A root of the stored tree is signed only if the running root of the applied entries confirms it.
 //! - An outvoted leader steps down, signs nothing more, and stops.
-//! - The applied entries say which ledger keys sign (`signers`): two while one replaces the other.
+//! - The applied entries say which ledger keys sign (`signers`): two while one replaces the other. Each checkpoint
+//!   carries the newest signer list of its tree.
 //! - A checkpoint is made on an interval if there are new entries, and at once if a caller waits. Followers show
 //!   the leader's checkpoints. Cosignatures of late and of new voters are merged (`late`).
 //! - Witnesses get only what the archive holds, and with `archive_first`, nothing else is signed (`archive_rule`).
@@ -49,6 +50,7 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::key::VerifierKey;
 use scribe_proof::note::Signature;
 use scribe_proof::rotation::LedgerKeys;
+use scribe_proof::signer_list::SignerEntry;
 use scribe_proof::witness::Cosignature;
 use shown::Witnessed;
 use sorting::Sorting;
@@ -138,6 +140,8 @@ struct Shared {
     known_keys: Mutex<Option<LedgerKeys>>,
     /// The nodes' cosigning keys, likewise.
     known_node_keys: Mutex<BTreeMap<NodeId, VerifierKey>>,
+    /// The signer list of the last checkpoint, with the body of its entry.
+    known_list: Mutex<Option<(Vec<u8>, Arc<SignerEntry>)>>,
     /// For each node, the largest checkpoint with its cosignature that was shown lately.
     cosigned_sizes: Mutex<BTreeMap<NodeId, TreeSize>>,
     /// Why nothing may be signed any more.
@@ -192,6 +196,7 @@ impl Publisher {
             recording: Arc::default(),
             known_keys: Mutex::new(None),
             known_node_keys: Mutex::default(),
+            known_list: Mutex::default(),
             cosigned_sizes: Mutex::default(),
             failed: failed_sender,
             collecting: Mutex::new(None),
@@ -483,8 +488,9 @@ impl Shared {
             .into_iter()
             .chain(nodes.values())
             .chain(self.external.iter().map(ExternalWitness::key));
-        let signed = shown::with_known_lines(&signed, known, Some(&verified))
+        let mut signed = shown::with_known_lines(&signed, known, Some(&verified))
             .ok_or_else(|| invalid("the checkpoint has more signatures than fit"))?;
+        self.attach_list(&mut signed).await?;
         self.record_shown(checkpoint.size, checkpoint.root).await.map_err(|error| {
             self.unshown.fetch_add(error.may_pass().into(), Ordering::Relaxed);
             not_shown(error)

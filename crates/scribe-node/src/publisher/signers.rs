@@ -7,10 +7,12 @@ use std::sync::Arc;
 use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::cosignature;
 use scribe_proof::evidence::signed::ResultNote;
+use scribe_proof::index::TreeSize;
 use scribe_proof::key::{SigningKey, VerifierKey};
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::note::{Note, Signature, sign_note};
 use scribe_proof::rotation::LedgerKeys;
+use scribe_proof::signer_list::SignerEntry;
 
 use super::agree::Found;
 use super::error::{SignError, TreeHeadError};
@@ -45,6 +47,15 @@ impl Publisher {
         let mut signed = sign_note(&note.to_text(), &keys).map_err(io::Error::other)?;
         signed.signatures.push(own);
         Ok(signed)
+    }
+
+    /// Whether the newest signer list names other keys than the ledger's and its voters'. Reads no file.
+    pub(crate) fn is_list_outdated(&self) -> bool {
+        let Shared { known_list, known_keys, consensus, .. } = &*self.shared;
+        let Some((_, list)) = known_list.lock().clone() else { return false };
+        let listed = list.signers();
+        !listed.nodes.iter().map(|(id, _)| *id).eq(consensus.voters())
+            || known_keys.lock().as_ref().is_some_and(|keys| *keys.newest() != listed.log)
     }
 
     /// The cosigning keys that the nodes have announced. Blocks.
@@ -126,9 +137,46 @@ impl Shared {
         }
     }
 
+    /// The newest signer list in a tree of this size. If the entries are damaged, the last known list stays in use.
+    pub(super) async fn signer_list(&self, size: TreeSize) -> Option<Arc<SignerEntry>> {
+        let body = announced::signer_list_body(self.key_entries().await, &self.keys.origin, size);
+        let mut known = self.known_list.lock();
+        // Its signatures are checked once, and not for each checkpoint.
+        if let Ok(body) = body
+            && body.as_ref() != known.as_ref().map(|(body, _)| body)
+        {
+            *known = body.and_then(|it| Some((it.clone(), Arc::new(SignerEntry::parse(&it).ok()?))));
+        }
+        known.as_ref().map(|(_, list)| Arc::clone(list))
+    }
+
+    /// Adds the line that carries the list of the checkpoint's tree, if that has one.
+    pub(super) async fn attach_list(&self, signed: &mut SignedCheckpoint) -> Result<(), SignError> {
+        let Some(entry) = self.signer_list(signed.checkpoint().size).await else { return Ok(()) };
+        let added = signed.add_signature(entry.list().carrier_line());
+        added.map_err(|error| SignError::Keys(error.to_string()))
+    }
+
+    /// The members whose cosignatures the policies in use need, however distant they are. A majority of the voters is no
+    /// majority of a list that lacks some of them.
+    pub(super) async fn needed_by_policies(
+        &self,
+        known: &BTreeMap<NodeId, VerifierKey>,
+        size: TreeSize,
+    ) -> Vec<NodeId> {
+        let Some(entry) = self.signer_list(size).await else {
+            return self.needed_by_older_policies(known).await;
+        };
+        let (listed, voters) = (entry.signers().nodes.iter().map(|it| it.0), self.consensus.voters());
+        if listed.clone().eq(voters.iter().copied()) {
+            return Vec::new();
+        }
+        listed.filter(|id| !self.is_this_node(*id) && voters.contains(id)).collect()
+    }
+
     /// The members whose cosignatures a policy from before a replacement needs, however distant they are: all but the
     /// newest. No such policy is left once each ledger key that signs is newer than that member.
-    pub(super) async fn needed_by_older_policies(
+    async fn needed_by_older_policies(
         &self,
         known: &BTreeMap<NodeId, VerifierKey>,
     ) -> Vec<NodeId> {

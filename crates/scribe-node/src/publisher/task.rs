@@ -125,6 +125,10 @@ impl Task {
             tracing::debug!(%size, "{NOT_ANNOUNCED}");
             return Ok(());
         }
+        // A verifier with the owner's key would reject a checkpoint without its list.
+        if shared.keys.first_list.is_some() && shared.signer_list(size).await.is_none() {
+            return Ok(());
+        }
         let root = {
             let _signing = shared.signing.lock().await;
             shared.root_to_sign(size).await
@@ -143,7 +147,7 @@ impl Task {
             Err(error) => return Err(error),
         };
         let late = &shared.late_voters;
-        late.set_needed(shared.needed_by_older_policies(&known).await);
+        late.set_needed(shared.needed_by_policies(&known, size).await);
         let mut answers =
             agree::ask_majority(&shared.consensus, late, root, size, Asks::TreeHead).await;
         match answers.agreement {
@@ -254,6 +258,7 @@ impl Task {
         for signature in cosigned {
             signed.add_signature(signature).map_err(|error| keys_error(&error))?;
         }
+        shared.attach_list(&mut signed).await?;
         let note = signed.to_text();
         shared.show(Published { size, root, note: note.clone() });
         Ok(Some(note))

@@ -17,7 +17,8 @@ use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
 use scribe_proof::consistency;
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::VerifierKey;
-use scribe_proof::witness::{AddCheckpoint, Cosignature};
+use scribe_proof::signer_list::SignerList;
+use scribe_proof::witness::{AddCheckpoint, Cosignature, Refusal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -40,6 +41,8 @@ pub(super) struct ExternalWitness {
     client: Witness,
     stats: ExternalWitnessStats,
     patience: Patience,
+    /// Whether the witness has cosigned a whole note after it refused the ledger's signatures alone.
+    follows_list: AtomicBool,
 }
 
 /// Counters of an external witness, for metrics.
@@ -83,6 +86,7 @@ impl ExternalWitness {
             client: Witness::new(address)?.timeout(timeout),
             stats: ExternalWitnessStats::default(),
             patience: Patience::default(),
+            follows_list: AtomicBool::new(false),
         })
     }
 
@@ -299,7 +303,10 @@ async fn submit(
 ) -> Result<Cosignature, NotNow> {
     let signed = SignedCheckpoint::parse(&published.note)
         .map_err(|error| NotNow::Proof(error.to_string()))?;
-    let checkpoint = for_witnesses(&signed)?;
+    let bare = for_witnesses(&signed)?;
+    let has_list = matches!(SignerList::carried_by(&signed), Ok(Some(_)));
+    // Some witnesses reject foreign lines, so only one that does not know the ledger's key gets them.
+    let mut is_whole = has_list && external.follows_list.load(Ordering::Relaxed);
     let mut corrected = false;
     loop {
         // If the witness should remember more than this checkpoint has, ask with 0: its answer names its size.
@@ -307,13 +314,19 @@ async fn submit(
         let request = AddCheckpoint {
             old,
             proof: proof(shared, old, published.size).await?,
-            checkpoint: checkpoint.clone(),
+            checkpoint: if is_whole { &signed } else { &bare }.clone(),
         };
         let now_s = shared.world.now_ms() / 1_000;
         match external.client.add_checkpoint(&request, now_s).await {
             Ok(cosignature) => {
                 *remembered = published.size;
+                external.follows_list.store(is_whole, Ordering::Relaxed);
                 return Ok(cosignature);
+            }
+            Err(NoCosignature::Refused { refusal: Refusal::NotSigned, .. })
+                if has_list && !is_whole =>
+            {
+                is_whole = true;
             }
             Err(NoCosignature::Conflict { size }) => {
                 *remembered = size;
@@ -338,7 +351,10 @@ async fn submit(
                 }
                 corrected = true;
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => {
+                external.follows_list.store(false, Ordering::Relaxed);
+                return Err(error.into());
+            }
         }
     }
 }

@@ -5,10 +5,10 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{
-    Group, Log, Member, NODE_GROUP, Policy, PolicyError, PolicyReport, Threshold, Witness,
+    Group, Log, Member, NODE_GROUP, Policy, PolicyError, PolicyReport, Threshold, Trust, Witness,
 };
 use crate::checkpoint::SignedCheckpoint;
-use crate::key::VerifierKey;
+use crate::key::{KeyType, VerifierKey};
 use crate::signer_list::{LedgerSigners, SignerList, node_id_of};
 
 /// A key whose lists a verifier follows.
@@ -35,11 +35,13 @@ pub(super) fn accepted_list(
 
 /// The verdict under a checkpoint's list, with that list's serial, or else the one `as_written`.
 pub(super) fn either(
-    listed: Option<(u64, Result<PolicyReport, PolicyError>)>,
+    listed: Option<(&LedgerSigners, Result<PolicyReport, PolicyError>)>,
     as_written: impl FnOnce() -> Result<PolicyReport, PolicyError>,
 ) -> Result<PolicyReport, PolicyError> {
     match listed {
-        Some((serial, Ok(report))) => Ok(PolicyReport { serial, ..report }),
+        Some((list, Ok(report))) => {
+            Ok(PolicyReport { serial: list.serial, recovery: list.recovery, ..report })
+        }
         // The list names today's signers, so its error says what is missing.
         Some((_, Err(error))) => as_written().or(Err(error)),
         None => as_written(),
@@ -96,26 +98,37 @@ impl Policy {
     /// The policy that a checkpoint has satisfied, as its `report` says: this one, or the result of the checkpoint's list.
     pub fn in_force(&self, signed: &SignedCheckpoint, report: &PolicyReport) -> Cow<'_, Policy> {
         let list = accepted_list(&self.owners, signed).ok().flatten();
-        let list = list.filter(|list| list.signers().serial == report.serial);
+        self.with_list(list.filter(|list| list.signers().serial == report.serial))
+    }
+
+    /// As [`Self::in_force`], also for a checkpoint that satisfies neither: then its list says who should have signed.
+    pub fn applied_to(&self, signed: &SignedCheckpoint) -> Cow<'_, Policy> {
+        match self.evaluate(signed) {
+            Ok(report) => self.in_force(signed, &report),
+            Err(_) => self.with_list(accepted_list(&self.owners, signed).ok().flatten()),
+        }
+    }
+
+    fn with_list(&self, list: Option<SignerList>) -> Cow<'_, Policy> {
         list.and_then(|list| self.with_signers(list.signers()))
             .map_or(Cow::Borrowed(self), Cow::Owned)
     }
 
-    /// Checks that a larger checkpoint may replace a pinned one. Former signers may still show older trees, but no newer one.
-    ///
-    /// # Errors
-    /// [`PolicyError::FormerSigners`], or as [`Self::evaluate`] for the checkpoint that was `found`.
-    pub fn expect_successor(
-        &self,
-        pinned: &SignedCheckpoint,
-        found: &SignedCheckpoint,
-    ) -> Result<(), PolicyError> {
-        if !matches!(SignerList::carried_by(pinned), Ok(Some(_))) {
-            return Ok(());
-        }
-        // A pin that this policy does not accept any more still fixes a tree, but no signers.
-        let pinned = self.evaluate(pinned).map_or(0, |report| report.serial);
-        let found = self.evaluate(found)?.serial;
-        if found < pinned { Err(PolicyError::FormerSigners { found, pinned }) } else { Ok(()) }
+    /// The keys whose lists it follows.
+    pub fn owner_keys(&self) -> impl Iterator<Item = &VerifierKey> {
+        self.owners.iter().map(|owner| &owner.key)
     }
+
+    /// This policy with these owners instead of its own. It ignores their lists below `serial_min`.
+    #[must_use]
+    pub fn owned_by(self, keys: Vec<VerifierKey>, serial_min: u64) -> Policy {
+        let keys = keys.into_iter().filter(|key| key.key_type() == KeyType::Ed25519);
+        Policy { owners: keys.map(|key| Owner { key, serial_min }).collect(), ..self }
+    }
+}
+
+/// The serial of a checkpoint's list. A pin that is not accepted any more still fixes a tree, but no signers.
+pub(super) fn serial_of(trust: &(impl Trust + ?Sized), signed: &SignedCheckpoint) -> u64 {
+    let is_listed = signed.note().signatures.iter().any(|line| line.key_id == 0);
+    is_listed.then(|| trust.evaluate(signed).ok()).flatten().map_or(0, |report| report.serial)
 }

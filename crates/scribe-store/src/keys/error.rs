@@ -99,6 +99,14 @@ pub enum KeyError {
         /// What it must be.
         rule: &'static str,
     },
+    /// The first signer list cannot be used.
+    #[error("`{}` is not the signer list of these keys: {rule}", path.display())]
+    FirstList {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        rule: String,
+    },
     /// Signing this head would fork the ledger.
     #[error(
         "refusing to sign tree size {size} of `{origin}`: {rule} (size {last_size}, root hash {last_root})"
@@ -152,6 +160,9 @@ impl KeyError {
                 "the data directory is older than the last signature: use a newer copy of the data, never delete \
                  last-signed"
                     .to_owned(),
+            ),
+            Self::FirstList { .. } => Some(
+                "remove the file; if the ledger has no list then, run `scribe policy sign`".to_owned(),
             ),
             Self::LastSignedDamaged { .. } => Some(SIGN_AGAIN.to_owned()),
             Self::Io { path, error, .. } if is_unreadable(error) => {

@@ -4,6 +4,7 @@
 //! <key dir>/ledger.key            the ledger's signing key, named after the origin
 //!           ledger-<key id>.key   a signing key that took its place, or may once (see `ledger`)
 //!           node-<id>.key         this node's cosigning key, named <origin>/node/<id>
+//!           signers               the owner's first list for these keys, if they have an owner
 //!           last-signed           origin, tree size and root hash of the newest checkpoint signed
 //! ```
 //!
@@ -40,11 +41,12 @@ use rand::TryRng as _;
 use scribe_proof::hash::{empty_root, sha256};
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::{KeyType, SigningKey};
+use scribe_proof::signer_list::{SIGNER_LIST_LENGTH_MAX, SignerEntry};
 
 pub use self::names::LEDGER_KEY_FILE;
 
 pub use self::last_signed::LastSigned;
-pub use self::names::LAST_SIGNED_FILE;
+pub use self::names::{LAST_SIGNED_FILE, SIGNERS_FILE};
 pub use error::KeyError;
 pub use files::{create_dir, parent_of, put_private, read_private, remove_leftovers};
 pub use ledger::LedgerKeyring;
@@ -59,6 +61,8 @@ pub struct Keys {
     pub ledger: LedgerKeyring,
     /// Cosigns checkpoints for this node; named `<origin>/node/<id>`.
     pub node: SigningKey,
+    /// The list that the ledger must hold before these keys sign a checkpoint.
+    pub first_list: Option<SignerEntry>,
     /// Why the node neither signs nor writes until an operator passes the largest known checkpoint. Usually unset.
     pub withheld: OnceLock<String>,
 }
@@ -135,11 +139,25 @@ impl KeyDir {
         expect_name(&node_path, &node, &node_name)?;
         Ok(Keys {
             origin,
+            first_list: read_first_list(path, &ledger)?,
             ledger: LedgerKeyring::load(path, ledger)?,
             node,
             withheld: OnceLock::new(),
         })
     }
+}
+
+fn read_first_list(dir: &Path, ledger: &SigningKey) -> Result<Option<SignerEntry>, KeyError> {
+    let path = dir.join(SIGNERS_FILE);
+    let Some(text) = read_private(&path, 2 * SIGNER_LIST_LENGTH_MAX as u64)? else {
+        return Ok(None);
+    };
+    let rule = match SignerEntry::parse(text.as_bytes()) {
+        Ok(entry) if entry.signers().log == *ledger.verifier_key() => return Ok(Some(entry)),
+        Ok(_) => format!("it names another key than {LEDGER_KEY_FILE}"),
+        Err(error) => error.to_string(),
+    };
+    Err(KeyError::FirstList { path, rule })
 }
 
 /// Writes the first ledger key of a directory; `false` if there is one. The record is written first, because a key

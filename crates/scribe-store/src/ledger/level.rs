@@ -30,10 +30,12 @@ impl FormatLevel {
     pub const COMPRESSION: Self = Self(6);
     /// Adds sign-in entries: issuers of JWTs, and identities.
     pub const SIGN_IN: Self = Self(7);
+    /// Adds the entries that hold signer lists.
+    pub const SIGNER_LISTS: Self = Self(8);
     /// The level of a new ledger. Every release that may be a member must know it, because no member is asked.
     pub const NEW_LEDGER: Self = Self::SIGN_IN;
     /// The highest level that this program knows.
-    pub const KNOWN: Self = Self::SIGN_IN;
+    pub const KNOWN: Self = Self::SIGNER_LISTS;
 
     /// The level with this number.
     pub const fn new(number: u32) -> Self {
@@ -134,6 +136,10 @@ impl<'a> Feature<'a> {
 
     /// Sign-in entries.
     pub const SIGN_IN: Feature<'static> = Feature::new("an issuer of JWTs", FormatLevel::SIGN_IN);
+
+    /// The entries that hold signer lists.
+    pub const SIGNER_LISTS: Feature<'static> =
+        Feature::new("a signer list", FormatLevel::SIGNER_LISTS);
 
     /// A feature that needs this level.
     pub const fn new(name: &'a str, level: FormatLevel) -> Self {

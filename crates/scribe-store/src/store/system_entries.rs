@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, SystemKind};
+use scribe_proof::leaf::{Leaf, SIGNERS_SUBTYPE, SystemKind};
 
 use super::system_copies::Reader;
 use super::view::Store;
@@ -33,7 +33,7 @@ impl<'a> SystemEntry<'a> {
     }
 
     fn names_a_key(&self) -> bool {
-        [SystemKind::LedgerKey as u16, SystemKind::NodeKey as u16].contains(&self.subtype)
+        [SystemKind::LedgerKey as u16, SystemKind::NodeKey as u16, SIGNERS_SUBTYPE].contains(&self.subtype)
     }
 }
 
@@ -49,7 +49,7 @@ pub fn system_entries(
     })
 }
 
-/// The applied entries that name a key of the ledger or of a node. Each checkpoint and health check asks for them, so
+/// The applied entries that name keys of the ledger or of its nodes. Each checkpoint and health check asks for them, so
 /// they stay in memory and each system entry is read only once.
 #[derive(Debug)]
 pub struct KeyEntryList {

@@ -72,7 +72,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             _ => client.ledger().await?,
         };
         let text = match arguments.print {
-            What::Vkey => ledger.verifier_keys.first().cloned().unwrap_or_default(),
+            What::Vkey => ledger.vkey().cloned().unwrap_or_default(),
             What::Policy => ledger.policy.clone(),
             _ => ledger.origin.clone(),
         };

@@ -408,7 +408,7 @@ pub(crate) fn say(message: impl Display) {
 }
 
 /// Asks a question on stderr, and returns whether the next line of `answers` says yes.
-pub(super) fn is_accepted(question: impl Display, mut answers: impl io::BufRead) -> bool {
+pub(crate) fn is_accepted(question: impl Display, mut answers: impl io::BufRead) -> bool {
     eprint!("{question} [y/N] ");
     let mut answer = String::new();
     answers.read_line(&mut answer).is_ok() && matches!(answer.trim(), "y" | "Y" | "yes")

@@ -243,7 +243,7 @@ fn advertised(config: &Config, bound: SocketAddr) -> String {
 /// `urls`: for clients elsewhere, and for this machine.
 fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
     let ledger = node.ledger();
-    let public_key = ledger.verifier_keys.first().map_or("not known yet", String::as_str);
+    let public_key = ledger.owner_keys.first().map_or("not known yet", String::as_str);
     // A member serves requests once a majority of its cluster runs.
     let state = match node.ready() {
         Ok(()) if node.is_alone() => "is ready".to_owned(),

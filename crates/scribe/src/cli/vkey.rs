@@ -13,15 +13,19 @@ use super::output::Failure;
   $ export SCRIBE_VKEY=$PWD/ledger.vkey
   $ scribe verify 7.proof")]
 pub(crate) struct Arguments {
+    /// Print the key that signs checkpoints now, instead of its owner's, for programs that do not follow signer lists
+    #[arg(long)]
+    signing: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
 
 /// # Errors
 /// The node cannot be reached, or does not know the key yet.
-pub(crate) async fn run(Arguments { client }: Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(Arguments { signing, client }: Arguments) -> Result<(), Failure> {
     let ledger = client.connect()?.ledger().await?;
-    let vkey = ledger.verifier_keys.first().ok_or_else(|| {
+    let vkey = if signing { ledger.verifier_keys.first() } else { ledger.vkey() };
+    let vkey = vkey.ok_or_else(|| {
         Failure::unexpected("the node does not know the ledger's key yet")
             .hint("`scribe cluster status --wait 1m` waits until it is ready")
     })?;

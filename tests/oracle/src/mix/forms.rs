@@ -45,6 +45,7 @@ const EXCUSED: &[(&str, &str)] = &[
     ("POST /v1/cluster/members/{id}/replace", OPERATOR),
     ("DELETE /v1/cluster/members/{id}", OPERATOR),
     ("POST /v1/cluster/ledger-key", "a run verifies all proofs with one key"),
+    ("POST /v1/signers", "a run verifies all proofs with one key"),
     ("POST /v1/cluster/level", OPERATOR),
     ("POST /v1/archive/record", "no run changes the settings of its archive"),
     ("GET /v1/access", RULES),

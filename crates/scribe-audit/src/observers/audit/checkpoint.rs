@@ -9,6 +9,7 @@
 use scribe_proof::field::show_time;
 use scribe_proof::key::{KeyType, VerifierKey};
 use scribe_proof::policy::{Policy, PolicyError};
+use scribe_proof::signer_list::{LedgerSigners, SignerEntry, SignerList};
 use scribe_proof::{Checkpoint, SignedCheckpoint, cosignature};
 use serde::Serialize;
 
@@ -99,7 +100,14 @@ pub(crate) fn conclude(
             show_time(*ms)
         )
     }));
+    for (time_ms, entry) in &announced.lists {
+        let place = format!("the signer list of {}", show_time(*time_ms));
+        let entry = entry.as_ref().ok_or_else(|| Finding::new(&place, "it is not valid"))?;
+        report.notes.push(format!("{place} {}", describe_list(entry, options.policy.as_ref())));
+    }
+    let newest = announced.lists.last().and_then(|(_, entry)| entry.as_ref());
     if let Some(policy) = &options.policy
+        && !newest.is_some_and(|entry| replaced_key::follows(policy, entry.list()))
         && let Some(rotation) = replaced_key::find(policy, &announced.rotations)
     {
         let timestamp_ms = announced.rotations_ms.get(&rotation.index()).copied();
@@ -118,6 +126,24 @@ pub(crate) fn conclude(
         ));
     }
     Ok(Some(found))
+}
+
+fn describe_list(entry: &SignerEntry, policy: Option<&Policy>) -> String {
+    let LedgerSigners { serial, log, nodes, recovery } = entry.signers();
+    let nodes = Vec::from_iter(nodes.iter().map(|(id, _)| id.to_string())).join(", ");
+    let owners = Vec::from_iter(entry.owners().iter().map(|key| format!("{:08x}", key.key_id())));
+    let mut text = format!(
+        "names the ledger key {:08x} and the nodes {nodes}, signed by {}",
+        log.key_id(),
+        owners.join(" and ")
+    );
+    if let Some(recovery) = recovery.filter(|recovery| recovery.serial == *serial) {
+        text += &format!(", after a recovery at {} entries", recovery.size);
+    }
+    if policy.is_some_and(|policy| !replaced_key::follows(policy, entry.list())) {
+        text += ". No owner that you trust has signed it";
+    }
+    text
 }
 
 /// Sorts the signatures of a checkpoint that must satisfy the policy.
@@ -140,12 +166,14 @@ fn sorted(
 ) -> Result<Signatures, Finding> {
     let mut found = Signatures { trusted: policy.is_some(), ..Signatures::default() };
     let trusted: Vec<VerifierKey> = policy.map_or_else(Vec::new, |policy| {
+        let policy = policy.applied_to(signed);
         let witnesses = policy.witness_keys().map(|(_, key)| key);
         policy.log_keys().chain(witnesses).cloned().collect()
     });
     let announced = announced.keys(&signed.checkpoint().origin);
     let note = signed.note();
-    for signature in &note.signatures {
+    let carrier = SignerList::carried_by(signed).ok().flatten().map(|list| list.carrier_line());
+    for signature in note.signatures.iter().filter(|line| Some(*line) != carrier.as_ref()) {
         let shown = format!("{}+{:08x}", signature.name, signature.key_id);
         let known = |keys: &[VerifierKey]| keys.iter().find(|key| signature.is_by(key)).cloned();
         let by_policy = known(&trusted);

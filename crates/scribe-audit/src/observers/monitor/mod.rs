@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use crate::world::task::spawn;
 use scribe_client::{Client, Error, PinStore};
-use scribe_proof::policy::{Policy, PolicyError};
+use scribe_proof::policy::{Policy, PolicyError, Trust as _};
 use scribe_proof::{CheckpointError, SignedCheckpoint, TreeSize};
 
 use self::entries::{Followed, Refused};
@@ -275,6 +275,12 @@ impl Monitor {
                 }
             }
             if signed.checkpoint().size <= accepted.checkpoint().size {
+                return Ok(());
+            }
+            if let Some(Err(error)) =
+                self.policy.as_ref().map(|policy| policy.expect_successor(accepted, &signed))
+            {
+                events.push(Event::new(Kind::Policy, &node, error.to_string()).of(&signed));
                 return Ok(());
             }
         }

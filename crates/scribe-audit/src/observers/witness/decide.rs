@@ -10,7 +10,8 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::{Note, Signature};
 use scribe_proof::witness::AddCheckpoint;
-use scribe_proof::{consistency, empty_root};
+use scribe_proof::signer_list::SignerList;
+use scribe_proof::{PolicyReport, Trust as _, consistency, empty_root};
 
 use super::logs::FollowedLog;
 
@@ -103,7 +104,13 @@ impl Refused {
     }
 }
 
-/// The signatures of a log's own keys on its checkpoint, without those of other keys.
+/// The serial of the list under which a key of the log, as its owner, vouches for a checkpoint, and the listed key.
+pub(crate) fn listed(log: &FollowedLog, signed: &SignedCheckpoint) -> Option<PolicyReport> {
+    SignerList::carried_by(signed).ok()??;
+    log.keys.iter().filter_map(|key| key.evaluate(signed).ok()).find(|report| report.serial > 0)
+}
+
+/// The signatures of a log's own keys on its checkpoint, without those of other keys. A list counts as one of them.
 ///
 /// # Errors
 /// [`Refused::UnknownOrigin`] if the checkpoint is of another log; [`Refused::NotSigned`] if no key of the log signed
@@ -125,6 +132,11 @@ pub(crate) fn signed_by(
             // One signature per key is enough.
             own.extend(signatures.iter().find(|line| line.is_by(key)).cloned());
         }
+    }
+    if let Some(report) = listed(log, checkpoint) {
+        let by_listed = signatures.iter().find(|line| line.is_by(&report.log));
+        own.extend(by_listed.filter(|_| !log.keys.contains(&report.log)).cloned());
+        own.extend(SignerList::carried_by(checkpoint).ok().flatten().map(|it| it.carrier_line()));
     }
     if own.is_empty() {
         let names: Vec<String> =

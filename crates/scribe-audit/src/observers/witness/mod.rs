@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use scribe_proof::cosignature;
+use scribe_proof::{PolicyError, SignedCheckpoint, cosignature};
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::{SigningKey, VerifierKey};
 use scribe_proof::note::{Note, Signature};
@@ -306,7 +306,7 @@ impl Witness {
         logs.map(|followed| {
             let newest = followed.newest.read().clone();
             let size = newest.and_then(|note| {
-                let signed = scribe_proof::SignedCheckpoint::parse(&note).ok()?;
+                let signed = SignedCheckpoint::parse(&note).ok()?;
                 Some(signed.checkpoint().size)
             });
             (followed.log.origin.clone(), size.unwrap_or(TreeSize::EMPTY))
@@ -417,6 +417,13 @@ impl Inner {
         }
         let new = request.checkpoint.checkpoint();
         let origin = &followed.log.origin;
+        let serial = |signed: &_| decide::listed(&followed.log, signed).map_or(0, |it| it.serial);
+        let pin = followed.newest.read().clone().and_then(|it| SignedCheckpoint::parse(&it).ok());
+        let (pinned, found) = (pin.as_ref().map_or(0, serial), serial(&request.checkpoint));
+        if found < pinned {
+            let former = PolicyError::FormerSigners { found, pinned };
+            return Err(Refused::NotSigned(former.to_string()));
+        }
         let decided = decide::decide(last.as_ref(), request, self.world.now_ms() / 1_000);
         let cosign = decided.inspect_err(|refused| self.log_refusal(origin, refused, request))?;
         let text = &request.checkpoint.note().text;

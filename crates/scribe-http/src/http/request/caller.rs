@@ -66,6 +66,8 @@ pub(crate) enum Needs {
     Erasures,
     /// Any token, or an operator; the handler checks the permission to erase.
     Erase,
+    /// Any token, or an operator; without an operator, the node wants a current owner's signature.
+    Signers,
     /// The permission `status`.
     Status,
     /// An operator of a member's machine.
@@ -92,6 +94,7 @@ impl Needs {
                 "Needs `audit`, or a permission for one of the entry's keys, or a ledger whose names are public.",
             ),
             Needs::Erase => Some("For operators. A principal may erase where it has `erase`."),
+            Needs::Signers => Some("For operators. With any token, a current owner must have signed."),
             Needs::Status => Some("Needs `status`."),
             Needs::Operator => Some("Only for operators of a member's machine."),
         }
@@ -401,7 +404,7 @@ impl Caller {
         }
         let permission = match needs {
             Needs::Nothing | Needs::Hashes | Needs::Receipts | Needs::Answers => return Ok(()),
-            Needs::Erasures | Needs::Erase => return Ok(()),
+            Needs::Erasures | Needs::Erase | Needs::Signers => return Ok(()),
             _ if self.rules.requires_authentication() && self.is_public(needs) => return Ok(()),
             Needs::Names if principal.audit || principal.read_all => return Ok(()),
             Needs::Names => "`audit` or all keys to read",

@@ -10,7 +10,10 @@ use http::StatusCode;
 use scribe_client::wire::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Format, HexHash,
     KeyRotated, Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest,
+    SignersRequest,
 };
+use scribe_proof::VerifierKey;
+use scribe_proof::signer_list::{SIGNER_LIST_LENGTH_MAX, SignerEntry, SignerList, SignerListError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -155,6 +158,28 @@ pub(crate) async fn rotate_key(
         verifier_key: rotated.verifier_key,
         index: rotated.index.get(),
     })))
+}
+
+/// `POST /v1/signers`
+pub(crate) async fn list_signers(
+    State(app): State<App>,
+    operator: Result<Operator, ApiError>,
+    request: Request,
+) -> Reply {
+    // The keys and JSON's escapes take less than the list itself.
+    let body = read_json(&app, request, 2 * SIGNER_LIST_LENGTH_MAX).await?;
+    let SignersRequest { list, owner_keys } = from_json(&body.bytes)?;
+    let parse = || -> Result<_, SignerListError> {
+        let owners = owner_keys.iter().map(|key| VerifierKey::parse(key));
+        SignerEntry::new(SignerList::parse(&list)?, owners.collect::<Result<_, _>>()?)
+    };
+    let entry = parse().map_err(|error| ApiError::invalid_argument(error.to_string()))?;
+    let is_by_operator = match operator {
+        Ok(operator) => operator.confirm(&app).await.is_ok(),
+        Err(_) => false,
+    };
+    app.node.list_signers(&entry, is_by_operator).await?;
+    Ok(fresh(json_reply(&ClusterChanged { done: true })))
 }
 
 /// `POST /v1/archive/record`

@@ -40,6 +40,7 @@ fn check_reader(app: &App, caller: &Caller, entry: &Entry) -> Result<(), ApiErro
             _ => caller.check(Needs::Names),
         },
         Some(_) => Ok(()),
+        None if leaf.subtype == scribe_proof::leaf::SIGNERS_SUBTYPE => Ok(()),
         // The entries of a field index name its prefix.
         None if leaf.kind == LeafKind::System => caller.check(Needs::Names),
         None => caller.reads(leaf.key),

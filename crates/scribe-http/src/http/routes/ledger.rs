@@ -29,6 +29,8 @@ pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
     let info = LedgerInfo {
         origin: ledger.origin,
         verifier_keys: ledger.verifier_keys,
+        owner_keys: ledger.owner_keys,
+        signer_list: ledger.signer_list,
         policy: ledger.policy,
         tree_size: app.node.base().applied_size().get(),
         published_size: published.as_ref().map_or(0, |published| published.size.get()),

@@ -68,6 +68,7 @@ use self::responses::response;
         wire::LeaderRequest,
         wire::LevelRequest,
         wire::LedgerInfo,
+        wire::SignersRequest,
         wire::MemberLink,
         wire::Members,
         wire::NodeErasure,

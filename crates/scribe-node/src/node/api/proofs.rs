@@ -7,6 +7,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::VerifierKey;
 use scribe_proof::policy::Policy;
 use scribe_proof::rotation::{LedgerKeys, Rotation};
+use scribe_proof::signer_list::SignerEntry;
 use scribe_proof::tile::TilePath;
 
 use crate::node::start::beginning::is_next_key;
@@ -22,6 +23,10 @@ pub struct LedgerInfo {
     /// Verifier keys: the ledger's newest key, the key it replaces while both sign, the nodes' keys.
     /// Empty on a read replica that has not applied the ledger's first entries yet.
     pub verifier_keys: Vec<String>,
+    /// The keys that have signed the newest signer list. Without a list, the ledger's newest key.
+    pub owner_keys: Vec<String>,
+    /// That list.
+    pub signer_list: Option<String>,
     /// A policy that demands the ledger's signature and a majority of the nodes.
     pub policy: String,
     /// The rotations of the ledger's key as signed notes, oldest first.
@@ -102,6 +107,8 @@ impl Node {
             return LedgerInfo {
                 origin: keys.origin.clone(),
                 verifier_keys: Vec::new(),
+                owner_keys: Vec::new(),
+                signer_list: None,
                 policy: String::new(),
                 rotations: Vec::new(),
                 announcements: Vec::new(),
@@ -120,10 +127,20 @@ impl Node {
         verifier_keys.extend(announced.values().map(|(key, _)| key.to_text()));
         let nodes =
             announced.iter().map(|(id, (key, _))| (format!("node-{id}"), key.clone())).collect();
+        let list = self.signer_list();
+        let mut owners =
+            list.as_ref().map_or_else(|| vec![named.newest().clone()], |it| it.owners().to_vec());
+        let owner_keys = owners.iter().map(VerifierKey::to_text).collect();
+        // With a key that members hold, a single one of them could appoint a majority.
+        owners.retain(|key| !named.names(key));
+        let serial = list.as_ref().map_or(0, |list| list.signers().serial);
         let policy = Policy::majority(named.newest().clone(), nodes);
+        let policy = policy.map(|policy| policy.owned_by(owners, serial));
         LedgerInfo {
             origin: keys.origin.clone(),
             verifier_keys,
+            owner_keys,
+            signer_list: list.map(|entry| entry.list().to_text()),
             policy: policy.map(|policy| policy.to_text()).unwrap_or_default(),
             rotations: named.rotations().iter().map(Rotation::to_text).collect(),
             announcements: announced
@@ -131,6 +148,14 @@ impl Node {
                 .map(|(key, index)| (key.to_text(), index))
                 .collect(),
         }
+    }
+
+    /// The newest signer list. The first one counts before its entry exists.
+    fn signer_list(&self) -> Option<SignerEntry> {
+        let (store, keys) = (&self.base().store, &self.base().keys);
+        let stored = announced::signer_list(KeyEntryList::read(store), &keys.origin);
+        let serial = |entry: &SignerEntry| entry.signers().serial;
+        keys.first_list.clone().into_iter().chain(stored.ok().flatten()).max_by_key(serial)
     }
 
     /// The ledger's keys, as its entries name them. A first key or an operator's next key counts before its entry exists.

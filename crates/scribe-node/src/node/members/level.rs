@@ -50,8 +50,11 @@ impl Members {
 
     /// As leader, gives a ledger without entries its first level. An import brings the level of its export.
     pub(crate) async fn begin_at_first_level(&self) -> Result<(), ConsensusError> {
-        let (base, level) = (&self.base, self.base.options.first_level);
-        let is_new = base.applied_size() == TreeSize::EMPTY && !base.options.importing;
+        let base = &self.base;
+        // Keys with a first list belong to a new cluster or to a single node, so no member must be asked.
+        let has_list = base.keys.first_list.is_some();
+        let level = if has_list { FormatLevel::SIGNER_LISTS } else { base.options.first_level };
+        let is_new = (has_list || base.applied_size() == TreeSize::EMPTY) && !base.options.importing;
         if !is_new || base.format_level() >= level {
             return Ok(());
         }

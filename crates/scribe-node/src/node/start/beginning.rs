@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::VerifierKey;
-use scribe_proof::leaf::SystemKind;
+use scribe_proof::leaf::{SIGNERS_SUBTYPE, SystemKind};
 use tokio::sync::oneshot;
 
 use super::restriction::Restriction;
@@ -19,7 +19,7 @@ use crate::limits;
 use crate::node::Node;
 use crate::node::base::outcome;
 use crate::node::options::{NodeOptions, StartError};
-use crate::publisher::announced::{ledger_keys, node_keys};
+use crate::publisher::announced::{ledger_keys, node_keys, signer_list};
 use crate::sequencer::{Preparer, Reply, Sequencer, Unit};
 use crate::store::Store;
 use crate::store::damage::is_damage;
@@ -352,7 +352,7 @@ pub(crate) fn check_not_older(store: &Store, last: &LastSigned) -> Result<(), St
     Ok(())
 }
 
-/// Writes the first entries of a ledger: genesis, its key, and this node's key.
+/// Writes the first entries of a ledger: genesis, its key, its first signer list, and this node's key.
 pub(crate) struct FirstEntries<'a> {
     pub(crate) store: &'a Store,
     pub(crate) sequencer: &'a Sequencer,
@@ -396,6 +396,12 @@ impl FirstEntries<'_> {
                 keys.withhold(format!("{error}; {OTHER_KEYS_HINT}"));
                 return Ok(());
             }
+        }
+        if let Some(list) = &keys.first_list
+            && matches!(signer_list(KeyEntryList::read(self.store), &keys.origin), Ok(None))
+        {
+            let body = Bytes::from(list.to_text());
+            self.submit(|reply| self.preparer.system(SIGNERS_SUBTYPE, body, reply)).await?;
         }
         if !self.node_key_named(node_id, keys)? {
             self.append(SystemKind::NodeKey, node_key).await?;

@@ -238,6 +238,9 @@ impl Node {
         let owner =
             Owner { origin: keys.origin.clone(), cluster_id: store.log().identity().cluster_id };
         let conditions = StartConditions::of(&options, &opened);
+        if !conditions.is_alone {
+            tracing::info!(key = %keys.node.verifier_key(), "this node's key, for `scribe policy sign`");
+        }
         if conditions.is_alone && options.follow.is_none() {
             lead_alone(&options, opened.node_id, &store, &keys, &consensus).await?;
         }
@@ -310,6 +313,7 @@ impl Node {
                 open_report,
                 disk_space: Arc::clone(disk_space),
                 is_disk_stalled: AtomicBool::new(false),
+                listing_signers: tokio::sync::Mutex::default(),
                 saving_floors: Arc::default(),
                 stalled_for: Mutex::default(),
                 leaving: AtomicBool::new(false),

@@ -346,7 +346,7 @@ impl Running {
             "origin      {}\npublic key  {}\ntry         {} -X PUT -H 'Content-Type: text/plain' -d hello {}/v1/keys/greeting\n\
              cluster is ready\n",
             ledger.origin,
-            ledger.verifier_keys.first().map_or("", String::as_str),
+            ledger.vkey().map_or("", String::as_str),
             self.curl,
             some.map_or("", |member| member.client.url()),
         ));

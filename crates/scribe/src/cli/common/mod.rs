@@ -6,6 +6,7 @@ pub(super) mod erasure;
 pub(super) mod files;
 pub(super) mod gaps;
 pub(super) mod members;
+pub(super) mod owners;
 pub(super) mod rebuilt;
 pub(super) mod searching;
 pub(super) mod serving;

@@ -62,6 +62,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
     };
     let evaluated = policy.evaluate(&signed);
+    let policy = policy.applied_to(&signed);
     // Cosigners are shown also if they are too few.
     let cosigners = policy.cosigners(&signed).unwrap_or_default();
     let missing = policy

@@ -4,6 +4,7 @@
 
 mod check;
 mod show;
+mod sign;
 mod update;
 
 use super::output::Failure;
@@ -32,6 +33,7 @@ pub(crate) struct Arguments {
 enum Verb {
     Show(show::Arguments),
     Check(check::Arguments),
+    Sign(sign::Arguments),
     Update(update::Arguments),
 }
 
@@ -41,6 +43,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Show(arguments) => show::run(arguments).await,
         Verb::Check(arguments) => check::run(arguments).await,
+        Verb::Sign(arguments) => sign::run(arguments).await,
         Verb::Update(arguments) => update::run(arguments).await,
     }
 }

@@ -1,6 +1,6 @@
 //! `scribe policy show`: the policy a node proposes.
 
-use scribe_proof::Rotation;
+use scribe_proof::{Policy, Rotation};
 
 use crate::cli::args::ClientArgs;
 use crate::cli::common::verifying::trust::with_all_voters;
@@ -27,6 +27,12 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.client.output();
     let mut ledger = with_all_voters(&arguments.client.connect()?).await?;
+    if arguments.former_keys {
+        let policy = Policy::parse(&ledger.policy);
+        let policy = policy.map_err(Failure::caused("the node's policy is malformed"))?;
+        let owners = policy.owner_keys().cloned().collect();
+        ledger.policy = policy.owned_by(owners, 0).to_text();
+    }
     for note in ledger.rotations.iter().rev().filter(|_| arguments.former_keys) {
         let rotation = Rotation::parse(note).map_err(|error| {
             Failure::verification(format!("a rotation the node shows is refused: {error}"))
