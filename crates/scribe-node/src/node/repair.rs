@@ -8,11 +8,13 @@ use std::sync::Arc;
 use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::hash::empty_root;
 use scribe_proof::index::TreeSize;
+use scribe_proof::key::SigningKey;
 use scribe_proof::rotation::LedgerKeys;
+use scribe_proof::signer_list::SignerEntry;
 
 use super::archiving::evicted_to;
 use super::options::{NodeOptions, StartError};
-use super::restore::RESTORED_FILE;
+use super::restore::{RESTORED_FILE, leave_peers};
 use super::restore::erasures::awaits_erasures;
 use super::restore::listed::pause_retention;
 use super::start::beginning::{check_keys, expect_no_stranger, take_over};
@@ -22,7 +24,7 @@ use crate::archive::restored::is_unfinished_restore;
 use crate::cluster::files::{ClusterFiles, set_member_files_aside};
 use crate::consensus;
 use crate::consensus::raft::state_machine::applied_voters;
-use crate::keys::{KeyDir, KeyError, Keys, LastSigned, begin_record};
+use crate::keys::{KeyDir, KeyError, Keys, LEDGER_KEY_FILE, LastSigned, SIGNERS_FILE, begin_record, put_private};
 use crate::publisher::announced;
 use crate::store::error::{IoContext as _, StoreError};
 use crate::store::floors_file::has_floors;
@@ -135,8 +137,29 @@ pub fn expect_own_keys(options: &NodeOptions) -> Result<(), StartError> {
 /// # Errors
 /// The keys signed something else, or have no record of it: the ledger could contradict what they signed.
 pub fn new_keys(options: &NodeOptions) -> Result<(RepairOutcome, TreeSize, bool), StartError> {
+    recover(options, &[])
+}
+
+/// As [`new_keys`]. With `owners`, the ledger keeps their name, and begins with their list of the new keys. The data may
+/// then be a member's, which becomes the only one.
+///
+/// # Errors
+/// As [`new_keys`]. After an interruption, the same call goes on.
+pub fn recover(
+    options: &NodeOptions,
+    owners: &[SigningKey],
+) -> Result<(RepairOutcome, TreeSize, bool), StartError> {
+    let origin = owners.first().map(|key| key.name().to_owned()).or(options.origin.clone());
+    let options = &NodeOptions { origin, ..options.clone() };
+    if !owners.is_empty() {
+        expect_unused_keys(options)?;
+        leave_peers(options)?;
+    }
     let Opened { store, keys, _lock } = open(options, true)?.ok_or_else(|| no_ledger(options))?;
-    let taken = expect_no_peers(options, &store).and_then(|()| take_over(options, &store, &keys));
+    let taken = expect_no_peers(options, &store)
+        // Before the keys are chosen, so that they never sign without their list.
+        .and_then(|()| prepare_list(options, &store, &keys, owners))
+        .and_then(|()| take_over(options, &store, &keys));
     let paused = taken.and_then(|taken| taken.then(|| pause_retention(&store)).transpose());
     let size = store.applied_size();
     store.shutdown();
@@ -151,12 +174,53 @@ pub fn new_keys(options: &NodeOptions) -> Result<(RepairOutcome, TreeSize, bool)
         });
     };
     let summary = format!(
-        "the ledger goes on under the keys in `{}`: its next entries say so{}. New public key: {}",
+        "the ledger goes on under the keys in `{}`: its next entries say so{}. {}: {}",
         options.key_dir.display(),
         if is_paused { ", and holds stop its rules of retention" } else { "" },
-        keys.ledger.first()
+        if owners.is_empty() { "New public key" } else { "Verifiers keep the owner's key" },
+        owners.first().map_or(keys.ledger.first(), SigningKey::verifier_key)
     );
     Ok((RepairOutcome { summary, damage: Vec::new() }, size, is_paused))
+}
+
+/// Checked before the data change. Keys that have signed may be stolen, and their ledger has not lost anything.
+fn expect_unused_keys(options: &NodeOptions) -> Result<(), StartError> {
+    let dir = &options.key_dir;
+    let is_unused = |last: LastSigned| last.size == TreeSize::EMPTY;
+    if !dir.join(LEDGER_KEY_FILE).exists() || LastSigned::load(dir)?.is_some_and(is_unused) {
+        return Ok(());
+    }
+    Err(StartError::Identity {
+        rule: format!("`{}` holds keys that have been in use", dir.display()),
+        hint: "nothing was changed; give --new-keys an empty --key-dir".to_owned(),
+    })
+}
+
+/// Signs the list that the first start appends. It admits that the ledger continues from this many entries.
+fn prepare_list(
+    options: &NodeOptions,
+    store: &Store,
+    keys: &Keys,
+    owners: &[SigningKey],
+) -> Result<(), StartError> {
+    if owners.is_empty() {
+        return Ok(());
+    }
+    let previous = announced::signer_list(KeyEntryList::read(store), &keys.origin);
+    let previous = previous.context("read the system entries in", &options.data_dir)?;
+    let node = (store.log().identity().node_id, keys.node.verifier_key().clone());
+    let entry = SignerEntry::sign(
+        previous.as_ref().map(SignerEntry::signers),
+        (keys.ledger.first().clone(), vec![node]),
+        Some(store.applied_size()),
+        options.world.now_ms() / 1_000,
+        owners,
+    );
+    let entry = entry.map_err(|error| StartError::Identity {
+        rule: error.to_string(),
+        hint: "check each --owner-key".to_owned(),
+    })?;
+    Ok(put_private(&options.key_dir.join(SIGNERS_FILE), entry.to_text().as_bytes())?)
 }
 
 /// The data of a member run only with its own key directory, which names its cluster.
@@ -170,7 +234,7 @@ fn expect_no_peers(options: &NodeOptions, store: &Store) -> Result<(), StartErro
             "new keys are for a node without peers, found that `{}` has the voters {voters:?}",
             options.data_dir.display()
         ),
-        hint: "the data are unchanged; if a majority is lost, run `scribe export --stale`, then `scribe import` into new directories"
+        hint: "the data are unchanged; if a majority is lost, add --owner-key"
             .to_owned(),
     })
 }
@@ -465,7 +529,8 @@ fn inspect(
             summary: format!(
                 "no damage in {} leaves, {} frames and {} values, in {} sealed segments and after them; root hash {}",
                 report.leaves, report.frames, report.commitments, report.segments, report.root
-            ) + &not_read(store, report.evicted),
+            ) + &end_of_members_log(store)
+                + &not_read(store, report.evicted),
             damage: Vec::new(),
         }),
         Err(CheckError::Damage(damage)) => Ok(RepairOutcome {
@@ -474,6 +539,14 @@ fn inspect(
         }),
         Err(CheckError::Io(error)) => Err(StoreError::io("check", store.directory(), error).into()),
     }
+}
+
+/// A further line by which an operator chooses among the survivors of a cluster.
+fn end_of_members_log(store: &Store) -> String {
+    let has_peers = applied_voters(store).is_ok_and(|voters| voters.len() > 1);
+    let last = store.log().last().filter(|_| has_peers);
+    last.map(|id| format!("\nthe log ends in term {} at log index {}", id.term, id.index.0))
+        .unwrap_or_default()
 }
 
 /// A further line about the evicted segments, if there are any.

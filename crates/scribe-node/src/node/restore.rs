@@ -25,7 +25,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
 use self::fetch::{Fetched, append, expect_same_job, fetch, on_disk};
-use self::first_start::{BEGINS, CUT, READ_REPLICA, UNFINISHED, mark};
+use self::first_start::{BEGINS, CUT, READ_REPLICA, RECOVERING, UNFINISHED, mark, unmark};
 use self::placement::SegmentPlacement;
 use super::options::{NodeOptions, StartError};
 use super::start::opening::open_stopped;
@@ -34,11 +34,13 @@ use crate::archive::bucket::{Bucket, Owner};
 use crate::archive::cursor::{Cursor, Place};
 use crate::archive::fetch::FetchError;
 use crate::archive::progress::ArchiveOptions;
+use crate::consensus::raft::state_machine::applied_voters;
 use crate::consensus::{self, NodeId, PeerAddress};
 use crate::keys::KeyDir;
 use crate::sequencer::current_rules::CurrentRules;
 use crate::store::Store;
 use crate::store::error::IoContext as _;
+use crate::store::floors_file::remove_floors;
 use crate::store::log::files::vote::{give_to, read_identity};
 use crate::store::log::options::LogIdentity;
 use crate::store::segment::format::SegmentHeader;
@@ -154,6 +156,38 @@ pub async fn restore(
         Restored { origin: owner.origin, size, cut, root, newest_ms, node_id, principals },
         carried,
     ))
+}
+
+/// Makes the stopped member of a lost cluster the only one, under a new ID, as if its whole log had been restored. Only new
+/// keys may sign for it then. Does nothing to a node without peers. Blocks.
+pub(super) fn leave_peers(options: &NodeOptions) -> Result<(), StartError> {
+    let data_dir = &options.data_dir;
+    let _visit = crate::world::owners::Visit::begin(data_dir);
+    let Some(identity) = read_identity(&RealDisk, data_dir)? else { return Ok(()) };
+    let store = open_stopped(options, identity)?.store;
+    let marker = data_dir.join(RESTORED_FILE);
+    let left = (|| {
+        consensus::replay(&store).context("apply the log in", data_dir)?;
+        let voters = applied_voters(&store).context("read the members in", data_dir)?;
+        let was_interrupted = std::fs::read(&marker).is_ok_and(|it| it == RECOVERING.as_bytes());
+        if voters.iter().all(|id| *id == identity.node_id) && !was_interrupted {
+            return Ok(None);
+        }
+        // First: with a term that no election has given it, the node must never meet its peers again.
+        mark(data_dir, RECOVERING)?;
+        Restriction::Cut.store(data_dir, None)?;
+        let (raft_addr, http_addr) = (options.raft_addr.clone(), options.http_addr.clone());
+        let end = finish(&store, PeerAddress { raft_addr, http_addr });
+        Ok::<_, StartError>(Some(end.context("end the log in", data_dir)?))
+    })();
+    store.shutdown();
+    let Some(End { node_id, term, .. }) = left? else { return Ok(()) };
+    give_to(&RealDisk, data_dir, node_id, Vote { term, node_id, committed: true })?;
+    remove_floors(&RealDisk, data_dir).context("remove the floors in", data_dir)?;
+    match options.archive {
+        Some(_) => mark(data_dir, &format!("{BEGINS}{node_id}\n")),
+        None => unmark(&marker),
+    }
 }
 
 /// Fills the data directory of a node that follows an archive. Returns the place behind what it has.

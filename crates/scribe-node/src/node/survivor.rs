@@ -10,10 +10,10 @@ use super::ReadError;
 use super::options::{NodeOptions, StartError};
 use super::start::beginning::expect_no_stranger;
 use super::start::opening::open_stopped;
-use crate::consensus::raft::state_machine::replay_before;
+use crate::consensus::raft::state_machine::{applied_voters, replay_before};
 use crate::keys::{KeyDir, LastSigned};
 use crate::ledger::level::FormatLevel;
-use crate::publisher::announced::ledger_keys;
+use crate::publisher::announced::{ledger_keys, signer_list};
 use crate::store::error::IoContext as _;
 use crate::store::log::files::vote::read_identity;
 use crate::store::segment::frame::LogId;
@@ -43,28 +43,56 @@ impl SurvivorLog {
     /// # Errors
     /// The directories are in use, are damaged, or are no node's.
     pub fn open(options: &NodeOptions) -> Result<SurvivorLog, StartError> {
+        let mut log = SurvivorLog::without_keys(options, "")?;
+        let keys = KeyDir::open_or_create(&options.key_dir, None, log.store.log().identity().node_id)?;
+        expect_no_stranger(options, &log.store, &keys)?;
+        log.signed_size = LastSigned::load(&options.key_dir).ok().flatten().map(|last| last.size);
+        log.origin = keys.origin;
+        Ok(log)
+    }
+
+    /// As [`Self::open`], for data whose keys are lost or must not be used.
+    ///
+    /// # Errors
+    /// The data directory is in use, is damaged, or is no node's.
+    pub fn without_keys(options: &NodeOptions, origin: &str) -> Result<SurvivorLog, StartError> {
         let identity = read_identity(&RealDisk, &options.data_dir)?;
         let identity = identity.ok_or_else(|| super::repair::no_ledger(options))?;
         let store = open_stopped(options, identity)?.store;
         let last_log_id = store.log().last().map_or((0, 0), |id| (id.term, id.index.0));
         let mut log = SurvivorLog {
             store,
-            origin: String::new(),
+            origin: origin.to_owned(),
             committed_size: TreeSize::EMPTY,
             signed_size: None,
             last_log_id,
         };
-        let keys = KeyDir::open_or_create(&options.key_dir, None, identity.node_id)?;
         let apply =
             |end| replay_before(&log.store, end).context("apply the log in", &options.data_dir);
         apply(log.store.log().committed().map_or(0, |id| id.index.0 + 1))?;
         let committed_size = log.store.applied_size();
         apply(u64::MAX)?;
-        expect_no_stranger(options, &log.store, &keys)?;
-        log.signed_size = LastSigned::load(&options.key_dir).ok().flatten().map(|last| last.size);
-        log.origin = keys.origin;
         log.committed_size = committed_size;
         Ok(log)
+    }
+
+    /// The owners of the newest signer list. Without a list, the ledger's newest key. Blocks.
+    ///
+    /// # Errors
+    /// The system entries cannot be read.
+    pub fn owner_keys(&self) -> Result<Vec<String>, ReadError> {
+        let list = signer_list(KeyEntryList::read(&self.store), &self.origin)?;
+        let keys = ledger_keys(KeyEntryList::read(&self.store), &self.origin)?;
+        Ok(match list {
+            Some(list) => list.owners().iter().map(ToString::to_string).collect(),
+            None => keys.iter().map(|keys| keys.newest().to_text()).collect(),
+        })
+    }
+
+    /// Whether the log names other voters.
+    pub fn has_peers(&self) -> bool {
+        let own = self.store.log().identity().node_id;
+        applied_voters(&self.store).is_ok_and(|voters| voters.iter().any(|id| *id != own))
     }
 
     /// All entries, committed or not.

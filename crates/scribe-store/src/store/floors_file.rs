@@ -42,6 +42,14 @@ pub fn has_floors(disk: &dyn Disk, directory: &Path) -> io::Result<bool> {
     disk.exists(&directory.join(FLOORS_NAME))
 }
 
+/// Forgets the peers of this data directory. Blocks.
+///
+/// # Errors
+/// The disk refuses.
+pub fn remove_floors(disk: &dyn Disk, directory: &Path) -> io::Result<()> {
+    if has_floors(disk, directory)? { disk.remove(&directory.join(FLOORS_NAME)) } else { Ok(()) }
+}
+
 impl Store {
     /// Without `syncs`, a power cut may leave earlier floors, or none. Blocks.
     ///

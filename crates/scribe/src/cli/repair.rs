@@ -1,19 +1,24 @@
 //! `scribe repair`: checks or repairs the data of a stopped node.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use scribe_proof::TreeSize;
+use scribe_proof::{SigningKey, TreeSize};
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, expect_no_member};
 use super::common::erasure::later;
 use super::common::files::{read_checkpoint, read_first_key};
 use super::common::serving::node::{node_options, start_failure};
+use super::common::owners::{confirm, read_owner_keys, warn_of_dropped};
+use super::common::survivor::compare_with_sources;
+use super::settings::Config;
+use crate::node::survivor::SurvivorLog;
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say, show_in};
-use crate::node::options::StartError;
+use crate::node::options::{NodeOptions, StartError};
 use crate::node::repair::{
-    Repair, RepairOutcome, TrustError, Trusted, new_keys, repair, trust_checkpoint,
+    Repair, RepairOutcome, TrustError, Trusted, recover, repair, trust_checkpoint,
 };
 use crate::node::restore::listed::keep_for_start;
 use crate::store::error::StoreError;
@@ -27,6 +32,9 @@ use crate::world::blocking;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: check that no acknowledged entry is missing or damaged
   $ scribe repair --data-dir ./scribe-data --check
+
+Example: after losing a majority or restoring the archive, continue under the same vkey
+  $ scribe repair --new-keys --owner-key owner.key --data-dir ./scribe-data --key-dir ./new-keys
 
 Example: after restoring keys and data, resume signing from the largest client checkpoint
   $ scribe repair --trust-checkpoint newest.txt --data-dir ./scribe-data --key-dir ./scribe-keys
@@ -49,10 +57,17 @@ pub(crate) struct Arguments {
     /// `none` if the keys never signed. Exits with code 3 if entries are missing from the data or its history diverges
     #[arg(long, value_name = "FILE")]
     trust_checkpoint: Option<PathBuf>,
-    /// Continue the ledger with the keys in --key-dir (generated if missing) instead of its original keys. Verifying
-    /// clients will then see it as a different ledger
+    /// Continue the ledger with the keys in --key-dir (generated if missing) instead of its original keys. Without
+    /// --owner-key, verifying clients will then see it as a different ledger
     #[arg(long)]
     new_keys: bool,
+    /// With --new-keys, the file with the private owner key, or - for stdin; can be repeated. The ledger keeps its name,
+    /// and verifiers keep their keys. The data may be those of a stopped member, which becomes the only one
+    #[arg(long, value_name = "FILE", requires = "new_keys")]
+    owner_key: Vec<PathBuf>,
+    /// With --owner-key, sign without asking although a current owner is missing
+    #[arg(long, requires = "owner_key")]
+    yes: bool,
     /// At the next start, before retention runs, reapply the erasures, holds and retention rules recorded after this
     /// copy of the ledger was taken. Create the file with `scribe erasure list --out`
     #[arg(long, value_name = "FILE", requires = "below")]
@@ -96,7 +111,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if arguments.new_keys {
         expect_no_member(
             &config,
-            "a cluster's ledger continues under new keys with `scribe export`, then `scribe import` into new directories",
+            "if a majority is lost, name an empty --key-dir, and add --owner-key",
         )?;
     }
     if arguments.erasures.is_some() {
@@ -111,7 +126,6 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             .hint("--data-dir names it"));
     }
     let options = node_options(&config)?;
-    let stopped = |error| Failure::unexpected(format!("the repair stopped: {error}"));
     if let Some((path, below)) = arguments.erasures.as_deref().zip(arguments.below) {
         let (list, size) = (later::read(path)?, TreeSize::new(below));
         if list.origin.is_some() {
@@ -125,19 +139,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         return show(&arguments, RepairOutcome { summary, damage: Vec::new() });
     }
     if arguments.new_keys {
-        // The data does not record the ledger's name, so only a name that is generated now is known to be new.
-        let may_keep_name = config.origin.is_some() || config.expect_keys().is_ok();
-        let done = blocking::run(move || new_keys(&options));
-        let (outcome, size, has_rules) =
-            done.await.map_err(stopped)?.map_err(|error| refused(&error))?;
-        later::warn_of_missing(size.get());
-        if may_keep_name {
-            later::warn_of_kept_name(read_first_key(&config.key_dir)?.name());
-        }
-        if has_rules {
-            say(later::STOPPED_RULES);
-        }
-        return show(&arguments, outcome);
+        return continue_under_new_keys(&arguments, &config, options).await;
     }
     if let Some(path) = &arguments.trust_checkpoint {
         config.expect_keys()?;
@@ -174,6 +176,68 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             .hint("docs/troubleshooting.md says what each kind of damage means, and what to do"),
         false => failure,
     })
+}
+
+fn stopped(error: impl std::fmt::Display) -> Failure {
+    Failure::unexpected(format!("the repair stopped: {error}"))
+}
+
+async fn continue_under_new_keys(
+    arguments: &Arguments,
+    config: &Config,
+    options: NodeOptions,
+) -> Result<(), Failure> {
+    let owners = read_owner_keys(&arguments.owner_key)?;
+    // The data does not record the ledger's name, so only a name that is generated now is known to be new.
+    let may_keep_name = config.origin.is_some() || config.expect_keys().is_ok();
+    let is_owned = !owners.is_empty();
+    if is_owned {
+        expect_recoverable(arguments, config, options.clone(), &owners).await?;
+    }
+    let done = blocking::run(move || recover(&options, &owners));
+    let (outcome, size, has_rules) =
+        done.await.map_err(stopped)?.map_err(|error| refused(&error))?;
+    later::warn_of_missing(size.get());
+    if may_keep_name && !is_owned {
+        later::warn_of_kept_name(read_first_key(&config.key_dir)?.name());
+    }
+    if has_rules {
+        say(later::STOPPED_RULES);
+    }
+    show(arguments, outcome)
+}
+
+/// Checks, before anything changes, that the keys are the owners', and that neither archive nor witness knows more.
+async fn expect_recoverable(
+    arguments: &Arguments,
+    config: &Config,
+    options: NodeOptions,
+    owners: &[SigningKey],
+) -> Result<(), Failure> {
+    let origin = owners[0].name().to_owned();
+    if let Some(other) = config.origin.as_ref().filter(|other| **other != origin) {
+        return Err(Failure::user(format!("the owner key is of {origin}, but `origin` is {other}"))
+            .hint("a ledger keeps its owner's name: remove the setting"));
+    }
+    let opened = blocking::run(move || {
+        SurvivorLog::without_keys(&options, &origin).map(|log| (log.owner_keys(), Arc::new(log)))
+    });
+    let (current, log) = opened.await.map_err(stopped)?.map_err(|error| refused(&error))?;
+    let (compared, has_peers) = (compare_with_sources(config, &log).await, log.has_peers());
+    blocking::run(move || drop(log)).await.map_err(stopped)?;
+    compared.map_err(|failure| {
+        Failure { hints: Vec::new(), ..failure }.hint(
+            "nothing was changed. Use a survivor with a later log, or `scribe restore` into an empty directory. If the \
+             archive is lost, remove the setting `archive`; if a witness knows more than any copy, leave out --owner-key",
+        )
+    })?;
+    if warn_of_dropped(&current.map_err(stopped)?, owners) && !arguments.yes {
+        confirm("Recover with these keys?")?;
+    }
+    if has_peers {
+        say("keep the other members from starting again: a majority of them would acknowledge writes that this ledger lacks");
+    }
+    Ok(())
 }
 
 /// The data do not have the ledger's name: only its key does.

@@ -23,6 +23,8 @@ use crate::world::disk::real::RealDisk;
 pub const RESTORED_FILE: &str = "RESTORED";
 /// Its text while the restore is not finished.
 pub(super) const UNFINISHED: &str = crate::archive::restored::RESTORE_UNFINISHED;
+/// Its text while a stopped member is made the only one.
+pub(super) const RECOVERING: &str = "recovering\n";
 /// Its text in the directory of a node that follows an archive.
 pub(super) const READ_REPLICA: &str = "follows\n";
 /// Begins its text when the restore is finished. The log index of the new node's membership follows.
@@ -41,6 +43,10 @@ pub(in crate::node) fn refuse_unfinished(options: &NodeOptions) -> Result<(), St
         Ok(text) if text == UNFINISHED => (
             format!("the restore into `{data_dir}` is not finished"),
             "run the same `scribe restore` again, it goes on where it stopped",
+        ),
+        Ok(text) if text == RECOVERING => (
+            format!("the recovery of `{data_dir}` is not finished"),
+            "run the same `scribe repair --new-keys` again",
         ),
         Ok(text) if text == READ_REPLICA && options.follow.is_none() => (
             format!("`{data_dir}` follows an archive"),
@@ -163,7 +169,7 @@ fn has_entries_from(store: &Store, begins: LogIndex) -> bool {
     })
 }
 
-fn unmark(path: &Path) -> Result<(), StartError> {
+pub(super) fn unmark(path: &Path) -> Result<(), StartError> {
     let removed = RealDisk.remove(path).and_then(|()| RealDisk.sync_dir(parent_of(path)));
     Ok(removed.context("remove", path)?)
 }

@@ -10,5 +10,6 @@ pub(super) mod owners;
 pub(super) mod rebuilt;
 pub(super) mod searching;
 pub(super) mod serving;
+pub(super) mod survivor;
 pub(super) mod verifying;
 pub(super) mod writes;

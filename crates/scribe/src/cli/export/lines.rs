@@ -14,7 +14,8 @@ use serde::Serialize;
 use super::super::common::searching::summary::say_gone;
 use super::super::output::{Failure, ProgressUnit, progress, say, show_in};
 use super::source::{entries_on_disk, stored_entries};
-use super::{Arguments, expect_values, offline, stopped_node, survivor};
+use super::{Arguments, expect_values, offline, stopped_node};
+use crate::cli::common::survivor;
 use crate::cli::common::serving::archive::open_existing;
 use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::node::survivor::SurvivorLog;
@@ -125,7 +126,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
              this log may lack the last erasures and revocations: import it with --erasures, and revoke those tokens again\n\
              no erasure of the new ledger reaches this file, the old directories or the old archive: delete them in the end"
         ));
-        compared = survivor::compare_with_sources(arguments, log).await;
+        compared = survivor::compare_with_sources(&arguments.directory.load()?, log).await;
     } else if arguments.stale {
         say(
             "log entries that the node has not applied are left out, and may be acknowledged writes\n\

@@ -3,7 +3,6 @@
 mod error;
 mod lines;
 mod source;
-mod survivor;
 mod tiles;
 
 use std::path::PathBuf;

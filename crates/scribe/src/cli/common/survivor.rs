@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use scribe_client::witness::{Witness, WitnessAddress};
 
-use super::super::output::{Failure, say};
-use super::Arguments;
+use crate::cli::output::{Failure, say};
 use crate::cli::common::serving::archive::open_existing;
 use crate::cli::settings::Config;
 use crate::node::survivor::SurvivorLog;
@@ -15,12 +14,16 @@ use crate::world::blocking;
 ///
 /// # Errors
 /// One of them knows entries that the log lacks (exit 3), or the archive cannot be read.
-pub(super) async fn compare_with_sources(
-    arguments: &Arguments,
+pub(crate) async fn compare_with_sources(
+    config: &Config,
     log: &Arc<SurvivorLog>,
 ) -> Result<(), Failure> {
-    let config = arguments.directory.load()?;
-    let archive = compare_with_archive(&config, log).await;
+    // A restored log was made from the archive, and may end before it on purpose.
+    let archive = if log.has_peers() || log.signed_size.is_some() {
+        compare_with_archive(config, log).await
+    } else {
+        Ok(())
+    };
     let mut losses = Vec::from_iter(
         log.signed_size
             .filter(|signed| *signed > log.size())
