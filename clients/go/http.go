@@ -37,6 +37,8 @@ type client struct {
 	deadline time.Duration
 	// How many entries the ledger has at least. Nothing older is "latest", "now" or a new write.
 	known atomic.Uint64
+	// The entries that the ledger's archive holds, as the last response says.
+	archived atomic.Uint64
 	// A token that a node refuses may have been replaced.
 	hasTokenFile bool
 }
@@ -118,6 +120,9 @@ func (c *client) attempt(ctx context.Context, call *call, read func(*http.Respon
 	at := int(current) % len(c.nodes)
 	response, failed := c.nodes[at].open(ctx, call)
 	if failed == nil {
+		if archived, err := strconv.ParseUint(response.Header.Get("Scribe-Archived"), 10, 64); err == nil {
+			c.archived.Store(archived)
+		}
 		failed = read(response)
 	}
 	if failed == nil {

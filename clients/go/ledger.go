@@ -41,6 +41,9 @@ type Ledger struct {
 	// Held while a checkpoint is compared with the largest verified one. A channel, so that a context can end the wait.
 	turn   chan struct{}
 	pinned atomic.Pointer[Checkpoint]
+	// A busy ledger's newest checkpoint is never archived yet, so an earlier one waits until it is.
+	candidate    atomic.Pointer[Checkpoint]
+	archivedSize atomic.Uint64
 	// The leaves that were verified last.
 	bundle atomic.Pointer[bundle]
 	// The erasure entry that was verified last: one covers many entries.
@@ -206,6 +209,7 @@ func (l *Ledger) loadPin() error {
 	for _, key := range l.trust.logs {
 		if key.name == pinned.Origin {
 			l.pinned.Store(pinned)
+			l.candidate.Store(pinned)
 			l.client.learn(pinned.Size)
 			return nil
 		}
@@ -477,7 +481,7 @@ func (l *Ledger) provePart(ctx context.Context, named []*Listed) ([]*Version, er
 func (l *Ledger) accept(ctx context.Context, found *Checkpoint, known uint64, came *along) error {
 	tree := treeOf(found)
 	isAccepted := func() bool { return found.Size >= known && l.hasAccepted(tree) }
-	if ctx.Err() == nil && isAccepted() {
+	if ctx.Err() == nil && isAccepted() && l.nextArchived() == nil {
 		return nil
 	}
 	select {
@@ -488,7 +492,7 @@ func (l *Ledger) accept(ctx context.Context, found *Checkpoint, known uint64, ca
 	}
 	// The call that held the turn may have accepted the same tree.
 	if isAccepted() {
-		return nil
+		return l.keepArchived()
 	}
 	pinned := l.pinned.Load()
 	if pinned != nil {
@@ -513,11 +517,41 @@ func (l *Ledger) accept(ctx context.Context, found *Checkpoint, known uint64, ca
 		l.client.learn(found.Size)
 	}
 	l.rememberAccepted(tree)
+	return l.keepArchived()
+}
+
+// nextArchived returns the checkpoint for the file ".archived", if the archive now holds a later one.
+func (l *Ledger) nextArchived() *Checkpoint {
+	for _, due := range []*Checkpoint{l.pinned.Load(), l.candidate.Load()} {
+		if l.pinFile != "" && due != nil && due.Size > l.archivedSize.Load() && due.Size <= l.client.archived.Load() {
+			return due
+		}
+	}
+	return nil
+}
+
+// keepArchived stores that checkpoint. The caller has the turn.
+func (l *Ledger) keepArchived() error {
+	if due := l.nextArchived(); due != nil {
+		if err := replaceFile(l.pinFile+".archived", due.Note); err != nil {
+			return fmt.Errorf("cannot store the last archived checkpoint: %w", err)
+		}
+		l.archivedSize.Store(due.Size)
+	}
+	if candidate := l.candidate.Load(); candidate == nil || candidate.Size <= l.archivedSize.Load() {
+		l.candidate.Store(l.pinned.Load())
+	}
 	return nil
 }
 
 func (l *Ledger) checkExtends(ctx context.Context, pinned, found *Checkpoint, came *along) error {
-	inconsistent := func(err error) error { return failed("consistency", err, pinned.Note, found.Note) }
+	inconsistent := func(err error) error {
+		if list := l.trust.signersOf(found); list.recoveredSize < pinned.Size && list.recovered > l.trust.signersOf(pinned).serial {
+			err = fmt.Errorf("the ledger was recovered at %d entries, and you saw %d; hint: keep a copy of the pin file, "+
+				"replace it with the file `.archived` beside it, and resend later writes", list.recoveredSize, pinned.Size)
+		}
+		return failed("consistency", err, pinned.Note, found.Note)
+	}
 	if found.Origin != pinned.Origin {
 		return inconsistent(fmt.Errorf("the checkpoint is of %q, the remembered one of %q", found.Origin, pinned.Origin))
 	}

@@ -197,12 +197,14 @@ export class Ledger {
   #bundle = { first: 0, leaves: [] };
   /** The erasure entry that was verified last: one covers many entries. */
   #lastErasure;
+  /** A busy ledger's newest checkpoint is never archived yet, so an earlier one waits until it is. */
+  #candidate; #archivedSize = 0;
 
   constructor(requests, trust, store, pinned) {
     this.#requests = requests;
     this.#trust = trust;
     this.#store = store;
-    this.#pinned = pinned;
+    this.#pinned = this.#candidate = pinned;
     /** What is only the node's word. */
     this.unverified = new Unverified(requests, () => this.#known());
   }
@@ -896,16 +898,27 @@ export class Ledger {
    */
   #accept(requests, found, known, proof) {
     const tree = treeOf(found), isAccepted = () => found.size >= known && this.#accepted.has(tree);
-    if (isAccepted()) return requests.ended ? Promise.reject(requests.ended) : Promise.resolve();
+    if (isAccepted() && !this.#nextArchived()) return requests.ended ? Promise.reject(requests.ended) : Promise.resolve();
     const accepted = this.#turn.then(async () => {
       // A call that was ahead in the queue may have accepted the same tree.
-      if (isAccepted()) return;
-      await this.#compare(requests, found, proof);
-      this.#accepted.add(tree);
-      if (this.#accepted.size > ACCEPTED_MAX) this.#accepted.delete(this.#accepted.values().next().value);
+      if (!isAccepted()) {
+        await this.#compare(requests, found, proof);
+        this.#accepted.add(tree);
+        if (this.#accepted.size > ACCEPTED_MAX) this.#accepted.delete(this.#accepted.values().next().value);
+      }
+      const archived = this.#nextArchived();
+      if (archived) await this.#store.storeArchived(archived.note);
+      if (archived) this.#archivedSize = archived.size;
+      if (!(this.#candidate?.size > this.#archivedSize)) this.#candidate = this.#pinned;
     });
     this.#turn = accepted.catch(() => {});
     return requests.wait(accepted);
+  }
+
+  /** The checkpoint for the file `.archived`, if the archive now holds a later one. */
+  #nextArchived() {
+    const isDue = (checkpoint) => checkpoint?.size > this.#archivedSize && checkpoint.size <= this.#requests.archived;
+    return this.#store?.storeArchived && [this.#pinned, this.#candidate].find(isDue);
   }
 
   async #compare(requests, found, proof) {
@@ -916,6 +929,11 @@ export class Ledger {
       if (pinned.origin !== found.origin) {
         const message = `the checkpoint is of ${show(found.origin)}, the remembered one of ${show(pinned.origin)}`;
         throw new VerificationFailed('consistency', message, evidence);
+      }
+      const recovered = await this.#trust.lossSince(pinned.note, found.note);
+      if (recovered !== undefined) {
+        throw new VerificationFailed('consistency', `the ledger was recovered at ${recovered} entries, and you saw ${pinned.size}; hint: keep a `
+          + 'copy of the pin file, replace it with the file `.archived` beside it, and resend later writes', evidence);
       }
       const [old, newer] = pinned.size < found.size ? [pinned, found] : [found, pinned];
       let hashes = [];

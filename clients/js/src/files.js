@@ -21,6 +21,7 @@ export function fileStore(path) {
       }
     },
     store: (text) => replaceFile(path, text),
+    storeArchived: (text) => replaceFile(`${path}.archived`, text),
   };
 }
 

@@ -148,7 +148,7 @@ class Answer {
 export class Requests {
   #shared; #signals;
 
-  constructor(nodes, deadlineMs, shared = { current: 0, first: new Set(), closing: new AbortController() }, signals = [shared.closing.signal]) {
+  constructor(nodes, deadlineMs, shared = { current: 0, archived: 0, first: new Set(), closing: new AbortController() }, signals = [shared.closing.signal]) {
     Object.assign(this, { nodes, deadlineMs });
     this.#shared = shared;
     this.#signals = signals;
@@ -159,6 +159,11 @@ export class Requests {
     const given = signals.filter((signal) => signal !== undefined && signal !== null);
     if (given.some((signal) => typeof signal.addEventListener !== 'function')) throw new InvalidArgument('signal must be an AbortSignal');
     return new Requests(this.nodes, this.deadlineMs, this.#shared, [...this.#signals, ...given]);
+  }
+
+  /** The entries that the ledger's archive holds, as the last response says. */
+  get archived() {
+    return this.#shared.archived;
   }
 
   /** Ends all calls, now and later. */
@@ -306,6 +311,7 @@ export class Requests {
       const answer = new Answer(response, abort, release);
       if (response.ok) {
         this.nodes[at].failed = false;
+        this.#shared.archived = Number(response.headers.get('scribe-archived'));
         return await read(answer);
       }
       if (response.status < 400) throw new UnexpectedAnswer(`the server answers with status ${response.status}`);

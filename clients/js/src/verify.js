@@ -369,6 +369,7 @@ class Trust {
 
   /** The signer list under which a checkpoint is accepted. A pin has none if its keys count no longer. */
   async signerList(note) {
+    if (!note.includes('/signers ')) return undefined;
     const checkpoint = parseCheckpoint(note);
     return carried(checkpoint).length ? this.#verdict(checkpoint).then(({ list }) => list, () => undefined) : undefined;
   }
@@ -379,6 +380,12 @@ class Trust {
     if (!before || now >= before) return;
     const message = `the checkpoint is signed under the signer list ${now}, but an earlier one under the later list ${before}`;
     throw new VerificationError('signature', message, `${pinned}\n${found}`);
+  }
+
+  /** The size of the copy from which the ledger continues, if its owner admits that it lacks pinned entries. */
+  async lossSince(pinned, found) {
+    const recovery = (await this.signerList(found))?.recovery, before = (await this.signerList(pinned))?.serial ?? 0n;
+    return recovery && recovery.size < parseCheckpoint(pinned).size && recovery.serial > before ? recovery.size : undefined;
   }
 
   /** The signatures of a checkpoint are checked once, however many receipts have it. */

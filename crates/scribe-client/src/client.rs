@@ -93,6 +93,8 @@ struct Inner {
     is_leaving: AtomicBool,
     /// The size up to the newest write that returned without a proof.
     acknowledged: AtomicU64,
+    /// The entries that the archive holds, as the last response says.
+    archived: AtomicU64,
     wants_witnesses: AtomicBool,
     token: Option<Token>,
     renewal: Option<Arc<TokenRenewal>>,
@@ -273,6 +275,7 @@ impl ClientBuilder {
                 current: AtomicUsize::new(0),
                 is_leaving: AtomicBool::new(false),
                 acknowledged: AtomicU64::new(0),
+                archived: AtomicU64::new(0),
                 wants_witnesses: AtomicBool::new(false),
                 // Only a client with a token has checked that its connections keep secrets.
                 renewal: self.renewal.filter(|_| token.is_some()),
@@ -329,6 +332,13 @@ impl Client {
     /// From now on, checkpoints and receipts wait for the ledger's archive and its external witnesses. That holds for all clones.
     pub fn want_witnesses(&self) {
         self.inner.wants_witnesses.store(true, Ordering::Relaxed);
+    }
+
+    /// The entries that the ledger's archive holds, as the last response says; none without an archive.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn archived(&self) -> scribe_proof::TreeSize {
+        scribe_proof::TreeSize::new(self.inner.archived.load(Ordering::Relaxed))
     }
 
     pub(crate) fn wants_witnesses(&self) -> bool {
@@ -477,6 +487,9 @@ impl Client {
         let timeout = call.timeout.unwrap_or(by_policy);
         let (response, server) = self.open(call, call.body.clone(), timeout).await?;
         let (status, headers) = (response.status(), response.headers().clone());
+        let archived = headers.get(crate::wire::HEADER_ARCHIVED);
+        let archived = archived.and_then(|size| size.to_str().ok()?.parse().ok());
+        self.inner.archived.store(archived.unwrap_or(0), Ordering::Relaxed);
         let body = read_body(response, self.inner.answer_length_max)
             .await
             .map_err(|failure| self.leave_server(server, failure))?;

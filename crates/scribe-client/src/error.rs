@@ -152,7 +152,7 @@ impl VerificationError {
             VerificationError::NotAPut { .. } => "value",
             VerificationError::NotAsSent { .. } | VerificationError::NotNew { .. } => "sent",
             VerificationError::PinOutsidePolicy { .. } => "trust",
-            VerificationError::OtherLedger { .. } | VerificationError::Inconsistent { .. } => {
+            VerificationError::OtherLedger { .. } | VerificationError::Inconsistent { .. } | VerificationError::Recovered { .. } => {
                 "consistency"
             }
             VerificationError::NotAskedFor { .. } => "question",
@@ -257,6 +257,22 @@ pub enum VerificationError {
         found_note: String,
         /// What does not hold.
         source: ProofError,
+    },
+    /// As [`Self::Inconsistent`], and the ledger's owner admits that it continues from a copy with fewer entries.
+    #[error(
+        "the ledger was recovered at {size} entries, and you saw {seen}; hint: keep a copy of the pin file, replace it \
+         with the file `.archived` beside it, and resend later writes"
+    )]
+    #[non_exhaustive]
+    Recovered {
+        /// The entries of that copy.
+        size: u64,
+        /// The entries of the remembered checkpoint.
+        seen: u64,
+        /// The remembered checkpoint, a signed note.
+        pinned_note: String,
+        /// The checkpoint found, a signed note.
+        found_note: String,
     },
     /// The node names no trusted key as its ledger's. It was sent no write.
     #[error("the node's ledger {origin:?} has no key that is trusted; it was sent no write")]

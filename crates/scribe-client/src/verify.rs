@@ -50,7 +50,7 @@ pub use answers::{Latest, question_answered};
 pub use complete::{Complete, CompleteRequest};
 pub use entry::{EntryError, check_entry, check_erased_entry};
 pub use many::LineOutcome;
-pub use pin::{FilePin, MemoryPin, PinStore};
+pub use pin::{ArchivedChoice, FilePin, MemoryPin, PinStore};
 pub use query::{QueryResult, QueryVersion, VerifiedQuery};
 pub use search::{FindRequest, Match, Matches};
 pub use watch::{VerifiedWatch, Watched};
@@ -101,6 +101,7 @@ struct Inner {
     store: Arc<dyn PinStore>,
     /// The largest checkpoint verified so far. Locked while another one is compared with it.
     pinned: Arc<Mutex<Option<SignedCheckpoint>>>,
+    archived: Arc<Mutex<ArchivedChoice>>,
     /// A checkpoint was verified since the start.
     has_met: AtomicBool,
     /// One more than the index of the last write that a node has acknowledged.
@@ -145,6 +146,7 @@ impl VerifyingClient {
                 return Err(VerificationError::PinOutsidePolicy { pinned }.into());
             }
         }
+        let archived = Arc::new(Mutex::new(ArchivedChoice::after(pinned.clone())));
         let (store, pinned) = (Arc::new(store), Arc::new(Mutex::new(pinned)));
         let is_node = |name: &str| {
             policy.log_keys().any(|log| name.starts_with(&format!("{}/node/", log.name())))
@@ -154,7 +156,7 @@ impl VerifyingClient {
         }
         let signers = Signers::new(policy);
         let (has_met, acknowledged, accepted, last_erasure) = Default::default();
-        let inner = Inner { signers, store, pinned, has_met, acknowledged, accepted, last_erasure };
+        let inner = Inner { signers, store, pinned, archived, has_met, acknowledged, accepted, last_erasure };
         Ok(VerifyingClient { client, inner: Arc::new(inner) })
     }
 
@@ -303,7 +305,22 @@ impl VerifyingClient {
     ) -> Result<(), Error> {
         self.remember(found, known, link).await?;
         self.inner.has_met.store(true, Ordering::Relaxed);
-        Ok(())
+        self.remember_archived().await
+    }
+
+    async fn remember_archived(&self) -> Result<(), Error> {
+        let size = self.client.archived();
+        let store = (!size.is_empty()).then(|| self.inner.store.archived()).flatten();
+        let Some(store) = store else { return Ok(()) };
+        let mut choice = Arc::clone(&self.inner.archived).lock_owned().await;
+        let note = self.inner.pinned.lock().await.as_ref().and_then(|it| choice.next(it, size));
+        let Some(note) = note else { return Ok(()) };
+        // The task holds the lock, so that no earlier checkpoint replaces a later one.
+        let storing = tokio::task::spawn_blocking(move || {
+            let _choice = choice;
+            store.store(&note)
+        });
+        storing.await.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(Error::Pin)
     }
 
     async fn remember(
@@ -377,10 +394,15 @@ impl VerifyingClient {
             }
         };
         consistency::verify(old.size, &old.root, new.size, &new.root, &proof).map_err(|source| {
-            Error::from(VerificationError::Inconsistent {
-                pinned_note: pinned.to_text(),
-                found_note: found.to_text(),
-                source,
+            let (pinned_note, found_note) = (pinned.to_text(), found.to_text());
+            Error::from(match self.inner.signers.loss_since(pinned, found) {
+                Some(recovery) => VerificationError::Recovered {
+                    size: recovery.size.get(),
+                    seen: pinned.checkpoint().size.get(),
+                    pinned_note,
+                    found_note,
+                },
+                None => VerificationError::Inconsistent { pinned_note, found_note, source },
             })
         })
     }

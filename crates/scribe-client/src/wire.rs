@@ -94,6 +94,8 @@ pub const HEADER_TIMESTAMP: &str = "scribe-timestamp";
 pub const HEADER_LEAF_HASH: &str = "scribe-leaf-hash";
 /// Response header: the tree size a read saw.
 pub const HEADER_TREE_SIZE: &str = "scribe-tree-size";
+/// Response header: the number of entries that the ledger's archive holds, if it has one.
+pub const HEADER_ARCHIVED: &str = "scribe-archived";
 /// Request header: wait until the node has applied the entry at this index.
 pub const HEADER_MIN_INDEX: &str = "scribe-min-index";
 /// Prefix of the headers that carry user metadata; the rest is the pair's name.

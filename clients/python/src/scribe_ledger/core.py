@@ -146,6 +146,7 @@ class Core:
         self.wants_witnesses = self._trust is not None and self._trust.has_outside_witness()
         self._pin = Pin(_store(pin))
         self._accepted = AcceptedCheckpoints(self._pin)
+        self._archived = ""  # the entries that the archive holds, as the last response says
         self._acknowledged = 0  # the size up to the newest write that returned without a proof
         self._bundle: tuple[int, list[bytes]] = (0, [])  # the leaves that were verified last, and where they begin
         self._erasure: Erasure | None = None  # verified last: one erasure covers many entries
@@ -180,7 +181,9 @@ class Core:
             timeout = ATTEMPT_TIMEOUT + len(request.body or b"") / 2**20
             reply = yield Send(server, request, timeout, self._generations[server])
             try:
-                return read(accepted(reply, request, nodes == 1))
+                answer = accepted(reply, request, nodes == 1)
+                self._archived = answer.headers.get("scribe-archived", "")[:20]
+                return read(answer)
             except Failure as found:
                 failure = found
             except UnexpectedAnswer as error:
@@ -272,7 +275,9 @@ class Core:
 
         `known` is the result of `known()` before the request that the checkpoint came with.
         """
-        return self._accepted.accept(note, known, partial(self._compare_and_pin, note, came))
+        yield from self._accepted.accept(note, known, partial(self._compare_and_pin, note, came))
+        if self._archived.isdecimal() and (archived := self._pin.next_archived(int(self._archived))):
+            yield Run(partial(self._pin.store_archived, archived))
 
     def _compare_and_pin(self, note: Note, came: Along | None) -> Steps[None]:
         while True:
@@ -303,6 +308,11 @@ class Core:
             if isinstance(error, Refused) and error.code not in ("future", "invalid_argument"):
                 raise
             text = f"the checkpoint does not continue the remembered one, the ledger may have forked: {visible(error)}"
+            if (size := (yield from self.trust()).loss_since(pinned, note)) is not None:
+                text = (
+                    f"the ledger was recovered at {size} entries, and you saw {pinned.size}; hint: keep a copy of the pin "
+                    "file, replace it with the file `.archived` beside it, and resend later writes"
+                )
             raise VerificationFailed("consistency", text, pinned.text, note.text) from None
 
     def checkpoint(self) -> Steps[Checkpoint]:

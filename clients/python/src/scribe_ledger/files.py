@@ -92,6 +92,25 @@ class Pin:
             self.note = None if text is None else Note(text)
         except ValueError as error:
             raise InvalidArgument(f"the remembered checkpoint cannot be read: {visible(error)}") from None
+        self._archived = FileStore(f"{store.path}.archived") if isinstance(store, FileStore) else None
+        # A busy ledger's newest checkpoint is never archived yet, so an earlier one waits until it is.
+        self._candidate, self._archived_size = self.note, 0
+
+    def next_archived(self, size: int) -> Note | None:
+        """The checkpoint for the file `.archived`, now that the archive holds so many entries."""
+        if not self._archived or not self.note:
+            return None
+        self._candidate = self._candidate or self.note
+        best = next((note for note in (self.note, self._candidate) if note.size <= size), None)
+        if best:
+            self._candidate = self.note
+        return best if best and best.size > self._archived_size else None
+
+    def store_archived(self, note: Note) -> None:
+        with self._lock:
+            if self._archived and note.size > self._archived_size:
+                self._archived.store(note.text)
+                self._archived_size = note.size
 
     def renew(self) -> None:
         """The thread that held the lock at a fork does not exist in the child."""

@@ -115,13 +115,21 @@ class Trust:
         self._accepted = accepted
         return signers
 
-    def serial(self, note: Note) -> int:
-        """The serial of the list under which a checkpoint is accepted. A pin may be signed by keys that count no longer."""
+    def _signers(self, note: Note) -> SignerList | None:
+        """The list under which a checkpoint is accepted. A pin has none if its keys count no longer."""
         try:
-            signers = self.evaluate(note) if carried(note) else None
+            return self.evaluate(note) if carried(note) else None
         except VerificationFailed:
-            return 0
-        return signers.serial if signers else 0
+            return None
+
+    def serial(self, note: Note) -> int:
+        return signers.serial if (signers := self._signers(note)) else 0
+
+    def loss_since(self, pinned: Note, found: Note) -> int | None:
+        """The size of the copy from which the ledger continues, if its owner admits that it lacks pinned entries."""
+        signers = self._signers(found)
+        serial, size = (signers.recovery if signers else None) or (0, 0)
+        return size if size < pinned.size and serial > self.serial(pinned) else None
 
     def expect_successor(self, pinned: Note, found: Note) -> None:
         """Former signers may still show older trees, but no newer one."""

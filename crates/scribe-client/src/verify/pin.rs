@@ -5,6 +5,8 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
+use scribe_proof::{SignedCheckpoint, TreeSize};
+
 /// Longest note that is read from a file, in bytes.
 const NOTE_LENGTH_MAX: u64 = scribe_proof::note::NOTE_LENGTH_MAX as u64;
 
@@ -21,6 +23,39 @@ pub trait PinStore: Send + Sync + 'static {
     /// # Errors
     /// If the note may not be durable. The client then does not return what it verified.
     fn store(&self, note: &str) -> io::Result<()>;
+
+    /// The place for a second checkpoint, which the ledger's archive holds. A ledger that has lost all its machines must
+    /// still extend that one.
+    fn archived(&self) -> Option<Box<dyn PinStore>> {
+        None
+    }
+}
+
+/// Chooses the checkpoints for [`PinStore::archived`]. A busy ledger's newest one is never archived yet, so an earlier
+/// one waits until it is.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct ArchivedChoice {
+    candidate: Option<SignedCheckpoint>,
+    chosen_size: TreeSize,
+}
+
+impl ArchivedChoice {
+    /// Begins with the pin of an earlier run.
+    pub fn after(pinned: Option<SignedCheckpoint>) -> ArchivedChoice {
+        ArchivedChoice { candidate: pinned, chosen_size: TreeSize::EMPTY }
+    }
+
+    /// The note to store, now that the archive holds so many entries of the ledger that has signed the pin.
+    pub fn next(&mut self, pinned: &SignedCheckpoint, archived: TreeSize) -> Option<String> {
+        let size = |signed: &SignedCheckpoint| signed.checkpoint().size;
+        let candidate = self.candidate.get_or_insert_with(|| pinned.clone());
+        let best = [pinned, candidate].into_iter().find(|signed| size(signed) <= archived)?;
+        let note = (size(best) > self.chosen_size).then(|| best.to_text());
+        self.chosen_size = self.chosen_size.max(size(best));
+        pinned.clone_into(candidate);
+        note
+    }
 }
 
 /// Remembers the checkpoint in a file, which is replaced as a whole. Give each program its own: the last write wins.
@@ -37,6 +72,12 @@ impl FilePin {
 }
 
 impl PinStore for FilePin {
+    fn archived(&self) -> Option<Box<dyn PinStore>> {
+        let mut path = self.path.clone().into_os_string();
+        path.push(".archived");
+        Some(Box::new(FilePin::new(path)))
+    }
+
     fn load(&self) -> io::Result<Option<String>> {
         let length = match fs::metadata(&self.path) {
             Ok(metadata) => metadata.len(),

@@ -191,6 +191,13 @@ impl Site for Server {
         } else {
             tracing::debug!(target: REQUESTS, request_id, trace_id, route, status, code, elapsed_us, "request answered");
         }
+        // Only after a success: the size of a closed ledger is not for strangers.
+        if let Some(size) = self.app.node.components().archiving.archived_size()
+            && status < 300
+            && spec.is_some_and(|spec| spec.needs != Needs::Nothing)
+        {
+            reply.headers_mut().insert(scribe_client::wire::HEADER_ARCHIVED, size.get().into());
+        }
         reply.headers_mut().insert(reply::headers::X_REQUEST_ID, id);
         reply
     }

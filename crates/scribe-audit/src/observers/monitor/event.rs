@@ -14,6 +14,8 @@ pub enum Kind {
     Accepted,
     /// Two signed checkpoints contradict each other.
     Fork,
+    /// The ledger's owner admits that it continues from a copy with fewer entries than were accepted.
+    Recovered,
     /// A signature is invalid.
     Signature,
     /// The policy needs more signatures. With [`Severity::Warning`]: its ledger key is replaced, and will stop signing.

@@ -20,6 +20,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crate::world::task::spawn;
+use scribe_client::verify::ArchivedChoice;
 use scribe_client::{Client, Error, PinStore};
 use scribe_proof::policy::{Policy, PolicyError, Trust as _};
 use scribe_proof::{CheckpointError, SignedCheckpoint, TreeSize};
@@ -78,6 +79,7 @@ pub struct Monitor {
     policy: Option<Policy>,
     store: Box<dyn PinStore>,
     accepted: Option<SignedCheckpoint>,
+    archived: ArchivedChoice,
     evidence_dir: PathBuf,
     followed: Followed,
     entries: bool,
@@ -117,6 +119,7 @@ impl Monitor {
             nodes: nodes.collect(),
             policy: options.policy,
             store,
+            archived: ArchivedChoice::after(accepted.clone()),
             accepted,
             evidence_dir: options.evidence_dir,
             followed: Followed::default(),
@@ -167,6 +170,9 @@ impl Monitor {
                 events.push(refused);
                 continue;
             }
+            if !self.follow_recovery(at, &signed, &mut events)? {
+                continue;
+            }
             // A forged size must not count as one that the node showed.
             self.check_growth(at, &signed, &mut events);
             self.check_key(at, &signed).await;
@@ -180,6 +186,53 @@ impl Monitor {
             }
         }
         Ok(events)
+    }
+
+    /// After an admitted loss, goes back to the last checkpoint that was archived, which the ledger must still extend. So a
+    /// rewrite cannot pass for a loss. `false` if there is none: then nothing can be compared.
+    fn follow_recovery(
+        &mut self,
+        at: usize,
+        signed: &SignedCheckpoint,
+        events: &mut Vec<Event>,
+    ) -> Result<bool, MonitorError> {
+        let Some((policy, accepted)) = self.policy.as_ref().zip(self.accepted.as_ref()) else {
+            return Ok(true);
+        };
+        let Some(recovery) = policy.loss_since(accepted, signed) else { return Ok(true) };
+        let archived = self.store.archived().map(|store| store.load()).transpose();
+        let archived = archived.map_err(MonitorError::State)?.flatten();
+        let archived = archived.and_then(|note| SignedCheckpoint::parse(&note).ok());
+        let (node, size) = (self.nodes[at].client.url(), recovery.size);
+        let reason = format!(
+            "the ledger was recovered at {size} entries, and this monitor saw {}",
+            accepted.checkpoint().size
+        );
+        let archived_size = archived.as_ref().map(|archived| archived.checkpoint().size);
+        let (kind, outcome) = match archived_size {
+            Some(held) if held <= size => (Kind::Recovered, format!("it goes on from the {held} that were archived")),
+            Some(held) => (Kind::Fork, format!("FORK: {held} were archived, so no loss of machines explains that")),
+            None => (Kind::Recovered, "it knows no archived checkpoint, so give it a new --state file".to_owned()),
+        };
+        let mut event = Event::new(kind, node, format!("{reason}; {outcome}")).of(signed);
+        let text = evidence::text(accepted, signed, node, &reason, &[]);
+        event.evidence = Some(self.keep(&format!("recovered-{size}"), text)?);
+        events.push(event);
+        if archived_size.is_none_or(|held| held > size) {
+            return Ok(false);
+        }
+        (self.archived, self.followed) = (ArchivedChoice::default(), Followed::default());
+        self.accepted = archived;
+        self.nodes.iter_mut().for_each(|node| node.last = None);
+        Ok(true)
+    }
+
+    /// Stores the accepted checkpoint, or an earlier one, once this node says that its archive holds it.
+    fn keep_archived(&mut self, at: usize) -> Result<(), MonitorError> {
+        let size = self.nodes[at].client.archived();
+        let note = self.accepted.as_ref().and_then(|accepted| self.archived.next(accepted, size));
+        let stored = self.store.archived().zip(note).map(|(store, note)| store.store(&note));
+        stored.unwrap_or(Ok(())).map_err(MonitorError::State)
     }
 
     /// Reports a node whose checkpoint is smaller than its last one.
@@ -275,7 +328,7 @@ impl Monitor {
                 }
             }
             if signed.checkpoint().size <= accepted.checkpoint().size {
-                return Ok(());
+                return self.keep_archived(at);
             }
             if let Some(Err(error)) =
                 self.policy.as_ref().map(|policy| policy.expect_successor(accepted, &signed))
@@ -321,7 +374,7 @@ impl Monitor {
         let erasures = self.followed.erasures.drain(..);
         events.extend(erasures.map(|told| Event::new(Kind::Erasure, &node, told).of(&signed)));
         self.accepted = Some(signed);
-        Ok(())
+        self.keep_archived(at)
     }
 
     fn keep(&self, name: &str, text: String) -> Result<PathBuf, MonitorError> {

@@ -14,6 +14,7 @@ const HEADERS: &[(&str, ValueType, &str, &[&str])] = &[
     ("Content-Range", Text, "With 206: which bytes of the value follow.", &["get"]),
     ("ETag", Text, "For `If-Match` and `If-None-Match`.", &["put", "delete", "get", "checkpoint", "tile", "entry_bundle"]),
     ("Retry-After", Number, "Seconds to wait before a retry.", &[REFUSAL]),
+    ("Scribe-Archived", Number, "The entries that the archive holds, if the ledger has one.", &["put", "delete", "transact", "get", "receipt", "receipts", "answer", "checkpoint"]),
     ("Scribe-Error", Text, "The code. A refusal without it is not the node's.", &[REFUSAL]),
     ("Scribe-Index", Number, "The index of the entry.", &["get", "receipt", "entry", "answer", REFUSAL]),
     ("Scribe-Leaf-Hash", Text, "The entry's leaf hash, in hex.", &["get"]),
