@@ -8,13 +8,16 @@ from pathlib import Path
 
 from common import PACKAGING, attempt, run
 
-scribe, work = map(Path, sys.argv[1:])
+scribe, work = (Path(path).absolute() for path in sys.argv[1:])
 (work / "names").mkdir()
 (work / "names/scribe").symlink_to(scribe)
+os.chdir(work / "names")
 os.environ["PATH"] = f"{work}/names:{os.environ['PATH']}"
 make = PACKAGING / "kubernetes/make-secrets", "ledger", "example.com/ledger"
 secrets = run(*make, "ledger.example.com", "192.0.2.7", "2001:db8::7")
 certificate = base64.b64decode(re.findall(r"tls\.crt: (\S+)", secrets)[0]).decode()
+assert Path("owner.key").read_text().startswith("PRIVATE+KEY+example.com/ledger+")
+assert "owner.key exists" in attempt(*make).stderr
 
 ends = ["", ".ledger", ".ledger.svc", ".ledger.svc.cluster.local"]
 hosts = [name + end for name in ("scribe", "scribe-2.scribe-nodes") for end in ends] + ["localhost", "ledger.example.com"]

@@ -152,9 +152,9 @@ impl VerificationError {
             VerificationError::NotAPut { .. } => "value",
             VerificationError::NotAsSent { .. } | VerificationError::NotNew { .. } => "sent",
             VerificationError::PinOutsidePolicy { .. } => "trust",
-            VerificationError::OtherLedger { .. } | VerificationError::Inconsistent { .. } | VerificationError::Recovered { .. } => {
-                "consistency"
-            }
+            VerificationError::OtherLedger { .. }
+            | VerificationError::Inconsistent { .. }
+            | VerificationError::Recovered { .. } => "consistency",
             VerificationError::NotAskedFor { .. } => "question",
             VerificationError::Stale { .. } => "stale",
             VerificationError::LeftOut { .. } => "complete",

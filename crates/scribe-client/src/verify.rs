@@ -156,7 +156,16 @@ impl VerifyingClient {
         }
         let signers = Signers::new(policy);
         let (has_met, acknowledged, accepted, last_erasure) = Default::default();
-        let inner = Inner { signers, store, pinned, archived, has_met, acknowledged, accepted, last_erasure };
+        let inner = Inner {
+            signers,
+            store,
+            pinned,
+            archived,
+            has_met,
+            acknowledged,
+            accepted,
+            last_erasure,
+        };
         Ok(VerifyingClient { client, inner: Arc::new(inner) })
     }
 
@@ -236,7 +245,8 @@ impl VerifyingClient {
                 Err(error) if error.code() == Some(ErrorCode::NotPublished) => {
                     let told = self.client.ledger().await.map_err(not_missing)?;
                     let trusted = self.policy().log_keys().chain(self.policy().owner_keys());
-                    let is_told = |key| told.verifier_keys.contains(&key) || told.owner_keys.contains(&key);
+                    let is_told =
+                        |key| told.verifier_keys.contains(&key) || told.owner_keys.contains(&key);
                     if !trusted.map(ToString::to_string).any(is_told) {
                         return Err(VerificationError::UnknownLedger { origin: told.origin }.into());
                     }

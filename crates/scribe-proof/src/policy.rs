@@ -77,7 +77,7 @@ pub enum PolicyError {
     SignerList(#[from] SignerListError),
     /// The signers of a larger checkpoint were replaced before the pinned one was signed.
     #[error(
-        "checkpoint is signed under the signer list {found}, but an earlier one was signed under the later list {pinned}"
+        "checkpoint is signed under the signer list {found}, but an earlier one was signed under the later list {pinned}; if the ledger's nodes have changed, its owner must sign a new list"
     )]
     FormerSigners {
         /// The serial of its list; 0 without one.

@@ -8,6 +8,7 @@ rm scribe-keys/last-signed
 @type --trust-checkpoint
 scribe serve
 stop
+mv scribe-keys/ledger.key owner.key
 @type --new-keys
 scribe get audit/app
 @prints login

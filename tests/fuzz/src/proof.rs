@@ -16,7 +16,7 @@ use scribe_proof::note::{NOTE_LENGTH_MAX, SIGNATURES_MAX};
 use scribe_proof::policy::{POLICY_LENGTH_MAX, POLICY_MEMBERS_MAX};
 use scribe_proof::receipt::{RECEIPT_LENGTH_MAX, RECEIPT_PROOF_MAX};
 use scribe_proof::rotation::{LedgerKeys, ROTATION_LENGTH_MAX};
-use scribe_proof::signer_list::{SIGNER_LIST_LENGTH_MAX, SignerList};
+use scribe_proof::signer_list::{SIGNER_LIST_LENGTH_MAX, SignerEntry, SignerList};
 use scribe_proof::tile::{parse_bundle, push_entry};
 use scribe_proof::witness::{AddCheckpoint, Answer, PROOF_LINES_MAX, cosignature_by};
 use scribe_proof::{

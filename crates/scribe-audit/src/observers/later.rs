@@ -8,9 +8,11 @@ use scribe_client::Client;
 use scribe_client::wire::{ACCESS_VERSION, SIGN_IN_VERSION};
 use scribe_proof::erasure::{Erasure, ErasureError};
 use scribe_proof::field_index::{Declaration, IndexError, IndexState};
-use scribe_proof::signer_list::{SignerEntry, SignerListError};
-use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, SIGN_IN_SUBTYPE, SIGNERS_SUBTYPE, SystemKind};
+use scribe_proof::leaf::{
+    INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, SIGN_IN_SUBTYPE, SIGNERS_SUBTYPE, SystemKind,
+};
 use scribe_proof::order::{State, StateError};
+use scribe_proof::signer_list::{SignerEntry, SignerListError};
 use scribe_proof::tree::Frontier;
 use scribe_proof::{Checkpoint, Leaf, LeafIndex, TreeSize, leaf_hash};
 use serde::Deserialize;

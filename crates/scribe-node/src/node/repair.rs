@@ -14,9 +14,9 @@ use scribe_proof::signer_list::SignerEntry;
 
 use super::archiving::evicted_to;
 use super::options::{NodeOptions, StartError};
-use super::restore::{RESTORED_FILE, leave_peers};
 use super::restore::erasures::awaits_erasures;
 use super::restore::listed::pause_retention;
+use super::restore::{RESTORED_FILE, leave_peers};
 use super::start::beginning::{check_keys, expect_no_stranger, take_over};
 use super::start::opening::{OpenStore, log_options, open_stopped};
 use super::start::restriction::Restriction;
@@ -24,7 +24,9 @@ use crate::archive::restored::is_unfinished_restore;
 use crate::cluster::files::{ClusterFiles, set_member_files_aside};
 use crate::consensus;
 use crate::consensus::raft::state_machine::applied_voters;
-use crate::keys::{KeyDir, KeyError, Keys, LEDGER_KEY_FILE, LastSigned, SIGNERS_FILE, begin_record, put_private};
+use crate::keys::{
+    KeyDir, KeyError, Keys, LEDGER_KEY_FILE, LastSigned, SIGNERS_FILE, begin_record, put_private,
+};
 use crate::publisher::announced;
 use crate::store::error::{IoContext as _, StoreError};
 use crate::store::floors_file::has_floors;
@@ -234,8 +236,7 @@ fn expect_no_peers(options: &NodeOptions, store: &Store) -> Result<(), StartErro
             "new keys are for a node without peers, found that `{}` has the voters {voters:?}",
             options.data_dir.display()
         ),
-        hint: "the data are unchanged; if a majority is lost, add --owner-key"
-            .to_owned(),
+        hint: "the data are unchanged; if a majority is lost, add --owner-key".to_owned(),
     })
 }
 

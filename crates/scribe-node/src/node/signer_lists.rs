@@ -113,13 +113,20 @@ impl Node {
         let voters = base.consensus.voters();
         nodes.retain(|id, _| voters.contains(id));
         let rule = if listed.log != *keys.newest() {
-            format!("the list names the ledger key {}, but the newest is {}", listed.log, keys.newest())
+            format!(
+                "the list names the ledger key {}, but the newest is {}",
+                listed.log,
+                keys.newest()
+            )
         } else if nodes.len() < voters.len() {
             "a voter has not announced its key yet".to_owned()
         } else if listed.nodes != Vec::from_iter(nodes) {
             format!("the list does not name the keys of the voters {voters:?}")
         } else if let Some(later) = current.filter(|current| current.serial >= listed.serial) {
-            format!("the list has the serial {}, but the ledger has {}", listed.serial, later.serial)
+            format!(
+                "the list has the serial {}, but the ledger has {}",
+                listed.serial, later.serial
+            )
         } else if listed.recovery != current.and_then(|current| current.recovery) {
             "the list does not repeat the latest recovery".to_owned()
         } else {

@@ -44,7 +44,8 @@ impl SurvivorLog {
     /// The directories are in use, are damaged, or are no node's.
     pub fn open(options: &NodeOptions) -> Result<SurvivorLog, StartError> {
         let mut log = SurvivorLog::without_keys(options, "")?;
-        let keys = KeyDir::open_or_create(&options.key_dir, None, log.store.log().identity().node_id)?;
+        let keys =
+            KeyDir::open_or_create(&options.key_dir, None, log.store.log().identity().node_id)?;
         expect_no_stranger(options, &log.store, &keys)?;
         log.signed_size = LastSigned::load(&options.key_dir).ok().flatten().map(|last| last.size);
         log.origin = keys.origin;

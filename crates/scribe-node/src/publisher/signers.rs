@@ -145,7 +145,8 @@ impl Shared {
         if let Ok(body) = body
             && body.as_ref() != known.as_ref().map(|(body, _)| body)
         {
-            *known = body.and_then(|it| Some((it.clone(), Arc::new(SignerEntry::parse(&it).ok()?))));
+            *known =
+                body.and_then(|it| Some((it.clone(), Arc::new(SignerEntry::parse(&it).ok()?))));
         }
         known.as_ref().map(|(_, list)| Arc::clone(list))
     }
@@ -167,7 +168,8 @@ impl Shared {
         let Some(entry) = self.signer_list(size).await else {
             return self.needed_by_older_policies(known).await;
         };
-        let (listed, voters) = (entry.signers().nodes.iter().map(|it| it.0), self.consensus.voters());
+        let (listed, voters) =
+            (entry.signers().nodes.iter().map(|it| it.0), self.consensus.voters());
         if listed.clone().eq(voters.iter().copied()) {
             return Vec::new();
         }
@@ -176,10 +178,7 @@ impl Shared {
 
     /// The members whose cosignatures a policy from before a replacement needs, however distant they are: all but the
     /// newest. No such policy is left once each ledger key that signs is newer than that member.
-    async fn needed_by_older_policies(
-        &self,
-        known: &BTreeMap<NodeId, VerifierKey>,
-    ) -> Vec<NodeId> {
+    async fn needed_by_older_policies(&self, known: &BTreeMap<NodeId, VerifierKey>) -> Vec<NodeId> {
         let others = self.consensus.other_members();
         if known.keys().all(|id| self.is_this_node(*id) || others.contains(id)) {
             return Vec::new();

@@ -33,7 +33,8 @@ impl<'a> SystemEntry<'a> {
     }
 
     fn names_a_key(&self) -> bool {
-        [SystemKind::LedgerKey as u16, SystemKind::NodeKey as u16, SIGNERS_SUBTYPE].contains(&self.subtype)
+        [SystemKind::LedgerKey as u16, SystemKind::NodeKey as u16, SIGNERS_SUBTYPE]
+            .contains(&self.subtype)
     }
 }
 

@@ -9,18 +9,18 @@ use serde::Serialize;
 use super::args::{DirectoryArgs, OutputArgs, expect_no_member};
 use super::common::erasure::later;
 use super::common::files::{read_checkpoint, read_first_key};
-use super::common::serving::node::{node_options, start_failure};
 use super::common::owners::{confirm, read_owner_keys, warn_of_dropped};
+use super::common::serving::node::{node_options, start_failure};
 use super::common::survivor::compare_with_sources;
-use super::settings::Config;
-use crate::node::survivor::SurvivorLog;
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say, show_in};
+use super::settings::Config;
 use crate::node::options::{NodeOptions, StartError};
 use crate::node::repair::{
     Repair, RepairOutcome, TrustError, Trusted, recover, repair, trust_checkpoint,
 };
 use crate::node::restore::listed::keep_for_start;
+use crate::node::survivor::SurvivorLog;
 use crate::store::error::StoreError;
 use crate::world::blocking;
 
@@ -216,8 +216,10 @@ async fn expect_recoverable(
 ) -> Result<(), Failure> {
     let origin = owners[0].name().to_owned();
     if let Some(other) = config.origin.as_ref().filter(|other| **other != origin) {
-        return Err(Failure::user(format!("the owner key is of {origin}, but `origin` is {other}"))
-            .hint("a ledger keeps its owner's name: remove the setting"));
+        return Err(Failure::user(format!(
+            "the owner key is of {origin}, but `origin` is {other}"
+        ))
+        .hint("a ledger keeps its owner's name: remove the setting"));
     }
     let opened = blocking::run(move || {
         SurvivorLog::without_keys(&options, &origin).map(|log| (log.owner_keys(), Arc::new(log)))
@@ -235,7 +237,9 @@ async fn expect_recoverable(
         confirm("Recover with these keys?")?;
     }
     if has_peers {
-        say("keep the other members from starting again: a majority of them would acknowledge writes that this ledger lacks");
+        say(
+            "keep the other members from starting again: a majority of them would acknowledge writes that this ledger lacks",
+        );
     }
     Ok(())
 }

@@ -70,6 +70,7 @@ mod newest_events;
 mod next_year;
 mod old_ledger;
 mod older_copies;
+mod owner_key;
 mod paused_node;
 mod process_load;
 mod processes;

@@ -210,9 +210,17 @@ impl Monitor {
         );
         let archived_size = archived.as_ref().map(|archived| archived.checkpoint().size);
         let (kind, outcome) = match archived_size {
-            Some(held) if held <= size => (Kind::Recovered, format!("it goes on from the {held} that were archived")),
-            Some(held) => (Kind::Fork, format!("FORK: {held} were archived, so no loss of machines explains that")),
-            None => (Kind::Recovered, "it knows no archived checkpoint, so give it a new --state file".to_owned()),
+            Some(held) if held <= size => {
+                (Kind::Recovered, format!("it goes on from the {held} that were archived"))
+            }
+            Some(held) => (
+                Kind::Fork,
+                format!("FORK: {held} were archived, so no loss of machines explains that"),
+            ),
+            None => (
+                Kind::Recovered,
+                "it knows no archived checkpoint, so give it a new --state file".to_owned(),
+            ),
         };
         let mut event = Event::new(kind, node, format!("{reason}; {outcome}")).of(signed);
         let text = evidence::text(accepted, signed, node, &reason, &[]);

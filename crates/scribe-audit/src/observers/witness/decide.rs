@@ -9,8 +9,8 @@ use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::{Note, Signature};
-use scribe_proof::witness::AddCheckpoint;
 use scribe_proof::signer_list::SignerList;
+use scribe_proof::witness::AddCheckpoint;
 use scribe_proof::{PolicyReport, Trust as _, consistency, empty_root};
 
 use super::logs::FollowedLog;

@@ -25,11 +25,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use scribe_proof::{PolicyError, SignedCheckpoint, cosignature};
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::{SigningKey, VerifierKey};
 use scribe_proof::note::{Note, Signature};
 use scribe_proof::witness::AddCheckpoint;
+use scribe_proof::{PolicyError, SignedCheckpoint, cosignature};
 use tokio::sync::{Semaphore, watch};
 
 pub use self::decide::{Cosign, Refused, Remembered};

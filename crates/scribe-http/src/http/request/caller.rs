@@ -94,7 +94,9 @@ impl Needs {
                 "Needs `audit`, or a permission for one of the entry's keys, or a ledger whose names are public.",
             ),
             Needs::Erase => Some("For operators. A principal may erase where it has `erase`."),
-            Needs::Signers => Some("For operators. With any token, a current owner must have signed."),
+            Needs::Signers => {
+                Some("For operators. With any token, a current owner must have signed.")
+            }
             Needs::Status => Some("Needs `status`."),
             Needs::Operator => Some("Only for operators of a member's machine."),
         }

@@ -26,6 +26,8 @@ fn check_reader(app: &App, caller: &Caller, entry: &Entry) -> Result<(), ApiErro
         return caller.check(Needs::Names);
     };
     let allowed = match leaf.system_kind() {
+        // Each checkpoint shows the list anyway.
+        None if leaf.subtype == scribe_proof::leaf::SIGNERS_SUBTYPE => Ok(()),
         // Access entries say who may do what. A state's roots have no salt, so they confirm guesses of keys.
         Some(SystemKind::Access | SystemKind::State) => caller.check(Needs::Names),
         Some(SystemKind::Erasure) => match Erasure::of_leaf(&leaf, entry.index) {
@@ -40,7 +42,6 @@ fn check_reader(app: &App, caller: &Caller, entry: &Entry) -> Result<(), ApiErro
             _ => caller.check(Needs::Names),
         },
         Some(_) => Ok(()),
-        None if leaf.subtype == scribe_proof::leaf::SIGNERS_SUBTYPE => Ok(()),
         // The entries of a field index name its prefix.
         None if leaf.kind == LeafKind::System => caller.check(Needs::Names),
         None => caller.reads(leaf.key),

@@ -54,7 +54,8 @@ impl Members {
         // Keys with a first list belong to a new cluster or to a single node, so no member must be asked.
         let has_list = base.keys.first_list.is_some();
         let level = if has_list { FormatLevel::SIGNER_LISTS } else { base.options.first_level };
-        let is_new = (has_list || base.applied_size() == TreeSize::EMPTY) && !base.options.importing;
+        let is_new =
+            (has_list || base.applied_size() == TreeSize::EMPTY) && !base.options.importing;
         if !is_new || base.format_level() >= level {
             return Ok(());
         }

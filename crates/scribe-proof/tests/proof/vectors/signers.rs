@@ -41,6 +41,7 @@ fn carrying(text: &str) -> Signature {
     Signature { name: format!("{ORIGIN}/signers"), key_id: 0, bytes: text.into() }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table of cases that share their keys")]
 pub(super) fn signer_cases() -> Vec<Value> {
     // The owner, and the ledger keys of the first day, of today, and of a stranger.
     let [owner, first, today, stranger] = [1, 2, 3, 4].map(key);

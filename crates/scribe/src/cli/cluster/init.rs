@@ -4,16 +4,16 @@ use std::path::{Path, PathBuf};
 
 use scribe_node::consensus::NodeId;
 use scribe_proof::VerifierKey;
+use scribe_proof::signer_list::SignerEntry;
 use serde::Serialize;
 
 use super::seeds::{self, NodeSpec};
 use crate::cli::args::{DirectoryArgs, OutputArgs};
-use crate::cli::common::files::read_first_key;
 use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::cli::output::{Failure, Output, say};
 use crate::cluster::files::{self, ClusterFiles};
 use crate::codec::hex;
-use crate::keys::KeyDir;
+use crate::keys::{self, KeyDir};
 use crate::node::repair::expect_own_keys;
 use crate::store::lock::DirLock;
 use crate::store::log::files::vote::read_identity;
@@ -22,10 +22,15 @@ use crate::store::log::test_segments::TestSegments;
 use crate::world::World;
 use crate::world::disk::real::RealDisk;
 
+const OWNER_KEY_FILE: &str = "owner.key";
+
 /// Create the key directories for a new cluster
 ///
-/// With --out and --node, generates the key of a new ledger, a CA and a key directory for each node, and prints the
-/// command that starts each node. Keep the directories secret: each contains the signing keys of the ledger and the CA.
+/// With --out and --node, generates the keys of a new ledger, a CA and a key directory for each node, and prints the
+/// command that starts each node. Back up `owner.key`, and keep it off the nodes: verifiers trust that key for the
+/// ledger's whole life.
+///
+/// Keep the directories secret: each contains the signing keys of the ledger and the CA.
 /// Copy each one to its machine over a secure connection, start the node there, and delete the local copy. You can
 /// start the nodes in any order; the cluster forms once all of them are running.
 ///
@@ -85,14 +90,22 @@ fn seed(arguments: &Arguments, out: &Path) -> Result<(), Failure> {
         ))
         .hint("--out names a new directory"));
     }
+    let owner_file = out.join(OWNER_KEY_FILE);
+    if owner_file.exists() {
+        return Err(
+            Failure::from(keys::never_overwritten(&owner_file)).hint("--out names a new directory")
+        );
+    }
     if let Some(warning) = seeds::warn_even(members.len()) {
         say(format_args!("warning: {warning}"));
     }
     let origin = arguments.origin.as_deref();
     let key_dir = |id| seeds::key_dir(out, id);
     let cluster_id = hex(&files::create_cluster(&members, origin, &World::real(), key_dir)?);
+    let owner = give_owner(&owner_file, members.keys().map(|id| (*id, key_dir(*id))))?;
     say(format_args!(
-        "made a cluster of {} in {dir}\nthese directories are secret: each holds the ledger's signing key and the key of the \
+        "made a cluster of {} in {dir}\nmove {dir}/{OWNER_KEY_FILE} to a safe place, away from the nodes: replacing a node and \
+         recovering from a loss need it\nthe directories are secret: each holds the ledger's signing key and the key of the \
          cluster's CA\ncopy each {dir}/node-<id> to its machine over a secure connection, delete it here, and start \
          it there, from the directory that you copied it into:",
         members.len(),
@@ -117,10 +130,29 @@ fn seed(arguments: &Arguments, out: &Path) -> Result<(), Failure> {
              certificate for them; keys/http-ca.pem vouches for it",
         );
     }
-    if let Some(id) = members.keys().next() {
-        say_public_key(&read_first_key(&key_dir(*id))?);
-    }
+    say_public_key(&owner);
     Ok(())
+}
+
+/// Makes the owner key and the nodes' keys, and puts the first signer list into each key directory.
+fn give_owner(
+    file: &Path,
+    key_dirs: impl Iterator<Item = (NodeId, PathBuf)>,
+) -> Result<VerifierKey, Failure> {
+    let open =
+        |(id, dir): (NodeId, PathBuf)| Ok((id, KeyDir::open_or_create(&dir, None, id)?, dir));
+    let nodes = key_dirs.map(open).collect::<Result<Vec<_>, Failure>>()?;
+    let log = nodes[0].1.ledger.first().clone();
+    let owner = keys::new_ledger_key(Some(log.name()))?;
+    keys::write_new_key(file, &owner)?;
+    let listed = nodes.iter().map(|(id, keys, _)| (*id, keys.node.verifier_key().clone()));
+    let (now_s, public) = (World::real().now_ms() / 1_000, owner.verifier_key().clone());
+    let entry = SignerEntry::sign(None, (log, listed.collect()), None, now_s, &[owner]);
+    let entry = entry.map_err(Failure::caused("cannot sign the first signer list"))?;
+    for (_, _, dir) in &nodes {
+        keys::put_private(&dir.join(keys::SIGNERS_FILE), entry.to_text().as_bytes())?;
+    }
+    Ok(public)
 }
 
 /// `scribe vkey` needs a running node, but a witness needs the key before the nodes can be configured with that witness.

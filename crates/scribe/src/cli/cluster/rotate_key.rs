@@ -7,7 +7,8 @@ use crate::cli::output::{Failure, print_raw, say};
 ///
 /// The leader generates the new key, every voter stores it, and an entry signed by both keys announces it. A standalone
 /// node performs all of these steps itself. Both keys sign checkpoints for 30 days of ledger time, and then only the new
-/// one does. Verifying clients can adopt the new key with `scribe policy update`, or you can send them the printed key.
+/// one does. If the ledger has an owner key, run `scribe policy sign` next: the old key signs until 30 days after that.
+/// Otherwise, verifiers adopt the new key with `scribe policy update`, or you can send them the printed key.
 ///
 /// All voters must be reachable. The old key file is kept, but is not used for signing after the 30 days. If the old
 /// key was stolen, the thief can still deceive clients that trust only that key.
@@ -35,7 +36,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     print_raw(format!("{}\n", rotated.verifier_key)).map_err(unprinted)?;
     say(format_args!(
         "the ledger has a new key since entry {}; both sign for 30 days\n\
-         hint: back up the new file ledger-*.key now. Within the 30 days, give the new key to each verifier, and to each \
+         hint: with an owner key, run `scribe policy sign`. Without one, back up the new file ledger-*.key now. Within the 30 days, give the new key to each verifier, and to each \
          outside witness, which otherwise stops cosigning",
         rotated.index
     ));

@@ -1,6 +1,7 @@
 //! The directories of a cluster that is made on one machine, and the flags that start its nodes.
 //!
 //! ```text
+//! <dir>/owner.key         signs the list of the nodes; stays off their machines
 //! <dir>/node-<id>/keys    who the node is, with the addresses all of them begin with; copied to its machine
 //!                 data    the ledger, made at the first start
 //! ```

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use scribe_client::witness::{Witness, WitnessAddress};
 
-use crate::cli::output::{Failure, say};
 use crate::cli::common::serving::archive::open_existing;
+use crate::cli::output::{Failure, say};
 use crate::cli::settings::Config;
 use crate::node::survivor::SurvivorLog;
 use crate::world::blocking;

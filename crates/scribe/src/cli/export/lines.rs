@@ -15,9 +15,9 @@ use super::super::common::searching::summary::say_gone;
 use super::super::output::{Failure, ProgressUnit, progress, say, show_in};
 use super::source::{entries_on_disk, stored_entries};
 use super::{Arguments, expect_values, offline, stopped_node};
-use crate::cli::common::survivor;
 use crate::cli::common::serving::archive::open_existing;
 use crate::cli::common::serving::node::{node_options, start_failure};
+use crate::cli::common::survivor;
 use crate::node::survivor::SurvivorLog;
 use crate::world::blocking;
 

@@ -9,7 +9,7 @@ mod update;
 
 use super::output::Failure;
 
-/// Show, check or update a trust policy, which lists the signatures you require
+/// Show, check or update a trust policy, or sign the list of keys that policies follow
 ///
 /// A trust policy (c2sp.org/tlog-policy) lists the ledger's key, its nodes and any external witnesses, and specifies
 /// how many of them must cosign a checkpoint before you trust it. An attacker who controls one node can sign as the

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use scribe_client::wire::{LedgerInfo, SignersRequest};
-use scribe_proof::signer_list::{LedgerSigners, SignerEntry, SignerList};
 use scribe_proof::VerifierKey;
+use scribe_proof::signer_list::{LedgerSigners, SignerEntry, SignerList};
 
 use crate::cli::args::ClientArgs;
 use crate::cli::common::owners::{confirm, read_owner_keys, warn_of_dropped};
@@ -46,8 +46,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let ledger = with_all_voters(&client).await?;
     if let Some(key) = owners.iter().find(|key| key.name() != ledger.origin) {
         let (name, origin) = (key.name(), &ledger.origin);
-        return Err(Failure::user(format!("the owner key is of {name}, but the ledger is {origin:?}"))
-            .hint("check --server and --owner-key"));
+        return Err(Failure::user(format!(
+            "the owner key is of {name}, but the ledger is {origin:?}"
+        ))
+        .hint("check --server and --owner-key"));
     }
     let malformed = Failure::caused("the node's signer list is malformed");
     let current = ledger.signer_list.as_deref().map(SignerList::parse).transpose();
