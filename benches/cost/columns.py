@@ -162,7 +162,7 @@ def load(ledgers: list[Ledger], lines: Iterator[bytes], least: int, copy: Path) 
     """
     sent, seals = 0, [0]
     with copy.open("wb") as file:
-        while sent < least or len(seals) < 2 or sent - seals[-1] < 0.9 * seals[1]:
+        while sent < least or len(seals) < 2 or not 0 <= sent - seals[-1] - 0.9 * seals[1] < BATCH:
             batch = list(itertools.islice(lines, BATCH))
             file.writelines(batch)
             for ledger in ledgers:

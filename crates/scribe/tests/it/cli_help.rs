@@ -51,7 +51,7 @@ fn help_of_every_verb() {
         }
     }
     let policy = names(command.find_subcommand("policy").expect("verb"));
-    assert_eq!(policy.join(" "), "show check update");
+    assert_eq!(policy.join(" "), "show check sign update");
     for verb in &policy {
         let help = help_of(&["policy", verb]);
         assert!(help.contains("Example"), "`scribe policy {verb} --help` has no example");

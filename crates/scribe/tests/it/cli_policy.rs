@@ -63,6 +63,8 @@ async fn policy_update_accepts_only_proved_changes() {
     auditor.write("pin", &pinned.to_text());
     let (code, shown, stderr) = auditor.run(&["show"]);
     assert_eq!(code, 0, "{stderr}");
+    let without_owner = |policy: &str| policy.split_once('\n').unwrap().1.to_owned();
+    let shown = without_owner(&shown);
     // The user's own comment and witness must survive an update.
     let witness = SigningKey::cosigner_from_seed("w.example", &[5; 32]).unwrap();
     let own = format!(
@@ -85,7 +87,7 @@ async fn policy_update_accepts_only_proved_changes() {
     eventually("all four cosign", async || {
         let ledger = client.ledger().await.unwrap();
         let signed = client.checkpoint().await.unwrap();
-        let policy = Policy::parse(&ledger.policy).unwrap();
+        let policy = Policy::parse(&without_owner(&ledger.policy)).unwrap();
         let _ = publish(&client, "more").await;
         policy.evaluate(&signed).is_ok_and(|report| report.cosigners.len() == 4)
     })
@@ -150,7 +152,7 @@ async fn policy_update_accepts_only_proved_changes() {
 
     // A node that has left would make the policy weaker in silence.
     let (_, _, advice) = cluster.run(&["cluster", "remove", "3", "--server", &auditor.url]);
-    assert!(advice.contains("--out FILE --remove node-3`"), "{advice}");
+    assert!(advice.contains("`scribe policy sign"), "{advice}");
     eventually("the update names it", async || {
         auditor.update("new", "same", &["--yes"]).1.contains("add --remove node-3")
     })

@@ -129,6 +129,10 @@ async fn first_vkey_and_policy_outlast_every_machine_and_key_of_a_cluster() {
     }
     user.says(0, "audit --policy policy --checkpoint first.checkpoint", "after a recovery at");
     user.says(0, "policy check policy", "cosigned by");
+    // An updated policy no longer accepts the stolen keys.
+    user.says(0, "policy update --policy policy --out updated --yes", "- witness node-1 ");
+    user.ok("verify recovered.proof --policy updated");
+    user.says(3, "verify rotated.proof --policy updated", "not signed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

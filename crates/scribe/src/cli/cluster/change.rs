@@ -93,12 +93,17 @@ async fn changed(
     removed: Option<u64>,
 ) -> Result<(), Failure> {
     done(client.output(), sentence)?;
+    // The change is made, even if these requests fail.
+    let client = client.connect()?;
     let remove = removed.map(|id| format!(" --remove node-{id}")).unwrap_or_default();
+    let command = match client.ledger().await.is_ok_and(|ledger| ledger.signer_list.is_some()) {
+        true => "`scribe policy sign --owner-key owner.key`".to_owned(),
+        false => format!("`scribe policy update --policy FILE --out FILE{remove}` for each policy"),
+    };
     say(format_args!(
-        "note: if the voters have changed, run `scribe policy update --policy FILE --out FILE{remove}` for each policy this week: an older policy may stop verifying",
+        "note: if the voters have changed, run {command} this week: an older policy may stop verifying",
     ));
-    // The change is made, even if this request fails.
-    if let Ok(cluster) = client.connect()?.cluster().await
+    if let Ok(cluster) = client.cluster().await
         && let Some(warning) = cluster.warning
     {
         say(format_args!("warning: {warning}"));

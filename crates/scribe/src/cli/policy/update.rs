@@ -24,7 +24,10 @@ const ANNOUNCED_MAX: usize = scribe_proof::policy::POLICY_MEMBERS_MAX;
 
 /// Update a policy with new nodes and a new ledger key
 ///
-/// The newest checkpoint must satisfy both the old and the new policy, and extend the checkpoint given by --pin. A new
+/// A policy that names an owner follows that owner's lists, and needs no update. The command then only writes the
+/// current list into it, so that it rejects former signers, and with them older files.
+///
+/// For any other policy, the newest checkpoint must satisfy both the old and the new policy, and extend the checkpoint given by --pin. A new
 /// node or ledger key is accepted only with proof that it was announced in the ledger. If the old key no longer signs,
 /// it must have signed that announcement. Nodes are removed only with --remove, because a server could otherwise shrink
 /// the majority. External witnesses, groups and comments are preserved.
@@ -73,47 +76,18 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(path) = &arguments.pin {
         check_pin(&client, &read_checkpoint(path)?.0, &newest).await?;
     }
-    // Checked before the downloads: a server that cannot sign must not cause them.
-    let is_retired = match old.evaluate(&newest) {
-        Ok(_) => false,
-        Err(PolicyError::NotSigned { .. }) if has_replaced_key(&ledger, &old) => true,
-        Err(error) => return Err(failed(PolicyUpdateError::OldNotSatisfied(error))),
-    };
     let size = newest.checkpoint().size.get();
-    if let Some(late) = ledger.announcements.iter().find(|key| key.index >= size)
-        && !arguments.remove.is_empty()
-    {
-        return Err(Failure::unexpected(format!(
-            "nothing was written: no checkpoint covers entry {} yet, so the policy would lose a node and lack the new one",
-            late.index
-        ))
-        .hint("rerun the command"));
-    }
-    let announced = fetch(&client, &ledger, &old, &newest).await?;
-    let (text, rotated) = match is_retired {
-        true => policy_update::follow_rotations(&old_text, &newest, &announced)
-            .map(|followed| (followed.text, followed.changes))
-            .map_err(|error| match error {
-                // It still has the old nodes.
-                PolicyUpdateError::NewNotSatisfied(error) => {
-                    failed(PolicyUpdateError::OldNotSatisfied(error))
-                }
-                error => failed(error),
-            })?,
-        false => (old_text.clone(), Vec::new()),
+    let (text, (changes, left_out)) = match old.owner_keys().next() {
+        Some(_) => from_list(&arguments, (&old_text, &old), &newest)?,
+        None => from_entries(&arguments, &client, &ledger, (&old_text, &old), &newest).await?,
     };
-    let remove: Vec<&str> = arguments.remove.iter().map(String::as_str).collect();
-    let mut update = policy_update::update(&text, &newest, &announced, &remove).map_err(failed)?;
-    update.changes.splice(..0, rotated);
-
-    let (changes, left_out) = describe(&update);
     for line in &left_out {
         say(format_args!("left out: {line}"));
     }
     for line in &changes {
         say(line);
     }
-    for name in former_voters(&ledger, &update.text) {
+    for name in former_voters(&ledger, &text) {
         let flag = format!("--remove {}", shell_word(&name));
         say(format_args!(
             "warning: this node says that {} is no voter. It stays in the policy and cannot cosign, so proofs fail \
@@ -135,8 +109,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         keep(Path::new(&copy), &old_text)?;
     }
     match crate::world::files::is_stream(&arguments.out) {
-        true => std::fs::write(&arguments.out, &update.text),
-        false => FilePin::new(&arguments.out).store(&update.text),
+        true => std::fs::write(&arguments.out, &text),
+        false => FilePin::new(&arguments.out).store(&text),
     }
     .map_err(|error| Failure::file("write", &arguments.out, &error))?;
     let updated = Updated { changes, left_out, tree_size: size, file: &arguments.out };
@@ -146,6 +120,92 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     say(format_args!("written to {}", arguments.out.display()));
     Ok(())
+}
+
+/// A policy's new text, with the changes and what was left out.
+type Update = (String, (Vec<String>, Vec<String>));
+
+/// Writes the keys and the serial of the checkpoint's list into a policy that follows it.
+fn from_list(
+    arguments: &Arguments,
+    (old_text, old): (&str, &Policy),
+    newest: &SignedCheckpoint,
+) -> Result<Update, Failure> {
+    if !arguments.remove.is_empty() {
+        return Err(Failure::user("--remove does not apply: this policy follows its owner's list")
+            .hint("the owner runs `scribe policy sign`"));
+    }
+    let report = old.evaluate(newest).map_err(|error| {
+        Failure::verification(format!("the newest checkpoint does not satisfy the policy: {error}"))
+            .hint("if the nodes have changed, the owner runs `scribe policy sign`")
+    })?;
+    // An owner whose lowest serial is higher keeps it.
+    let raised = |line: &str| match line.rsplit_once(' ').filter(|_| line.starts_with('#')) {
+        Some((owner, lowest)) => {
+            format!("{owner} {}\n", report.serial.max(lowest.parse().unwrap_or(0)))
+        }
+        None => format!("{line}\n"),
+    };
+    let before = old.to_text();
+    let after: String = old.in_force(newest, &report).to_text().lines().map(raised).collect();
+    let only_in = |sign: char, these: &str, others: &str| -> Vec<String> {
+        let lines = these.lines().filter(|line| others.lines().all(|other| other != *line));
+        lines.map(|line| format!("{sign} {line}")).collect()
+    };
+    let changes = [only_in('-', &before, &after), only_in('+', &after, &before)].concat();
+    let is_remark = |line: &&str| {
+        line.trim_start().starts_with('#') && line.split_whitespace().nth(1) != Some("scribe-owner")
+    };
+    let remarks = old_text.lines().filter(is_remark).map(|line| format!("{line}\n"));
+    let text = match changes.is_empty() {
+        true => old_text.to_owned(),
+        false => remarks.chain([after]).collect(),
+    };
+    Ok((text, (changes, Vec::new())))
+}
+
+/// Takes the keys that the ledger proves to have announced.
+async fn from_entries(
+    arguments: &Arguments,
+    client: &Client,
+    ledger: &LedgerInfo,
+    (old_text, old): (&str, &Policy),
+    newest: &SignedCheckpoint,
+) -> Result<Update, Failure> {
+    // Checked before the downloads: a server that cannot sign must not cause them.
+    let is_retired = match old.evaluate(newest) {
+        Ok(_) => false,
+        Err(PolicyError::NotSigned { .. }) if has_replaced_key(ledger, old) => true,
+        Err(error) => return Err(failed(PolicyUpdateError::OldNotSatisfied(error))),
+    };
+    let size = newest.checkpoint().size.get();
+    if let Some(late) = ledger.announcements.iter().find(|key| key.index >= size)
+        && !arguments.remove.is_empty()
+    {
+        return Err(Failure::unexpected(format!(
+            "nothing was written: no checkpoint covers entry {} yet, so the policy would lose a node and lack the new one",
+            late.index
+        ))
+        .hint("rerun the command"));
+    }
+    let announced = fetch(client, ledger, old, newest).await?;
+    let (text, rotated) = match is_retired {
+        true => policy_update::follow_rotations(old_text, newest, &announced)
+            .map(|followed| (followed.text, followed.changes))
+            .map_err(|error| match error {
+                // It still has the old nodes.
+                PolicyUpdateError::NewNotSatisfied(error) => {
+                    failed(PolicyUpdateError::OldNotSatisfied(error))
+                }
+                error => failed(error),
+            })?,
+        false => (old_text.to_owned(), Vec::new()),
+    };
+    let remove: Vec<&str> = arguments.remove.iter().map(String::as_str).collect();
+    let mut update = policy_update::update(&text, newest, &announced, &remove).map_err(failed)?;
+    update.changes.splice(..0, rotated);
+    let described = describe(&update);
+    Ok((update.text, described))
 }
 
 /// Whether a key of the policy has signed a rotation. That the ledger contains it is proved later.
