@@ -486,7 +486,9 @@ async fn limits_hold_for_one_client_and_not_for_others() {
     // A flood of wrong tokens is slowed, writes nothing, and locks out no good token.
     let size = server.node.base().applied_size();
     let wrong = Token::from_random(&[77; 64]).unwrap();
-    let replies = statuses(Some(&wrong), 300).await;
+    // All at once: one after another, a busy machine stays below the limit.
+    let flood = futures::future::join_all((0..50).map(|_| statuses(Some(&wrong), 6))).await;
+    let replies = Vec::from_iter(flood.into_iter().flatten());
     assert!(replies.iter().any(|reply| reply.status == 429));
     assert!(replies.iter().all(|reply| matches!(reply.status, 401 | 429)));
     assert_eq!(send(&server, Some(&small), "GET", get, None).await.status, 200);

@@ -284,7 +284,8 @@ async fn follower_whose_writes_do_not_reach_the_leader_is_not_ready_until_they_w
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_that_can_send_only_short_writes_is_not_ready() {
-    let cluster = TestCluster::with(3, |options| options.consensus = Default::default()).await;
+    // With the default lease, a busy machine elects a leader that is not behind the relay.
+    let cluster = TestCluster::new(3).await;
     let next = cluster.follower().await;
     put_behind_relay(&cluster, next, Duration::ZERO, 8_000).await;
     cluster.make_leader(next).await;

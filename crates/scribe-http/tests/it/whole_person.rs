@@ -94,13 +94,17 @@ async fn erased_opener_ends_a_running_query_and_leaves_no_session_behind() {
     let later =
         server.get(&format!("/v1/query?{ANN}&cursor={}", first["next"].as_str().unwrap())).await;
     assert!(later.status == 400 && later.text().contains("erased"), "{}", later.text());
-    let again = server.get(&format!("/v1/query?{ANN}")).await;
-    assert!(!again.text().contains("SECRET"));
-    let again: Value = again.json();
-    assert_eq!(
-        (&again["reasons"], &again["coverage"]["logs"][1]["erased"]),
-        (&json!(["undecided"]), &json!(1))
-    );
+    // On a busy machine, a page ends early.
+    let (mut cursor, mut erased) = (String::new(), 0);
+    let last = loop {
+        let page: Value = server.get(&format!("/v1/query?{ANN}{cursor}")).await.json();
+        assert!(!page.to_string().contains("SECRET"));
+        let logs = page["coverage"]["logs"].as_array().unwrap().iter();
+        erased += logs.filter_map(|log| log["erased"].as_u64()).sum::<u64>();
+        let Some(next) = page["next"].as_str() else { break page };
+        cursor = format!("&cursor={next}");
+    };
+    assert_eq!((&last["reasons"], erased), (&json!(["undecided"]), 1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

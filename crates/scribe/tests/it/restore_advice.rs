@@ -38,6 +38,7 @@ async fn drill_passes_while_a_witness_is_ahead_and_real_loss_fails() {
     let lagging = home.join("lagging");
     copy_dir(&archive, &lagging);
     let newest = publish(&ledger.node, "second").await;
+    ledger.node.components().archiving.wait_archived(newest.size).await.unwrap();
     eventually("the witness has cosigned", async || {
         witness.witness().sizes().into_iter().any(|(_, size)| size >= newest.size)
     })
@@ -61,6 +62,7 @@ async fn drill_passes_while_a_witness_is_ahead_and_real_loss_fails() {
 
     // The archive's own checkpoint is ahead of its entries, and the witness is further ahead.
     let last = publish(&ledger.node, "third").await;
+    ledger.node.components().archiving.wait_archived(last.size).await.unwrap();
     eventually("the witness has cosigned again", async || {
         witness.witness().sizes().into_iter().any(|(_, size)| size >= last.size)
     })
