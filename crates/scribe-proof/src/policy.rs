@@ -17,7 +17,6 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use self::owners::{Owner, accepted_list, either, serial_of};
 use crate::checkpoint::{CheckpointError, SignedCheckpoint};
 use crate::cosignature;
 use crate::index::parse_decimal;
@@ -190,6 +189,14 @@ enum Threshold {
     AtLeast(usize),
 }
 
+/// A key whose lists a verifier follows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Owner {
+    key: VerifierKey,
+    /// Lists with a lower serial are ignored.
+    serial_min: u64,
+}
+
 impl Threshold {
     fn majority_of(members: usize) -> Threshold {
         Threshold::AtLeast(members / 2 + 1)
@@ -339,20 +346,6 @@ impl Policy {
             Some(member) => self.name_of(member),
             None => "none",
         }
-    }
-
-    /// Checks a checkpoint: the signature of a log of this policy, then the quorum. The keys are those of the checkpoint's
-    /// signer list if an owner has signed that, or else those of the policy as it is written.
-    ///
-    /// # Errors
-    /// [`PolicyError::UnknownOrigin`], [`PolicyError::NotSigned`], [`PolicyError::QuorumNotMet`], or
-    /// [`PolicyError::Checkpoint`] if the signature of *any* key of the policy does not fit.
-    pub fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
-        let list = accepted_list(&self.owners, checkpoint)?;
-        let listed = list.as_ref().map(|list| list.signers()).and_then(|signers| {
-            Some((signers, self.with_signers(signers)?.evaluate_as_written(checkpoint)))
-        });
-        either(listed, || self.evaluate_as_written(checkpoint))
     }
 
     fn evaluate_as_written(
@@ -669,22 +662,15 @@ pub trait Trust {
     }
 }
 
+/// The serial of a checkpoint's list. A pin that is not accepted any more still fixes a tree, but no signers.
+fn serial_of(trust: &(impl Trust + ?Sized), signed: &SignedCheckpoint) -> u64 {
+    let is_listed = signed.note().signatures.iter().any(|line| line.key_id == 0);
+    is_listed.then(|| trust.evaluate(signed).ok()).flatten().map_or(0, |report| report.serial)
+}
+
 impl Trust for Policy {
     fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
         Policy::evaluate(self, checkpoint)
-    }
-}
-
-impl Trust for VerifierKey {
-    fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
-        let signed_by = |key: &VerifierKey| {
-            checkpoint.verify(key)?;
-            Ok(PolicyReport { log: key.clone(), cosigners: Vec::new(), serial: 0, recovery: None })
-        };
-        let list = accepted_list(&[Owner { key: self.clone(), serial_min: 0 }], checkpoint)?;
-        either(list.as_ref().map(|it| (it.signers(), signed_by(&it.signers().log))), || {
-            signed_by(self)
-        })
     }
 }
 

@@ -19,6 +19,7 @@
 mod agree;
 pub(crate) mod announced;
 pub(crate) mod archive_rule;
+mod archived;
 pub mod error;
 mod late;
 mod pace;
@@ -132,6 +133,8 @@ struct Shared {
     /// No smaller checkpoint is shown: this node may have shown this size before it was started.
     floor: TreeSize,
     archive: ArchiveRule,
+    /// The last checkpoint that a request has found archived, and when.
+    archived: Mutex<Option<(Arc<Published>, tokio::time::Instant)>>,
     /// Held while a head is recorded as signed: one at a time, in order.
     signing: tokio::sync::Mutex<Recorded>,
     /// Held while the record is written: a cancelled caller has released `signing` by then.
@@ -190,6 +193,7 @@ impl Publisher {
             slow_records: SlowRecords::default(),
             floor,
             archive,
+            archived: Mutex::default(),
             external: open_witnesses(external),
             witnessed: Witnessed::default(),
             signing: tokio::sync::Mutex::default(),

@@ -5,22 +5,15 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{
-    Group, Log, Member, NODE_GROUP, Policy, PolicyError, PolicyReport, Threshold, Trust, Witness,
+    Group, Log, Member, NODE_GROUP, Owner, Policy, PolicyError, PolicyReport, Threshold, Trust,
+    Witness,
 };
 use crate::checkpoint::SignedCheckpoint;
 use crate::key::{KeyType, VerifierKey};
 use crate::signer_list::{LedgerSigners, SignerList, node_id_of};
 
-/// A key whose lists a verifier follows.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Owner {
-    pub(super) key: VerifierKey,
-    /// Lists with a lower serial are ignored.
-    pub(super) serial_min: u64,
-}
-
 /// The list of a checkpoint, if one of these owners vouches for it.
-pub(super) fn accepted_list(
+fn accepted_list(
     owners: &[Owner],
     signed: &SignedCheckpoint,
 ) -> Result<Option<SignerList>, PolicyError> {
@@ -34,7 +27,7 @@ pub(super) fn accepted_list(
 }
 
 /// The verdict under a checkpoint's list, with that list's serial, or else the one `as_written`.
-pub(super) fn either(
+fn either(
     listed: Option<(&LedgerSigners, Result<PolicyReport, PolicyError>)>,
     as_written: impl FnOnce() -> Result<PolicyReport, PolicyError>,
 ) -> Result<PolicyReport, PolicyError> {
@@ -49,8 +42,22 @@ pub(super) fn either(
 }
 
 impl Policy {
+    /// Checks a checkpoint: the signature of a log of this policy, then the quorum. The keys are those of the checkpoint's
+    /// signer list if an owner has signed that, or else those of the policy as it is written.
+    ///
+    /// # Errors
+    /// [`PolicyError::UnknownOrigin`], [`PolicyError::NotSigned`], [`PolicyError::QuorumNotMet`], or
+    /// [`PolicyError::Checkpoint`] if the signature of *any* key of the policy does not fit.
+    pub fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
+        let list = accepted_list(&self.owners, checkpoint)?;
+        let listed = list.as_ref().map(|list| list.signers()).and_then(|signers| {
+            Some((signers, self.with_signers(signers)?.evaluate_as_written(checkpoint)))
+        });
+        either(listed, || self.evaluate_as_written(checkpoint))
+    }
+
     /// This policy with the listed keys. `None` if it has no such ledger, or if a listed node has a witness's key or name.
-    pub(super) fn with_signers(&self, signers: &LedgerSigners) -> Option<Policy> {
+    fn with_signers(&self, signers: &LedgerSigners) -> Option<Policy> {
         let (origin, mut new) = (signers.log.name(), self.clone());
         new.logs.retain(|log| log.key.name() != origin);
         (new.logs.len() < self.logs.len()).then_some(())?;
@@ -127,8 +134,15 @@ impl Policy {
     }
 }
 
-/// The serial of a checkpoint's list. A pin that is not accepted any more still fixes a tree, but no signers.
-pub(super) fn serial_of(trust: &(impl Trust + ?Sized), signed: &SignedCheckpoint) -> u64 {
-    let is_listed = signed.note().signatures.iter().any(|line| line.key_id == 0);
-    is_listed.then(|| trust.evaluate(signed).ok()).flatten().map_or(0, |report| report.serial)
+impl Trust for VerifierKey {
+    fn evaluate(&self, checkpoint: &SignedCheckpoint) -> Result<PolicyReport, PolicyError> {
+        let signed_by = |key: &VerifierKey| {
+            checkpoint.verify(key)?;
+            Ok(PolicyReport { log: key.clone(), cosigners: Vec::new(), serial: 0, recovery: None })
+        };
+        let list = accepted_list(&[Owner { key: self.clone(), serial_min: 0 }], checkpoint)?;
+        either(list.as_ref().map(|it| (it.signers(), signed_by(&it.signers().log))), || {
+            signed_by(self)
+        })
+    }
 }

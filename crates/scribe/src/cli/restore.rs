@@ -114,7 +114,7 @@ impl From<RestoreError> for Failure {
 /// Entries or objects that a warning names. The JSON output has all.
 const NAMED_MAX: usize = 20;
 
-const NEW_KEYS: &str = "clients may have checkpoints of entries that were not restored: the ledger can continue under new keys, which verifiers see as a different ledger: scribe repair --new-keys, with an empty --key-dir";
+const NEW_KEYS: &str = "clients may have checkpoints of entries that were not restored: the ledger can continue under new keys, which verifiers see as a different ledger unless you add --owner-key: scribe repair --new-keys, with an empty --key-dir";
 
 fn warn_of_gap(gap: CheckGap) {
     match gap {
@@ -323,20 +323,23 @@ fn next_step(
         "scribe repair --trust-checkpoint FILE --data-dir {data} --key-dir {keys}, with the largest checkpoint that any \
          client has; it signs nothing before"
     );
-    match (needs_new_keys, has_keys, arguments.trust_checkpoint.is_some()) {
+    let without_owner = match (needs_new_keys, has_keys, arguments.trust_checkpoint.is_some()) {
         (true, ..) => format!(
             "{new_keys}, with a new name in the setting `origin`, then serve with those keys and {other_archive}: the ledger \
              had more entries, so this is a divergent history"
         ),
         (_, true, true) => {
-            format!("scribe serve --data-dir {data} --key-dir {keys} --archive {url}")
+            return format!("scribe serve --data-dir {data} --key-dir {keys} --archive {url}");
         }
         (_, true, false) => trust,
         (_, false, _) => format!(
             "put the backup of the ledger's keys into `{keys}`, then {trust}. If they are lost, the ledger continues under \
              new ones: {new_keys}"
         ),
-    }
+    };
+    format!(
+        "{new_keys} --owner-key owner.key, which keeps the ledger's name and vkey. Without the owner key: {without_owner}"
+    )
 }
 
 fn warn_of_losses(Carried { lost, unread, .. }: &Carried) {
@@ -368,7 +371,7 @@ fn describe(restored: &Restored, carried: &Carried) -> String {
     };
     let mut text = format!(
         "restored {} entries of {}, the newest written at {}\nroot hash {}\na restore creates a new node, and this one has the ID {}; \
-         it runs alone unless you turn it into a cluster with `scribe cluster init`\nif your clients use a trust policy (--policy), regenerate \
+         it runs alone unless you turn it into a cluster with `scribe cluster init`\nif your clients use a trust policy (--policy) that names no owner, regenerate \
          it with `scribe policy show`, so that it lists the new node",
         restored.size, restored.origin, newest, restored.root, restored.node_id
     );

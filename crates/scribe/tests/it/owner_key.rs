@@ -133,6 +133,17 @@ async fn first_vkey_and_policy_outlast_every_machine_and_key_of_a_cluster() {
     user.says(0, "policy update --policy policy --out updated --yes", "- witness node-1 ");
     user.ok("verify recovered.proof --policy updated");
     user.says(3, "verify rotated.proof --policy updated", "not signed");
+
+    // With only a token, a current owner must sign.
+    user.save("token", &format!("access add shop --read log/ --key-dir {}", keys.display()));
+    let origin = policy.split([' ', '+']).nth(2).unwrap();
+    user.save("second.vkey", &format!("keygen --origin {origin} --out second"));
+    user.says(1, "policy sign --owner-key owner --owner-key second --yes", "no token");
+    user.says(1, "policy sign --owner-key second --yes --token-file token", "no current owner");
+    user.ok("policy sign --owner-key owner --owner-key second --yes --token-file token");
+    for vkey in ["vkey", "second.vkey"] {
+        user.ok(&format!("checkpoint --vkey {vkey} --token-file token"));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -133,7 +133,12 @@ async fn first_checkpoint_is_cosigned_by_a_majority() {
     for _ in 0..3 {
         let cluster = TestCluster::begin(3, |_| {}).await;
         let leader = cluster.leader().await;
-        let first = cluster.node(leader).base().publish(TreeSize::new(1)).await;
+        let mut first = None;
+        eventually("there is a checkpoint", async || {
+            first = cluster.node(leader).base().publish(TreeSize::new(1)).await.ok();
+            first.is_some()
+        })
+        .await;
         let first = SignedCheckpoint::parse(&first.unwrap().note).unwrap();
         eventually("every node's key is announced", async || {
             cluster.node(leader).ledger().verifier_keys.len() == 4

@@ -94,7 +94,7 @@ impl Restriction {
                 "with the node stopped, name the largest checkpoint that any client has: scribe repair --trust-checkpoint FILE"
             }
             Self::Cut => {
-                "with the node stopped, continue under new keys: scribe repair --new-keys, with an empty --key-dir"
+                "with the node stopped, continue under new keys: scribe repair --new-keys, with an empty --key-dir and, to keep the vkey, --owner-key"
             }
         }
     }

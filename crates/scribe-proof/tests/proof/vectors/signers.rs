@@ -358,3 +358,18 @@ pub(super) fn check_signers(case: &Value) -> Result<(), String> {
     assert_eq!(case["serial"].as_str().unwrap_or_default(), serial.to_string());
     Ok(())
 }
+
+#[test]
+fn listed_key_signs_until_30_days_after_a_list_names_its_successor() {
+    use scribe_proof::rotation::{LedgerKeys, ROTATION_OVERLAP_MS as MONTH, Rotation};
+    let (old, new, at) = (key(2), key(3), LeafIndex::new(5));
+    let mut keys = LedgerKeys::begin(old.verifier_key().clone());
+    keys.rotate(Rotation::sign(&old, &new, at).unwrap(), at, MONTH).unwrap();
+    assert_eq!(keys.signing(2 * MONTH).len(), 1);
+    keys.follow_list(old.verifier_key(), 0);
+    assert_eq!(keys.signing(9 * MONTH).len(), 2);
+    for listed_ms in [10 * MONTH, 12 * MONTH] {
+        keys.follow_list(new.verifier_key(), listed_ms);
+        assert_eq!([11 * MONTH - 1, 11 * MONTH].map(|ms| keys.signing(ms).len()), [2, 1]);
+    }
+}
