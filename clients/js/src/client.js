@@ -879,12 +879,13 @@ export class Ledger {
       check(!kind || found.kind === kind, 'key', `the entry at index ${index} is a ${found.kind}, not a ${show(kind)}`, receipt);
       const differs = sent && difference(found, sent, told), isOld = index < sent?.known;
       check(!differs, 'sent', `the entry at index ${index} has another ${differs} than the one that was sent`, receipt);
-      check(!(isOld && sent.isNew), 'sent', `the node names entry ${index} as the write, and the ledger had ${sent?.known} entries before it`, receipt);
       const isInPlace = !place || (found.position === place.position && found.length === place.length && index === place.first + place.position);
       check(isInPlace, 'sent', `entry ${index} is not write ${place?.position} of one transaction`, receipt);
       const isReplayed = sent?.isNew === false && (isOld || told.replayed === true);
       // The first receipt shows whether the response as a whole is outdated.
       const entry = await this.#include(requests, found, receipt, { value: erasedBy === undefined ? value : undefined, known: at ? 0 : known, replayed: isReplayed, proof });
+      // After the checkpoints are compared, which explains an old index after a recovery.
+      check(!(isOld && sent.isNew), 'sent', `the node names entry ${index} as the write, and the ledger had ${sent?.known} entries before it`, receipt);
       results.push(erasedBy === undefined ? entry : await this.#erased(requests, entry, erasedBy));
     }
     return results;
