@@ -13,7 +13,7 @@ from test_forgery import Liar, fails
 
 import scribe_ledger as scribe
 from conftest import Node
-from scribe_ledger import verify
+from scribe_ledger import notes
 from scribe_ledger.steps import Both, Call, Pause, Run, Send, Step, Steps
 
 
@@ -69,8 +69,8 @@ def test_forged_proof(node: Node, connect: Any, proxy: Liar) -> None:
 
 def test_signatures_are_checked_once(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     """[PROOF-10] also if checkpoints come in turn"""
-    checked, fits = [], verify.signature_fits
-    monkeypatch.setattr(verify, "signature_fits", lambda *given: checked.append(given) or fits(*given))
+    checked, fits = [], notes.signature_fits
+    monkeypatch.setattr(notes, "signature_fits", lambda *given: checked.append(given) or fits(*given))
     with scribe.connect(node.url, vkey=node.vkey) as ledger:
         for entry in [ledger.put("a", "1"), ledger.put("a", "2")] * 2:
             ledger.verify(entry.receipt)

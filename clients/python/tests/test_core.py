@@ -445,7 +445,7 @@ def test_second_opinion(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_node_behind(monkeypatch: pytest.MonkeyPatch) -> None:
     """[PROOF-4] one node with fewer entries is behind; if all have fewer, the ledger lost entries"""
-    old, newer = (SimpleNamespace(origin="o", size=size, root=b"", text="") for size in (3, 5))
+    old, newer = (SimpleNamespace(origin="o", size=size, root=b"", text="", signatures=[]) for size in (3, 5))
     network = Network(monkeypatch, lambda send: problem(400, "future") if send.server else Lost("connect", ""))
     with pytest.raises(scribe.Unreachable, match="behind"):
         network.run(new(2)._compare(newer, old))
