@@ -146,7 +146,11 @@ def test_other_spellings_behind_a_role_are_not_signed(stack: ExitStack, shared: 
     for column, written, stored, _test in MISSPELT:
         users.scribe("describe", users.table, "--time=seen", "--who", column)
         for prefix in users.prefixes:
-            users.is_not_signed(f"as “{stored}”", prefix, "--who", written)
+            # Names are compared without the spaces that pad a `char` column.
+            if stored.strip() == written:
+                assert users.signed(prefix, "--who", written)[0] == 1, (prefix, column)
+            else:
+                users.is_not_signed(f"as “{stored}”", prefix, "--who", written)
             assert users.signed(prefix, "--who", written, "--who", stored)[0] == 1, (prefix, column)
 
 
