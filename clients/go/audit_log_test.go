@@ -207,7 +207,7 @@ func TestAuditLogRequests(t *testing.T) {
 func TestAuditLogFork(t *testing.T) { // [PROOF-12] [PROOF-4] two histories extend an accepted checkpoint, and arrive together: only one is ever accepted
 	parent := func(left, right [32]byte) [32]byte { return sha256.Sum256(slices.Concat([]byte{1}, left[:], right[:])) }
 	common, one, two, three := [32]byte{0}, [32]byte{1}, [32]byte{2}, [32]byte{3}
-	heads := []*Checkpoint{{Size: 2, Root: parent(common, one)}, {Size: 3, Root: parent(parent(common, two), three)}}
+	heads := []*Checkpoint{{Size: 2, Root: parent(common, one), note: &note{}}, {Size: 3, Root: parent(parent(common, two), three), note: &note{}}}
 	// Each proof is true for the history that has the larger of the two trees.
 	proofs := map[string]string{
 		"new=2&old=1": fmt.Sprintf(`"%x"`, one), "new=3&old=1": fmt.Sprintf(`"%x","%x"`, two, three), "new=3&old=2": fmt.Sprintf(`"%x"`, three),
@@ -215,7 +215,7 @@ func TestAuditLogFork(t *testing.T) { // [PROOF-12] [PROOF-4] two histories exte
 	ledger, ctx := serve(t, func(response http.ResponseWriter, request *http.Request) {
 		fmt.Fprintf(response, `{"hashes":[%s]}`, proofs[request.URL.Query().Encode()])
 	}), context.Background()
-	if err := ledger.accept(ctx, &Checkpoint{Size: 1, Root: common}, 0, nil); err != nil {
+	if err := ledger.accept(ctx, &Checkpoint{Size: 1, Root: common, note: &note{}}, 0, nil); err != nil {
 		t.Fatal(err)
 	}
 	var accepted [2]int

@@ -129,6 +129,8 @@ async fn copy_behind_its_archive_is_halted_until_the_archive_is_restored() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert!(ledger.node.append(put("other", "value")).await.is_err());
     ledger.node.shutdown().await;
+    // A request that was under way at the rename has created the directory again.
+    let _ = fs::remove_dir_all(&directory);
     fs::rename(&away, &directory).unwrap();
 
     let keys = ledger.options.key_dir.to_str().unwrap();
