@@ -235,7 +235,7 @@ impl Store {
     /// Later queries decode the files again, and ask for new blocks.
     pub(super) fn forget_columns_in_memory(&self) {
         // In this order, no query fills the new cache from an old block.
-        self.0.summaries.blocks.lock().all.clear();
+        *self.0.summaries.blocks.lock() = Blocks::default();
         *self.0.summaries.cache.lock() = Arc::default();
     }
 
