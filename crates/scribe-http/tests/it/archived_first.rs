@@ -38,6 +38,14 @@ async fn auditors_get_archived_checkpoints_from_each_node_and_applications_do_no
         let result = signed(&server, "prefix=events", &policy(node)).await;
         let given = result.checkpoint.checkpoint().size.get();
         assert!(size <= given && given <= archived(leader), "{size} {given}");
+
+        for file in ["evidence?proves=list&prefix=events", "answer?proves=latest&key=events"] {
+            let (size, fields) = (publish(node, "events").await.size, [("scribe-witnessed", "1")]);
+            let reply = server.send("GET", &format!("/v1/{file}"), &fields, None).await;
+            assert_eq!(reply.status, 200, "{}", reply.text());
+            // The state that proves it follows the write.
+            assert!(size.get() < archived(leader), "{file}");
+        }
     }
 }
 

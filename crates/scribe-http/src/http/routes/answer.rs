@@ -52,6 +52,7 @@ pub(crate) async fn answer(
     let answered =
         app.node.components().proofs.answer(question, at.is_some().then_some(size), size).await?;
     let found = &answered.found;
+    super::prove::witnessed(&app, request.headers(), found.state().tree_size()).await?;
     let at = found.at().get();
     let index = found.entry.as_ref().map(|entry| entry.index().get());
     let mut reply = Response::new(ReplyBody::full(answered.text));

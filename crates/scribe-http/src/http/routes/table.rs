@@ -86,7 +86,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         status: StatusCode::OK, answer: ("text/plain", "") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/answer", id: "answer", summary: "The latest version of a key, all of its versions, all keys of a range, or the matches of a search, with proof",
         needs: Needs::Answers, purpose: Purpose::Read, label: Route::Proof, serve: Some(|| get(answer::answer)),
-        query: &["proves", "key", "since", "prefix", "start", "end", "at", "consistency", "key_encoding", "field", "value", "from", "until", "cursor"], headers: READ_HEADERS, body: None,
+        query: &["proves", "key", "since", "prefix", "start", "end", "at", "consistency", "key_encoding", "field", "value", "from", "until", "cursor"], headers: RECEIPT_HEADERS, body: None,
         status: StatusCode::OK, answer: ("text/plain", "") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/query", id: "query", summary: "The versions that match a filter, and counts of those that could not be decided",
         needs: Needs::Read, purpose: Purpose::Read, label: Route::List, serve: Some(|| get(queries::query)),

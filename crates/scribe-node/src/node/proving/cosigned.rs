@@ -102,8 +102,18 @@ impl Proofs {
             Some(found) => found,
             None => self.base.publish(size).await?,
         };
-        match publisher.wait_archived(&found, deadline).await {
-            true => Ok(Some(found)),
+        self.archived(&found, deadline).await?;
+        Ok(Some(found))
+    }
+
+    /// Waits until the archive holds a checkpoint, if the ledger has one and its store is reachable.
+    pub(super) async fn archived(
+        &self,
+        published: &Arc<Published>,
+        deadline: Instant,
+    ) -> Result<(), PublishError> {
+        match self.base.publisher.wait_archived(published, deadline).await {
+            true => Ok(()),
             false => Err(self.not_here_yet("the news that the archive holds the checkpoint has")),
         }
     }

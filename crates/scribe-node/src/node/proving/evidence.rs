@@ -391,6 +391,7 @@ impl Proofs {
             true => self.cosigned_erasures(subject, &state.published, deadline).await?,
             false => Arc::clone(&state.published),
         };
+        self.archived(&newer, deadline).await.map_err(unavailable)?;
         let mut text = String::new();
         let cursor = cursor.unwrap_or_else(|| {
             Line::First(request.asked.clone()).write(&mut text);
@@ -412,6 +413,9 @@ impl Proofs {
                     true => Some(self.cosigned(self.field_state(keys, at).await?, deadline).await),
                     false => None,
                 };
+                if let Some(keys) = &keys {
+                    self.archived(&keys.published, deadline).await.map_err(unavailable)?;
+                }
                 self.on_disk(move || {
                     // A match takes a second proof then.
                     let limit = limits::PAGE_LIMIT_MAX / if wants_current { 4 } else { 1 };
@@ -426,6 +430,7 @@ impl Proofs {
         if following.last().is_some_and(|last| !writer.reach.contains(last.index)) {
             let known = request.known.min(request.size);
             let under = self.cosigned_covering(subject, known, deadline).await?;
+            self.archived(&under, deadline).await.map_err(unavailable)?;
             writer = self
                 .on_disk(move || {
                     let reach = writer.reach;
