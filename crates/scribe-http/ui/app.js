@@ -138,6 +138,7 @@ function warnings(page) {
     ${page instanceof Ledger ? nothing : trust.state === "fork" ? note("bad", "This ledger contradicts itself.",
       `What it shows now does not continue what this browser saw on
       ${date(trust.record.last)}.`, html` <a href="#/ledger">See both signatures</a>`)
+      : trust.state === "recovered" ? note("bad", "This ledger was recovered from a loss.", "", html`<a href="#/ledger">See what is missing</a>`)
       : trust.state === "unsigned" ? note("bad", "The ledger’s key is not the one that this browser trusts.", "",
         html`<a href="#/ledger">See both keys</a>`)
         : ["behind", "uncompared"].includes(trust.state) ? note("wait", "This ledger was not compared with what this browser saw before.", "",

@@ -77,8 +77,8 @@ const anyOf = (keys) => parseTrust(`# scribe-owner ${keys[0]} 0\n${keys.map((key
 export const trustedForFiles = async (ledger) => anyOf([trust.record.vkey, ...(await signedRotations(ledger, true)).map(({ old }) => old)]);
 
 /** Whether two checkpoints are of one history: `consistent`, `fork`, or `behind` if the node cannot tell. */
-async function relate(now) {
-  const known = { size: trust.record.size, rootHash: fromHex(trust.record.root || "") };
+async function relate(now, { size, root = "" } = trust.record) {
+  const known = { size, rootHash: fromHex(root) };
   const [old, next] = known.size <= now.size ? [known, now] : [now, known];
   if (!old.size) return "consistent";
   let hashes = [];
@@ -105,8 +105,11 @@ async function compare(ledger, note) {
   // A rotation that the checkpoint does not cover yet counts at the next visit.
   const size = Number(note.split("\n")[1]), chain = (await signedRotations(ledger)).filter(({ index }) => index < size);
   const keys = anyOf([trust.record.vkey, ...chain.map(({ next }) => next)]), now = await verifyCheckpoint(note, keys);
-  const state = await relate(now);
-  if (state === "fork") trust.other = note;
+  let state = await relate(now);
+  trust.recoveredAt = state !== "consistent" && trust.record.note && await keys.lossSince(trust.record.note, note);
+  // What the archive held cannot be lost, so a rewrite does not pass for a recovery.
+  if (trust.recoveredAt) state = await relate(now, trust.record.archived ?? { size: 0 }) === "consistent" ? "recovered" : "fork";
+  if (state === "fork" || state === "recovered") trust.other = note;
   if (state !== "consistent") return state;
   for (const { text, index } of chain) {
     if (textOf((await provedLeaf(index, now.size, now.rootHash)).body) !== text) throw new Error("the ledger does not contain the change of its key");
@@ -116,7 +119,22 @@ async function compare(ledger, note) {
   if (chain.length && !await keys.signerList(note)) newKey(chain.at(-1).next, false);
   if (now.size > trust.record.size) store({ note });
   if (now.size >= trust.record.size) store({ size: now.size, root: toHex(now.rootHash), last: Date.now() });
+  rememberArchived(ledger);
   return state;
+}
+
+/** A busy ledger's newest checkpoint is never archived yet, so an earlier one waits until it is. */
+function rememberArchived({ archived_size: held }) {
+  const { size, root, note, candidate, archived } = trust.record, newest = { size, root, note };
+  const due = [newest, candidate].find((it) => it?.size <= held && it.size > (archived?.size ?? 0));
+  if (due || !candidate) store({ archived: due ?? archived, candidate: newest });
+}
+
+/** After a recovery, goes on from the last checkpoint that the archive held. */
+export function acceptRecovery(ledger) {
+  store({ size: 0, root: undefined, note: undefined, candidate: undefined, ...trust.record.archived });
+  Object.assign(trust, { seen: trust.record, state: "unknown" });
+  remember(ledger);
 }
 
 /** As `remember`, with the checkpoint of a file. One that only a former key has signed changes nothing that the browser remembers. */
@@ -134,6 +152,7 @@ export const tooOld = (size, known) => new VerificationError("stale", `it is as 
 
 const DOUBTS = {
   fork: "Its checkpoint contradicts what this browser saw before.",
+  recovered: "The ledger was recovered from a loss, and lacks entries that this browser saw before.",
   behind: "Its checkpoint is older than what this browser saw before, and the node does not prove that it is of the same history.",
 };
 /** Why a proof under a checkpoint in this state is not valid yet. Undefined if nothing is missing. */

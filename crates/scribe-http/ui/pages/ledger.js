@@ -1,6 +1,6 @@
 // What is signed, by whom, and whether it continues what this browser saw before.
-import { age, askKey, block, button, command, copy, count, date, download, entries, fileName, forget, get, html, isStaff, moment, NO_CRYPTOGRAPHY,
-  note, nothing, Page, problem, quoted, remember, sentence, table, Task, trust, useKey, verdict } from "../lib/common.js";
+import { acceptRecovery, age, askKey, block, button, command, copy, count, date, download, entries, fileName, forget, get, html, isStaff, moment,
+  NO_CRYPTOGRAPHY, note, nothing, Page, problem, quoted, remember, sentence, table, Task, trust, useKey, verdict } from "../lib/common.js";
 import { verifierOffer } from "../lib/signed.js";
 import { Proof } from "../lib/proof.js";
 
@@ -21,12 +21,17 @@ export class Ledger extends Page {
   /** What this browser saw before, and whether the ledger continues it. */
   memory() {
     const { published_size: now, verifier_keys: keys } = this.app.ledger;
-    const { state, record, seen, error, other } = trust;
+    const { state, record, seen, error, other, recoveredAt } = trust;
     return {
       fork: () => note("bad", "This ledger contradicts itself.",
         `On ${date(record.last)} it signed ${entries(record.size)} that its newest checkpoint does not continue: some were changed
         or removed. The same key signed both checkpoints. Keep them: they prove it to anyone.`,
           html`<p>${save("then.txt", record.note, "Download what it signed then")} ${save("now.txt", other, "and now")}</p>`),
+      recovered: () => note("bad", "This ledger was recovered from a loss.",
+        `Its owner states that ${entries(recoveredAt)} survived, and this browser saw ${count(record.size)} on ${date(record.last)}.
+        ${record.archived ? `The first ${count(record.archived.size)} are proved to be unchanged.` : "None of them can be confirmed here."}`,
+          html`<p>${save("then.txt", record.note, "Download what it signed then")} ${save("now.txt", other, "and now")}
+            ${button("Continue with the recovered ledger", () => acceptRecovery(this.app.ledger))}</p>`),
       unsigned: () => note("bad", "The newest checkpoint is not signed by the key that is trusted here.", sentence(error.message),
         html`<p>This node shows <code>${keys[0]}</code></p>`),
       behind: () => note("wait", "This node has less than this browser saw.",
