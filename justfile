@@ -122,7 +122,7 @@ docs:
 wasm:
     .ci/run wasm
 
-# The web page that verifies receipts, as one file: target/page/verify.html
+# Rebuilds verify.html, which each node serves, after a change of the verifier or the page
 [group("package")]
 page *arguments:
     crates/scribe-web/build-page {{arguments}}

@@ -263,9 +263,12 @@
       .map((group) => `${group.name}: ${group.threshold} of ${group.members.join(", ")}`);
     return `${needed}${inner.length ? ` (${inner.join("; ")})` : ""}.`;
   }
-  // `cosigned` is null when no receipt was looked at; `signer` is the ledger key that signed, once all holds.
-  function showTrusted(trust, cosigned, signer) {
-    at("trusted").querySelector("p").textContent = quorumText(trust);
+  // `cosigned` is missing if no checkpoint was looked at, and `checkpoint` until all holds.
+  function showTrusted(trust, { cosigned, checkpoint } = {}) {
+    const signer = checkpoint?.signed_by, isListed = checkpoint?.is_listed;
+    const nodes = isListed && trust.rules.find((group) => group.name === "node-majority")?.members || [];
+    at("trusted").querySelector("p").textContent = quorumText(trust)
+      + (nodes.length ? " The owner’s list names the nodes of the file’s time in their place." : "");
     const row = (role, name, key, signed, known) => {
       const made = element("tr");
       const who = element("td", `${role} ${name}`);
@@ -273,13 +276,16 @@
       made.append(who, element("td", signed, { className: known ? "" : "no" }));
       return made;
     };
-    const rows = trust.logs.map((log) => row("Ledger", log.name, log.key,
-      signer === log.key ? "yes" : cosigned === null || !signer ? "–" : "no", signer === log.key));
-    trust.witnesses.forEach((witness, place) => {
-      const time = cosigned && cosigned[place];
-      rows.push(row("Cosigner", witness.name, witness.key,
-        time ? `cosigned ${secondsText(time)}` : cosigned && cosigned.length ? "no" : "–", Boolean(time)));
-    });
+    const rows = isListed
+      ? [...trust.owners.map((owner) => row("Owner", owner.name, owner.key, trust.owners.length > 1 ? "one owner signed the list of keys" : "signed the list of keys", true)),
+        row("Ledger", checkpoint.origin, signer, "yes", true)]
+      : trust.logs.map((log) => row("Ledger", log.name, log.key, signer === log.key ? "yes" : signer ? "no" : "–", signer === log.key));
+    const written = trust.witnesses.filter(({ name }) => !nodes.includes(name));
+    const listed = (cosigned ?? []).filter(({ name }) => !written.some((witness) => witness.name === name));
+    for (const { name, key, key_name: keyName } of [...listed, ...written]) {
+      const time = cosigned?.find((cosigner) => cosigner.name === name)?.time;
+      rows.push(row("Cosigner", name, key ?? keyName, time ? `cosigned ${secondsText(time)}` : cosigned ? "no" : "–", Boolean(time)));
+    }
     at("trusted").querySelector("tbody").replaceChildren(...rows);
     at("trusted").hidden = false;
   }
@@ -357,7 +363,7 @@
       }
     }
     if (!receipt || !trust) {
-      if (trust) showTrusted(trust, null, null);
+      if (trust) showTrusted(trust);
       const missing = [receipt ? null : "the receipt", trust ? null : "whom you trust"].filter(Boolean).join(" and ");
       const nothing = !receipt && !trust && !valueFile;
       return verdict("waiting", nothing ? "Nothing to check yet" : "Something is missing", `Give ${missing}.`, receipt ? "" : valueHint);
@@ -375,7 +381,7 @@
     if (evidence) return checkEvidence(evidence, trust, keyText !== "", valueFile, valueHint, run);
     exports.verify(keyText === "" ? 0 : 1);
     const found = answer();
-    showTrusted(trust, found.cosigned || [], found.checkpoint ? found.checkpoint.signed_by : null);
+    showTrusted(trust, found);
     if (found.entry) showEntry(found.entry, null);
     if (found.checkpoint) showLedger(found.checkpoint);
     if (found.answer && found.ok) showAnswer(found.answer);
@@ -507,11 +513,11 @@
       fill("value", null); // left over from an earlier file
     }
     showLedger(found.checkpoint);
-    showTrusted(trust, found.cosigned, found.checkpoint.signed_by);
+    showTrusted(trust, found);
     document.querySelector("main").dataset.proves = found.proves ?? "";
     if (found.proves === "query") return showSigned(found);
     if (found.proves === "entry") return showOneValue(found, hasKey, valueFile, valueHint, run);
-    const cosigners = trust.witnesses.filter((_, place) => found.cosigned[place]).map((witness) => witness.name);
+    const cosigners = found.cosigned.map(({ name }) => name);
     showWarnings(warnings(found, cosigners));
     list("evidence", facts(found, cosigners));
     const { search, question, fields } = found;

@@ -173,7 +173,7 @@ impl Session {
         ]);
     }
 
-    /// See [`crate::read_trust`]. Answers `{ok, kind, logs, witnesses, rules, quorum}`.
+    /// See [`crate::read_trust`]. Answers `{ok, kind, owners, logs, witnesses, rules, quorum}`.
     pub fn read_trust(&mut self) {
         let bytes = &self.inputs[Input::Trust as usize];
         let trusted = match std::str::from_utf8(bytes) {
@@ -395,6 +395,8 @@ fn describe(trusted: &Trusted) -> Vec<(&'static str, Json)> {
             ("key", Json::text(key)),
         ])
     };
+    let policy = trusted.to_policy();
+    let owners = policy.iter().flat_map(Policy::owner_keys).map(|it| key(it.name(), it)).collect();
     let (kind, logs, witnesses, rules, quorum) = match trusted {
         Trusted::Key(log) => ("key", vec![key(log.name(), log)], vec![], vec![], "none".to_owned()),
         Trusted::Policy(policy) => {
@@ -406,6 +408,7 @@ fn describe(trusted: &Trusted) -> Vec<(&'static str, Json)> {
     vec![
         ("ok", Json::Flag(true)),
         ("kind", Json::text(kind)),
+        ("owners", Json::List(owners)),
         ("logs", Json::List(logs)),
         ("witnesses", Json::List(witnesses)),
         ("rules", Json::List(rules)),
@@ -431,22 +434,33 @@ fn rules(policy: &Policy) -> Vec<Json> {
         .collect()
 }
 
-/// For each witness of the policy, in order: when it cosigned the checkpoint, or `null`. The receipt may be invalid.
+/// Who cosigned a receipt's checkpoint, and when. The receipt may be invalid.
 fn cosigned(trusted: &Trusted, receipt: &str) -> Json {
-    let Trusted::Policy(policy) = trusted else {
-        return Json::List(Vec::new());
-    };
     // The checkpoint stands behind the first empty line.
     let signed =
         receipt.split_once("\n\n").and_then(|(_, note)| SignedCheckpoint::parse(note).ok());
-    let Some(signed) = signed else {
-        return Json::List(Vec::new());
+    let (Trusted::Policy(policy), Some(signed)) = (trusted, signed) else {
+        return Json::Null;
     };
-    let times = policy.witness_keys().map(|(_, key)| {
-        // A cosignature that does not fit refuses the whole receipt, and is reported there.
-        Json::maybe(cosignature::find(signed.note(), key).ok().flatten())
+    let policy = policy.applied_to(&signed);
+    // A cosignature that does not fit refuses the whole receipt, and is reported there.
+    let found = policy.witness_keys().filter_map(|(name, key)| {
+        Some(describe_cosigner(name, key.name(), cosignature::find(signed.note(), key).ok()??))
     });
-    Json::List(times.collect())
+    Json::List(found.collect())
+}
+
+fn describe_cosigners(report: &PolicyReport) -> Json {
+    let all = report.cosigners.iter();
+    Json::List(all.map(|it| describe_cosigner(&it.name, &it.key_name, it.timestamp_s)).collect())
+}
+
+fn describe_cosigner(name: &str, key_name: &str, timestamp_s: u64) -> Json {
+    Json::Object(vec![
+        ("name", Json::text(name)),
+        ("key_name", Json::text(key_name)),
+        ("time", Json::text(timestamp_s)),
+    ])
 }
 
 fn describe_entry(included: &Included<Entry>) -> Json {
@@ -481,12 +495,12 @@ fn describe_metadata(metadata: &Metadata) -> Vec<(&'static str, Json)> {
 }
 
 fn describe_checkpoint(included: &Included<Entry>) -> Json {
-    let log = &included.report().log;
     Json::Object(vec![
         ("origin", Json::text(included.origin())),
         ("tree_size", Json::text(included.tree_size())),
         ("root_hash", Json::text(included.root())),
-        ("signed_by", Json::text(log)),
+        ("signed_by", Json::text(&included.report().log)),
+        ("is_listed", Json::Flag(included.report().serial > 0)),
     ])
 }
 

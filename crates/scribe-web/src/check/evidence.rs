@@ -11,7 +11,7 @@ use scribe_proof::{Policy, readable};
 use super::events::{Event, EventTable, Events};
 use super::signed::SignedFile;
 use super::table::Table;
-use super::{Input, Session, Trusted, describe_checkpoint, kind_name};
+use super::{Input, Session, Trusted, describe_checkpoint, describe_cosigners, kind_name};
 use crate::json::Json;
 
 /// A line of this length is too long, with any line end and byte order mark.
@@ -194,15 +194,6 @@ impl Session {
                 ),
             ])
         });
-        let cosigned =
-            |name| proved.state.cosigners().iter().find(|cosigner| cosigner.name == name);
-        let cosigned = match &self.trust {
-            Some(Trusted::Policy(policy)) => policy
-                .witness_keys()
-                .map(|(name, _)| Json::maybe(cosigned(name).map(|cosigner| cosigner.timestamp_s)))
-                .collect(),
-            _ => Vec::new(),
-        };
         let mut members = vec![
             ("ok", Json::Flag(true)),
             ("question", question),
@@ -215,7 +206,7 @@ impl Session {
             ("csv", read.csv()),
             ("search", search),
             ("checkpoint", describe_checkpoint(&proved.state)),
-            ("cosigned", Json::List(cosigned)),
+            ("cosigned", describe_cosigners(proved.state.report())),
         ];
         if read.table.is_none() {
             members.extend(self.keep_table(EventTable::new(read.events, Query::default())));
@@ -353,7 +344,8 @@ mod tests {
             for count in ["unreadable", "erased", "untimed"] {
                 assert_eq!(found["search"][count], text(&case[count]), "{name}");
             }
-            assert_eq!(found["cosigned"], json!(["1790000000", "1790000000", null]), "{name}");
+            let times = found["cosigned"].as_array().unwrap().iter().map(|it| &it["time"]);
+            assert_eq!(Vec::from_iter(times), ["1790000000"; 2], "{name}");
         }
     }
 

@@ -6,12 +6,12 @@ use scribe_proof::evidence::EvidenceError;
 use scribe_proof::evidence::signed::{Lack, Row, SignedResult, Statement, Verifier};
 use scribe_proof::filter::{Content, Field};
 use scribe_proof::query::{Query, Timeline};
-use scribe_proof::{Policy, PolicyReport, readable};
+use scribe_proof::{Policy, readable};
 
 use super::coverage::{describe_coverage, describe_names};
 use super::events::{Event, EventTable, Events};
 use super::table::Table;
-use super::{Input, Session, describe_checkpoint, describe_entry, kind_name};
+use super::{Input, Session, describe_checkpoint, describe_cosigners, describe_entry, kind_name};
 use crate::json::Json;
 
 type Members = Vec<(&'static str, Json)>;
@@ -113,7 +113,7 @@ impl Session {
                 if has_key && self.refuses_key(&row.entry.key) {
                     return Ok(());
                 }
-                members.extend(describe_one_value(&row, &file.policy, is_saving));
+                members.extend(describe_one_value(&row, is_saving));
                 self.entry = Some(row.entry);
             }
             _ => {
@@ -137,12 +137,13 @@ fn describe_query(result: &SignedResult, policy: &Policy) -> Members {
         ("tree_size", Json::text(tree.size)),
         ("root_hash", Json::text(tree.root)),
         ("signed_by", Json::maybe(report.as_ref().map(|report| &report.log))),
+        ("is_listed", Json::Flag(report.as_ref().is_some_and(|report| report.serial > 0))),
     ];
     vec![
         ("proves", Json::text("query")),
         ("signed", describe_result(result)),
         ("checkpoint", Json::Object(checkpoint)),
-        ("cosigned", report.map_or(Json::Null, |report| cosigned(policy, &report))),
+        ("cosigned", report.as_ref().map_or(Json::Null, describe_cosigners)),
     ]
 }
 
@@ -233,7 +234,7 @@ fn describe_result(result: &SignedResult) -> Json {
     ])
 }
 
-fn describe_one_value(row: &Row, policy: &Policy, is_saving: bool) -> Members {
+fn describe_one_value(row: &Row, is_saving: bool) -> Members {
     let metadata = match row.version().content {
         Content::Value(_, metadata) => Json::Object(super::describe_metadata(metadata)),
         _ => Json::Null,
@@ -249,17 +250,8 @@ fn describe_one_value(row: &Row, policy: &Policy, is_saving: bool) -> Members {
             Json::Text(digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()),
         ),
         ("checkpoint", describe_checkpoint(&row.entry)),
-        ("cosigned", cosigned(policy, row.entry.report())),
+        ("cosigned", describe_cosigners(row.entry.report())),
     ]
-}
-
-/// For each witness of the policy: when it cosigned the checkpoint.
-fn cosigned(policy: &Policy, report: &PolicyReport) -> Json {
-    let times = policy.witness_keys().map(|(name, _)| {
-        let cosigner = report.cosigners.iter().find(|cosigner| cosigner.name == name);
-        Json::maybe(cosigner.map(|cosigner| cosigner.timestamp_s))
-    });
-    Json::List(times.collect())
 }
 
 fn kind_of(row: &Row) -> &'static str {

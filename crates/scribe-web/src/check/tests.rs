@@ -148,7 +148,7 @@ fn answers_describe_policy_and_entry() {
     assert_eq!(told["checkpoint"]["tree_size"], "300");
     assert_eq!(told["checkpoint"]["origin"], "example.com/ledger");
     // Two of the three nodes cosigned, each at its own time.
-    assert_eq!(told["cosigned"][0], "1790000001");
+    assert_eq!(told["cosigned"][0]["time"], "1790000001");
     assert_eq!(told["cosigned"][2], Value::Null);
 
     let told = check_value(&mut session, 5, b"hello");

@@ -4,7 +4,11 @@
 //! the page sends its own requests, which are checked like all others. A debug build with `SCRIBE_UI_DIR` reads them
 //! from that directory: save, then reload the page.
 
+use std::io::Read as _;
+use std::sync::LazyLock;
+
 use bytes::Bytes;
+use flate2::read::GzDecoder;
 use http::header::{ACCEPT, CONTENT_DISPOSITION, LOCATION, REFERRER_POLICY};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
@@ -24,10 +28,13 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 /// In [`POLICY`], and in the copy of it that `index.html` has.
 const CONNECT: &str = "connect-src 'self'";
 
-/// The offline verifier, if this is a release's build; see `build.rs`.
-const VERIFIER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/verify.html"));
-const VERIFIER_IN_MANUAL: &str =
-    concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/verifying.md#in-a-browser");
+/// The offline verifier. `crates/scribe-web/build-page` writes the file, so that no other build needs a WebAssembly target.
+static VERIFIER: LazyLock<Bytes> = LazyLock::new(|| {
+    let mut page = Vec::new();
+    let mut compressed = GzDecoder::new(&include_bytes!("../../../verify.html.gz")[..]);
+    compressed.read_to_end(&mut page).expect("a test decompresses it");
+    page.into()
+});
 
 macro_rules! files {
     ($($name:literal)*) => {
@@ -110,7 +117,7 @@ pub(crate) async fn answer(app: &App, request: Parts) -> Reply {
         };
     };
     if name == "verify.html" {
-        return Ok(verifier(&request.headers, VERIFIER));
+        return Ok(verifier(&request.headers));
     }
     let name = if name.is_empty() { "index.html" } else { name };
     let Some(mut bytes) = read(name) else {
@@ -133,12 +140,10 @@ pub(crate) async fn answer(app: &App, request: Parts) -> Reply {
 }
 
 /// The verifier is only a download: on the node's origin, it would seem independent of the node without being so.
-fn verifier(request: &HeaderMap, page: &'static [u8]) -> Response<ReplyBody> {
-    if page.is_empty() {
-        return see_other(VERIFIER_IN_MANUAL);
-    }
-    let (tag, kind) = (etag(&sha256(page)), HeaderValue::from_static("application/octet-stream"));
-    let mut reply = file(request, tag, headers::NO_CACHE, kind, || Bytes::from_static(page));
+fn verifier(request: &HeaderMap) -> Response<ReplyBody> {
+    let kind = HeaderValue::from_static("application/octet-stream");
+    let mut reply =
+        file(request, etag(&sha256(&VERIFIER)), headers::NO_CACHE, kind, || VERIFIER.clone());
     let saved_as = HeaderValue::from_static("attachment; filename=\"verify.html\"");
     reply.headers_mut().insert(CONTENT_DISPOSITION, saved_as);
     reply
@@ -225,10 +230,11 @@ mod tests {
     }
 
     #[test]
-    fn verifier_is_a_download_or_else_a_link_to_the_manual() {
-        let [page, none] = [&b"<!doctype html>"[..], b""].map(|it| verifier(&HeaderMap::new(), it));
-        assert_eq!((page.status(), none.status()), (StatusCode::OK, StatusCode::SEE_OTHER));
+    fn verifier_is_a_download_of_this_version() {
+        let page = verifier(&HeaderMap::new());
+        assert_eq!(page.status(), StatusCode::OK);
         assert!(page.headers()[CONTENT_DISPOSITION].as_bytes().starts_with(b"attachment"));
-        assert!(none.headers()[LOCATION].to_str().unwrap().starts_with("https://"));
+        let version = concat!("Scribe Ledger ", env!("CARGO_PKG_VERSION"));
+        assert!(str::from_utf8(&VERIFIER).unwrap().contains(version));
     }
 }
