@@ -181,6 +181,9 @@ def main():
     growth.singles(600)
     growth.special()
     growth.checkpoint()
+    # Later checkpoints carry a signer list, which third-party verifiers must ignore.
+    sign = ["policy", "sign", "--yes", f"--owner-key={work}/cluster/node-1/keys/ledger.key", f"--server={urls[0]}"]
+    subprocess.run([scribe, *sign], check=True, capture_output=True)
     growth.transactions(30)
     growth.bulk(0, BULK)
     growth.checkpoint()
@@ -195,6 +198,8 @@ def main():
     (work / "cosigners").write_text("\n".join(ledger["verifier_keys"][1:]) + "\n")
     (work / "policy").write_text(ledger["policy"])
     growth.receipts()
+    if "/signers " not in ledger["checkpoint"]:
+        sys.exit("grow: the checkpoint carries no signer list")
     if growth.sizes[-1] < ENTRIES_MIN:
         sys.exit(f"grow: {growth.sizes[-1]} entries, {ENTRIES_MIN} are needed")
     print(f"ledger: {growth.sizes[-1]:,} entries through the HTTP API of {len(urls)} nodes, {len(growth.sizes)} checkpoints "

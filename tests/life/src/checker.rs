@@ -77,7 +77,8 @@ impl Life<'_> {
     pub fn check_signatures(&mut self, view: &View) -> Result<(), Breach> {
         let Some(signed) = &view.checkpoint else { return Ok(()) };
         let checkpoint = signed.checkpoint();
-        for signature in &signed.note().signatures {
+        // The line that carries the signer list is no signature.
+        for signature in signed.note().signatures.iter().filter(|line| line.key_id != 0) {
             let key = format!("{}+{:08x}", signature.name, signature.key_id);
             self.chronicle.signed(
                 &key,

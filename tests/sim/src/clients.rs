@@ -76,7 +76,8 @@ impl Clients {
         let watch = tokio::spawn(Client::new(Arc::clone(&self), self.options.clients).watch());
         if let Some(store) = self.store.clone() {
             let client = Client::new(Arc::clone(&self), self.options.clients + 2);
-            tokio::spawn(client.wait_for_archive(store));
+            tokio::spawn(client.wait_for_archive(store.clone()));
+            tokio::spawn(Client::new(Arc::clone(&self), self.options.clients + 3).audit(store));
         }
         if let Some(outsiders) = self.outsiders.clone() {
             tokio::spawn(crate::sign_in::govern(Arc::clone(&self), Arc::clone(&outsiders)));
@@ -184,6 +185,18 @@ impl Client {
                 store.count("waits_for_archive");
             }
             sleep(self.chance.ms(100..=5_000)).await;
+        }
+    }
+
+    /// Asks for signed results. Each promises that its tree survives the loss of all machines.
+    async fn audit(mut self, store: Store) {
+        while !self.all.stopping.load(Relaxed) {
+            sleep(self.chance.ms(100..=8_000)).await;
+            let machine = self.machine();
+            if let Reply::Said(Some(size)) = self.ask(&machine, Request::SignedResult).await {
+                store.called_archived(&format!("a signed result of {}", machine.name), size);
+                store.count("signed_results");
+            }
         }
     }
 

@@ -10,8 +10,10 @@ use scribe_node::node::{
     ReadError, Write,
 };
 use scribe_proof::answer::Found;
+use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::query::Query;
 use scribe_proof::{AsOf, Question, VerifierKey};
 use tokio::io::DuplexStream;
 use tokio::sync::{mpsc, oneshot};
@@ -43,6 +45,8 @@ pub enum Request {
     Publish(TreeSize, oneshot::Sender<Result<(), String>>),
     /// Waits until the archive holds so many entries.
     Archived(TreeSize, oneshot::Sender<Result<(), ArchiveError>>),
+    /// Asks for a signed result. Returns the size of its checkpoint, unless it says that the archive lacks that.
+    SignedResult(oneshot::Sender<Option<TreeSize>>),
     Transfer,
     /// Only the node's own runtime has its clock.
     Ready(oneshot::Sender<bool>),
@@ -69,6 +73,26 @@ async fn change_access(node: &Node, changes: Vec<AccessChange>) -> Result<u64, A
     let request = AccessRequest { if_epoch, changes, keep_open: true };
     let changed = node.change_access(request, 0).await?;
     Ok(changed.indexes.first().copied().unwrap_or_default())
+}
+
+async fn signed_result(node: &Node) -> Option<TreeSize> {
+    let proofs = &node.components().proofs;
+    let (at, as_of_ms) = proofs.horizon(None).await.ok()?;
+    let asked = SignedQuery {
+        prefix: "none/".to_owned(),
+        query: Query::default(),
+        since: None,
+        appended_since_ms: None,
+        at,
+        as_of_ms,
+        limit: None,
+        oldest_first: false,
+        undecided: false,
+    };
+    let part = proofs.signed_part(&asked, None).await.ok()?;
+    let checkpoint = part.text.lines().find(|line| line.starts_with("{\"checkpoint\""))?;
+    let size = checkpoint.split("\\n").nth(1)?.parse().ok()?;
+    part.notes.is_empty().then_some(TreeSize::new(size))
 }
 
 const TOKEN_VALIDITY: Duration = Duration::from_secs(3_600);
@@ -128,6 +152,7 @@ pub async fn serve(
         Request::Archived(size, reply) => {
             drop(reply.send(node.components().archiving.wait_archived(size).await))
         }
+        Request::SignedResult(reply) => drop(reply.send(signed_result(&node).await)),
         Request::Ready(reply) => drop(reply.send(node.ready().is_ok())),
         Request::Transfer => {
             node.hand_over().await;

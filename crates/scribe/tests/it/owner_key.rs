@@ -2,12 +2,16 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
+use scribe_client::Client;
 use scribe_node::cluster::files::ClusterFiles;
 use scribe_rig::Server;
 
 use crate::files::copy_dir;
-use crate::processes::{NodeProcess, Processes, command, lasting_address, outcome, ready};
+use crate::processes::{
+    NodeProcess, Processes, command, impatient, lasting_address, ok, outcome, ready,
+};
 use crate::test_cluster::eventually;
 
 /// Runs the commands of a user who has a directory and a node's address.
@@ -210,4 +214,140 @@ async fn after_a_total_loss_verifiers_go_on_from_what_was_archived() {
     // The witness has followed the list without any change of its settings.
     user.writes_and_verifies("after");
     user.verifies("kept");
+}
+
+/// Takes the owner key of a new cluster, and saves its vkey and policy.
+fn first_day<'a>(cluster: &Processes, dir: &'a Path) -> User<'a> {
+    let user = User { dir, url: cluster.node(1).url() };
+    fs::rename(cluster.node(1).home.with_file_name("owner.key"), dir.join("owner")).unwrap();
+    user.save("vkey", "vkey");
+    user.save("policy", "policy show");
+    user
+}
+
+fn repair_of(node: &NodeProcess) -> String {
+    let (data, keys) = (node.data_dir(), node.key_dir());
+    format!(
+        "repair --new-keys --owner-key owner --data-dir {} --key-dir {}",
+        data.display(),
+        keys.display()
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_of_unknown_outcome_is_stored_once_if_it_is_retried_after_a_recovery() {
+    let (mut cluster, home) = (Processes::start().await, tempfile::tempdir().unwrap());
+    let mut user = first_day(&cluster, home.path());
+    let leader = cluster.leader().await;
+    let mut survivor = cluster.nodes.remove(&leader).unwrap();
+    let client = Client::builder(survivor.url()).retry(impatient()).build().unwrap();
+    cluster.nodes.clear();
+    client.put("order", "paid").idempotency_key("retried").send().await.unwrap_err();
+    survivor.kill();
+    fs::remove_dir_all(survivor.key_dir()).unwrap();
+    user.ok(&repair_of(&survivor));
+    survivor.start(&[]);
+    ready(&survivor.url()).await;
+    user.url = survivor.url();
+    user.ok("put order paid --idempotency-key retried --vkey vkey");
+    assert_eq!(user.ok("history order --output json").lines().count(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_outranks_a_lost_list_and_the_old_majority_convinces_no_pin_and_no_archive() {
+    let (mut cluster, home) = (Processes::start().await, tempfile::tempdir().unwrap());
+    let mut user = first_day(&cluster, home.path());
+    fs::create_dir(user.dir.join("archive")).unwrap();
+    let archive = format!("file://{}/archive", user.dir.display());
+    let flags = ["--archive", &archive, "--archive-interval", "1h"];
+    for node in cluster.nodes.values_mut() {
+        node.kill();
+        node.start(&flags);
+    }
+    cluster.all_ready().await;
+    user.ok("put kept 1 --wait archived");
+    cluster.same_everywhere().await;
+    let mut survivor = cluster.nodes.remove(&3).unwrap();
+    survivor.kill();
+
+    let origin = fs::read_to_string(user.dir.join("vkey")).unwrap();
+    user.ok(&format!("keygen --origin {} --out second", origin.split('+').next().unwrap()));
+    let sign = "policy sign --owner-key owner --owner-key second --yes --output json";
+    let lost: serde_json::Value = serde_json::from_str(&user.ok(sign)).unwrap();
+    user.ok("put lost 1 --vkey vkey --pin lost.pin");
+    user.says(0, "policy update --policy policy --out policy --yes", &lost["serial"].to_string());
+    cluster.nodes.values_mut().for_each(|node| node.kill());
+    let now_s = || std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    eventually("a second has passed", async || Some(now_s()) > lost["serial"].as_u64()).await;
+
+    fs::remove_dir_all(survivor.key_dir()).unwrap();
+    user.says(0, &repair_of(&survivor), "not compared with an archive");
+    survivor.start(&flags);
+    ready(&survivor.url()).await;
+    user.url = survivor.url();
+    user.writes_and_verifies("recovered");
+    user.says(3, "put after 1 --vkey vkey --pin lost.pin", "consistency");
+    user.save("recovered.checkpoint", "checkpoint");
+
+    cluster.nodes.values_mut().for_each(|node| node.start(&flags));
+    let old = User { dir: user.dir, url: cluster.node(1).url() };
+    eventually("the old leader finds another history in the archive", async || {
+        old.run("put rival 1");
+        cluster.nodes.values().any(|node| node.said_since_start().contains("another"))
+    })
+    .await;
+    for trust in ["--vkey vkey --pin vkey.pin", "--policy policy --pin policy.pin"] {
+        assert_ne!(old.run(&format!("get kept --proved {trust}")).0, 0);
+    }
+    user.ok("put last 1 --wait archived");
+    user.ok(&format!("restore {archive} --data-dir copy --key-dir none"));
+    user.ok("audit copy --policy policy --checkpoint recovered.checkpoint");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "large: `.ci/run large` runs it"]
+async fn repair_that_is_killed_at_any_write_is_repeated() {
+    let (mut cluster, home) = (Processes::start().await, tempfile::tempdir().unwrap());
+    let mut user = first_day(&cluster, home.path());
+    user.writes_and_verifies("first");
+    user.save("first.checkpoint", "checkpoint");
+    cluster.same_everywhere().await;
+    let mut survivor = cluster.nodes.remove(&1).unwrap();
+    survivor.kill();
+    cluster.nodes.clear();
+    let mut kills = 0;
+    for call in
+        ["write", "pwrite64", "fsync", "fdatasync", "/^rename", "/^unlink", "/^mkdir", "/^link"]
+    {
+        for number in 1.. {
+            let mut node = NodeProcess::new(user.dir.join("node"));
+            ok(Command::new("cp").arg("-a").arg(survivor.data_dir()).arg(node.data_dir()));
+            let (repair, inject) =
+                (repair_of(&node), format!("inject={call}:signal=KILL:when={number}"));
+            let mut traced = Command::new("strace");
+            traced.args(["-f", "-o", "/dev/null", "-e", &inject]).arg(crate::processes::binary());
+            let ended = traced.args(repair.split(' ')).current_dir(user.dir).output().unwrap();
+            let was_killed = ended.status.code().is_none();
+            assert!(was_killed || ended.status.success(), "{inject}: {ended:?}");
+            let (code, _, said) = user.run(&repair);
+            assert_eq!(code, 0, "{inject}: {said}");
+            node.start(&[]);
+            ready(&node.url()).await;
+            user.url = node.url();
+            user.ok("put after 1 --policy policy");
+            user.says(
+                0,
+                "audit --policy policy --checkpoint first.checkpoint",
+                "after a recovery at",
+            );
+            node.kill();
+            fs::remove_dir_all(&node.home).unwrap();
+            if !was_killed {
+                break;
+            }
+            kills += 1;
+        }
+    }
+    println!("{kills} kills");
+    assert!(kills > 20, "{kills}");
 }

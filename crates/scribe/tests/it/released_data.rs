@@ -88,7 +88,7 @@ releases! {
         keyed_sources, summaries
     ],
     r3c786847 = "3c786847": [
-        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive,
+        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, recovery,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
         compressed_directory, compressed_archive, due_sweep, restored_before_first_start, row_histories,
         sign_in, sources, forwarder, signed_results_and_order, paused_retention, scrub_copy_and_gaps, floors, moved_rows,
@@ -277,6 +277,29 @@ async fn directory_and_proofs(commit: &str) {
         _ => "SCRMANI6",
     };
     assert_eq!([before, magic(home)], [released; 2], "an upgrade raises no level");
+}
+
+/// The key that the release has handed out is the owner's.
+async fn recovery(commit: &str) {
+    let top = unpack(commit, &["single"]);
+    let home = &top.path().join("single");
+    let run = |line: &str| ok(&mut command(home, &Vec::from_iter(line.split(' '))));
+    fs::rename(home.join("keys"), home.join("backup")).unwrap();
+    let keys = crate::erasure_support::files_in(&home.join("backup"));
+    let keys = keys.iter().filter_map(|path| path.file_name()?.to_str());
+    let owners = keys.filter(|name| name.starts_with("ledger") && name.ends_with(".key"));
+    let owners = String::from_iter(owners.map(|name| format!(" --owner-key backup/{name}")));
+    run(&format!("repair --new-keys --data-dir data --key-dir keys{owners}"));
+    let node = start_again(&options(home)).await;
+    compare_entries(&node, home).await;
+    let appended = node.append(by_operator()).await.unwrap();
+    let published = node.base().publish(appended.tree_size).await.unwrap();
+    fs::write(home.join("today"), &published.note).unwrap();
+    node.shutdown().await;
+    assert!(!published.note.contains(text(home, "last.checkpoint").lines().nth(4).unwrap()));
+    for kept in ["last.checkpoint", "today"] {
+        run(&format!("audit data --key-dir keys --vkey ledger.vkey --checkpoint {kept}"));
+    }
 }
 
 async fn export_and_tiles(commit: &str) {

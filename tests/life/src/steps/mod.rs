@@ -7,6 +7,7 @@ pub mod events;
 mod forget;
 pub mod ledger;
 mod mishaps;
+mod recovery;
 mod restore;
 mod sign_in;
 mod transfer;
@@ -110,6 +111,10 @@ pub static STEPS: &[Step] = &[
     step("restore-twice", 4, &[AllLost], &[], restore::twice),
     step("restore-init", 4, &[AllLost], &[], restore::then_init),
     step("restore-beside", 2, &[Archived], &[AllLost, Release, StoreAway, StoreDamaged], restore::beside),
+    step("recover", 14, &[AllLost], &[], recovery::from_archive),
+    step("lose-majority", 6, &[Three], &[Lagging, DiskLost, OddSettings, Release], recovery::from_survivor),
+    step("sign-list", 2, &[], &[AllLost, Lagging, DiskLost, Release, Upgraded, StoreAway, StoreDamaged], recovery::sign),
+    step("witnessed-loss", 6, &[Archived], &[AllLost, Lagging, DiskLost, OddSettings, Release, StoreFlaky, StoreAway, StoreDamaged], recovery::witnessed_loss),
 ];
 
 impl Step {

@@ -28,6 +28,8 @@ pub struct Way {
     pub cut: bool,
     /// Whether `cluster init` comes before the first start.
     pub init: bool,
+    /// Whether new keys come with the owner key.
+    pub is_owned: bool,
 }
 
 /// Tree size and root hash from the output of `scribe restore`.
@@ -78,7 +80,7 @@ fn trusted(life: &mut Life<'_>, may_say_archive: bool) -> Done<&'static str> {
 }
 
 /// Runs `scribe restore` on a machine until it has made a directory, and follows the hints on the way.
-fn fetch(life: &mut Life<'_>, n: usize, mut at: Option<u64>, trust: bool) -> Done<Way> {
+pub(super) fn fetch(life: &mut Life<'_>, n: usize, mut at: Option<u64>, trust: bool) -> Done<Way> {
     let (mut said, mut moves) =
         (String::new(), at.is_some() && life.setup.is_recent && life.one_in(2));
     for _ in 0..HINTS_MAX {
@@ -153,13 +155,15 @@ fn follow(
         life.tell(format!("{}$ rm -rf keys", life.nodes[n].name));
         let _ = fs::remove_dir_all(life.nodes[n].dir.join("keys"));
         life.nodes[n].flags.clear();
-        life.must(n, &format!("repair --new-keys {DIRECTORIES}"))?;
-        life.newest = None;
-        life.past.remove(&State::Rotated);
         // docs/archive.md, Point-in-time restore
         if way.cut && life.is(State::Archived) {
             life.new_archive()?;
         }
+        life.nodes[n].settings = life.settings.clone();
+        let owner = if way.is_owned { "--owner-key ../owner.key --yes" } else { "" };
+        life.must(n, &format!("repair --new-keys {owner} {DIRECTORIES}"))?;
+        life.newest = None;
+        life.past.remove(&State::Rotated);
     } else if hint.contains("copy its objects") {
         life.tell("the log of the old archive is copied to the new place");
         life.store.copy_earlier_place()?;
@@ -213,7 +217,7 @@ pub fn go_on(life: &mut Life<'_>, n: usize, mut way: Way) -> Done {
 }
 
 /// Lets the ledger continue in a directory that [`fetch`] has made.
-fn take_over(life: &mut Life<'_>, n: usize, way: Way) -> Done {
+pub(super) fn take_over(life: &mut Life<'_>, n: usize, way: Way) -> Done {
     // The rest of a damaged archive is given up.
     if life.store.damage.take().is_some() || way.cut {
         life.drop_copy();

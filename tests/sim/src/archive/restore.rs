@@ -8,11 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use scribe_node::node::repair::{TrustError, Trusted, trust_checkpoint};
+use scribe_node::node::repair::{TrustError, Trusted, recover, trust_checkpoint};
 use scribe_node::node::restore::{RestoreError, Restored, Until, restore};
 use scribe_node::node::{Node, NodeOptions, Published, Writer};
 use scribe_oracle::{NodeId, NodeState};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::{SignedCheckpoint, SigningKey, Trust as _};
 use scribe_store::keys::LastSigned;
 use scribe_store::keys::names::{LAST_SIGNED_FILE, LEDGER_KEY_FILE};
 use scribe_store::store::view::index::IndexKind;
@@ -241,6 +242,10 @@ impl Restorer {
         let (restored, later_erasures) = self.fetch(HEIR).await?;
         self.store.count("restores");
         let options = self.options_of(HEIR);
+        // A cut copy must not extend this archive.
+        if !restored.cut && restored.size.get() % 2 == 0 {
+            return self.recover(&options, &restored).await;
+        }
         copy_keys(&self.backup, &options.key_dir, |_| true).map_err(|error| error.to_string())?;
         let trusted = newest.as_ref().map_or(Trusted::Data, |newest| Trusted::Note(&newest.note));
         let signed = newest.as_ref().map_or(TreeSize::EMPTY, |newest| newest.size);
@@ -257,16 +262,7 @@ impl Restorer {
             (Err(error), _) => return Err(format!("the old keys may not go on: {error}")),
         }
         let node = self.start(&options, &restored).await?;
-        let writer = Writer::Operator(restored.node_id);
-        let written = node.append(put("restored".to_owned(), "goes on".to_owned(), writer)).await;
-        let size = written.map_err(|error| format!("no write: {error}"))?.index.tree_size();
-        node.components()
-            .archiving
-            .wait_archived(size)
-            .await
-            .map_err(|error| format!("no upload: {error}"))?;
-        self.store.called_archived("the restored node", size);
-        node.base().publish(size).await.map_err(|error| format!("no checkpoint: {error}"))?;
+        self.write_and_publish(&node, &restored).await?;
         if newest.is_some_and(|newest| node.base().root_at(newest.size) != Ok(newest.root)) {
             return Err(format!("the node signs another history than the checkpoint of {signed}"));
         }
@@ -281,6 +277,39 @@ impl Restorer {
         }
         node.shutdown().await;
         Ok(())
+    }
+
+    /// The owner key lets new keys go on, whatever the old ones have signed. The first key verifies them.
+    async fn recover(&self, options: &NodeOptions, restored: &Restored) -> Result<(), String> {
+        let owner = std::fs::read_to_string(self.backup.join(LEDGER_KEY_FILE));
+        let owner = SigningKey::parse(owner.map_err(|error| error.to_string())?.trim());
+        let owner = [owner.map_err(|error| error.to_string())?];
+        recover(options, &owner).map_err(|error| format!("no recovery: {error}"))?;
+        let node = self.start(options, restored).await?;
+        let published = self.write_and_publish(&node, restored).await?;
+        let signed = SignedCheckpoint::parse(&published.note).map_err(|error| error.to_string())?;
+        let report = owner[0].verifier_key().evaluate(&signed);
+        let report = report.map_err(|error| format!("the first key does not verify: {error}"))?;
+        if report.recovery.is_none_or(|recovery| recovery.size != restored.size) {
+            return Err(format!("{} entries are left, the list says {report:?}", restored.size));
+        }
+        node.shutdown().await;
+        self.store.count("recoveries");
+        Ok(())
+    }
+
+    async fn write_and_publish(
+        &self,
+        node: &Node,
+        restored: &Restored,
+    ) -> Result<Arc<Published>, String> {
+        let writer = Writer::Operator(restored.node_id);
+        let written = node.append(put("restored".to_owned(), "goes on".to_owned(), writer)).await;
+        let size = written.map_err(|error| format!("no write: {error}"))?.index.tree_size();
+        let archived = node.components().archiving.wait_archived(size).await;
+        archived.map_err(|error| format!("no upload: {error}"))?;
+        self.store.called_archived("the restored node", size);
+        node.base().publish(size).await.map_err(|error| format!("no checkpoint: {error}"))
     }
 
     /// Starts a node on the restored directory, and tells the checker its root and its entries.
