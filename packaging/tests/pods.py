@@ -165,9 +165,8 @@ operator("put", "archived", "1", "--wait=archived")
 kill(*ALL)
 run("rm", "-r", *(f"{name}-{pod}" for name in ("data", "keys") for pod in ALL))
 del secrets["scribe-seed"], secrets["scribe-join"]
-Path("keys").mkdir(0o700)
-subprocess.run(["tar", "-xz", "-C", "keys"], input=base64.b64decode(seed["scribe-0"]), check=True)
-run("scribe", "restore", "--archive-key-file=archive.keys", f"file://{os.getcwd()}/archive", "--data-dir=data", "--key-dir=keys", "--trust-checkpoint=archive")
+run("scribe", "restore", "--archive-key-file=archive.keys", f"file://{os.getcwd()}/archive", "--data-dir=data", "--key-dir=keys")
+run("scribe", "repair", "--new-keys", "--owner-key=owner.key", "--data-dir=data", "--key-dir=keys")
 run("scribe", "cluster", "init", "--data-dir=data", "--key-dir=keys")
 for name in "data", "keys":
     run("sh", "-ec", f"mkdir {name}-scribe-0; mv {name} {name}-scribe-0; chown -R {USER['runAsUser']} {name}-scribe-0/{name}")

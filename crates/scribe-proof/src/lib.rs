@@ -76,7 +76,6 @@ pub use leaf::{
 };
 pub use note::{Note, NoteError, Signature, sign_note};
 pub use policy::{Cosigner, Policy, PolicyError, PolicyReport, Trust};
-pub use policy_update::{Announced, PolicyChange, PolicyUpdate, PolicyUpdateError};
 pub use receipt::{Entry, Included, Opening, Receipt, ReceiptError};
 pub use rotation::{LedgerKeys, ROTATION_OVERLAP_MS, Rotation, RotationError};
 pub use search::{Search, SearchAnswer};
@@ -127,7 +126,6 @@ pub mod order;
 #[doc(hidden)]
 pub mod policy;
 #[doc(hidden)]
-pub mod policy_update;
 #[doc(hidden)]
 pub mod readable;
 #[doc(hidden)]

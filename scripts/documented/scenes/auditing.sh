@@ -12,7 +12,6 @@ scribe query audit/app 'user:"Ann Lee"' --out march.evidence
 @replace " | jq '.order.values_by_key[\"audit/app\"]'" ''
 @type --accept-erasures
 @prints 'No others match, except at most'
-@type 'scribe policy update'
 # The same block audits a running node, a stopped node and a mirror.
 @replace 'scribe audit ./scribe-data' 'scribe export --tiles tiles; stop; scribe audit ./scribe-data'
 @type 'a public mirror'

@@ -36,8 +36,8 @@ pub(crate) fn describe(rotation: &Rotation, timestamp_ms: Option<u64>) -> String
         None => "30 days after that entry".to_owned(),
     };
     format!(
-        "the trusted key {}+{:08x} was replaced in entry {}, and signs checkpoints only until {end}. To trust its \
-         successor, run `scribe policy update`, or get the new key from the operator",
+        "the trusted key {}+{:08x} was replaced in entry {}, and signs checkpoints only until {end}. Ask the \
+         ledger's owner to run `scribe policy sign`, or for the new key",
         rotation.origin(),
         rotation.old().key_id(),
         rotation.index()

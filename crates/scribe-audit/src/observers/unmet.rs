@@ -10,7 +10,7 @@ pub(super) fn words(error: &PolicyError) -> String {
              policy is out of date. But a witness also refuses a second history, so find out why"
         ),
         PolicyError::NotSigned { .. } => format!(
-            "{error}. If the ledger has replaced its key, `scribe policy update` verifies that, and takes the new key"
+            "{error}. If the ledger has replaced its key, ask its owner to run `scribe policy sign`, or for the new key"
         ),
         _ => error.to_string(),
     }

@@ -8,7 +8,6 @@ mod forge;
 mod leaf;
 mod limits;
 mod notes;
-mod policy_update;
 mod receipts;
 mod results;
 mod rotation;

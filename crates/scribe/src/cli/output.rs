@@ -128,7 +128,7 @@ impl Failure {
             .hint("a witness or a node may have been away, or the policy names former nodes. An older file needs the policy of its date")
             .hint("but a witness also refuses to cosign a fork: if its cosignature stays missing, ask its operator why")
             .hint("ask for the proof again; `scribe policy check POLICY` shows who cosigns now")
-            .hint("if members have joined or left, the policy is out of date: the owner runs `scribe policy sign`. Without one, `scribe policy update`, or `scribe policy show` over a connection you trust")
+            .hint("if members have joined or left, the policy is out of date: the owner runs `scribe policy sign`. If the policy names no owner, run `scribe policy show` over a connection you trust")
     }
 
     #[must_use]

@@ -23,6 +23,7 @@ use super::output::{
 };
 use super::settings::Config;
 use crate::cluster::files::ClusterFiles;
+use crate::keys::LEDGER_KEY_FILE;
 use crate::node::options::{FollowOptions, NodeOptions};
 use crate::node::{Node, restore};
 use crate::world::World;
@@ -108,6 +109,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     }
     let options_of_node = options.clone();
     let archive_keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
+    let is_new = !options.key_dir.join(LEDGER_KEY_FILE).exists();
     let node = start_node(options).await?;
     if config.http_tls_auto {
         // Only now: a node joins with an empty key directory.
@@ -128,7 +130,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         match arguments.stop_with_stdin {
             // `scribe cluster up` prints the rest for all nodes.
             true => say(format_args!("node {} runs", node.health().node_id)),
-            false => announce(&config, &node, &urls),
+            false => announce(&config, &node, is_new, &urls),
         }
         // A dropped sender means stop, too.
         let _ = stopped.await;
@@ -241,7 +243,7 @@ fn advertised(config: &Config, bound: SocketAddr) -> String {
 }
 
 /// `urls`: for clients elsewhere, and for this machine.
-fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
+fn announce(config: &Config, node: &Node, is_new: bool, [url, local]: &[String; 2]) {
     let ledger = node.ledger();
     let public_key = ledger.owner_keys.first().map_or("not known yet", String::as_str);
     // A member serves requests once a majority of its cluster runs.
@@ -286,6 +288,12 @@ Try it:
         data = config.data_dir.display(),
         cluster = cluster_facts(node),
     ));
+    if is_new && node.is_alone() && !node.base().is_read_replica() {
+        say(format_args!(
+            "note: {} is the ledger's owner key. Keep a copy elsewhere, or losing this disk means a new public key",
+            config.key_dir.join(LEDGER_KEY_FILE).display()
+        ));
+    }
     if cfg!(debug_assertions) {
         say(
             "note: this is a slow debug build; for production use `cargo install --locked --path crates/scribe`",

@@ -53,7 +53,7 @@ async fn publish(client: &Client, key: &str) -> SignedCheckpoint {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn policy_update_accepts_only_proved_changes() {
+async fn policy_update_accepts_only_what_the_owner_has_signed() {
     let cluster = Processes::start().await;
     let client = Client::builder_for(cluster.urls_from(0)).retry(patient()).build().unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -64,7 +64,7 @@ async fn policy_update_accepts_only_proved_changes() {
     let (code, shown, stderr) = auditor.run(&["show"]);
     assert_eq!(code, 0, "{stderr}");
     let without_owner = |policy: &str| policy.split_once('\n').unwrap().1.to_owned();
-    let shown = without_owner(&shown);
+    auditor.write("ownerless", &without_owner(&shown));
     // The user's own comment and witness must survive an update.
     let witness = SigningKey::cosigner_from_seed("w.example", &[5; 32]).unwrap();
     let own = format!(
@@ -96,20 +96,29 @@ async fn policy_update_accepts_only_proved_changes() {
     assert_eq!(ledger.verifier_keys[0], printed.trim());
     assert_eq!(ledger.rotations.len(), 1);
 
+    let (code, said) = auditor.update("old", "new", &["--yes"]);
+    assert!(code == 0 && said.contains("nothing to change"), "{said}");
+    let (code, said) = auditor.update("ownerless", "no", &["--yes"]);
+    assert!(code == 1 && said.contains("# scribe-owner VKEY 0"), "{said}");
+    std::fs::remove_file(dir.path().join("new")).unwrap();
+    let owner = cluster.node(1).home.with_file_name("owner.key");
+    let sign = || auditor.code(&["sign", "--yes", "--owner-key", owner.to_str().unwrap()]);
+    assert_eq!(sign().0, 0);
+
     // Without a terminal, the command needs `--yes`.
     let (code, said) = auditor.update("old", "new", &["--pin", &auditor.path("pin")]);
     assert_eq!(code, 1, "{said}");
     assert!(said.contains("--yes") && !dir.path().join("new").exists(), "{said}");
     let (code, said) = auditor.update("old", "new", &["--yes", "--pin", &auditor.path("pin")]);
     assert_eq!(code, 0, "{said}");
-    assert!(said.contains("is replaced by") && said.contains("3 of 4 nodes must cosign"), "{said}");
+    assert!(said.contains("+ log ") && said.contains("+ group node-majority 3 "), "{said}");
     let new = auditor.read("new");
     assert!(
-        new.starts_with("# mine\nwitness w ")
+        new.starts_with("# mine\n")
+            && new.contains("\nwitness w ")
             && new.contains("group all-of-it 1 node-majority w\n")
     );
     assert!(new.contains(printed.trim()), "{new}");
-    // For 30 days, both policies accept the checkpoints.
     for name in ["old", "new"] {
         let (code, said) = auditor.code(&["check", &auditor.path(name)]);
         assert_eq!(code, 0, "{said}");
@@ -117,11 +126,6 @@ async fn policy_update_accepts_only_proved_changes() {
     let (code, said) = auditor.update("new", "new", &["--yes"]);
     assert_eq!((code, auditor.read("new")), (0, new.clone()), "{said}");
     assert!(said.contains("nothing to change"), "{said}");
-    let (code, said) = auditor.update("new", "fewer", &["--yes", "--remove", "node-3"]);
-    assert_eq!(code, 0, "{said}");
-    assert!(auditor.read("fewer").contains("group node-majority 2 "), "{said}");
-    let (code, said) = auditor.update("new", "fewer", &["--yes", "--remove", "w"]);
-    assert_eq!(code, 1, "{said}");
 
     // The node's answers contradict the user's pin.
     let origin = pinned.checkpoint().origin.clone();
@@ -140,25 +144,23 @@ async fn policy_update_accepts_only_proved_changes() {
         assert!(said.contains(expected), "{said}");
     }
     let stranger = SigningKey::from_seed(&origin, &[3; 32]).unwrap();
-    let foreign = own.replace(&shown_key(&own), &stranger.verifier_key().to_text());
+    let stranger = stranger.verifier_key().to_text();
+    let foreign =
+        own.replace(&shown_key(&own), &stranger).replace(&ledger.owner_keys[0], &stranger);
     auditor.write("foreign", &foreign);
     let (code, said) = auditor.update("foreign", "no", &["--yes"]);
     assert_eq!(code, 3, "{said}");
-    assert!(said.contains("does not satisfy the old policy"), "{said}");
+    assert!(said.contains("does not satisfy the policy"), "{said}");
     let (code, said) = auditor.code(&["check", &auditor.path("foreign")]);
     assert_eq!(code, 3, "{said}");
     assert!(said.contains("NOT satisfied") && said.contains("cosigned by  node-1"), "{said}");
     assert!(!Path::new(&auditor.path("no")).exists());
 
-    // A node that has left would make the policy weaker in silence.
     let (_, _, advice) = cluster.run(&["cluster", "remove", "3", "--server", &auditor.url]);
     assert!(advice.contains("`scribe policy sign"), "{advice}");
-    eventually("the update names it", async || {
-        auditor.update("new", "same", &["--yes"]).1.contains("add --remove node-3")
-    })
-    .await;
-    let (code, said) = auditor.update("new", "fewer", &["--yes", "--remove", "node-3"]);
-    assert!(code == 0 && !said.contains("warning"), "{said}");
+    eventually("the owner signs", async || sign().1.contains("- node 3 ")).await;
+    let (code, said) = auditor.update("new", "fewer", &["--yes"]);
+    assert!(code == 0 && said.contains("- witness node-3 "), "{said}");
 }
 
 /// The verifier key in the first `log` line.

@@ -204,7 +204,6 @@ fn policy_with_a_former_node_is_called_out_of_date_and_a_write_says_its_outcome(
     assert_eq!(out(&served, "get a"), "1");
     for line in [
         "get a --proved --policy policy",
-        "policy update --policy policy --out new --yes",
         &format!("audit {} --policy policy", served.url),
         &format!("monitor {} --once --state state --policy policy", served.url),
     ] {

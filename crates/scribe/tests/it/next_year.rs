@@ -43,15 +43,14 @@ async fn audit_goes_on_after_the_old_key_has_stopped_signing() {
     expect(run(dir, &server, "prove --prefix first/ --values --out evidence"), 0, "3 results");
     node.components().rotation.rotate_ledger_key().await.unwrap();
     clock.0.store(ROTATION_OVERLAP_MS + 60_000, Ordering::Relaxed);
-    let size = grow(&node, "second", 3).await.checkpoint().size;
+    grow(&node, "second", 3).await;
     let run = |line: &str| run(dir, &server, line);
 
-    expect(
-        run("audit --policy policy --checkpoint kept"),
-        3,
-        "`scribe policy update` verifies that",
-    );
-    expect(run("policy update --policy policy --out policy --pin kept --yes"), 0, "is replaced by");
+    expect(run("audit --policy policy --checkpoint kept"), 3, "run `scribe policy sign`");
+    expect(run("policy sign --owner-key keys/ledger.key --yes"), 0, "now carry the list");
+    expect(run("audit --policy policy --evidence evidence"), 0, "the evidence holds");
+    let size = grow(&node, "third", 3).await.checkpoint().size;
+    expect(run("policy update --policy policy --out policy --pin kept --yes"), 0, "+ log ");
     assert_eq!(fs::read_to_string(dir.join(format!("policy.before-{size}"))).unwrap(), old);
     expect(run("audit --policy policy --checkpoint kept"), 0, "grown from");
     expect(run("erase first/1 --yes"), 0, "1 value erased");

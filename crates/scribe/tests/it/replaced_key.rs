@@ -51,7 +51,7 @@ async fn replaced_key_causes_a_warning_and_later_an_alert_unless_the_policy_has_
         for (policy, expected) in [("old", 1), ("new", 0), ("former", 0)] {
             let (stdout, stderr) = run(&format!("{line} {policy}"));
             let said = stdout + &stderr;
-            let found = Vec::from_iter(said.lines().filter(|line| line.contains("policy update")));
+            let found = Vec::from_iter(said.lines().filter(|line| line.contains("policy sign")));
             assert_eq!(found.len(), expected, "{line} {policy}: {said}");
             assert!(found.iter().all(|it| it.starts_with(level) && it.contains(&end)), "{said}");
         }

@@ -132,7 +132,7 @@ impl Node {
             list.as_ref().map_or_else(|| vec![named.newest().clone()], |it| it.owners().to_vec());
         let owner_keys = owners.iter().map(VerifierKey::to_text).collect();
         // With a key that members hold, a single one of them could appoint a majority.
-        owners.retain(|key| !named.names(key));
+        owners.retain(|key| self.is_alone() || !named.names(key));
         let serial = list.as_ref().map_or(0, |list| list.signers().serial);
         let policy = Policy::majority(named.newest().clone(), nodes);
         let policy = policy.map(|policy| policy.owned_by(owners, serial));

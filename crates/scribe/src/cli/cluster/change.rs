@@ -67,17 +67,17 @@ pub(crate) async fn run(change: Change) -> Result<(), Failure> {
     match change {
         Change::Promote { id, client } => {
             client.connect()?.promote(id).await?;
-            changed(&client, format!("node {id} is a voter now"), None).await
+            changed(&client, format!("node {id} is a voter now")).await
         }
         Change::Remove { id, client } => {
             client.connect()?.remove(id).await?;
             let rest = "stop it; the cluster does not need its directories";
-            changed(&client, format!("node {id} is no longer a member: {rest}"), Some(id)).await
+            changed(&client, format!("node {id} is no longer a member: {rest}")).await
         }
         Change::Replace { old, by, client } => {
             client.connect()?.replace(old, by).await?;
             let gone = format!("node {old}, which is no longer a member");
-            changed(&client, format!("node {by} is a voter instead of {gone}"), Some(old)).await
+            changed(&client, format!("node {by} is a voter instead of {gone}")).await
         }
         Change::Transfer { id, client } => {
             client.connect()?.transfer(id).await?;
@@ -87,22 +87,13 @@ pub(crate) async fn run(change: Change) -> Result<(), Failure> {
 }
 
 /// Reports a change as [`done`] does, then prints the cluster's warning about its members.
-async fn changed(
-    client: &ClientArgs,
-    sentence: String,
-    removed: Option<u64>,
-) -> Result<(), Failure> {
+async fn changed(client: &ClientArgs, sentence: String) -> Result<(), Failure> {
     done(client.output(), sentence)?;
     // The change is made, even if these requests fail.
     let client = client.connect()?;
-    let remove = removed.map(|id| format!(" --remove node-{id}")).unwrap_or_default();
-    let command = match client.ledger().await.is_ok_and(|ledger| ledger.signer_list.is_some()) {
-        true => "`scribe policy sign --owner-key owner.key`".to_owned(),
-        false => format!("`scribe policy update --policy FILE --out FILE{remove}` for each policy"),
-    };
-    say(format_args!(
-        "note: if the voters have changed, run {command} this week: an older policy may stop verifying",
-    ));
+    say(
+        "note: if the voters have changed, run `scribe policy sign --owner-key owner.key` this week: policies may otherwise stop verifying",
+    );
     if let Ok(cluster) = client.cluster().await
         && let Some(warning) = cluster.warning
     {

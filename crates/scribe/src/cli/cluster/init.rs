@@ -218,6 +218,12 @@ fn first_member(arguments: &Arguments) -> Result<(), Failure> {
          them with `scribe cluster token`",
         made.node_id
     ));
+    if !key_dir.join(keys::SIGNERS_FILE).exists() {
+        say(
+            "note: every member will hold ledger.key. Unless the ledger has another owner key, give it one: see \
+             `scribe policy sign --help`",
+        );
+    }
     // An existing ledger may have rotated its first key.
     if found.is_none() {
         say_public_key(keys.ledger.first());

@@ -6,9 +6,8 @@ use crate::cli::output::{Failure, print_raw, say};
 /// Replace the ledger's signing key with a new one
 ///
 /// The leader generates the new key, every voter stores it, and an entry signed by both keys announces it. A standalone
-/// node performs all of these steps itself. Both keys sign checkpoints for 30 days of ledger time, and then only the new
-/// one does. If the ledger has an owner key, run `scribe policy sign` next: the old key signs until 30 days after that.
-/// Otherwise, verifiers adopt the new key with `scribe policy update`, or you can send them the printed key.
+/// node performs all of these steps itself. Run `scribe policy sign` next, so that verifiers follow. Both keys sign
+/// checkpoints until 30 days after that list, or after the rotation if the ledger has none.
 ///
 /// All voters must be reachable. The old key file is kept, but is not used for signing after the 30 days. If the old
 /// key was stolen, the thief can still deceive clients that trust only that key.
@@ -36,8 +35,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     print_raw(format!("{}\n", rotated.verifier_key)).map_err(unprinted)?;
     say(format_args!(
         "the ledger has a new key since entry {}; both sign for 30 days\n\
-         hint: with an owner key, run `scribe policy sign`. Without one, back up the new file ledger-*.key now. Within the 30 days, give the new key to each verifier, and to each \
-         outside witness, which otherwise stops cosigning",
+         hint: run `scribe policy sign --owner-key owner.key`, so that verifiers follow. Without that file, the first ledger.key is the owner key\n\
+         hint: within the 30 days, give the new key to each third-party witness, which otherwise stops cosigning",
         rotated.index
     ));
     Ok(())

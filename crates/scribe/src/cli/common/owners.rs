@@ -50,11 +50,11 @@ pub(crate) fn warn_of_dropped(current: &[String], keys: &[SigningKey]) -> bool {
 
 pub(crate) fn confirm(question: &str) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
-        return Err(Failure::user("nothing was signed: stdin is no terminal to ask on")
+        return Err(Failure::user("nothing was changed: stdin is no terminal to ask on")
             .hint("if the above is what you want, add --yes"));
     }
     match is_accepted(question, io::stdin().lock()) {
         true => Ok(()),
-        false => Err(Failure::user("nothing was signed")),
+        false => Err(Failure::user("nothing was changed")),
     }
 }

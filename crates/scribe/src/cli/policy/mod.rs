@@ -1,6 +1,4 @@
 //! `scribe policy`: the file that says whose signatures a checkpoint needs.
-//!
-//! [`scribe_proof::policy_update`] has the rules; this directory fetches, prints and writes.
 
 mod check;
 mod show;
@@ -21,8 +19,8 @@ use super::output::Failure;
   $ scribe policy show > ledger.policy                 (compare it with another user's)
   $ scribe checkpoint --policy ledger.policy > pinned.txt
   $ scribe policy check ledger.policy --checkpoint pinned.txt
-  later, when nodes were added or the ledger's key was rotated:
-  $ scribe policy update --policy ledger.policy --out ledger.policy --pin pinned.txt"
+  later, when nodes were replaced or the ledger's key was rotated, its owner runs:
+  $ scribe policy sign --owner-key owner.key"
 )]
 pub(crate) struct Arguments {
     #[command(subcommand)]

@@ -9,7 +9,7 @@ use crate::cli::output::{Failure, print_raw, say};
 /// Print the policy that a node proposes: the ledger's key and a majority of its nodes
 ///
 /// This policy is unverified, so fetch it over a connection that you trust, or compare it with another user's copy.
-/// Later, `scribe policy update` accepts only changes that the ledger can prove.
+/// It follows the lists of the owner that its first line names. That line is missing if cluster members hold the owner key.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe policy show --server https://ledger.example > ledger.policy")]

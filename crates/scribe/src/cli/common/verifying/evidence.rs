@@ -137,7 +137,7 @@ fn refused(error: &EvidenceError, line: &[u8]) -> Failure {
         Reason::TooFewSigners(_) => {
             return Failure::verification(format!("not verified: {error}"))
                 .hint("this alone shows no change: a node may have been unreachable, so ask for the file again")
-                .hint("if members have joined or left, use the policy of the file's time: `scribe policy update` makes a newer one");
+                .hint("if members have joined or left, the owner runs `scribe policy sign`. A policy without an owner must be that of the file's time");
         }
         Reason::OtherLedgerKey => {
             return Failure::verification(format!("not verified: {error}"))

@@ -109,7 +109,7 @@ pub(crate) fn wrong(error: EvidenceError) -> Failure {
     }
     if error.reason == Reason::OtherLedgerKey {
         return Failure::verification(format!("not verified, and not written: {}", error.reason))
-            .hint("if the ledger has replaced its key, `scribe policy update` takes the new one");
+            .hint("if the ledger has replaced its key, ask its owner to run `scribe policy sign`, or for the new key");
     }
     match error.needs_newer_version() {
         true => Failure::needs_newer(error),
