@@ -69,7 +69,7 @@ fn auditor_gets_a_sentence_a_table_and_receipts() {
     assert!(code == 4 && said.contains(expected), "{said}");
     let csv = fs::read_to_string(served.path("march.csv")).unwrap();
     let rows: Vec<&str> = csv.lines().collect();
-    assert_eq!(rows[0], "index,key,kind,event_time,ledger_time,author,note,value");
+    assert_eq!(rows[0], "\u{feff}index,key,kind,event_time,ledger_time,author,note,value");
     assert!(
         rows[1].starts_with("4,log,put,2026-03-31T12:00:00.000Z,") && rows[1].contains(",'=cmd(),"),
         "{csv}"

@@ -273,7 +273,9 @@ fn text_of_users_stays_text_in_lines_and_tables() {
         "{said}"
     );
     let table = fs::read_to_string(node.path("s.csv")).unwrap();
-    assert!(table.starts_with("index,key,kind,event_time,ledger_time,author,a,nope,value\r\n"));
+    assert!(
+        table.starts_with("\u{feff}index,key,kind,event_time,ledger_time,author,a,nope,value\r\n")
+    );
     assert!(table.contains(",\"'@raw") && table.contains(",'=1+1,,"), "{table}");
     assert_eq!(node.ok(&["query", "s", "--count-by", "a", "--csv", "-"]), "a,count\r\n'=1+1,1\r\n");
 }

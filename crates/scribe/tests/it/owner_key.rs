@@ -286,14 +286,15 @@ async fn recovery_outranks_a_lost_list_and_the_old_majority_convinces_no_pin_and
     ready(&survivor.url()).await;
     user.url = survivor.url();
     user.writes_and_verifies("recovered");
-    user.says(3, "put after 1 --vkey vkey --pin lost.pin", "consistency");
+    user.says(3, "put after 1 --vkey vkey --pin lost.pin", "was recovered at");
     user.save("recovered.checkpoint", "checkpoint");
 
     cluster.nodes.values_mut().for_each(|node| node.start(&flags));
+    cluster.all_ready().await;
     let old = User { dir: user.dir, url: cluster.node(1).url() };
     eventually("the old leader finds another history in the archive", async || {
         old.run("put rival 1");
-        cluster.nodes.values().any(|node| node.said_since_start().contains("another"))
+        cluster.nodes.values().any(|node| node.metric("scribe_archive_taken") == 1)
     })
     .await;
     for trust in ["--vkey vkey --pin vkey.pin", "--policy policy --pin policy.pin"] {

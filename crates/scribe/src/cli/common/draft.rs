@@ -44,6 +44,15 @@ impl Draft {
         Ok(Draft { path: path.to_owned(), target, file: BufWriter::new(file.map_err(failed)?) })
     }
 
+    /// Excel reads a CSV file as UTF-8 only after a byte order mark. Programs that read a pipe expect none.
+    pub(crate) fn create_table(path: &Path) -> Result<Draft, Failure> {
+        let mut draft = Draft::create(path)?;
+        if draft.target.is_some() {
+            draft.write("\u{feff}".as_bytes())?;
+        }
+        Ok(draft)
+    }
+
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.file.write_all(bytes).map_err(|error| Failure::file("write", &self.path, &error))
     }

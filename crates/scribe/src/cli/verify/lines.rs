@@ -18,7 +18,7 @@ pub(super) struct Lines {
 impl Lines {
     /// `-` is stdout.
     pub(super) fn create(path: &Path, head: &str) -> Result<Lines, Failure> {
-        let mut file = Draft::create(path)?;
+        let mut file = Draft::create_table(path)?;
         file.write(head.as_bytes())?;
         Ok(Lines { file, waiting: InOrder::new() })
     }

@@ -26,7 +26,7 @@ pub async fn described_results(commit: &str) {
     let ledger = Opened::compared(home, &options(home), 5).await;
     ledger.run("query audit/ --who ann --from 2026-03-01 --until 2026-04-01 --out today.evidence");
     run(home, &format!("verify today.evidence {verify} --csv today.csv"));
-    assert_eq!(text(home, "today.csv"), text(home, "search.csv"));
+    assert_eq!(text(home, "today.csv"), format!("\u{feff}{}", text(home, "search.csv")));
     ledger.run("describe audit/payroll --ignore");
     assert_eq!(ledger.run("query audit/ --who ann --from 2026-03-01").lines().count(), 8);
     ledger.stop().await;

@@ -136,8 +136,11 @@ pub async fn check_files(home: &Path, level: u32, evidence: &[(&str, usize)]) {
             name,
         );
         let rows = |ending: &str| {
-            let mut rows: Vec<String> =
-                text(home, &format!("{name}.{ending}")).lines().map(str::to_owned).collect();
+            let mut rows: Vec<String> = text(home, &format!("{name}.{ending}"))
+                .trim_start_matches('\u{feff}')
+                .lines()
+                .map(str::to_owned)
+                .collect();
             rows.sort();
             rows
         };

@@ -73,7 +73,7 @@ impl<'a> Rows<'a> {
             return Err(Failure::user("--column is for text and --csv, found --output json")
                 .hint("each line of JSON has the whole value"));
         }
-        let mut csv = csv.map(Draft::create).transpose()?;
+        let mut csv = csv.map(Draft::create_table).transpose()?;
         if let Some(csv) = &mut csv {
             let names = ENTRY_COLUMNS
                 .into_iter()
