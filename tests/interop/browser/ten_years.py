@@ -24,6 +24,7 @@ from run import ROOT, driver, started
 from webdriver import Browser
 
 CLIENTS = ("python", "js", "go", "rust")
+OFTEN, SELDOM = "--archive-interval=1s", "--archive-interval=1h"
 
 
 class Years:
@@ -34,7 +35,7 @@ class Years:
         self.first = self.nodes[0]
         for node in self.nodes:
             node.stop()
-            node.arguments += ["--archive", self.archive, "--archive-interval=1h"]
+            node.arguments += ["--archive", self.archive, OFTEN]
             node.launch(binary)
         self.first.wait_until_ready()
         (work / "seeds/owner.key").rename(work / "owner.key")
@@ -78,7 +79,7 @@ class Years:
         print(f"ten years: {year}: 4 clients, the console and a replica go on; verify.html verifies {len(self.files)} files")
 
     def replace(self, old: int) -> None:
-        node = Node(self.work / f"for-{old}", "--join=token", "--learner", "--archive", self.archive, "--archive-interval=1h")
+        node = Node(self.work / f"for-{old}", "--join=token", "--learner", "--archive", self.archive, OFTEN)
         (node.directory / "token").touch(0o600)
         (node.directory / "token").write_text(self.run("cluster", "token"))
         node.start(self.binary)
@@ -101,10 +102,13 @@ class Years:
         if "scribe-data" in lost:
             self.binary.output("restore", self.archive, cwd=home)
         self.binary.output("repair", "--new-keys", "--owner-key=../owner.key", cwd=home, SCRIBE_ARCHIVE=self.archive)
-        self.first.arguments = [argument for argument in self.first.arguments if argument != "--member"]
+        self.first.arguments = [OFTEN if it == SELDOM else it for it in self.first.arguments if it != "--member"]
         self.first.start(self.binary)
 
     def lose_everything(self, screenshots: Path | None) -> None:
+        self.first.stop()
+        self.first.arguments[self.first.arguments.index(OFTEN)] = SELDOM
+        self.first.start(self.binary)
         assert not self.writes("log/archived")
         self.run("checkpoint")
         self.console_says("Consistent with what this browser saw")
