@@ -13,7 +13,6 @@ use scribe_proof::answer::Found;
 use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::query::Query;
 use scribe_proof::{AsOf, Question, VerifierKey};
 use tokio::io::DuplexStream;
 use tokio::sync::{mpsc, oneshot};
@@ -78,17 +77,8 @@ async fn change_access(node: &Node, changes: Vec<AccessChange>) -> Result<u64, A
 async fn signed_result(node: &Node) -> Option<TreeSize> {
     let proofs = &node.components().proofs;
     let (at, as_of_ms) = proofs.horizon(None).await.ok()?;
-    let asked = SignedQuery {
-        prefix: "none/".to_owned(),
-        query: Query::default(),
-        since: None,
-        appended_since_ms: None,
-        at,
-        as_of_ms,
-        limit: None,
-        oldest_first: false,
-        undecided: false,
-    };
+    let mut asked = SignedQuery::default();
+    (asked.prefix, asked.at, asked.as_of_ms) = ("none/".to_owned(), at, as_of_ms);
     let part = proofs.signed_part(&asked, None).await.ok()?;
     let checkpoint = part.text.lines().find(|line| line.starts_with("{\"checkpoint\""))?;
     let size = checkpoint.split("\\n").nth(1)?.parse().ok()?;
