@@ -1,6 +1,7 @@
 // The console: reads the address, shows its page, and keeps what all pages need.
 import { button, count, date, getHashes, html, isStaff, json, learnRights, link, me, note, nothing, problem, remember, render, sleep, token, trust,
   visible } from "./lib/common.js";
+import { newlyErased } from "./lib/erased.js";
 import { claimsOf, finishSignIn, noteAccepted, session, signInAgain, signOut, takeLink } from "./lib/sign-in.js";
 import { Access } from "./pages/access.js";
 import { Append } from "./pages/append.js";
@@ -29,6 +30,8 @@ const productName = () => visible(session.get().title ?? "Scribe Ledger");
 const app = {
   /** The newest answer of `GET /v1/ledger`. */
   ledger: null,
+  /** What a page has read and keeps for the Back button. An erasure drops it. */
+  kept: null,
 
   refresh() {
     // A timer, not an animation frame: those stop in a tab that is not looked at.
@@ -37,6 +40,7 @@ const app = {
       render(app.exported ? app.page.view() : shell(), document.body);
     });
   },
+  /** Returns whether the console is now up to date. */
   async load() {
     try {
       const ledger = await getHashes("v1/ledger");
@@ -45,6 +49,9 @@ const app = {
       if (me.identity) noteAccepted();
       // The first answer, or another ledger took this one's place, or the last comparison got no answer.
       if (trust.origin !== app.ledger.origin || trust.state === "uncompared") remember(app.ledger);
+      app.dropErased(await newlyErased(ledger.tree_size));
+      app.refresh();
+      return true;
     } catch (error) {
       if (error.status === 401 && !error.principals && await signInAgain()) await new Promise(() => {});
       app.error = error;
@@ -55,8 +62,22 @@ const app = {
         app.name();
         gate.open();
       }
+      app.refresh();
+      return false;
     }
-    app.refresh();
+  },
+  /** Values are held only by the page and by `kept`. So a page that may have an erased one is replaced, and reads everything again. */
+  dropErased(beginnings) {
+    if (!beginnings.length) return;
+    app.kept = null;
+    const { page } = app, keys = page?.valuesUnder ?? null;
+    if (keys === null || (typeof keys === "string" && !beginnings.some((erased) => erased.startsWith(keys) || keys.startsWith(erased)))) return;
+    page.close();
+    app.page = new page.constructor(app);
+    app.renewed = true;
+    // A page may have rewritten its address, as the search does with its columns.
+    const route = currentRoute();
+    app.page.open({ ...route.name === app.route.name ? route : app.route, isRenewal: true });
   },
   /** The node asks for a token before it says anything. */
   get refused() {
@@ -70,9 +91,8 @@ const app = {
     // Nothing of the customer before stays in the page.
     if (takeLink()) return location.reload();
     if (app.refused) return;
-    const [, name, text, search] = /^#?\/?([^/?]*)\/?([^?]*)\??(.*)$/.exec(location.hash);
-    const route = { name, text: decode(text), query: new URLSearchParams(search) };
-    if (!Object.hasOwn(PAGES, name)) {
+    const route = currentRoute();
+    if (!Object.hasOwn(PAGES, route.name)) {
       const asked = location.hash;
       route.name = await firstPage();
       if (location.hash !== asked) return;
@@ -85,7 +105,7 @@ const app = {
       // People who hear the page go on where the new one begins.
       document.querySelector("main")?.focus();
     }
-    app.route = route;
+    Object.assign(app, { route, renewed: false });
     app.page.open(route);
     app.name();
     app.refresh();
@@ -104,6 +124,10 @@ async function firstPage() {
   return found && !found.keys.length && !found.next ? "start" : "search";
 }
 
+function currentRoute() {
+  const [, name, text, search] = /^#?\/?([^/?]*)\/?([^?]*)\??(.*)$/.exec(location.hash);
+  return { name, text: decode(text), query: new URLSearchParams(search) };
+}
 function decode(text) {
   try {
     return decodeURIComponent(text);
@@ -147,6 +171,7 @@ function warnings(page) {
 function shell() {
   const { error, ledger, page, refused } = app;
   return html`${head(app)}<main tabindex="-1">${warnings(page)}
+    ${app.renewed && !refused ? html`<p class="soft facts" role="status">Values were erased in the ledger, so this page was read again.</p>` : nothing}
     ${refused ? gate.view(error) : !ledger ? (link.away ? nothing : problem(error)) : page ? page.view() : nothing}</main>`;
 }
 
@@ -169,6 +194,12 @@ if (app.error?.status === 404 && !app.error.code) {
   app.page.open();
 } else {
   addEventListener("hashchange", app.open);
+  // A hidden tab does not follow the ledger. It stays blank until it has caught up with the erasures.
+  document.addEventListener("visibilitychange", async () => {
+    document.body.classList.add("unchecked");
+    if (!document.hidden && !app.refused) await app.load();
+    setTimeout(() => document.body.classList.toggle("unchecked", document.hidden));
+  });
   app.open();
   for (;;) {
     await sleep(EVERY);

@@ -10,6 +10,7 @@ picture of the search page on the demo's data, in the font Inter if that is inst
 
 import argparse
 import base64
+import codecs
 import collections
 import contextlib
 import json
@@ -31,7 +32,7 @@ from rig import LocalCluster, free_port
 from webdriver import Browser
 
 MARCH = {"from": "2026-03-01", "until": "2026-04-01"}
-PICTURE_WIDTH, PICTURE_HEIGHT, PICTURE_BYTES_MAX = 1280, 960, 150_000
+PICTURE_WIDTH, PICTURE_HEIGHT, PICTURE_BYTES_MAX = 1280, 1120, 150_000
 # What a shell, an address or a page would change, if it were not quoted.
 ODD = f"-it's $(touch owned) `x` \"&a=b#\" {HOSTILE}\n\u202e\x15"
 
@@ -193,7 +194,8 @@ def same_csv(page: Page, scribe: str, directory: Path, *arguments: str) -> str:
     table = saved(place, "*.csv").read_bytes()
     command = [scribe, "query", *arguments, "--csv", "wanted", "--server", f"http://127.0.0.1:{page.port}"]
     subprocess.run(command, cwd=place, check=True, capture_output=True)
-    for found, wanted in zip(table.split(b"\n"), (place / "wanted").read_bytes().split(b"\n"), strict=True):
+    of_command = codecs.BOM_UTF8 + (place / "wanted").read_bytes().removeprefix(codecs.BOM_UTF8)
+    for found, wanted in zip(table.split(b"\n"), of_command.split(b"\n"), strict=True):
         expect("a line of the table", found, wanted)
     return table.decode()
 
@@ -443,11 +445,15 @@ def refused_results(page: Page, scribe: str, directory: Path) -> None:
     page.button("Cancel")
     page.browser.run("window.release()")
     page.browser.wait("!document.querySelector('.saving')")
+    # The console would notice the erasure and search again, unless the click comes first.
+    page.browser.run("Object.defineProperty(document, 'hidden', { value: true, configurable: true })")
     erase(page, "due/b")
     page.browser.run(LYING % BUSY_ONCE, "/v1/evidence")
     page.button("Download signed result")
     page.shows("it has 1 result, but this search found 2")
     expect("the saved files", list(place.iterdir()), [])
+    page.browser.run("delete document.hidden")
+    headline(page, "1 event matches")
 
     page.go(address(prefix="due/", filter="user:ann", time="at", **{"from": "2100-01-01"}))
     early = "1 older version is erased or undecided. It could match only if timestamped over a day ahead."
@@ -524,14 +530,14 @@ def without_bookkeeping(page: Page) -> None:
     append(page, [("audit/app", "{}"), ("sources/web1/1", position), ("shop/public.a/1", "{}"), ("shop/~position/0/x", "{}"),
                   ("shop/position", "{}")])
     page.open()
-    headline(page, "2 events match")
-    assert search_box(page).startswith('-@key:("shop/~"*'), search_box(page)
+    headline(page, "2 events")
     for label, months in (("Last month", 1), ("Last quarter", 3)):
         page.button(label)
         page.browser.wait(f"document.querySelector('.tabs [aria-pressed=true]').innerText === {json.dumps(label)}")
         start, end = (12 * int(day[:4]) + int(day[5:7]) - 1 for name in ("from", "until") for day in in_address(page)[name])
         expect(label, [end - start, end % months], [months, 0])
-    print("search: the first page leaves out a connector's keys by a visible filter, and has the last month and quarter")
+    page.shows("A connector’s own records are left out.")
+    print("search: the first page leaves out a connector's keys and says so, and has the last month and quarter")
 
 
 def dropped_files(page: Page, scribe: str, directory: Path) -> None:
@@ -620,7 +626,7 @@ def picture(browser: Browser, told: dict[str, str], file: Path) -> None:
     browser.chromium("Emulation.setScrollbarsHidden", hidden=True)
     browser.chromium("Emulation.setDeviceMetricsOverride", width=PICTURE_WIDTH, height=PICTURE_HEIGHT, deviceScaleFactor=1,
                      mobile=False)
-    asked = f"@who:{told['value']} -@what:(get OR list OR create OR update OR patch)"
+    asked = f"@who:{json.dumps(told['value'])} -@what:(get OR list OR create OR update OR patch)"
     page.open(address(prefix="audit/", filter=asked, described="true", count_by="@what", **MARCH))
     # On a layer of its own, text has no coloured edges, so 256 colours are enough.
     browser.run("Object.assign(document.body.style, {fontFamily: 'Inter, system-ui', willChange: 'transform'})")

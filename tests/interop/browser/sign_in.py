@@ -4,13 +4,15 @@ import json
 import re
 import shutil
 import sys
+import time
 import urllib.parse
 from pathlib import Path
 from typing import Any
 
 from console import ENTER, Page
+from newcomer import type_person
 from rig import Process, free_port
-from search import downloads, saved, signed_result
+from search import downloads, headline, saved, signed_result
 from signing_in.company import ROOT, Company, Provider
 from webdriver import Browser
 
@@ -60,7 +62,23 @@ def token_of(page: Page) -> Any:
     return page.browser.run("return sessionStorage['scribe-token']")
 
 
-def staff(page: Page, company: Company, provider: Provider) -> None:
+def main_path(page: Page, company: Company, work: Path) -> None:
+    """Also: the console asks for erasures when the ledger has grown, and the record of that must not make it ask forever."""
+    page.go("#/search?prefix=t%2F")
+    page.shows("80 events")
+    type_person(page, "user-17")
+    headline(page, "20 events match")
+    signed_result(page, str(company.binary.path), work, "20 results", "No others")
+    before = len(company.values("reads/staff"))
+    for _ in range(4):
+        company.operate("append", "ticks", stdin="{}\n")
+        time.sleep(1)
+    records = company.values("reads/staff")[before:]
+    assert len(records) <= 1, records
+    print("sign-in: a typed name gives a signed result that verifies; looking for erasures does not flood the records")
+
+
+def staff(page: Page, company: Company, provider: Provider, work: Path) -> None:
     address = "#/search?prefix=t%2F1042%2F&filter=action%3Ainvoice.paid"
     page.open(address)
     page.shows("This ledger asks who you are")
@@ -73,7 +91,7 @@ def staff(page: Page, company: Company, provider: Provider) -> None:
     provider.set_life(600)
     page.browser.wait(f"sessionStorage['scribe-token'] && sessionStorage['scribe-token'] !== {json.dumps(first)}")
     page.shows("invoice.paid")
-    assert page.browser.run("return location.search + location.hash") == address
+    assert page.browser.run("return location.search + location.hash").startswith(address)
     assert company.get("/v1/access/self", first).status == 401
     page.check("signed-in", REFUSED)
     reaches = "const [url, done] = arguments; fetch(url, {mode: 'no-cors'}).then(() => done(true), () => done(false))"
@@ -82,6 +100,7 @@ def staff(page: Page, company: Company, provider: Provider) -> None:
     records = [json.loads(value) for value in company.values("reads/staff")]
     assert any((one["sub"], one["question"].get("filter")) == ("ann", "action:invoice.paid") for one in records), records
     print("sign-in: staff sign in at oidc-provider, and again at the token's end, at the same address; the search is recorded")
+    main_path(page, company, work)
 
     # The browser keeps the page that it leaves, and shows it again after Back.
     page.browser.run("window.isKept = true; location.assign('/health')")
@@ -157,8 +176,12 @@ def main(scribe: str, work: Path, chromium: str, chromedriver: str) -> None:
     company = Company(scribe, work, "pages", "--log=info,scribe=debug")
     provider = Provider(work, f"{company.node.url}/ui/")
     for name, actions in (("1042", ["invoice.paid", "report.exported", "login"]), ("1007", ["member.added"])):
-        events = ({"user": f"user-{17 + n % 4}", "action": actions[n % len(actions)], "ip": f"10.0.0.{n}"} for n in range(40))
+        events = (
+            {"at": 1772355600 + n, "user": f"user-{17 + n % 4}", "action": actions[n % len(actions)], "ip": f"10.0.0.{n}"}
+            for n in range(40)
+        )
         company.operate("append", f"t/{name}/events", stdin="".join(f"{json.dumps(event)}\n" for event in events))
+    company.operate("describe", "t/", "--time=at", "--who=user", "--what=action")
     shutil.copytree(ROOT / "examples/customer-links", company.directory, dirs_exist_ok=True)
     assert Process([sys.executable, "app.py", "keys"], company.directory, log="app.log").wait() == 0
     said = company.apply((company.directory / "access.toml").read_text() + STAFF.format(url=provider.url))
@@ -167,7 +190,7 @@ def main(scribe: str, work: Path, chromium: str, chromedriver: str) -> None:
     with Browser(chromium, chromedriver, height=800) as browser:
         page = Page(browser, int(company.node.address.split(":")[1]), axe, work / "screenshots")
         try:
-            staff(page, company, provider)
+            staff(page, company, provider, work)
             customer(page, company, work)
         except RuntimeError:
             print(browser.run("return location.href + '\\n' + document.body.innerText"), browser.messages("browser"))

@@ -317,7 +317,7 @@ def auditor(ledger: Ledger, file: Path, verify_html: Path) -> None:
         check=True,
         capture_output=True,
     )
-    expect("the saved table", table, list(csv.reader(wanted.read_text().splitlines())))
+    expect("the saved table", table, list(csv.reader(wanted.read_text("utf-8-sig").splitlines())))
     judge.paste("results-search", "stoplogging-1")
     browser.wait("document.querySelectorAll('#results .opener').length === 2")
     browser.run("document.querySelector('#results tbody tr').click()")
@@ -402,6 +402,9 @@ def customer(ledger: Ledger) -> None:
     expect("the address", in_address(page), {"filter": ["user:ann"], "column": ["user"]})
     page.browser.messages("browser")
     in_all_looks(page, "timeline-customer")
+    # The customer may not list this erasure, and must still lose its values.
+    ledger.run("erase", "--prefix=t/", "--yes")
+    headline(page, "No event matches")
     page.browser.run("sessionStorage['scribe-token'] += 'A'")
     page.shows("Back to app.example.com")
     page.open(link("&prefix=t%2Fc2%2F", scribe_return="javascript:alert(1)"))

@@ -42,6 +42,8 @@ export const principal = stored("scribe-principal");
 /** @type {(path: string, options?: RequestInit & {query?: object}) => Promise<Response>} */
 export async function send(path, { query = {}, headers, ...options } = {}) {
   const bearer = token.get(), chosen = principal.get();
+  // `fetch` would reject it as it does a lost connection.
+  if (/[^ -~]/.test(bearer ?? "")) throw new Problem(401, { code: "unauthorized", detail: "this is not a token: it contains characters that no token has" });
   const url = new URL(path, BASE);
   for (const [name, value] of Object.entries(query)) if (value || value === 0) url.searchParams.set(name, value);
   let response;

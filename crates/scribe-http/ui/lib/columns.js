@@ -1,5 +1,6 @@
 // The table of a search: which columns it has, and its rows.
 import { author, authorOf, count, given, html, keyLink, nothing, shown, size, visible, when } from "./common.js";
+import { erasedBy } from "./erased.js";
 import { allNamesOf, namesOf, OFFERED, ROLE_LABELS } from "./events.js";
 import { ADDRESS, termOf } from "./terms.js";
 
@@ -70,7 +71,7 @@ export function chooser(rows, choice, choose) {
 
 /** What stands for a row that has none of the columns. */
 const glance = (/** @type {Row} */ row) => (row.kind === "delete" ? "deleted" : row.lost || row.undecided === "lost" ? "lost"
-  : row.erased_by ? "erased" : row.value ? cut(row.value.slice(0, 2 * CELL).replace(/\s+/g, " ")) : size(row.value_length));
+  : row.erased_by ? erasedBy(row.erased_by) : row.value ? cut(row.value.slice(0, 2 * CELL).replace(/\s+/g, " ")) : size(row.value_length));
 
 /** Marks these words where they stand alone, which only helps the eye: the node's comparison is wider. @param {string} text @param {string[]} words */
 function withMarks(text, words) {

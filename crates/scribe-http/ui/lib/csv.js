@@ -1,11 +1,13 @@
 // All results of a search as the table that `scribe query --csv` writes.
 import { authorOf, given, html, many, shown } from "./common.js";
 import { ROLE_LABELS, withFields } from "./events.js";
-import { nameOfSearch } from "./signed.js";
+import { checkCount, nameOfSearch } from "./signed.js";
 
 const ENTRY_COLUMNS = ["index", "key", "kind", "event_time", "ledger_time", "author"];
 /** A spreadsheet would run such a cell, unless it is a number. */
 const FORMULA = /^([\t\r]|\p{White_Space}*[=+\-@＝＋－＠])/u;
+/** Without it, Excel does not read the file as UTF-8. */
+const BYTE_ORDER_MARK = "\ufeff";
 const NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
 
 /** @param {string} text */
@@ -45,7 +47,8 @@ export const csvTable = (columns) => async (scan, signal, report) => {
     rows += entries.length;
     report(`Downloading the table: ${many(rows, "row")}.`);
   }
-  const file = new Blob([head, ...pages, timeline.sort((a, b) => a.ms - b.ms || a.index - b.index).map(({ text }) => text).join("")]);
+  checkCount(scan, rows);
+  const file = new Blob([BYTE_ORDER_MARK, head, ...pages, timeline.sort((a, b) => a.ms - b.ms || a.index - b.index).map(({ text }) => text).join("")]);
   return { name: `${nameOfSearch(scan)}.csv`, file, contents: many(rows, "row"),
     more: html`<p class="soft">The table is unverified. Its rows are in the order of ${described ? "their times, oldest" : "appending, newest"} first.</p>` };
 };

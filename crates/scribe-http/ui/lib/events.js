@@ -68,6 +68,10 @@ const textsOf = (rows, name) => rows.flatMap((row) => row.fields.get(name)?.join
 /** @type {(rows: Row[], name: string) => boolean} */
 const looksLikeTime = (rows, name) => areMost(textsOf(rows, name), TIME);
 
+/** Whether a role's column already shows this field in each row that has it. @param {Row[]} rows @param {string} name */
+export const repeatsRole = (rows, name) => Object.keys(ROLE_LABELS).some((role) => textsOf(rows, name).length
+  && rows.every(({ fields }) => !fields.has(name) || String(fields.get(name)) === String(fields.get(role))));
+
 /**
  * The fields that look like times. The outermost come first: a nested one is often the time of something else, such as a session.
  * @param {Row[]} rows

@@ -30,6 +30,8 @@ export function readTime(name, text) {
   if (ms >= 0 && date(Date.parse(day)) === day) return ms;
   throw new Error(`“${name}” must be a time since 1970, such as \`2026-03-01\` or \`2026-03-01 14:30\`, found \`${text}\``);
 }
+/** Such as `24h`. A search takes it for a time, by the node's clock. */
+export const isAge = (text) => /^\d[\d_]* *(y|mo|w|d|h|m|min|s|ms|(year|month|day|hour|minute|second|millisecond)s?)$/.test(text.trim());
 export function readPeriod({ from, until }) {
   const period = [readTime("From", from), readTime("Until", until)];
   if (period[1] === null || period[1] > (period[0] ?? 0)) return period;

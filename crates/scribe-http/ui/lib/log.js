@@ -1,6 +1,7 @@
 // The ledger in order, by the route that the token may use, and what a table says of each entry.
 import { html } from "../vendor/lit-html.js";
 import { json, send } from "./api.js";
+import { erasedBy } from "./erased.js";
 import { size, visible } from "./format.js";
 import { given, keyLink, keyOf, shown, textOf, toBytes } from "./keys.js";
 import { entryLink, when } from "./parts.js";
@@ -56,7 +57,7 @@ export const authorOf = (entry) => entry.author ?? (entry.author_base64 && `base
 export function cells(entry) {
   const { index, kind, subtype, value, value_length: length } = entry;
   const own = kind === "system";
-  const text = own ? describe(subtype, [5, 7, 8].includes(Number(subtype)) ? bodyOf(index) : null) : kind === "delete" ? "deleted" : entry.lost ? "lost" : entry.erased_by ? "erased"
+  const text = own ? describe(subtype, [5, 7, 8].includes(Number(subtype)) ? bodyOf(index) : null) : kind === "delete" ? "deleted" : entry.lost ? "lost" : entry.erased_by ? erasedBy(entry.erased_by)
     : value ? visible(value.slice(0, 160).replace(/\s+/g, " ")) : length === undefined ? "written" : size(length);
   return html`<td class="right">${entryLink(index)}</td><td>${when(entry.timestamp_ms)}</td>
     <td>${own && !entry.author ? html`<span class="soft">the ledger</span>` : author(authorOf(entry))}</td>

@@ -48,6 +48,13 @@ export class Page {
   constructor(app) {
     this.app = app;
   }
+  /**
+   * How the keys begin whose values the page may have read. After an erasure there, `app` replaces the page. Null if it reads none.
+   * @returns {string | Uint8Array | null}
+   */
+  get valuesUnder() {
+    return "";
+  }
   set(state) {
     Object.assign(this, state);
     this.app.refresh();

@@ -112,6 +112,10 @@ export class Scan extends Task {
     const named = this.counts.events ? this.fields.filter(({ name }) => !(this.query.described && name === "@time")) : [];
     return { fields: named.filter(({ name, events }) => !isRole(name) && !events), roles: named.filter(({ name, objects }) => isRole(name) && objects) };
   }
+  /** The events of a described search that are in no described log. */
+  get undescribed() {
+    return this.query.described ? this.coverage.logs.values().reduce((rest, { events }) => rest - events, this.counts.events) : 0;
+  }
   /** How many rows the counts have found. */
   get total() {
     return this.query.undecided ? this.undecided : this.counts.results;

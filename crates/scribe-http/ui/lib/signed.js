@@ -18,6 +18,12 @@ const part = (path, query, signal) => withRetries([undefined, 0, 429, 503], sign
   return { text: await response.blob(), next: response.headers.get("scribe-next") };
 });
 
+/** A file must have the results that the page has counted. @param {Scan} scan @param {number} found */
+export function checkCount({ total, isWhole }, found) {
+  if (isWhole ? found === total : found >= total) return;
+  throw refusal(`it has ${many(found, "result")}, but this search found ${count(total)}`, "an erasure may have come since. Search again");
+}
+
 /** Reads the parts of a file, each of which has whole lines. */
 class FileCheck {
   hasQuestion = false;
@@ -65,12 +71,10 @@ class FileCheck {
     return this.limit === 0 ? this.counted : this.entries;
   }
   finish() {
-    const { entries, listed, found, scan: { total, isWhole } } = this;
+    const { entries, listed, found, scan } = this;
     if (!this.hasEnd) throw refusal("its last line is missing");
     if (entries !== listed) throw refusal(`it has ${many(entries, "result")}, but states ${count(listed)}`);
-    if (isWhole ? found !== total : !(found >= total)) {
-      throw refusal(`it has ${many(found, "result")}, but this search found ${count(total)}`, "an erasure may have come since. Search again");
-    }
+    checkCount(scan, found);
   }
 }
 
@@ -78,7 +82,7 @@ class FileCheck {
 export const nameOfSearch = (/** @type {Scan} */ { fixed: { prefix, filter, from, undecided } }) =>
   fileName([undecided && "undecided", prefix || "events", filter, from.slice(0, 10)].filter(Boolean).join(" "));
 
-/** A release's node sends the page as a download. Any other leads to the manual. */
+/** The node sends the page as a download. */
 export const verifierOffer = () => html`<p>To verify it and read it as a table, <a href=${new URL("ui/verify.html", BASE).href} target="_blank"
   rel="noopener">get verify.html</a>, open that page from your disk, and give it the file and the ledger’s key or policy.
   <span class="soft">An outside auditor should compare that file’s SHA-256 hash with the release’s, or get it from the release.</span></p>`;

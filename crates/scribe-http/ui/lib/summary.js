@@ -1,7 +1,8 @@
 // What a query found and what it leaves open, in words. And the counts of one field.
-import { button, count, html, many, note, nothing, problem, toBytes, typed, visible } from "./common.js";
+import { button, count, html, isAge, many, note, nothing, problem, toBytes, typed, visible } from "./common.js";
 import { termButton } from "./columns.js";
-import { bareWords, termOf } from "./terms.js";
+import { ROLE_LABELS } from "./events.js";
+import { bareWords, splitPerson, termOf, withoutOpening, withRole } from "./terms.js";
 import { isAboutDescribing } from "./timeline.js";
 
 /**
@@ -31,11 +32,35 @@ export function mistake(filter, error) {
 export function headline({ counts: { results }, undecided, isWhole, busy, first }, { prefix, filter, time, described, from: age, undecided: isListing }) {
   const number = isListing ? undecided : results, what = isListing ? "undecided version" : "event";
   const { from_ms: from, until_ms: until } = first ?? {};
-  const period = [from !== undefined && `from ${typed(/^\d+\w$/.test(age) ? from - from % 1000 : from)}`, until !== undefined && `until ${typed(until)}`].filter(Boolean).join(" ");
+  const period = [from !== undefined && `from ${typed(isAge(age) ? from - from % 1000 : from)}`, until !== undefined && `until ${typed(until)}`].filter(Boolean).join(" ");
   const found = number ? `${isWhole ? "" : "At least "}${many(number, what)}` : `No ${what}`;
-  return html`<h2>${found}${filter.trim() && !isListing ? (number > 1 ? " match" : " matches") : ""}${isWhole || number ? "" : " so far"}
+  return html`<h2>${found}${withoutOpening(filter).trim() && !isListing ? (number > 1 ? " match" : " matches") : ""}${isWhole || number ? "" : " so far"}
       ${isWhole || busy ? nothing : html`<span class="tag">partial</span>`}</h2>
     <p class="soft">${where(prefix)}, ${period ? html`with ${described ? "each log’s own time" : time ? named(time) : "the time of appending"} ${period} UTC` : "at any time"}</p>`;
+}
+
+/**
+ * A field that no event has may be meant as a role, which needs its @ and a described search.
+ * @param {string} name
+ * @param {Asked} asked
+ * @param {(changes: Partial<Asked>) => string} address
+ */
+function roleOffer(name, { filter }, address) {
+  const role = `@${name.replace(/^@/, "").toLowerCase()}`;
+  return !(role in ROLE_LABELS) ? null : html`Did you mean <a href=${address({ filter: withRole(filter, name, role), time: "", described: "true" })}>${role}${
+    name === role ? " with each log’s own time" : ""}</a>?`;
+}
+
+/**
+ * What the filter does that its boxes do not show.
+ * @param {Asked} asked
+ * @param {(changes: Partial<Asked>) => string} address
+ */
+export function unseenTerms({ filter, described }, address) {
+  const { name } = splitPerson(filter, Boolean(described)), rest = withoutOpening(filter);
+  return html`${name && !described ? html`<p class="soft facts">This finds ${named(name)} as a whole word anywhere in an event, not only as its actor.
+      Finding the actor needs described logs, and each log’s own time.</p>` : nothing}
+    ${rest === filter ? nothing : html`<p class="soft facts">A connector’s own records are left out. <a href=${address({ filter: rest })}>Include them</a></p>`}`;
 }
 
 /**
@@ -55,7 +80,7 @@ export function leftOpen({ counts, fields, undecided, bars, isWhole, notes, hasO
   const untimed = [...bars.values()].reduce((rest, number) => rest - number, counts.results);
   return html`${[...notes.values()].filter((it) => !isAboutDescribing(it)).map(({ text }) => note("wait", visible(text)))}${missing.fields.map(({ name, objects }) => (objects
     ? note("wait", html`${none} a scalar value for ${named(name)}.`, `In ${many(objects, "event")} it is an object; specify one of its fields.`)
-    : note("wait", html`${none} ${named(name)}.`, "Field names are case-sensitive.")))}
+    : note("wait", html`${none} ${named(name)}.`, roleOffer(name, asked, address) ?? "Field names are case-sensitive.")))}
     ${!undecided && !asked.undecided ? nothing : html`<p class="undecided ${hasOnlyEarly ? "soft" : "unsearched"}">${asked.undecided
       ? html`${reasons && `The node cannot tell if they match: ${reasons}.`} <a href=${address({ undecided: "" })}>Back to the results</a>`
       : html`${couldMatch} <a href=${address({ undecided: "true" })}>List ${undecided === 1 ? "it" : "them"}</a>`}</p>`}
@@ -66,19 +91,19 @@ export function leftOpen({ counts, fields, undecided, bars, isWhole, notes, hasO
 }
 
 /**
- * A bare word also matches inside longer ones. Only the loaded rows are examined, so this is a hint.
+ * A bare word also matches inside longer ones. The page always says so, and warns if the loaded rows have both kinds.
  * @param {Scan} scan
  * @param {(changes: Partial<Asked>) => string} address
  */
 export function insideLongerWords({ query, rows }, address) {
-  return query.undecided ? nothing : bareWords(query.filter).map(({ word: written, whole }) => {
+  return query.undecided || !rows.length ? nothing : bareWords(query.filter).map(({ word: written, whole }) => {
     const word = written.toLowerCase(), around = new RegExp(`[a-z\\d]*${word.replaceAll(".", "\\.")}[a-z\\d]*`, "g");
     const matches = rows.map(({ fields, value = "" }) => [...(fields.size ? [...fields.values()].join("\n") : value).toLowerCase().match(around) ?? []]);
     const longer = matches.filter((found) => found.length && !found.includes(word));
-    // Whoever types the beginning of a word means the longer ones.
-    if (!longer.length || !matches.some((found) => found.includes(word))) return nothing;
+    const offer = html` <a href=${address({ filter: whole })}>Search for the whole word</a>`;
+    if (!longer.length || !matches.some((found) => found.includes(word))) return html`<p class="soft facts">${named(written)} also matches inside longer words.${offer}</p>`;
     return note("wait", `${count(longer.length)} of the loaded events ${longer.length > 1 ? "have" : "has"} “${word}” only inside a longer word,`,
-      `such as “${longer[0][0].slice(0, 80)}”.`, html` <a href=${address({ filter: whole })}>Search for the whole word</a>`);
+      `such as “${longer[0][0].slice(0, 80)}”.`, offer);
   });
 }
 

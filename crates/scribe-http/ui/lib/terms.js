@@ -15,6 +15,8 @@ const OF_ENTRY = /^@(key|author|kind|meta)(\.|$)/;
 const PLAIN = /^\w[\w@-]*(\.\w[\w@-]*)*$/;
 /** The filter of the first page, which leaves out what connectors record about themselves. */
 const OF_BOOKKEEPING = /^-@key:\("[\w-]+\/~"\*/;
+/** The terms that the Person box writes. Clicks write other forms, so that their terms remain in the filter's box. */
+const OF_PERSON = new RegExp(String.raw`^(?:@who:(${QUOTED})|~\((${QUOTED})\))(?: +(?:AND +)?|$)`);
 /** Half of what a filter may have. */
 const TERM_BYTES = 2048;
 
@@ -22,6 +24,7 @@ const TERM_BYTES = 2048;
 export const escaped = (/** @type {string} */ text) => text.replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu,
   (found) => found.split("").map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`).join(""));
 const inQuotes = (/** @type {string} */ text) => escaped(`"${text.replace(/["\\]/g, "\\$&")}"`);
+const literal = (/** @type {string} */ text) => inQuotes(text).replaceAll("*", "\\u002a");
 
 /**
  * A path in a value, as a filter names it. Null if no filter can.
@@ -42,7 +45,7 @@ export const nameOfIndexed = (path = "") => nameOfPath(parsePath(path)?.join("."
  */
 export function termOf(name, text) {
   if (text.length > TERM_BYTES) return null;
-  const term = `${name === "~" ? name : `${name}=`}${PLAIN.test(text) && !RESERVED.test(text) ? text : inQuotes(text).replaceAll("*", "\\u002a")}`;
+  const term = `${name === "~" ? name : `${name}=`}${PLAIN.test(text) && !RESERVED.test(text) ? text : literal(text)}`;
   return toBytes(term).length > TERM_BYTES ? null : term;
 }
 
@@ -84,6 +87,28 @@ export function withTerm(filter, term) {
 }
 
 /**
+ * The filter for one person's events. Without descriptions no field is known to be the actor, so the name may be anywhere.
+ * @param {string} filter
+ * @param {string} name
+ * @param {boolean} isDescribed
+ */
+export function withPerson(filter, name, isDescribed) {
+  if (!name) return filter;
+  return `${isDescribed ? `@who:${literal(name)}` : `~(${literal(name)})`} ${partsOf(filter).some(isOr) ? `(${filter})` : filter}`.trim();
+}
+
+/** Undoes `withPerson`. The name is empty for any other filter. @param {string} filter @param {boolean} isDescribed */
+export function splitPerson(filter, isDescribed) {
+  const match = OF_PERSON.exec(filter), text = match?.[isDescribed ? 1 : 2] ?? "";
+  let name = "";
+  try {
+    name = JSON.parse(text);
+  } catch { /* the node says what is wrong with an escape */ }
+  const isPerson = match && name && text === literal(name.trim());
+  return isPerson && !partsOf(filter).some(isOr) ? { name, rest: filter.slice(match[0].length) } : { name: "", rest: filter };
+}
+
+/**
  * The filter with each of its terms and words replaced, at any depth.
  * @param {string} filter
  * @param {(term: string, isNegated: boolean) => string} change gets a term without its minus sign
@@ -103,6 +128,10 @@ function rewritten(filter, change) {
 
 /** Someone who types the address 203.0.113.7 does not mean 203.0.113.70. In quotes, it remains a part of any text. */
 export const withWholeAddresses = (/** @type {string} */ filter) => rewritten(filter, (term) => (ADDRESS.exec(term)?.[0] === term ? `~${term}` : term));
+
+/** The filter with a role, such as `@who`, instead of a field. @param {string} filter @param {string} field @param {string} role */
+export const withRole = (filter, field, role) =>
+  rewritten(filter, (term) => (term.startsWith(field) && /^[:=~]/.test(term.slice(field.length)) ? role + term.slice(field.length) : term));
 
 /**
  * The plain words that a filter looks for, each with the filter that finds it only as a whole word.

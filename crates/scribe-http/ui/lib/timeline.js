@@ -6,8 +6,8 @@ import { nameOfIndexed } from "./terms.js";
 /**
  * @typedef {{keys: string, ignore?: boolean, text?: boolean}} Description
  * @typedef {{time: string, described: string}} TimeChoice
- * @typedef {{choice: TimeChoice | null, streams: Description[], keys: string[], undescribed: string[]}} Survey
- *   what the newest events of a prefix say: their `keys`, and those of them that no description covers
+ * @typedef {{choice: TimeChoice | null, streams: Description[], keys: string[], undescribed: string[], hasRoles: boolean}} Survey
+ *   what the newest events of a prefix say: their `keys`, those of them that no description covers, and whether any log there has one
  */
 
 const NAMED_MAX = 8;
@@ -44,7 +44,7 @@ export async function survey(app, prefix, filter) {
   const undescribed = keys.filter((key) => !streams.some((stream) => covers(stream.keys, key)));
   const time = nameOfIndexed(timed.find((index) => keys.every((key) => covers(index.prefix, key)))?.time_field);
   const choice = !keys.length ? null : !undescribed.length ? { time: "", described: "true" } : time ? { time, described: "" } : null;
-  return { choice, streams, keys, undescribed, indexed: indexes.map((index) => index.prefix) };
+  return { choice, streams, keys, undescribed, hasRoles: streams.some((stream) => !stream.ignore), indexed: indexes.map((index) => index.prefix) };
 }
 
 /** The command that lists a log's fields, and suggests its description. */
@@ -52,17 +52,30 @@ export const describing = (/** @type {string} */ key) => (isStaff()
   ? html`<p>An operator can list its fields, and then describe it:</p>${command(`scribe describe ${quoted(key)}`)}` : nothing);
 
 /**
+ * The node names a log without a description only if that leaves an event undecided. So if a finished search has counted such
+ * events without a note, this starts one that needs their actors.
+ * @param {Scan} scan
+ */
+export function findUndescribed(scan) {
+  if (!scan.isWhole || scan.undescribed <= 0 || scan.notes.values().some(isAboutDescribing)) return null;
+  const naming = new Scan(scan.app, { ...scan.fixed, filter: "@who:*", undecided: "" }, 0);
+  naming.read(() => naming.undescribed >= scan.undescribed);
+  return naming;
+}
+
+/**
  * Names the logs that cannot be placed on the timeline.
  * @param {Scan} scan
+ * @param {Scan | null} naming from `findUndescribed`
  * @param {Survey | null} found
  * @param {string} address of the same search with descriptions
  */
-export function undescribedNote({ query, first, rows, notes }, found, address) {
+export function undescribedNote({ query, first, rows, notes }, naming, found, address) {
   const lacks = (/** @type {string} */ key) => !first?.streams?.some((stream) => covers(stream.keys, key));
-  const named = [...notes.values()].flatMap(({ code, key }) => (code === "undescribed" && key) || []);
+  const named = [...notes.values(), ...naming?.notes.values() ?? []].flatMap(({ code, key }) => (code === "undescribed" && key) || []);
   // A plain search mentions descriptions only if they nearly serve it.
   const keys = query.described ? [...new Set([...rows.map(({ key = "" }) => key).filter(lacks), ...named])]
-    : found?.streams.some((stream) => !stream.ignore) && !query.time ? found.undescribed : [];
+    : found?.hasRoles && !query.time ? found.undescribed : [];
   if (!keys.length) return nothing;
   const [has, its] = keys.length > 1 ? ["have", "Their"] : ["has", "Its"];
   return note("wait", html`${inList(keys)} ${has} no description.`,

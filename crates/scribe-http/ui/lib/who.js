@@ -8,7 +8,7 @@ import { fromBase64 } from "../verify.js";
 /**
  * @typedef {{name: string, read?: string[], write?: string[], read_all?: boolean, write_all?: boolean, audit?: boolean,
  *   status?: boolean, requests_per_second?: number}} Principal
- * @typedef {{ledger: any, refresh(): void, name(): void, go(address: string): void, load(): Promise<void>}} App
+ * @typedef {{ledger: any, kept: any, refresh(): void, name(): void, go(address: string): void, load(): Promise<boolean>}} App
  * @typedef {string | Uint8Array} Key
  * @typedef {{issuer: string, sub: string | null, customer: string | null, expires_ms: number, records_reads: boolean}} Identity
  */

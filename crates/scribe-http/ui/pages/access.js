@@ -45,6 +45,9 @@ export class Access extends Page {
   task = new Task(this.app);
   providers = new Task(this.app);
 
+  get valuesUnder() {
+    return null;
+  }
   open() {
     this.providers.run(providers);
     // What is refused without a token needs no second question.
@@ -53,7 +56,7 @@ export class Access extends Page {
   async use(text) {
     // `scribe access add --url` prints the token inside an address.
     useToken(text && (/eyJ[\w.-]+|scribe_\w+/.exec(text)?.[0] || text));
-    this.task.value = this.task.error = null;
+    this.task.value = this.task.error = this.app.kept = null;
     await this.app.load();
     this.app.open();
   }

@@ -32,6 +32,9 @@ export class Append extends Page {
   /** @type {string | null} */
   after = null;
 
+  get valuesUnder() {
+    return this.after ? this.key : null;
+  }
   /** @param {{text: string, query: URLSearchParams}} route */
   open({ text, query }) {
     Object.assign(this, { key: routeKey(text, query), after: query.get("after") });

@@ -28,6 +28,9 @@ export class Cluster extends Page {
   title = "Cluster";
   task = new Task(this.app);
 
+  get valuesUnder() {
+    return null;
+  }
   async open() {
     await this.task.run((signal) => get("v1/cluster", { signal }));
     // Closed meanwhile, or opened again: another run goes on.

@@ -10,11 +10,16 @@ export class Entries extends Page {
   asked = { prefix: "", from: "", until: "" };
   passed = 0;
 
+  get valuesUnder() {
+    return this.asked.prefix;
+  }
   /** @param {{query: URLSearchParams}} route */
   open({ query }) {
-    this.asked = { prefix: query.get("prefix") || scopes()[0] || "", from: query.get("from") ?? "", until: query.get("until") ?? "" };
-    this.found.value = undefined;
-    this.load([]);
+    const asked = { prefix: query.get("prefix") || scopes()[0] || "", from: query.get("from") ?? "", until: query.get("until") ?? "" };
+    // The rows remain while another page of them loads, so that its button keeps the focus.
+    if (JSON.stringify(asked) !== JSON.stringify(this.asked)) this.found.value = undefined;
+    this.asked = asked;
+    this.load(query.getAll("start").filter((text) => /^\d{1,15}$/.test(text)).map(Number));
   }
   /** @param {number[]} starts where this page begins, after where those before it began. Empty for the first */
   load(starts) {
@@ -33,7 +38,7 @@ export class Entries extends Page {
 
   view() {
     const { asked, found: { value, error, busy } } = this;
-    const turn = (/** @type {number[]} */ starts) => () => this.load(starts);
+    const turn = (/** @type {number[]} */ starts) => () => this.app.go(pageLink("entries", { ...asked, start: starts.map(String) }));
     return html`<div class="title"><h1>Entries</h1><a href="#/erasures">Erasures and holds</a>
         <form class="row" @submit=${submitted(({ index }) => this.app.go(`#/entry/${index.replace(/\D/g, "")}`))}>
           <input name="index" aria-label="Number of an entry" placeholder="Entry number" inputmode="numeric" pattern="[0-9][0-9, ]*" size="14"

@@ -47,6 +47,9 @@ export class Key extends Page {
   writing = new Task(this.app);
   absence = new Task(this.app);
 
+  get valuesUnder() {
+    return this.key;
+  }
   get title() {
     return shown(this.key);
   }

@@ -21,10 +21,18 @@ export class Keys extends Page {
   proof = new Task(this.app);
   details = new Task(this.app);
 
+  get valuesUnder() {
+    return this.folder;
+  }
   open({ query }) {
     const folder = routeKey(query.get("prefix") || "", query);
     if (shown(folder) !== shown(this.folder)) this.filter = "";
-    Object.assign(this, { folder, at: query.get("at"), badTime: null });
+    Object.assign(this, { folder, at: null, typedAt: query.get("at") ?? "", badTime: null });
+    try {
+      this.at = /^\d{1,15}$/.test(this.typedAt) ? this.typedAt : this.typedAt.trim() ? new Date(readTime("As of", this.typedAt)).toISOString() : null;
+    } catch (badTime) {
+      return this.set({ badTime });
+    }
     this.turn([[]]);
   }
   /** A token for some names may not list what is above them. */
@@ -111,7 +119,7 @@ export class Keys extends Page {
       const ms = readTime("As of", at);
       this.app.go(folderLink(this.folder, { at: ms !== null && new Date(ms).toISOString() }));
     } catch (badTime) {
-      this.set({ badTime });
+      this.set({ badTime, typedAt: at });
     }
   };
 
@@ -141,11 +149,11 @@ export class Keys extends Page {
           this.later(200, turn([[]]));
         })}
         <form @submit=${submitted(this.goTo)} @change=${({ target }) => target.form.requestSubmit()}>
-          ${timeInput("As of (UTC)", "at", at ?? "", "YYYY-MM-DD hh:mm")}</form>
-        ${at ? html`<a href=${folderLink(folder)}>Back to now</a>` : nothing}</div>
+          ${timeInput("As of (UTC)", "at", this.typedAt, "YYYY-MM-DD hh:mm")}</form>
+        ${at || this.badTime ? html`<a href=${folderLink(folder)}>Back to now</a>` : nothing}</div>
       ${problem(this.badTime)}
-      ${at ? html`<p class="soft">The ledger as it was at ${/^\d+$/.test(at) ? entries(Number(at)) : moment(Date.parse(at))}.</p>` : nothing}
-      ${error ? (error.code === "future" ? note("wait", "That time has not come yet.") : problem(error)) : !value ? nothing : html`
+      ${at && !this.badTime ? html`<p class="soft">The ledger as it was at ${/^\d+$/.test(at) ? entries(Number(at)) : moment(Date.parse(at))}.</p>` : nothing}
+      ${this.badTime ? nothing : error ? (error.code === "future" ? note("wait", "That time has not come yet.") : problem(error)) : !value ? nothing : html`
         ${value.keys.length || value.prefixes.length ? this.rows(value)
           : html`<p class="empty">${value.pages.length > 1 ? "There are no further keys."
             : filter ? "No key begins like that." : at ? "There was no key here yet."

@@ -13,6 +13,9 @@ export class Ledger extends Page {
   evidence = "";
   files = {};
 
+  get valuesUnder() {
+    return null;
+  }
   open() {
     remember(this.app.ledger);
     this.witnesses.run(async (signal) => (await get("v1/witnesses", { signal })).witnesses);

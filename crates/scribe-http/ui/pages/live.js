@@ -23,6 +23,9 @@ export class Live extends Page {
   skipped = 0;
   state = "connecting";
 
+  get valuesUnder() {
+    return this.prefix;
+  }
   open({ query }) {
     const prefix = query.get("prefix") || scopes()[0] || "";
     if (this.control && prefix === this.prefix) return;

@@ -1,23 +1,24 @@
 // The newest events, and those that match a filter in a period. The address holds the whole question.
-import { appendLink, BASE, button, copy, count, html, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem,
-  readTime, submitted, token, visible, written } from "../lib/common.js";
+import { appendLink, BASE, button, copy, count, html, isAge, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem,
+  readPeriod, readTime, submitted, visible, written } from "../lib/common.js";
 import { barsOf, Chart } from "../lib/chart.js";
 import { chooser, closeOnEscape, resultTable } from "../lib/columns.js";
 import { CoveragePanels } from "../lib/coverage.js";
 import { csvTable } from "../lib/csv.js";
-import { firstColumns, timesOf } from "../lib/events.js";
+import { firstColumns, repeatsRole, timesOf } from "../lib/events.js";
 import { inconclusiveNote } from "../lib/reasons.js";
 import { FileDownload } from "../lib/saving.js";
 import { Scan } from "../lib/scan.js";
 import { signedResult } from "../lib/signed.js";
 import { TimeOrder } from "../lib/sorting.js";
-import { headline, insideLongerWords, leftOpen, mistake, valueCounts, where } from "../lib/summary.js";
-import { escaped, wholeWords, withoutOpening, withQuotedWords, withTerm, withWholeAddresses } from "../lib/terms.js";
-import { describing, isTextLog, noEventsNote, survey, undescribedNote } from "../lib/timeline.js";
+import { headline, insideLongerWords, leftOpen, mistake, unseenTerms, valueCounts, where } from "../lib/summary.js";
+import { escaped, splitPerson, wholeWords, withoutOpening, withPerson, withQuotedWords, withTerm, withWholeAddresses } from "../lib/terms.js";
+import { describing, findUndescribed, isTextLog, noEventsNote, survey, undescribedNote } from "../lib/timeline.js";
 
 /**
  * @typedef {import("../lib/summary.js").Asked} Asked
  * @typedef {import("../lib/columns.js").Choice} Choice
+ * @typedef {{id: number, scan: Scan, unfolded: Set<number>, sorted?: TimeOrder, scrolled?: number}} KeptSearch
  */
 
 /** The start and end of the last whole calendar period of this many months, in UTC. */
@@ -42,20 +43,23 @@ const EXAMPLES = [["user:ann", "equal, ignoring case"], ["user=Ann", "exactly eq
   ["@author:p3", "also @key, @kind, @meta.NAME"],
   ["@who:ann", "with each log’s own time; also @what, @object"]];
 
-/**
- * The search that the user left, to open an entry.
- * @type {{id: number, bearer: string | null, scan: Scan, unfolded: Set<number>, sorted?: TimeOrder, scrolled?: number} | null}
- */
-let kept = null;
-
 const ZONES = ["UTC", ...Intl.supportedValuesOf("timeZone")];
 const mayQuery = (/** @type {string} */ prefix) => (prefix ? mayRead(prefix, prefix.endsWith("/")) : me.rights.read_all);
-/** A time as the API takes it. The node reads ages, and says what is wrong with other text. */
+/** A time as the API takes it. Other text remains: an age for the node, or a mistake to be corrected. */
 function forNode(/** @type {string} */ text) {
   try {
     return written(readTime("", text));
   } catch {
     return text.trim();
+  }
+}
+/** What is wrong with a period, in the words of its boxes. @param {Asked} asked */
+function periodError({ from, until }) {
+  try {
+    readPeriod({ from: isAge(from) ? "" : from, until: isAge(until) ? "" : until });
+    return null;
+  } catch (error) {
+    return error;
   }
 }
 const focus = (/** @type {string} */ selector) => /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus();
@@ -84,6 +88,8 @@ export class Search extends Page {
   counted = "";
   /** @type {Scan | null} */
   tally = null;
+  /** The scan that names the logs without a description. @type {Scan | null} */
+  naming = null;
   /** One of `ORDERS`, or empty until the user chooses; and the rows in that order. */
   sort = "";
   /** @type {TimeOrder | null} */
@@ -104,15 +110,22 @@ export class Search extends Page {
   basis = new CoveragePanels();
   chart = new Chart(this.app, (from, until) => this.app.go(this.address({ from, until })));
 
-  /** @param {{query: URLSearchParams}} route */
-  async open({ query }) {
+  get valuesUnder() {
+    return this.asked.prefix;
+  }
+  /** The search that the user left, to open an entry. @returns {KeptSearch | null} */
+  get kept() {
+    return this.app.kept;
+  }
+  /** @param {{query: URLSearchParams, isRenewal?: boolean}} route */
+  async open({ query, isRenewal }) {
     const asked = /** @type {Asked} */ (Object.fromEntries(Object.keys(this.asked).map((name) => [name, query.get(name) ?? ""])));
-    const visit = this.visits += 1, isKept = kept && kept.id === history.state?.search && kept.bearer === token.get() && !kept.scan.error;
+    const visit = this.visits += 1;
     if (!me.rights.read_all) asked.prefix ||= me.rights.read?.[0] ?? "";
     if (asked.undecided !== "true") asked.undecided = "";
     if (asked.described !== "true" || asked.time) asked.described = "";
     if (!asked.time) asked.zone = "";
-    const [show, column] = [query.getAll("show"), query.getAll("column")], counted = query.get("count_by") ?? "";
+    const [show, column] = [query.getAll("show"), query.getAll("column").filter(Boolean)], counted = query.get("count_by") ?? "";
     const isSame = this.scan && !this.scan.error && JSON.stringify(asked) === JSON.stringify(this.asked);
     if (counted !== this.counted) {
       this.tally?.halt();
@@ -126,22 +139,20 @@ export class Search extends Page {
     }
     this.needsZone = Boolean(asked.zone) || (this.needsZone && asked.prefix === this.asked.prefix && asked.time === this.asked.time);
     const wantsAppended = query.get("time") === "" && !asked.described;
-    Object.assign(this, { asked, counted, sort, mark, wantsAppended, choice: show.length || column.length ? { show, column } : null });
+    Object.assign(this, { asked, counted, sort, mark, wantsAppended, choice: show.length || query.has("column") ? { show, column } : null });
     this.name();
     if (isSame) {
-      history.replaceState({ search: kept?.id }, "");
+      history.replaceState({ search: this.kept?.id }, "");
       return this.countAndSort();
     }
     this.end();
     this.isOwnPeriod = !periods().some(([, from, until]) => from === asked.from && until === asked.until);
-    this.resetForm();
-    if (!mayQuery(asked.prefix)) return;
-    if (kept && isKept) {
-      const { scan, unfolded, sorted, scrolled = 0 } = kept;
-      Object.assign(this, { scan, unfolded, sorted: sorted?.order === this.orderOf(scan) ? sorted : null });
-      this.app.refresh();
-      setTimeout(() => scrollTo(0, scrolled));
-      return this.countAndSort();
+    if (!isRenewal) this.resetForm();
+    if (!mayQuery(asked.prefix) || periodError(asked)) return;
+    if (this.kept && this.kept.id === history.state?.search) {
+      // An erasure may have come since the console last asked.
+      const isCurrent = await this.app.load();
+      if (visit !== this.visits || (isCurrent && this.restore())) return;
     }
     // With a period, another time would give an existing bookmark other results.
     const hasTime = query.has("time") || asked.described || asked.from || asked.until || asked.undecided;
@@ -152,22 +163,38 @@ export class Search extends Page {
     if (choice || !query.size) {
       Object.assign(asked, choice);
       history.replaceState(null, "", this.address({ mark }));
-      this.resetForm();
+      if (!isRenewal) this.resetForm();
       this.name();
     }
     this.begin();
   }
+  /** Shows the kept search as the user left it. Returns whether it could. */
+  restore() {
+    const { kept } = this;
+    if (!kept || kept.scan.error) return false;
+    const { scan, unfolded, sorted, scrolled = 0 } = kept;
+    this.set({ scan, unfolded, sorted: sorted?.order === this.orderOf(scan) ? sorted : null });
+    setTimeout(() => scrollTo(0, scrolled));
+    this.countAndSort();
+    return true;
+  }
+  /** The filter as the form shows it. The term of the first page is in neither box, or what the user types would be joined to it. */
+  get boxes() {
+    const { name, rest } = splitPerson(withoutOpening(this.asked.filter), Boolean(this.asked.described));
+    return { person: name, filter: inOneLine(rest) };
+  }
   /** The title makes a bookmark a saved search. */
   name() {
-    const { filter, prefix } = this.asked, asked = withoutOpening(filter).trim();
+    const { prefix } = this.asked, { person, filter } = this.boxes, asked = `${person} ${filter}`.trim();
     this.title = visible([asked, asked && prefix && "in", prefix].filter(Boolean).join(" ")).slice(0, 200) || "Search";
     this.app.name();
   }
   /** What was typed and never sent is no part of the question. A box that keeps its text also keeps its caret. */
   resetForm() {
-    const box = /** @type {HTMLInputElement | null} */ (document.querySelector("[name=filter]"));
-    if (box) box.defaultValue = box.value = inOneLine(this.asked.filter);
-    box?.form?.reset();
+    const form = /** @type {HTMLFormElement | null} */ (document.querySelector("form.ask"));
+    if (!form) return;
+    for (const [name, text] of Object.entries(this.boxes)) form[name].defaultValue = form[name].value = text;
+    form.reset();
   }
   /** Looks at the newest events under a prefix, once for each choice of keys. */
   async survey(/** @type {string} */ prefix) {
@@ -192,8 +219,8 @@ export class Search extends Page {
     this.end();
     const { asked } = this, scan = this.scan = new Scan(this.app, { ...asked, from: forNode(asked.from), until: forNode(asked.until), chart: true });
     const isGlance = ["", this.openingFilter].includes(asked.filter.trim()) && !asked.from && !asked.until && !asked.undecided;
-    kept = { id: Math.random(), bearer: token.get(), scan, unfolded: this.unfolded };
-    history.replaceState({ search: kept.id }, "");
+    this.app.kept = { id: Math.random(), scan, unfolded: this.unfolded };
+    history.replaceState({ search: this.app.kept.id }, "");
     scan.read(() => {
       this.countAndSort();
       return isGlance && scan.rows.length && (scan.counts.events >= GLANCE.events || Date.now() - scan.began > GLANCE.ms);
@@ -205,32 +232,34 @@ export class Search extends Page {
   /** Counts and sorts among the same entries, and in the same period, as the table. */
   countAndSort() {
     if (!this.scan?.first) return;
+    this.naming ??= findUndescribed(this.scan);
     const order = this.orderOf(this.scan);
     if (order !== "appended" && !this.sorted) {
       this.sorted = new TimeOrder(this.scan, order, this.mark);
       this.sorted.read().then(() => setTimeout(() => document.querySelector(".results [aria-current]")?.scrollIntoView({ block: "center" })));
-      if (kept) kept.sorted = this.sorted;
+      if (this.kept) this.kept.sorted = this.sorted;
     }
     if (!this.counted || this.tally || this.asked.undecided) return;
     this.tally = new Scan(this.app, { ...this.scan.fixed, count_by: this.counted }, 0);
     this.tally.read();
   }
   get isBusy() {
-    return this.scan?.busy || this.scan?.older.busy || this.tally?.busy || this.sorted?.busy;
+    return this.scan?.busy || this.scan?.older.busy || this.tally?.busy || this.naming?.busy || this.sorted?.busy;
   }
   stop = () => {
     this.scan?.halt();
     this.tally?.halt();
+    this.naming?.halt();
     this.sorted?.halt();
   };
   end() {
     this.stop();
     this.signed.clear();
     this.csv.clear();
-    Object.assign(this, { scan: null, tally: null, sorted: null, unfolded: new Set() });
+    Object.assign(this, { scan: null, tally: null, naming: null, sorted: null, unfolded: new Set() });
   }
   close() {
-    if (kept?.scan === this.scan) kept.scrolled = scrollY;
+    if (this.kept?.scan === this.scan) this.kept.scrolled = scrollY;
     this.visits += 1;
     this.end();
     super.close();
@@ -242,28 +271,34 @@ export class Search extends Page {
     const { prefix, wantsAppended, mark, ...rest } =
       { ...this.asked, count_by: this.counted, sort: this.sort, mark: keepsMark ? this.mark : null, wantsAppended: this.wantsAppended, ...changes };
     const time = rest.time || (wantsAppended && !rest.described ? [""] : "");
-    return pageLink("search", { prefix: [prefix], ...rest, time, zone: rest.time && rest.zone, mark: mark === null ? "" : String(mark), ...prefix === this.asked.prefix && this.choice });
+    // An empty `column` says that the user has chosen none.
+    const choice = prefix === this.asked.prefix && this.choice && { ...this.choice, ...!this.choice.column.length && { column: [""] } };
+    return pageLink("search", { prefix: [prefix], ...rest, time, zone: rest.time && rest.zone, mark: mark === null ? "" : String(mark), ...choice });
   }
   /** The address with absolute times, so that it means the same period later. */
   link(/** @type {Scan} */ { fixed: { from, until }, began }) {
-    const isAge = /^\d+\w$/.test(this.asked.from);
-    return new URL(`ui/${this.address({ from, until: until || (isAge ? written(began) : ""), mark: this.mark, wantsAppended: true })}`, BASE).href;
+    return new URL(`ui/${this.address({ from, until: until || (isAge(this.asked.from) ? written(began) : ""), mark: this.mark, wantsAppended: true })}`, BASE).href;
   }
   /** @param {Record<string, string>} fields of the form */
-  async ask({ prefix, filter, time, zone = "", from = this.asked.from, until = this.asked.until }) {
-    const { asked } = this, isDescribed = time === DESCRIBED;
+  async ask({ person, prefix: typedPrefix, filter: typedFilter, time, zone = "", from = this.asked.from, until = this.asked.until }) {
+    const { asked, boxes } = this, isDescribed = time === DESCRIBED, name = person.trim();
     // A prefix can have characters that its box cannot hold.
-    const changes = { prefix: prefix === visible(asked.prefix) ? asked.prefix : prefix, filter: withWholeAddresses(withQuotedWords(filter.trim())),
-      time: isDescribed ? "" : time, zone: zone.trim(), described: isDescribed ? "true" : "", from: forNode(from), until: forNode(until), undecided: "" };
-    if (JSON.stringify(changes) === JSON.stringify(asked) && mayQuery(asked.prefix)) return this.begin();
+    const prefix = typedPrefix === visible(asked.prefix) ? asked.prefix : typedPrefix, isSameKeys = prefix === asked.prefix;
+    const changes = { prefix, filter: withWholeAddresses(withQuotedWords(typedFilter.trim())), time: isDescribed ? "" : time,
+      zone: isSameKeys || zone.trim() !== asked.zone ? zone.trim() : "", described: isDescribed ? "true" : "", from: forNode(from), until: forNode(until), undecided: "" };
     const isSameTime = changes.time === asked.time && changes.described === asked.described;
-    if (changes.prefix === asked.prefix) return this.app.go(this.address({ ...changes, wantsAppended: !isSameTime || this.wantsAppended }));
-    // The time belongs to the keys, unless the user has just chosen it too.
-    const visit = this.visits += 1, choice = isSameTime && mayQuery(changes.prefix) && (await this.survey(changes.prefix)).choice;
-    if (visit !== this.visits) return;
-    this.openingFilter = "";
-    this.app.go(this.address({ ...changes, ...choice, filter: withoutOpening(changes.filter), zone: changes.zone === asked.zone ? "" : changes.zone,
-      count_by: "", wantsAppended: !isSameTime }));
+    const needsRoles = name && !changes.described && (name !== boxes.person || !isSameKeys);
+    // The time belongs to the keys, and an actor needs descriptions, unless the user has just chosen the time too.
+    if (isSameTime && (!isSameKeys || needsRoles) && mayQuery(prefix)) {
+      const visit = this.visits += 1, { choice, hasRoles } = await this.survey(prefix);
+      if (visit !== this.visits) return;
+      Object.assign(changes, !isSameKeys && choice, name && (hasRoles ? { time: "", zone: "", described: "true" } : { described: "" }));
+    }
+    const keepsOpening = isSameKeys && !name && !changes.filter && !withoutOpening(asked.filter);
+    changes.filter = keepsOpening ? asked.filter : withPerson(changes.filter, name, Boolean(changes.described));
+    if (JSON.stringify(changes) === JSON.stringify(asked) && mayQuery(prefix) && !periodError(asked)) return this.begin();
+    if (!isSameKeys) this.openingFilter = "";
+    this.app.go(this.address({ ...changes, ...!isSameKeys && { count_by: "" }, wantsAppended: !isSameTime || (isSameKeys && this.wantsAppended) }));
   }
   /** @returns {import("../lib/columns.js").Actions} */
   get actions() {
@@ -291,21 +326,23 @@ export class Search extends Page {
     const varies = (/** @type {"key" | "author"} */ fact) => rows.some((row) => row[fact] !== rows[0][fact]);
     const named = [this.counted, ...fields.map(({ name }) => name)];
     // A timeline has its roles, and then only the fields of its filter.
-    const column = this.asked.described ? [...new Set(named)].filter((name) => name && !name.startsWith("@")) : firstColumns(rows, named);
+    const column = this.asked.described ? [...new Set(named)].filter((name) => name && !name.startsWith("@") && !repeatsRole(rows, name)) : firstColumns(rows, named);
     const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", !this.asked.described && varies("author") && "author"].filter((fact) => fact !== false);
     this.seen = { rows, times: timesOf(rows), choice: { show, column } };
     for (const { key = "" } of rows) for (const place of [key.slice(0, key.indexOf("/") + 1), key.slice(0, key.lastIndexOf("/") + 1), key]) this.places.add(place);
   }
 
   form() {
-    const { asked, seen, scan, isOwnPeriod } = this;
+    const { asked, boxes, seen, scan, isOwnPeriod } = this;
     const fieldsOf = (/** @type {Event} */ { target }) => /** @type {any} */ (Object.fromEntries(new FormData(/** @type {any} */ (target).form)));
     const send = (/** @type {Event} */ event) => this.ask(fieldsOf(event));
     const places = new Set([...me.rights.read ?? [], ...this.places]);
     const isWrong = Boolean(scan?.error?.filterAt), time = asked.described ? DESCRIBED : asked.time;
     return html`<form class="ask" role="search" @submit=${submitted((fields) => this.ask(fields))}>
-      <div class="box"><input name="filter" aria-label="Filter" autocomplete="off" enterkeyhint="search" value=${inOneLine(asked.filter)}
-          placeholder="A word, or field:value" aria-invalid=${isWrong || nothing} aria-describedby=${isWrong ? "mistake" : nothing}>
+      <div class="box"><label>Person <input name="person" autocomplete="off" enterkeyhint="search" value=${boxes.person}
+          placeholder="Name, email or ID"></label>
+        <label>Filter <input name="filter" autocomplete="off" enterkeyhint="search" value=${boxes.filter}
+          placeholder="A word, or field:value" aria-invalid=${isWrong || nothing} aria-describedby=${isWrong ? "mistake" : nothing}></label>
         <button class="main">Search</button>
         ${scan?.rows.length ? button("Skip to the results", () => focus(".results tbody button"), "skip") : nothing}</div>
       <div class="scope"><label>Keys <input name="prefix" list="places" autocomplete="off" value=${visible(asked.prefix)}
@@ -354,7 +391,8 @@ export class Search extends Page {
           ${asked.undecided ? nothing : html`<button type="button" class="quiet" title="Download a signed result without its events"
             @click=${() => this.signed.start(scan, signedResult(0))}>Counts only</button>`}</div></div>
       ${problem(error)}${inconclusiveNote(scan, address)}${noEventsNote(this.basis.empty, hasPeriod)}
-      ${undescribedNote(scan, this.found, this.address({ described: "true" }))}${insideLongerWords(scan, address)}${leftOpen(scan, asked, address)}
+      ${undescribedNote(scan, this.naming, this.found, this.address({ described: "true" }))}${insideLongerWords(scan, address)}${leftOpen(scan, asked, address)}
+      ${unseenTerms(asked, address)}
       ${suggested ? html`<p class="soft facts">Times are those of appending.
         <a href=${this.address({ time: suggested })} @click=${() => focus("[name=time]")}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
       ${this.signed.view()}
@@ -419,7 +457,9 @@ export class Search extends Page {
     this.learn();
     this.needsZone ||= Boolean(this.scan?.counts.zoneless);
     this.chart.restoreFocus();
+    const error = periodError(this.asked);
     return html`<h1 class="unseen">Search</h1>${me.rights.read_all || me.rights.read?.length ? this.form() : nothing}
-      ${this.scan ? this.results(this.scan) : mayQuery(this.asked.prefix) ? html`<div class="title found"><h2 role="status">Searching…</h2></div>` : this.noRight()}`;
+      ${this.scan ? this.results(this.scan) : !mayQuery(this.asked.prefix) ? this.noRight() : error ? problem(error)
+        : html`<div class="title found"><h2 role="status">Searching…</h2></div>`}`;
   }
 }

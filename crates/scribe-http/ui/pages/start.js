@@ -12,6 +12,9 @@ export class Start extends Page {
   written = new Task(this.app);
   proof = null;
 
+  get valuesUnder() {
+    return this.proof && this.key;
+  }
   open({ text }) {
     if (text && !this.proof) this.key = text;
   }

@@ -59,6 +59,7 @@ const FILES: &[(&str, &[u8])] = files![
     "lib/coverage.js"
     "lib/csv.js"
     "lib/diff.js"
+    "lib/erased.js"
     "lib/events.js"
     "lib/format.js"
     "lib/json.js"
@@ -226,7 +227,7 @@ mod tests {
         served.sort();
         assert_eq!(served, found, "FILES must name each file of crates/scribe-http/ui");
         let total: u64 = found.iter().map(|(_, length)| length).sum();
-        assert!(total <= 370_000, "the console has {total} bytes, allowed are 370,000");
+        assert!(total <= 374_000, "the console has {total} bytes, allowed are 374,000");
     }
 
     #[test]
