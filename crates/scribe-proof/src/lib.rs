@@ -124,8 +124,9 @@ pub mod note;
 #[doc(hidden)]
 pub mod order;
 #[doc(hidden)]
-pub mod policy;
+pub mod order_file;
 #[doc(hidden)]
+pub mod policy;
 #[doc(hidden)]
 pub mod readable;
 #[doc(hidden)]

@@ -23,6 +23,7 @@
 
 mod details;
 mod note;
+mod orders;
 mod question;
 mod reasons;
 mod row;
